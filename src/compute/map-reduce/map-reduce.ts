@@ -23,9 +23,10 @@ import { blockStore } from './block-store.ts'
 import { type MapOutput, type MapWork, mapTask } from './map-task.ts'
 import { type ReduceOutput, type ReduceWork, reduceTask } from './reduce-task.ts'
 import { merged, runWriter, type SortedRun } from './sorted-runs.ts'
+import { parseValue } from './value-text.ts'
 import type { UserFunctions } from './values.ts'
 
-/** Values and results are JSON: `NaN`, a `bigint` or a `Date` is an error, and is never changed silently. */
+/** Values and results are JSON, and may hold a `bigint`. `NaN` or a `Date` is an error, and is never changed silently. */
 export interface MapReduceOptions<Item, Value, Result> extends JobOptions<Item> {
   /**
    * Returns the `[key, value]` pairs of a record; a throw makes it a bad record. A URL names a module that exports `map`,
@@ -143,7 +144,7 @@ function programOf<Result>(
       ...counts,
       async *[Symbol.asyncIterator]() {
         for await (const entries of merged(blockStore(node, shuffle, jobKey), runs)) {
-          for (const { key, json } of entries) yield [key, JSON.parse(json)]
+          for (const { key, json } of entries) yield [key, parseValue(json)]
         }
       },
     }),

@@ -11,6 +11,7 @@ import { type Sink, scan } from '../input/scan.ts'
 import type { Split } from '../input/splits.ts'
 import { PairBuffer } from './pair-buffer.ts'
 import { type Entry, narrowed, type SortedRun, type TaskContext } from './sorted-runs.ts'
+import { valueText } from './value-text.ts'
 import { folded, type Pair, pairsOf, sizeOf, type UserFunctions } from './values.ts'
 
 export interface MapWork {
@@ -78,13 +79,13 @@ function* entriesOf(
 ): Generator<Entry> {
   for (const key of keys) {
     const group = groupOf(key)
-    if (group.length === 1) yield { key, json: JSON.stringify(group) }
+    if (group.length === 1) yield { key, json: valueText(group) }
     else if (functions.combine) {
-      yield { key, json: JSON.stringify([folded(functions, 'combine', key, group)]) }
+      yield { key, json: valueText([folded(functions, 'combine', key, group)]) }
     } else {
       const step = Math.ceil((group.length * entryBytes) / sizeOf(group))
       for (let at = 0; at < group.length; at += step) {
-        yield { key, json: JSON.stringify(group.slice(at, at + step)) }
+        yield { key, json: valueText(group.slice(at, at + step)) }
       }
     }
   }

@@ -14,6 +14,7 @@ import {
   type SortedRun,
   type TaskContext,
 } from './sorted-runs.ts'
+import { parseValue, valueText } from './value-text.ts'
 import { folded, type UserFunctions } from './values.ts'
 
 export interface ReduceWork {
@@ -75,7 +76,7 @@ export async function* reduced(
     const values = valuesOf(lists, length)
     lists = []
     length = 0
-    return JSON.stringify(folded(functions, name, key, values))
+    return valueText(folded(functions, name, key, values))
   }
 
   function hold(json: string): void {
@@ -102,10 +103,11 @@ export async function* reduced(
 
 /** Never a list, even for few values: code that relied on one would fail only on large inputs. */
 function valuesOf(lists: readonly string[], length: number): Iterable<unknown> {
-  const parsedAtOnce = () => JSON.parse(`[${lists.map((list) => list.slice(1, -1))}]`).values()
+  const parsedAtOnce = () =>
+    parseValue<unknown[]>(`[${lists.map((list) => list.slice(1, -1))}]`).values()
   return { [Symbol.iterator]: length < 2 ** 20 ? parsedAtOnce : () => parsedInTurn(lists) }
 }
 
 function* parsedInTurn(lists: readonly string[]): Generator<unknown> {
-  for (const list of lists) yield* JSON.parse(list)
+  for (const list of lists) yield* parseValue<unknown[]>(list)
 }

@@ -1,5 +1,5 @@
 /**
- * Checks of what the user's functions return. Values travel as JSON, and what JSON would change is refused.
+ * Checks of what the user's functions return. Values travel as JSON with bigints, and what that would change is refused.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
@@ -25,8 +25,7 @@ export function sizeOf(value: unknown): number {
     for (const element of value) sizeBytes += sizeOf(element)
     return sizeBytes
   }
-  if (typeof value === 'bigint')
-    throw notJson(`${shownValue(value)}, a bigint, which String() or Number() converts`)
+  if (typeof value === 'bigint') return sizeBytes
   if (typeof value !== 'object') throw notJson(shownValue(value))
   const prototype = Object.getPrototypeOf(value)
   if (prototype !== null && Object.getPrototypeOf(prototype) !== null)
@@ -39,7 +38,9 @@ export function sizeOf(value: unknown): number {
 }
 
 const notJson = (shown: string) =>
-  new InvalidArgumentError(`a value is ${shown}; expected plain JSON with finite numbers`)
+  new InvalidArgumentError(
+    `a value is ${shown}; expected plain JSON with finite numbers or bigints`,
+  )
 
 /** Checks all pairs of a record before any is kept, so a skipped record leaves nothing. */
 export function pairsOf(mapped: unknown): readonly Pair[] {

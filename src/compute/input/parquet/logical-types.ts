@@ -60,11 +60,10 @@ export function parsersFor(kind: RawKind, { bigIntegers = 'bigint' }: ParquetOpt
   let strings = 0
 
   function decimalOf(unscaled: bigint): unknown {
-    const value = Number(unscaled) / divisor
-    if (Math.abs(value) < 2 ** 52 || bigIntegers === 'number' || unscaled % unit !== 0n)
-      return value
+    // Dividing numbers would round twice, which changes even small integers.
+    if (unscaled % unit !== 0n) return Number(unscaled) / divisor
     const whole = unscaled / unit
-    if (Number.isSafeInteger(Number(whole))) return Number(whole)
+    if (bigIntegers === 'number' || Number.isSafeInteger(Number(whole))) return Number(whole)
     return bigIntegers === 'string' ? `${whole}` : whole
   }
 

@@ -71,7 +71,12 @@ function numberOf(text: string, column: Column): number | BadRecord {
   const [, fraction = '', exponent = 0] = /^-?\d(?:\.(\d+))?E\+(\d\d)$/.exec(plain) ?? []
   if (column.type === 'integer' && Number(exponent) > Math.max(10, fraction.length))
     return expected('an integer with all its digits')
-  const isWhole = column.type === 'integer' || /^-?\d+$/.test(plain)
+  const [, digits, zeros] = /^(-?\d+)(\.0+)?$/.exec(plain) ?? []
+  // A large float is also written with `.0`, and has the same digits when it is read.
+  const isFloat =
+    digits === undefined ||
+    (zeros !== undefined && (`${value}` === digits || BigInt(value) === BigInt(digits)))
+  const isWhole = column.type === 'integer' || !isFloat
   if (!isWhole || Number.isSafeInteger(value)) return value
   if (!Number.isInteger(value)) return expected('an integer')
   return new Ambiguity(
@@ -142,6 +147,10 @@ export function fieldConverter(
       if (spelling !== undefined)
         return new Ambiguity(
           `types has the column "${name}", and the record spells it "${spelling}"`,
+        )
+      if (type === 'bigint' && Number.isInteger(given) && !Number.isSafeInteger(given))
+        return new BadRecord(
+          `the column "${name}" is a floating-point number past 2^53; expected an integer with all its digits`,
         )
       const text = given instanceof Date ? given.toJSON() : (given ?? '')
       if (typeof text === 'object')

@@ -1,0 +1,36 @@
+/**
+ * The text of values in the shuffle and in results: JSON in which a bigint is written as `12n`. No JSON has that form, so
+ * what earlier releases stored keeps its meaning, and they fail on a bigint instead of misreading it.
+ */
+
+function hasBigint(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return typeof value === 'bigint'
+  if (Array.isArray(value)) return value.some(hasBigint)
+  for (const name in value) if (hasBigint(value[name as keyof object])) return true
+  return false
+}
+
+/** @param value has passed `sizeOf`. */
+export function valueText(value: unknown): string {
+  if (!hasBigint(value)) return JSON.stringify(value)
+  if (typeof value === 'bigint') return `${value}n`
+  if (Array.isArray(value)) return `[${value.map(valueText)}]`
+  const fields = Object.entries(value as object).filter(([, field]) => field !== undefined)
+  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${valueText(field)}`)}}`
+}
+
+const mayHaveBigint = /\dn(?:[,\]}]|$)/
+const stringOrBigint = /"[^"\\]*(?:\\.[^"\\]*)*":?|-?\d+n/g
+
+export function parseValue<Value>(text: string): Value {
+  if (!text.includes('n') || !mayHaveBigint.test(text)) return JSON.parse(text)
+  // Both become strings whose last letter tells them apart. Names stay as they are.
+  const json = text.replaceAll(stringOrBigint, (token) => {
+    if (token.endsWith(':')) return token
+    return token.endsWith('n') ? `"${token}"` : `${token.slice(0, -1)}s"`
+  })
+  return JSON.parse(json, (_, value: unknown) => {
+    if (typeof value !== 'string') return value
+    return value.endsWith('n') ? BigInt(value.slice(0, -1)) : value.slice(0, -1)
+  })
+}
