@@ -13,8 +13,8 @@ it(
   withNode(async ({ node }) => {
     await writeFile(node.runtime, '/in', `{"id":${id}}\n`.repeat(40))
     const others = { '1n': ['2n', '"3n,', '\\', '', -4n, 1e20, null] }
-    const add = (_key: string, values: Iterable<{ sum: bigint }>) =>
-      [...values].reduce((one, other) => ({ ...one, sum: one.sum + other.sum }))
+    const add = (_key: string, values: Iterable<{ sum: bigint; others: object }>) =>
+      [...values].reduce((one, other) => ({ others: one.others, sum: one.sum + other.sum }))
     const map = (row: { id: bigint }) => [[`${row.id}`, { sum: row.id, others }] as const]
     const jobs = [
       mapReduce(node, 'plain', { map, reduce: add }),

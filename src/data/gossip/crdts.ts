@@ -75,7 +75,7 @@ function crdtOf<Kind extends Replica, State>(
 function textOf(subject: string, value: unknown, lengthMax: number): string {
   const text = canonicalJson(subject, value, lengthMax)
   const loss = jsonLossOf(value, text)
-  if (loss !== undefined) {
+  if (loss !== undefined && text !== 'null') {
     const found = loss.path === '' ? `is ${loss.what}` : `has ${loss.what} at ${loss.path}`
     throw new InvalidArgumentError(
       `${subject} ${found}, which JSON turns into ${loss.becomes}; expected a JSON value, such as an array or a string`,
