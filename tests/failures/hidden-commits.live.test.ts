@@ -15,6 +15,7 @@ import {
   postgresServer,
 } from '../../src/testing/engines/index.ts'
 import { participant, threePhaseCommit, twoPhaseCommit } from '../../src/transactions/index.ts'
+import { participantTables } from '../../src/transactions/participant/effect-notes.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const unknown = { outcome: 'unknown', message: expect.stringContaining('ended during the work') }
@@ -79,16 +80,19 @@ engineSuite('postgres', 'on Postgres', () => {
     await pool.query('DELETE FROM entry')
     const booking = workflow(node, 'booking', {}, (_, flow) =>
       flow
-        .transaction('book', (tx) => hide(tx, 'COMMIT; BEGIN').then(fail), { database })
+        .transaction('book', database, (tx) => hide(tx, 'COMMIT; BEGIN').then(fail), {
+          attemptsMax: 2,
+        })
         .catch((error) => error.outcome),
     )
     await node.start()
-    expect(await booking.run(null)).toBe('unknown')
+    expect(await booking.run(null)).toEqual({ status: 'completed', result: 'unknown' })
     expect((await pool.query('SELECT * FROM entry')).rowCount).toBe(1)
   })
 
   it("a participant in the user's transaction does not pass on the refusal", async () => {
     const node = newNode({ database: postgres(pool) })
+    for (const sql of participantTables.postgres) await pool.query(sql)
     const holds = participant(node, 'holds')
     await node.start()
     const tx = await pool.connect()
