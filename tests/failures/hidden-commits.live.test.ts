@@ -19,7 +19,10 @@ import { participantTables } from '../../src/transactions/participant/effect-not
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const unknown = { outcome: 'unknown', message: expect.stringContaining('ended during the work') }
-const [table, insert] = ['CREATE TABLE entry (id INT)', 'INSERT INTO entry VALUES (1)']
+const [table, insert] = [
+  'CREATE TABLE entry (id SERIAL PRIMARY KEY)',
+  'INSERT INTO entry VALUES (DEFAULT)',
+]
 const fail = (): never => {
   throw new Error('the work failed')
 }
@@ -83,10 +86,10 @@ engineSuite('postgres', 'on Postgres', () => {
         .transaction('book', database, (tx) => hide(tx, 'COMMIT; BEGIN').then(fail), {
           attemptsMax: 2,
         })
-        .catch((error) => error.outcome),
+        .catch((error) => error.message),
     )
     await node.start()
-    expect(await booking.run(null)).toEqual({ status: 'completed', result: 'unknown' })
+    expect(await booking.run(null)).toEqual({ status: 'completed', result: unknown.message })
     expect((await pool.query('SELECT * FROM entry')).rowCount).toBe(1)
   })
 
