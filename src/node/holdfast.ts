@@ -55,7 +55,7 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
   const events = nodeEvents<Events>(observer, strict)
   const parts = nodeParts((part, error) => {
     observer.event('partStartFailed', { part, ...errorFields(error) })
-  })
+  }, ports.claims.beforeStart)
   const alive = keepAlive(runtime)
   const reminder = remindToStart(runtime, observer, parts)
   const over = sharedAbortController()
@@ -90,12 +90,12 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     port: ports.port,
     hasEngine: ports.hasEngine,
     sharedPort: ports.sharedPort,
+    nameClaims: ports.claims,
     databaseSchema: (options.database ?? options.otherwise ?? options.leases)?.schema,
     on: events.on,
     emit: events.emit,
     findPart: parts.find,
     part(kind, name, partOptions, make) {
-      if (parts.find(kind, name) === undefined) ports.defined(kind, name)
       const made = parts.part(kind, name, partOptions, make)
       if (made.role === undefined || made.role === 'tool') return made
       reminder.begin()

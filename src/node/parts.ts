@@ -44,7 +44,10 @@ const roles = ['source', 'worker', 'tool'] as const
 const roleOf = ({ part }: Entry): (typeof roles)[number] => part.role ?? 'tool'
 
 /** @param startFailed hears of parts that were made after the node's start and could not start. */
-export function nodeParts(startFailed: (part: string, error: unknown) => void): Parts {
+export function nodeParts(
+  startFailed: (part: string, error: unknown) => void,
+  beforeStart?: (kind: string, name: string) => Promise<void> | undefined,
+): Parts {
   const entries = new Map<string, Entry>()
   let starting = false
   let stopped = false
@@ -88,7 +91,13 @@ export function nodeParts(startFailed: (part: string, error: unknown) => void): 
         )
       }
       const part = make()
-      add({ kind, name, options, part, start: openOnce(async () => part.start?.()) }, key)
+      const start = openOnce(async () => {
+        const before = beforeStart?.(kind, name)
+        if (before === undefined) return part.start?.()
+        await before
+        if (!part.signal.aborted) await part.start?.()
+      })
+      add({ kind, name, options, part, start }, key)
       return part
     },
     async start() {

@@ -16,7 +16,7 @@ import type { Driver, DriverContext, Port, PortDrivers, Stores } from '../ports/
 import { reportMisuse } from '../ports/options/misuse.ts'
 import { openOnce } from '../runtime/lifecycle/open-once.ts'
 import type { WrapStore } from './encryption/stores.ts'
-import { sharedNames } from './shared-names.ts'
+import { type NameClaims, nameClaims } from './name-claims/name-claims.ts'
 
 export interface PortOpener {
   port<Name extends Port>(name: Name): Promise<Stores[Name]>
@@ -24,8 +24,7 @@ export interface PortOpener {
   /** The name of the driver, if `hasEngine`. */
   engineOf(name: Port): string | undefined
   sharedPort<Name extends Port>(name: Name): Promise<Stores[Name] | undefined>
-  /** Notes a new feature, whose name is checked against other namespaces when its port is next asked for. */
-  defined(kind: string, name: string): void
+  readonly claims: NameClaims
   /** Closes what was opened, all of it, whatever fails on the way. @returns the failures. */
   close(): Promise<readonly unknown[]>
 }
@@ -44,7 +43,7 @@ interface Opened extends Partial<Stores> {
 export function portOpener(context: DriverContext, options: PortOpenerOptions): PortOpener {
   const opened = new Map<Driver<never>, Promise<Opened>>()
   const ownFile = openOnce(() => defaultFile(context))
-  const names = sharedNames(context, { driverOf: namedFor, open })
+  const claims = nameClaims(context, { driverOf: namedFor, open })
   let closed = false
   let leftBehind: Promise<void> | undefined
   /** The engine behind each port that was asked for. */
@@ -121,14 +120,12 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
       context.observer.snapshot('engines', () => served),
       context.observer.command('engines/capabilities', { access: 'view' }, () => capabilities),
     ]
-    const checking = closed ? undefined : names.check(name)
-    if (checking !== undefined) await checking
     if (store !== undefined) return options.wrap?.(name, store) ?? store
     throw new CapabilityMissingError(`driver "${driver.name}" offers ${name}, but opened none`)
   }
 
   const opener: PortOpener = {
-    defined: names.defined,
+    claims,
     hasEngine: (name) => Object.hasOwn(namedFor(name)?.offers ?? {}, name),
     engineOf: (name) => (opener.hasEngine(name) ? namedFor(name)?.name : undefined),
     async port(name) {
@@ -147,6 +144,8 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
     async close() {
       closed = true
       for (const withdraw of withdrawals ?? []) withdraw()
+      const claiming = claims.close()
+      if (claiming) await claiming
       if (leftBehind) await leftBehind
       const results = await Promise.allSettled(
         [...opened.values()].map(async (opening) => {

@@ -8,7 +8,7 @@ import type { Publications } from '../observability/publications.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { MutualTls } from '../runtime/tls/credentials.ts'
 import type { Encryption } from './data/encryption.ts'
-import type { Port, Stores } from './driver.ts'
+import type { Driver, Port, Stores } from './driver.ts'
 
 /** Something that runs in the background until it is stopped. */
 export interface Running extends AsyncDisposable {
@@ -96,6 +96,18 @@ export interface HoldfastNode extends Running {
    * server. Otherwise `undefined`, and nothing is opened or reported.
    */
   sharedPort?<Name extends Port>(name: Name): Promise<Stores[Name] | undefined>
+  /** For Holdfast's own features, whose stored names can equal those of another namespace. The first to claim a name owns it. */
+  readonly nameClaims?: {
+    /**
+     * Rejects with `configuration` if another namespace owns the name. Returns `undefined` if none can.
+     * @param driver holds the data, if the node's does not.
+     */
+    claim(kind: string, name: string, driver?: Driver<never>): Promise<void> | undefined
+    /** For calls in a transaction, which cannot wait. Throws if the claim was refused, and starts it if necessary. */
+    assert(kind: string, name: string, driver?: Driver<never>): void
+    /** Claims nothing. */
+    isForeign(kind: string, name: string): Promise<boolean>
+  }
   /** The Postgres schema of the tables that join your transactions: the option `schema` of the node's `database`. */
   readonly databaseSchema?: string | undefined
   /**

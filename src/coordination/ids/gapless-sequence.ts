@@ -75,6 +75,7 @@ export function gaplessSequence(node: HoldfastNode, name: string): GaplessSequen
       (requireOpen) => ({
         next<Tx extends Transaction>(tx: Tx): Joined<Tx, bigint> {
           requireOpen()
+          node.nameClaims?.assert('gapless-sequence', name)
           return join(
             tx,
             function* (dialect): TransactionPart<bigint> {

@@ -123,6 +123,7 @@ function methods(
   return {
     append<Tx extends Transaction>(tx: Tx, entry: Readonly<Record<string, string>>) {
       requireOpen()
+      node.nameClaims?.assert('audit-log', name)
       const text = entryText(entry)
       const write = () =>
         join(
@@ -153,6 +154,7 @@ function methods(
       const after = Number(page?.after ?? 0)
       requireInteger('after', after, 0, Number.MAX_SAFE_INTEGER)
       let left = page?.limit ?? Number.POSITIVE_INFINITY
+      await node.nameClaims?.claim('audit-log', name)
       for await (const row of readRows(await node.port('database'), path, after)) {
         requireWanted(page?.signal)
         yield { number: row.number, at: new Date(row.at), entry: JSON.parse(chain.textOf(row)) }
@@ -163,6 +165,7 @@ function methods(
     async verify(options) {
       requireOptions('options of verify', options)
       checkOptionNames(node, `verify() of audit log "${name}"`, options, verifyNames)
+      await node.nameClaims?.claim('audit-log', name)
       const verdict = await verdictOf(node, path, options ?? {})
       const { brokenAt } = verdict
       if (brokenAt !== undefined) node.observer.event('auditLogBroken', { name, brokenAt })

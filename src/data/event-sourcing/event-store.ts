@@ -90,6 +90,7 @@ export function eventStore<Event>(
   const open = openOnce(async () => {
     const database = await node.port('database').catch(notApplied)
     const sql = statements[supportedDialect(`the database of ${subject}`, database.dialect)]
+    await node.nameClaims?.claim('aggregate', name)
     await ensureSchema(node, database, eventSchema).catch(notApplied)
     return { database, sql }
   })

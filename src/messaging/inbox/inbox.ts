@@ -144,6 +144,7 @@ function inboxPart(node: HoldfastNode, name: string, retainMs: number): Inbox & 
   return {
     first<Tx extends Transaction>(tx: Tx, id: string): Joined<Tx, boolean> {
       requireText(`id for the inbox "${name}"`, id, 200)
+      node.nameClaims?.assert('inbox', name)
       const values = [path, id, Math.round(clock.wallMs())]
       function* note(dialect: SqlDialect): TransactionPart<boolean> {
         const insert = 'INTO holdfast_inbox (inbox, id, at) VALUES (?, ?, ?)'

@@ -164,6 +164,7 @@ function outboxPart(
 
   const open = openOnce(async (): Promise<DatabaseStore> => {
     const database = await store()
+    await node.nameClaims?.claim('outbox', name)
     await ensureSchema(node, database, outboxSchema)
     identity = await databaseIdentity(node, database, life.signal)
     return database
@@ -190,6 +191,7 @@ function outboxPart(
 
   function rowFor(to: Destination<never, never>, payload: unknown, options: SentLater = {}) {
     if (life.signal.aborted) throw life.signal.reason
+    node.nameClaims?.assert('outbox', name)
     const target = addressOf(node, to)
     checkLaterOptions(node, sendSubject, to, options)
     const { id = messageId(runtime) } = options

@@ -64,6 +64,7 @@ export function openedQueue(
   async function openNow(): Promise<OpenedStore> {
     const store = await openQueueStore(node)
     checkSupport(store)
+    await node.nameClaims?.claim('queue', name)
     // Who names no limit leaves that of others as it is.
     const { lengthMax, retainMs } = definition
     const settings = await store.declare(name, {

@@ -22,6 +22,7 @@ export function openedLog(
 ): OpenedLog {
   async function openNow(): Promise<LogStore> {
     const store = await node.port('logs')
+    await node.nameClaims?.claim('topic', name)
     // Who names nothing leaves the settings of others as they are.
     const shape = await store.declare(name, {
       ...(retainMs === undefined ? {} : { retainMs }),

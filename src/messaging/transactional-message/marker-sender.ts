@@ -44,6 +44,7 @@ export async function markerSender(
   const { runtime, observer } = node
   const sender = `${node.namespace}/${name}`
   const database = await node.port('database')
+  await node.nameClaims?.claim('transactional-message', name)
   await ensureSchema(node, database, halfMessageSchema)
   const identity = await databaseIdentity(node, database, stopping)
   const nowMs = (): number => Math.round(runtime.clock.wallMs())

@@ -32,7 +32,7 @@ export const node: Section = {
     'this node uses another engine, and could not check whether {path} still holds work: {error}',
   ),
   namespacesCollided: error(
-    'the {kind} "{name}" shares its rows with "{otherName}" of the namespace "{otherNamespace}", so each can take or drop the data of the other; rename one of them',
+    'the {kind} "{name}" is refused, because it would share its data with "{otherName}" of the namespace "{otherNamespace}"; give it another name',
   ),
   namespacesNotCompared: warn(
     'could not check whether another namespace shares rows with this one[: {error}]; the node continues',

@@ -197,6 +197,7 @@ function participantPart(
   function inTransaction(verb: Verb, tx: Transaction, id: string, work: () => unknown): unknown {
     requireText('id', id, 400)
     requireWork(`work of participant "${name}"`, work)
+    node.nameClaims?.assert('participant', name, database)
     const first = statementRunner(tx)
     const handle = first.handle ?? tx
     const textOf = (result: unknown): string => {
@@ -263,6 +264,7 @@ function participantPart(
     undo: either('undo') as Participant['undo'],
     ...lifecycle(`the participant "${name}"`).running,
     async start() {
+      await node.nameClaims?.claim('participant', name, database)
       const opened = await database?.open({ runtime, namespace, observer, ports: ['database'] })
       if (opened === undefined) return
       await ensureSchema(node, opened.database, participantSchema).finally(() => opened.close())

@@ -97,6 +97,7 @@ export class Resources {
   }
 
   async check(): Promise<void> {
+    await this.node.nameClaims?.claim('atomic commit', this.name)
     await Promise.all(this.stores().map((store) => store.check()))
   }
 

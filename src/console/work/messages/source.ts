@@ -10,6 +10,7 @@ import type { QueueStore } from '../../../ports/queue-store.ts'
 import { applyEach, inBatches } from '../batches.ts'
 import type { WorkName, WorkPage, WorkQuery, WorkSource } from '../contract.ts'
 import { emptySource } from '../empty-source.ts'
+import { withOwnNames } from '../own-names.ts'
 import { readEach, storeOf } from '../stores.ts'
 import { oldestFirst, redrive } from './dead-letters.ts'
 import { detailOf, entryOf, type Shown, shownOf, stateOf, statuses } from './views.ts'
@@ -20,7 +21,7 @@ const idLengthMax = 200
 
 export async function messageSource(node: HoldfastNode): Promise<WorkSource> {
   if ((await storeOf(node, 'queues')) === undefined) return emptySource(statuses)
-  return sourceOver(node, await openComposedQueues(node))
+  return withOwnNames(node, 'queue', sourceOver(node, await openComposedQueues(node)))
 }
 
 async function counted(store: QueueStore, admin: QueueAdmin, name: string): Promise<WorkName> {

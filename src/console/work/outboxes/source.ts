@@ -20,6 +20,7 @@ import type {
   WorkStatus,
 } from '../contract.ts'
 import { emptySource } from '../empty-source.ts'
+import { withOwnNames } from '../own-names.ts'
 import { storeOf } from '../stores.ts'
 import { shownValueOf } from '../values.ts'
 import { relaysOf } from './relays.ts'
@@ -38,7 +39,11 @@ export async function outboxSource(node: HoldfastNode): Promise<WorkSource> {
   const database = await storeOf(node, 'database')
   return database === undefined
     ? emptySource(statuses)
-    : sourceOver(node, database, outboxTable(database, node.namespace))
+    : withOwnNames(
+        node,
+        'outbox',
+        sourceOver(node, database, outboxTable(database, node.namespace)),
+      )
 }
 
 function reasonOf(

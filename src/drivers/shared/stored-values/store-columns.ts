@@ -26,9 +26,12 @@ export function offerStoredValues(
   Object.assign(jobs, { storedValues: jobValues(database, namespace) })
 }
 
-/** `NAMESPACE:NAME` of the queue or log that a row belongs to. */
+/** The namespace and name of the queue or log that a row belongs to, joined by `separatorOf`. */
 const ownerOf = (dialect: SqlDialect, kind: 'queue' | 'log'): string =>
-  `(SELECT ${dialect === 'sqlite' ? "o.namespace || ':' || " : ''}o.name FROM holdfast_${kind} o WHERE o.id = t.${kind})`
+  `(SELECT ${dialect === 'sqlite' ? 'o.namespace || char(1) || ' : ''}o.name FROM holdfast_${kind} o WHERE o.id = t.${kind})`
+
+/** SQLite stores the two apart, so there `shop` cannot be mistaken for `shop:eu`. */
+const separatorOf = (dialect: SqlDialect): string => (dialect === 'sqlite' ? '\u0001' : ':')
 
 const keyColumn = (dialect: SqlDialect): string => (dialect === 'mysql' ? 't.lane' : 't.key')
 
@@ -37,7 +40,7 @@ function queueColumns(dialect: SqlDialect, namespace: string): readonly ValueCol
   const placeIn =
     (kind: string) =>
     (queue: string, ...rest: string[]) => {
-      const name = behind(`${namespace}:`, queue)
+      const name = behind(namespace + separatorOf(dialect), queue)
       return name === undefined ? undefined : [kind, homeOf(name), ...rest]
     }
   const isSqlite = dialect === 'sqlite'
@@ -70,7 +73,7 @@ function logColumns(dialect: SqlDialect, namespace: string): readonly ValueColum
       ...{ table: 'holdfast_log_entry', keys, column: 'body' },
       names: [ownerOf(dialect, 'log'), 't.id', keyColumn(dialect)],
       placeOf(log, id, key) {
-        const name = behind(`${namespace}:`, log)
+        const name = behind(namespace + separatorOf(dialect), log)
         return name === undefined ? undefined : ['log', name, id, key]
       },
     },

@@ -1,6 +1,6 @@
 /**
  * Postgres, MariaDB and MySQL store the queue or topic `orders` of `shop:eu` under the same name as `eu:orders` of `shop`. This
- * tells the owner by what nodes have recorded (`node/shared-names.ts`), and otherwise by the namespaces that have other data.
+ * tells the owner by what nodes have recorded (`node/name-claims`), and otherwise by the namespaces that have other data.
  */
 import { type ForeignTest, joinedNamesSpace } from '../../../ports/transfer/transfer.ts'
 import { sqlNamespaces } from '../connection/namespaces.ts'
@@ -18,10 +18,12 @@ export async function foreignTest(store: SqlStore): Promise<ForeignTest> {
   if (dialect === 'sqlite') return () => false
   const rows = await store.askIfExists(
     'holdfast_record',
-    `select ${dialect === 'mysql' ? 'name' : 'key'} as id from holdfast_record where space = ?`,
+    `select ${dialect === 'mysql' ? 'name' : 'key'} as id, value from holdfast_record where space = ?`,
     [scopeOf(namespace.replace(/(?<=.)[:/].*/s, ''), joinedNamesSpace)],
   )
-  const recorded = new Set(rows.map(({ id }) => String(id)))
+  const recorded = new Set(
+    rows.map(({ id, value }) => String(id).replace(/^(\w+)\/owner\//, `$1/${value}/`)),
+  )
   const longer = new Set((await namespacesIn(store)).filter((one) => one.length > namespace.length))
   return (kind, name) => {
     if (kind !== 'queues' && kind !== 'logs') return false

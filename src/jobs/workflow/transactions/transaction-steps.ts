@@ -73,6 +73,7 @@ export function transactionSteps(core: JobCore): TransactionSteps {
 
   function prepare(database: Database<unknown>): Promise<void> {
     const createTable = async (): Promise<void> => {
+      await node.nameClaims?.claim('transactional workflow', name)
       await ensureSchema(node, migratedDatabase(database), workflowStepSchema)
     }
     const known = prepared.get(database) ?? openOnce(createTable)

@@ -13,6 +13,7 @@ import type { QueueStore } from '../../../ports/queue-store.ts'
 import { isMissingTable } from '../../../primitives/join/join.ts'
 import { allRecords, recordValues } from '../records.ts'
 import { featureColumns } from './feature-columns.ts'
+import { foreignValueTest } from './foreign-values.ts'
 import { kindOf } from './kinds.ts'
 import { withJobInput } from './relayed-jobs.ts'
 import { type NodeKeyring, portOfKind, type Use, usageSpace, useOf } from './usage.ts'
@@ -34,7 +35,9 @@ export interface Scan {
 export async function* allValues(scan: Scan): AsyncIterable<StoredValue> {
   const uses: Use[] = []
   let isEmpty = true
+  const isForeign = foreignValueTest(scan.node)
   for await (const value of storedValues(scan, uses)) {
+    if (await isForeign(value)) continue
     // The notes of branches may be those of another namespace.
     isEmpty &&= value.place[0] === 'branch'
     yield value

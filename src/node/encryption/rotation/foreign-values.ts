@@ -1,0 +1,39 @@
+/**
+ * A scan of `shop` also meets rows of `shop:eu` and `shop/eu`. A rotation must neither count them nor encrypt them with its secret.
+ */
+import type { StoredValue } from '../../../ports/data/stored-values.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+
+/** The feature behind each kind of value whose place has its name. */
+const byName: Readonly<Record<string, string>> = {
+  queue: 'queue',
+  reason: 'queue',
+  log: 'topic',
+  event: 'aggregate',
+  snapshot: 'aggregate',
+  outbox: 'outbox',
+}
+/** The same for places with `NAMESPACE/NAME`. */
+const byPath: Readonly<Record<string, string>> = {
+  reason: 'outbox',
+  audit: 'audit-log',
+  effect: 'participant',
+  'workflow-step': 'transactional workflow',
+}
+
+export function foreignValueTest(
+  node: HoldfastNode,
+): (value: StoredValue) => Promise<boolean> | undefined {
+  const prefix = `${node.namespace}/`
+  const known = new Map<string, Promise<boolean> | undefined>()
+  return ({ place: [kind = '', text = ''] }) => {
+    const isPath = Object.hasOwn(byPath, kind) && text.startsWith(prefix)
+    const [feature, name] = isPath
+      ? [byPath[kind], text.slice(prefix.length)]
+      : [byName[kind], text]
+    if (feature === undefined) return undefined
+    const key = `${feature}/${name}`
+    if (!known.has(key)) known.set(key, node.nameClaims?.isForeign(feature, name))
+    return known.get(key)
+  }
+}

@@ -1,0 +1,165 @@
+/**
+ * Keeps namespaces apart where their stored names can be equal. Stored names cannot change, so the first namespace that uses an
+ * ambiguous one owns it, and any other is refused. The owners are stored beside the data, in the namespace that all rivals
+ * begin with: `shop` for `shop:eu`. A name that is not ambiguous costs no I/O.
+ */
+import { errorFields, errorMessage } from '../../errors/describe-error.ts'
+import { ClosedError, ConfigurationError, outcomeOf, UnavailableError } from '../../errors.ts'
+import { silentObserver } from '../../observability/observer.ts'
+import type { Driver, DriverContext, Port, Stores } from '../../ports/driver.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { claimPorts, type JoinedName, joinedName } from './joined-name.ts'
+import { ownersInRecords, ownersInTable } from './owners.ts'
+
+export interface NameClaims extends NonNullable<HoldfastNode['nameClaims']> {
+  /** Claims the name of a part that is about to start, unless its feature does that when it opens its store. */
+  beforeStart(kind: string, name: string): Promise<void> | undefined
+  /** Waits for the claims in flight. */
+  close(): Promise<unknown> | undefined
+}
+
+export interface NameClaimsOptions {
+  driverOf(port: Port): Driver<never> | undefined
+  /** The node's stores of that driver, without encryption. */
+  open(driver: Driver<never>): Promise<Partial<Stores>>
+}
+
+interface Claim {
+  readonly key: string
+  readonly driver: Driver<never>
+  readonly joined: JoinedName
+}
+
+type Opened = Partial<Stores> & { close(): Promise<void> }
+
+const claimedByFeature: readonly string[] = ['queue', 'topic', 'participant']
+
+export function nameClaims(context: DriverContext, options: NameClaimsOptions): NameClaims {
+  const { runtime, namespace, observer } = context
+  const root = namespace.replace(/(?<=.)[:/].*/s, '')
+  const claims = new Map<string, Promise<void>>()
+  const refusals = new Map<string, Error>()
+  /** An owner never changes. */
+  const knownOwners = new Map<string, number>()
+  const borrowed = new Map<Driver<never>, { readonly stores: Promise<Opened>; users: number }>()
+  let isClosed = false
+
+  /** The default file has no driver here, and belongs to one namespace. */
+  function claimOf(kind: string, name: string, own?: Driver<never>): Claim | undefined {
+    if (root === namespace && !/[:/]/.test(name)) return undefined
+    const port = claimPorts.get(kind)
+    const driver = own ?? (port && options.driverOf(port))
+    const joined = driver && joinedName(driver.name, namespace, kind, name)
+    return driver && joined && { key: `${joined.kind}/${joined.text}`, driver, joined }
+  }
+
+  /** Concurrent calls share their connections. */
+  async function withStores<Result>(
+    driver: Driver<never>,
+    work: (stores: Partial<Stores>) => Promise<Result>,
+  ): Promise<Result> {
+    if (isClosed) throw new ClosedError('the node was stopped')
+    const port = Object.hasOwn(driver.offers, 'records') ? 'records' : 'database'
+    if (driver === options.driverOf(port) && (root === namespace || port === 'database'))
+      return work(await options.open(driver))
+    const shared = borrowed.get(driver) ?? {
+      stores: driver.open({
+        runtime,
+        namespace: root,
+        observer: silentObserver,
+        ports: [port],
+      }) as Promise<Opened>,
+      users: 0,
+    }
+    borrowed.set(driver, shared)
+    shared.users += 1
+    try {
+      return await work(await shared.stores)
+    } finally {
+      shared.users -= 1
+      if (shared.users === 0 && borrowed.delete(driver)) await (await shared.stores).close()
+    }
+  }
+
+  /** @returns the other namespace that owns the name. */
+  async function rivalOf(
+    { key, driver, joined }: Claim,
+    method: 'find' | 'claim',
+  ): Promise<string | undefined> {
+    try {
+      const split =
+        knownOwners.get(`${method} ${key}`) ??
+        (await withStores(driver, async ({ records, database }) => {
+          const table = database?.dialect === 'sqlite' ? ownersInTable(database) : undefined
+          return (records ? ownersInRecords(records) : table)?.[method](joined, namespace.length)
+        }))
+      if (split) knownOwners.set(`${method} ${key}`, split)
+      return split && split !== namespace.length ? joined.text.slice(0, split) : undefined
+    } catch (cause) {
+      if (cause instanceof ClosedError) throw cause
+      const reason = errorMessage(cause)
+      if (outcomeOf(cause) !== 'invalid' && !/no such table/.test(reason))
+        throw new UnavailableError(`the owner of "${joined.text}" is unknown: ${reason}`, { cause })
+      // An account that may use only the tables of its features must keep working.
+      observer.event('namespacesNotCompared', errorFields(cause))
+      return undefined
+    }
+  }
+
+  function refuse(
+    { key, joined }: Claim,
+    kind: string,
+    name: string,
+    otherNamespace: string,
+  ): never {
+    const rest = joined.text.slice(otherNamespace.length + 1)
+    const otherName = joined.kind === 'key' ? rest.slice(rest.indexOf(':') + 1) : rest
+    const details = { kind, name, otherNamespace, otherName }
+    const refusal = new ConfigurationError(
+      `the ${kind} "${name}" of the namespace "${namespace}" would share its data with "${otherName}" of the namespace "${otherNamespace}"; give it another name`,
+      { details },
+    )
+    refusals.set(key, refusal)
+    observer.event('namespacesCollided', details)
+    throw refusal
+  }
+
+  const claim: NameClaims['claim'] = (kind, name, driver) => {
+    const wanted = claimOf(kind, name, driver)
+    if (wanted === undefined) return undefined
+    const claiming =
+      claims.get(wanted.key) ??
+      rivalOf(wanted, 'claim').then(
+        (rival) => (rival === undefined ? undefined : refuse(wanted, kind, name, rival)),
+        (error: unknown) => {
+          claims.delete(wanted.key)
+          throw error
+        },
+      )
+    claims.set(wanted.key, claiming)
+    return claiming
+  }
+
+  return {
+    claim,
+    beforeStart: (kind, name) => (claimedByFeature.includes(kind) ? undefined : claim(kind, name)),
+    assert(kind, name, driver) {
+      const key = claimOf(kind, name, driver)?.key
+      if (key === undefined) return
+      if (refusals.has(key)) throw refusals.get(key)
+      if (claims.has(key)) return
+      claim(kind, name, driver)?.catch((error: unknown) => {
+        if (!refusals.has(key) && !isClosed)
+          observer.event('namespacesNotCompared', errorFields(error))
+      })
+    },
+    async isForeign(kind, name) {
+      const wanted = claimOf(kind, name)
+      return wanted !== undefined && (await rivalOf(wanted, 'find')) !== undefined
+    },
+    close() {
+      isClosed = true
+      return borrowed.size === 0 ? undefined : Promise.allSettled(claims.values())
+    },
+  }
+}
