@@ -5,6 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { redis } from '../../src/drivers/redis/index.ts'
 import { type HoldfastNode, holdfast, type RotationReport, reencrypt } from '../../src/index.ts'
 import { job, schedules, workflow } from '../../src/jobs/index.ts'
+import { queue } from '../../src/messaging/index.ts'
 import { engineSuiteWith, redisServer } from '../../src/testing/engines/index.ts'
 import { until } from '../../src/testing/engines/until.ts'
 import { type OwnDatabase, ownMariadb, ownPostgres, ownSqlite } from './databases.ts'
@@ -155,5 +156,32 @@ engineSuite('redis', 'on Redis', () => {
   it(title, async () => {
     await using server = await redisServer()
     await expectRotated({ otherwise: redis(server.url) }, server.url)
+  })
+})
+
+engineSuite('redis', 'queues on Redis', () => {
+  it('SC-5: messages and dead letters need only the new secret', async () => {
+    await using server = await redisServer()
+    const engines = { otherwise: redis(server.url) }
+    await using early = nodeOf(engines, [older])
+    const orders = queue(early, 'orders', { followers: 'park' })
+    orders.consume(() => Promise.reject(new Error('no stock')), { concurrency: 1, attemptsMax: 1 })
+    await early.start()
+    await orders.send('first', { id: 'dead', key: 'k' })
+    await Promise.all(many.map((id) => orders.send(id, { id, delayMs: 600_000 })))
+    await until('one is dead', 60_000, async () => (await orders.stats()).dead === 1)
+    await early.stop()
+
+    await using node = nodeOf(engines, [newer, older])
+    expect((await reencrypt(node, { check: true })).oldSecrets).toBe('needed')
+    expect((await reencrypt(node)).oldSecrets).toBe('unused')
+    await using late = nodeOf(engines, [newer])
+    const { admin } = await late.port('queues')
+    expect(await admin?.find('orders', 'dead')).toMatchObject([
+      {
+        message: { body: expect.stringContaining('first') },
+        reason: expect.stringContaining('no stock'),
+      },
+    ])
   })
 })

@@ -259,18 +259,14 @@ engineSuite('mariadb', 'on MariaDB', () => {
 })
 
 engineSuite('redis', 'on Redis', () => {
-  it('SC-5: jobs and records are rewritten, and messages are counted', async () => {
+  it('SC-5: jobs, records and queues are rewritten, and topics are counted', async () => {
     await using server = await redisServer()
     await using beside = await ownSqlite()
     const own = { ...beside, engines: { ...beside.engines, otherwise: redis(server.url) } }
     await write(own, true)
     await using node = nodeOf(own, [newer, older])
     const report = await reencrypt(node)
-    expect(counts(report, 'remaining')).toEqual({
-      queue: many.length + 1,
-      reason: 1,
-      log: many.length,
-    })
+    expect(counts(report, 'remaining')).toEqual({ log: many.length })
     await using late = nodeOf(own, [newer])
     const { exporting, approval } = features(late, own)
     await late.start()

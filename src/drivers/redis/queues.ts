@@ -36,6 +36,7 @@ import { encodeMessage } from './queue/message.ts'
 import { queueNames } from './queue/names.ts'
 import { cancelledScript, cancelScript, publishScript, queueKeys } from './queue/scripts.ts'
 import { statsScript } from './queue/stats-script.ts'
+import { redisQueueValues } from './queue/stored-values.ts'
 
 export interface RedisQueuesOptions {
   readonly runtime: Runtime
@@ -160,6 +161,7 @@ export function redisQueues(
     },
     inspection: redisQueueInspection(ask),
     admin: redisQueueAdmin(ask, names),
+    storedValues: redisQueueValues(ask, names),
     async close() {
       await inflows.close()
       connection.close()
