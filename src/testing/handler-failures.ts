@@ -1,6 +1,7 @@
 /**
  * Errors of handlers in a simulation. A node catches them and retries, so no check would see them. All are listed in the
- * report. A failed assertion fails the run, and so does a handler that keeps failing without faults and never succeeds.
+ * report. A failed assertion fails the run, and so does a handler that keeps failing without faults and never succeeds,
+ * or that gives up any message or job with a programming error.
  */
 import { levelOf } from '../observability/event-catalogue.ts'
 import type { Fields, Observer } from '../observability/observer.ts'
@@ -14,6 +15,10 @@ interface Handler {
   readonly failedIds: Set<unknown>
   /** What it will be called with again. */
   readonly retriedIds: Set<unknown>
+  /** What it will be called with again after a programming error. A later success is not seen. */
+  readonly suspectIds: Set<unknown>
+  /** The programming error with which it has given something up. */
+  fatalError?: string
   /** A job or workflow: its failure is a stored result, so there is no poison message to allow for. */
   isJob?: boolean
   error: string
@@ -70,7 +75,13 @@ export function handlerFailures(stage: Stage): (mayFail: readonly string[]) => P
   function handlerOf(name: string): Handler {
     const known = handlers.get(name)
     if (known !== undefined) return known
-    const made = { hasSucceeded: false, failedIds: new Set(), retriedIds: new Set(), error: '' }
+    const made = {
+      hasSucceeded: false,
+      failedIds: new Set(),
+      retriedIds: new Set(),
+      suspectIds: new Set(),
+      error: '',
+    }
     handlers.set(name, made)
     return made
   }
@@ -83,12 +94,21 @@ export function handlerFailures(stage: Stage): (mayFail: readonly string[]) => P
     )
 
   async function verify({ timers }: Runtime): Promise<void> {
-    const isRetrying = () => broken().some(([, { retriedIds }]) => retriedIds.size > 0)
+    const isRetrying = () =>
+      broken().some(([, { retriedIds }]) => retriedIds.size > 0) ||
+      [...handlers.values()].some(({ suspectIds }) => suspectIds.size > 0)
     for (let waitedMs = 0; waitedMs < retriesMs && isRetrying(); waitedMs += lookEveryMs)
       await sleep(timers, lookEveryMs)
-    for (const [name, { error }] of broken()) {
+    const neverSucceeded = new Map(broken())
+    for (const [name, { error, fatalError }] of handlers) {
       const advice = `if that is intended, pass { mayFail: ['${name}'] } for its node`
-      stage.fail(`handler of ${name}`, `it never succeeded: ${error}\n${advice}`)
+      if (neverSucceeded.has(name))
+        stage.fail(`handler of ${name}`, `it never succeeded: ${error}\n${advice}`)
+      else if (fatalError !== undefined)
+        stage.fail(
+          `handler of ${name}`,
+          `it failed for some of its inputs: ${fatalError}\n${advice}`,
+        )
     }
   }
 
@@ -99,7 +119,11 @@ export function handlerFailures(stage: Stage): (mayFail: readonly string[]) => P
     if (!stage.healed && stage.core.progress.hasStruck()) return
     handler.failedIds.add(id)
     handler.error = error
-    if (hasCheck || handler.hasSucceeded) return
+    const isBug = bug.test(error)
+    if (isBug && next === 'retry') handler.suspectIds.add(id)
+    else handler.suspectIds.delete(id)
+    if (isBug && next !== 'retry') handler.fatalError = error
+    if (hasCheck || (handler.hasSucceeded && !isBug)) return
     hasCheck = true
     stage.lastChecks.push({ name: 'handlers', machine: 'verify: handlers', verify })
   }

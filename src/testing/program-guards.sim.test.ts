@@ -108,6 +108,10 @@ const broken: Record<string, [Scenario, string]> = {
     'no such service',
   ],
   'an assertion in a handler': [consuming((order) => assert(order === 1, 'not one')), 'not one'],
+  'a handler with a bug for one message': [
+    consuming((order) => void (order === 2 && order.a.b)),
+    'some of its inputs: TypeError',
+  ],
   'a consumer that is never started': [consuming(() => {}, {}, false), 'node.start()'],
   'a topic handler with a bug': [
     (w) =>
@@ -147,6 +151,9 @@ const correct: Record<string, Scenario> = {
   },
   'a handler that succeeds only after the workload has ended': consuming(
     (_, { attempt }) => void (attempt < 5 && boom()),
+  ),
+  'a handler whose TypeError passes with a retry': consuming(
+    (order, { attempt }) => void (attempt < 2 && order.a.b),
   ),
   'a handler that refuses each message': consuming(() => Promise.reject(refuse('sold out'))),
   'a handler that is meant to fail': consuming(boom, { mayFail: ['orders'] }),
