@@ -1,6 +1,7 @@
 /**
  * An archive belongs to one database. Another one is refused by its id. A physical copy has the same id, and so has the
- * database itself after a failover or a restore: what tells the copy is that the original still ships its log.
+ * database itself after a failover or a restore: what tells the copy is that the original still ships its log, or
+ * that its file is still there.
  */
 import { ConfigurationError, CorruptDataError } from '../../errors.ts'
 import type { BackupEngine, SourceIdentity } from '../../ports/data/backup-engine.ts'
@@ -72,6 +73,14 @@ export async function requireOwner(
   const newest = await newestOf(context)
   const owner = owners.at(-1) ?? newest?.source?.id
   if (owner === undefined || owner === context.settings.replaces) return owners
+  const original = newest?.source
+  if (original?.id === id && (await context.engine.isCopyOf?.(original))) {
+    throw new ConfigurationError(
+      `${context.archive.location} holds the backup "${context.settings.name}" of ${original.path}, and this database is a copy of that file. ` +
+        `Give the copy its own backup name. If it is the successor, move the old file away or pass replaces: '${owner}'`,
+      { details: { owner, source: id } },
+    )
+  }
   if (owner === id && (await relationTo(context, newest)) !== 'behind') return owners
   throw foreign(context, owner, id)
 }

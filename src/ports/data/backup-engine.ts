@@ -39,6 +39,8 @@ export interface BackupEngine {
    * generation. `behind`: it has never reached the position. `apart`: neither.
    */
   relationTo?(generation: number, position: string): Promise<'feeds' | 'behind' | 'apart'>
+  /** Whether that database, which has the id of this one, still exists beside it, and no restore has made this one. */
+  isCopyOf?(original: SourceIdentity): Promise<boolean>
   /** Keeps the log from now on, for a new generation. */
   begin(generation: number): Promise<LogFollower>
   /** @returns `undefined` if the database no longer has the log behind `position`. */
@@ -67,6 +69,8 @@ export interface SourceIdentity {
   readonly id: string
   /** Tells a database from its copies. It also changes with a failover or a restore. */
   readonly branch: string
+  /** Of a database that is a file. */
+  readonly path?: string
 }
 
 /** Waits until the archive has this moment. Default: one after all commits that have returned. */

@@ -43,7 +43,17 @@ export function sqliteBackup(
         const id = await withReader(path, undefined, (call) => call('identify', mayCreate))
         known = { file, id: `sqlite:${id ?? path}` }
       }
-      return { id: known.id, branch }
+      return { id: known.id, branch, path }
+    },
+    async isCopyOf(original) {
+      if (original.path === undefined) return false
+      const path = await realPath()
+      const [own, other] = await Promise.all(
+        [path, original.path].map((one) => stat(one, { bigint: true }).catch(() => undefined)),
+      )
+      if (!own || !other || !original.branch.endsWith(`/${other.ino}`)) return false
+      if (own.dev === other.dev && own.ino === other.ino) return false
+      return !(await withReader(path, undefined, (call) => call('isRestored')))
     },
     identityAt: () => undefined,
     compare: async (archived, signal) =>
@@ -61,7 +71,10 @@ export function sqliteBackup(
     release: async () => {},
     async restore(recovery, path) {
       const target = path ?? source
-      if (typeof target === 'string') return restoreFile(recovery, target)
+      if (typeof target === 'string')
+        return restoreFile(recovery, target, (staged) =>
+          withReader(staged, recovery.signal, (call) => call('markRestored')),
+        )
       throw new InvalidArgumentError('into is an open connection; expected the path of a new file')
     },
     drill: (recovery) =>

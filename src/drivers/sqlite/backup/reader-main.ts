@@ -4,7 +4,7 @@
  */
 
 import { randomUUID } from 'node:crypto'
-import { openSync } from 'node:fs'
+import { openSync, statSync } from 'node:fs'
 import process from 'node:process'
 import { errorText } from '../../../errors/describe-error.ts'
 import { ConfigurationError, CorruptDataError, isHoldfastError } from '../../../errors.ts'
@@ -34,6 +34,9 @@ export interface ReaderCalls extends Following {
   checkIntegrity(): void
   /** The id that the file holds. With `mayCreate`, it gets one if it has none. */
   identify(mayCreate: boolean): string | undefined
+  /** Notes the inode of a restored file in it, so that the note does not hold for a copy. */
+  markRestored(): void
+  isRestored(): boolean
   /** Begins a snapshot, and keeps writers out for so long. @returns the times between which it was the latest state. */
   snapshot(quietMs: number): { readonly fromMs: number; readonly untilMs: number }
   /** Of the snapshot, if there is one. */
@@ -50,6 +53,8 @@ const calls: Partial<ReaderCalls> = {
   follow,
   checkIntegrity,
   identify,
+  markRestored,
+  isRestored,
   snapshot,
   digests: () => tableDigests(frozen ?? connect()),
 }
@@ -97,7 +102,7 @@ function identify(mayCreate: boolean): string | undefined {
   const first = (sql: string) => database.prepare(sql).run([]).rows[0]
   const read = () =>
     first(`SELECT 1 FROM sqlite_master WHERE name = 'holdfast_backup_source'`) &&
-    first('SELECT id FROM holdfast_backup_source')?.id
+    first('SELECT id FROM holdfast_backup_source WHERE one = 1')?.id
   if (!read() && mayCreate) {
     database.exec(`BEGIN IMMEDIATE;
       CREATE TABLE IF NOT EXISTS holdfast_backup_source (one INTEGER PRIMARY KEY, id TEXT NOT NULL);
@@ -106,6 +111,24 @@ function identify(mayCreate: boolean): string | undefined {
   }
   const id = read()
   return id ? String(id) : undefined
+}
+
+const restoreMark = (): string => `restored/${statSync(path, { bigint: true }).ino}`
+
+function markRestored(): void {
+  try {
+    connect().exec(`PRAGMA synchronous = FULL;
+      REPLACE INTO holdfast_backup_source VALUES (2, '${restoreMark()}');
+      PRAGMA wal_checkpoint(TRUNCATE)`)
+  } catch (error) {
+    // A file without an id needs no note, and a damaged database must still be restorable.
+    if (!/no such table|malformed|not a database/.test((error as Error).message)) throw error
+  }
+}
+
+function isRestored(): boolean {
+  const { rows } = connect().prepare('SELECT id FROM holdfast_backup_source WHERE one = 2').run([])
+  return rows[0]?.id === restoreMark()
 }
 
 function snapshot(quietMs: number): ReturnType<ReaderCalls['snapshot']> {

@@ -21,7 +21,11 @@ function unsampled(afterMs: number, beforeMs: number): Error {
 }
 
 /** The file appears whole or not at all. @returns the moment reached. */
-export async function restoreFile(recovery: Recovery, path: string): Promise<number> {
+export async function restoreFile(
+  recovery: Recovery,
+  path: string,
+  finish?: (staged: string) => Promise<void>,
+): Promise<number> {
   // SQLite would apply an old log to the new file.
   const existing = ['', '-wal', '-journal'].map((end) => path + end).find(existsSync)
   if (existing !== undefined) {
@@ -30,6 +34,7 @@ export async function restoreFile(recovery: Recovery, path: string): Promise<num
   return inScratchFolder(dirname(path), async (folder) => {
     const staged = join(folder, 'restored.db')
     const reachedMs = await replay(recovery, staged)
+    await finish?.(staged)
     await link(staged, path)
     await syncFolder(dirname(path))
     return reachedMs
