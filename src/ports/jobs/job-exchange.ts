@@ -39,7 +39,7 @@ export interface ExchangeResult {
   readonly taken: readonly StoredJob[]
   /** With `tends`. */
   readonly unreported: readonly StoredJob[]
-  /** With `tends`, and before `take`: when the next job that is not `waiting` is due, 0 if one is due already. Absent if none ever is. */
+  /** With `tends`, and before `take`: when the next job that is not `waiting` is due, 0 if one is due already. Absent if none ever is. For a busy name it may be earlier. */
   readonly nextInMs?: number | undefined
   /** With `tends`: a limit on one call has left `delayed` jobs that are due, so not all groups with work are visible yet. */
   readonly hasMoreDue?: boolean | undefined

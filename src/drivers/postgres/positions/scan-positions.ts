@@ -6,7 +6,7 @@ import type { WatchHorizon } from './horizon.ts'
 
 /** The positions of one statement. */
 export interface Scan {
-  /** The argument `p_scan` of the function that locates the rows of this job name or queue. `quietMs` is the time since its last scan. */
+  /** The argument `p_scan` of the function that locates the rows of this job name or queue. */
   argumentFor(key: string): object
   /** Call it only after the commit, with what that function returned. */
   remember(key: string, position: unknown): void
@@ -21,11 +21,18 @@ export type BeginScan = () => Scan | undefined
  */
 const lifetime = { minMs: 10_000, maxMs: 60_000, share: 0.01 } as const
 
+/** A key is busy if it has been scanned so often, and last within this time. */
+const busy = { scans: 32, withinMs: 200 } as const
+
+interface Entry {
+  position: unknown
+  scans: number
+  usedAtMs: number
+  readonly expiresAtMs: number
+}
+
 export function scanPositions(watch: WatchHorizon, clock: Clock): BeginScan {
-  const known = new Map<
-    string,
-    { position: unknown; usedAtMs: number; readonly expiresAtMs: number }
-  >()
+  const known = new Map<string, Entry>()
   return () => {
     const horizon = watch()
     if (horizon === undefined) {
@@ -39,9 +46,9 @@ export function scanPositions(watch: WatchHorizon, clock: Clock): BeginScan {
         const entry = known.get(key)
         if (entry === undefined || entry.expiresAtMs <= beganMs) return horizon
         used.set(key, entry)
-        const quietMs = Math.round(beganMs - entry.usedAtMs)
+        const isBusy = ++entry.scans >= busy.scans && beganMs - entry.usedAtMs < busy.withinMs
         entry.usedAtMs = beganMs
-        return { ...horizon, position: entry.position, quietMs }
+        return { ...horizon, position: entry.position, isBusy }
       },
       remember(key, position) {
         const entry = used.get(key)
@@ -49,7 +56,8 @@ export function scanPositions(watch: WatchHorizon, clock: Clock): BeginScan {
         else {
           const earnedMs = (clock.monotonicMs() - beganMs) / lifetime.share
           const forMs = Math.min(lifetime.maxMs, Math.max(lifetime.minMs, earnedMs))
-          known.set(key, { position, usedAtMs: beganMs, expiresAtMs: beganMs + forMs })
+          const scans = known.get(key)?.scans ?? 0
+          known.set(key, { position, scans, usedAtMs: beganMs, expiresAtMs: beganMs + forMs })
         }
       },
     }

@@ -21,8 +21,7 @@ const firstDues = `array(
  * A lease that has ended leaves an index entry in the future. While those are kept, the search for the next due time of a busy name
  * stops early, and its worker asks again then.
  */
-const searchedUntil = `case when p_scans is null then ${neverMs}
-      else p_now + greatest(250, least(5000, 20 * (p_scans -> scope ->> 'quietMs')::bigint)) end`
+const searchedUntil = `case when p_scans -> scope ->> 'isBusy' = 'true' then p_now + 250 else ${neverMs} end`
 
 const isDue = `key = any(array(${dueJobs('key', 'p_now and due >= v_due')}))`
 
