@@ -34,6 +34,19 @@ it(
   }),
 )
 
+it(
+  'does not read a run again that has ended in this process',
+  withWorkflows(async ({ node, pass }) => {
+    const made = workflow(node, 'w', {}, (_, flow) => flow.step('a', () => pass(200)))
+    const ending = made.run(null)
+    await pass(100)
+    const get = vi.spyOn(await node.port('jobs'), 'get')
+    await ending
+    await pass(100)
+    expect(get).not.toHaveBeenCalled()
+  }),
+)
+
 it('has a span for each execution, in the trace of begin, and one for each attempt', async () => {
   const traceparent = `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01`
   const spans = []

@@ -26,8 +26,8 @@ export interface Observation {
 export interface Waiters {
   /** @returns stops. */
   observe(store: JobStore, id: string, observation: Observation): () => void
-  /** This process has just added the observed job. */
-  onAdded(observation: Observation): void
+  /** This process is about to add the observed job. @returns call it when that is stored. */
+  beforeAdd(observation: Observation): () => void
   /** Reads the observed jobs soon. */
   pollSoon(): void
   /** A worker of this process holds the job, and will publish its changes. @returns ends that. */
@@ -37,7 +37,7 @@ export interface Waiters {
 
 const pollMaxMs = 500
 /** The time that a worker of this process gets to take a new job, which then needs no read. */
-const localTakeMs = 3
+const localTakeMs = (roundTripMs: number): number => Math.min(50, 2 + 3 * roundTripMs)
 const backoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
 
 export function waitersOf(
@@ -59,6 +59,8 @@ export function waitersOf(
   let isWatching = false
   /** Whether a worker of this process ended the last observed job, and so will probably take the next. */
   let wasEndedHere = false
+  /** Monotonic: the earliest `readFromMs` of the jobs that the last read has left out. */
+  let dueAtMs = Number.POSITIVE_INFINITY
 
   const deliver = (id: string, job: Seen | undefined, among = byId.get(id) ?? []): void => {
     for (const one of [...among]) if (byId.get(id)?.has(one)) one.seen(job)
@@ -66,12 +68,13 @@ export function waitersOf(
 
   async function readAll(store: JobStore): Promise<void> {
     const nowMs = clock.monotonicMs()
+    dueAtMs = Number.POSITIVE_INFINITY
     const wanted: (readonly [string, Set<Observation>])[] = []
     for (const [id, all] of byId) {
       const stored = held.has(id) ? [] : [...all].filter(({ isStored }) => isStored)
       if (stored.some(({ readFromMs = nowMs }) => readFromMs <= nowMs))
         wanted.push([id, new Set(stored)])
-      else if (stored.length > 0) wake.notify()
+      else for (const { readFromMs = nowMs } of stored) dueAtMs = Math.min(dueAtMs, readFromMs)
     }
     while (wanted.length > 0) {
       const page = wanted.splice(0, size.current)
@@ -93,7 +96,8 @@ export function waitersOf(
     const retry = { outage: reading, signal, backoff, stream: 'job-waiters' }
     try {
       for (;;) {
-        await wake.wait({ timeoutMs: Math.min(pollMaxMs, store.pollMs), signal })
+        const dueInMs = Math.max(0, Math.ceil(dueAtMs - clock.monotonicMs()))
+        await wake.wait({ timeoutMs: Math.min(pollMaxMs, store.pollMs, dueInMs), signal })
         if (byId.size === 0) return
         const beganMs = clock.monotonicMs()
         await retryUntilDone(runtime, retry, () => readAll(store))
@@ -125,10 +129,14 @@ export function waitersOf(
         if (byId.size === 0) wake.notify() // so that the poll does not keep the process alive
       }
     },
-    onAdded(observation) {
-      observation.isStored = true
-      if (wasEndedHere) observation.readFromMs = clock.monotonicMs() + localTakeMs
-      wake.notify()
+    beforeAdd(observation) {
+      const sentAtMs = clock.monotonicMs()
+      return () => {
+        const nowMs = clock.monotonicMs()
+        observation.isStored = true
+        if (wasEndedHere) observation.readFromMs = nowMs + localTakeMs(nowMs - sentAtMs)
+        wake.notify()
+      }
     },
     pollSoon: wake.notify,
     hold(id) {
@@ -145,7 +153,11 @@ export function waitersOf(
     },
     publish(job) {
       if (!byId.has(job.id)) return
-      wasEndedHere ||= hasEnded(job.status)
+      if (hasEnded(job.status)) {
+        wasEndedHere = true
+        // The end of the lease wakes the loop, which can run before these callers stop observing.
+        for (const one of byId.get(job.id) ?? []) one.readFromMs = Number.POSITIVE_INFINITY
+      }
       overtaken?.add(job.id)
       deliver(job.id, job)
     },

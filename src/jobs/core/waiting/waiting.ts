@@ -168,6 +168,7 @@ export async function run(
   // Observed first: a worker of this process may end the job before `add` is answered.
   const own = watched(plan, await plan.open(), job.id, options?.signal)
   try {
+    const onAdded = plan.waiters.beforeAdd(own.observation)
     const { id, isNew } = await plan.add(job)
     if (isNew) {
       own.observation.seen({
@@ -177,7 +178,7 @@ export async function run(
         progress: undefined,
         result: undefined,
       })
-      plan.waiters.onAdded(own.observation)
+      onAdded()
     }
     const ending = isNew ? endOf(plan, own) : wait(plan, id, options, plan.getExpired)
     return await ending.catch((error: unknown) => {
