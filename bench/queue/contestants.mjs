@@ -170,6 +170,31 @@ function bareTable(path) {
   }
 }
 
+/** The least that a drain can cost: one statement deletes the last batch and claims the next. It has no leases, retries or keys. */
+async function barePostgres({ url }) {
+  const pool = poolOf(await withoutSync(url))
+  await pool.query(`create table bare (id bigserial primary key, is_taken boolean not null default false, body text);
+    create index on bare (id) where not is_taken`)
+  const exchange = `with done as (delete from bare where id = any($1))
+    update bare set is_taken = true where ctid = any(array(
+      select ctid from bare where not is_taken order by id limit 500 for update skip locked)) returning id, body`
+  return {
+    sendAll: (ids) =>
+      pool.query('insert into bare (body) select unnest($1::text[])', [
+        ids.map((id) => JSON.stringify({ id, body })),
+      ]),
+    consume(handled) {
+      async function drain(done) {
+        const { rows } = await pool.query(exchange, [done])
+        for (const row of rows) handled(JSON.parse(row.body).id)
+        if (rows.length > 0) await drain(rows.map(({ id }) => id))
+      }
+      const drained = drain([])
+      return () => drained
+    },
+  }
+}
+
 export const contestantsOn = (servers, folder) => ({
   Redis: () => ours(redis(new Redis(servers.redis.url, { lazyConnect: true }))),
   Postgres: () => ours(postgres(poolOf(servers.postgres.url))),
@@ -184,6 +209,7 @@ export const contestantsOn = (servers, folder) => ({
     return bullmq(at(url), at(await withoutSync(url)), peer('bullmq').createPostgresBackend)
   },
   'graphile-worker': () => graphileWorker(servers.postgres),
+  'bare Postgres with prefetch': () => barePostgres(servers.postgres),
   'pg-boss': () => pgBoss(servers.postgres),
   'a bare table': () => bareTable(join(folder, 'floor.db')),
 })

@@ -61,6 +61,7 @@ const measures = [
       ['Redis with prefetch', 'BullMQ'],
       ['Postgres', 'graphile-worker'],
       ['Postgres with prefetch', 'graphile-worker'],
+      ['bare Postgres with prefetch', 'graphile-worker'],
     ],
   },
   {
