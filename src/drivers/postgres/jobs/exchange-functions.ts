@@ -174,7 +174,9 @@ begin
   if p_writes is not null then v_written := holdfast_job_write_batch(p_writes, p_count, p_routes, p_waits, v_now); end if;
   if p_scans is not null then v_positions := holdfast_job_locate_all(p_scans, null); end if;
   if p_maintained is not null then
-    v_outcome := holdfast_job_maintain(p_maintained, v_now, p_scans, v_positions);
+    if p_scans is null then v_outcome := holdfast_job_maintain(p_maintained, v_now, null, null);
+    else v_outcome := holdfast_job_maintain_from(p_maintained, v_now, p_scans, v_positions);
+    end if;
     v_maintained := v_outcome.o_results;
     v_positions := v_outcome.p_positions;
   end if;

@@ -9,19 +9,30 @@ import { readJobColumns } from '../read-functions.ts'
 import { lockTimeouts, nowMs } from '../tables.ts'
 import { dueFloor } from './position-functions.ts'
 
-const states = "array['reporting', 'delayed', 'running', 'ended']"
-
-/** The earliest due time in each of the `states`. */
-const firstDues = `array(
-      select (select due from holdfast_job where scope || state = name.scope || each.wanted
-        and due between ${dueFloor('p_positions -> name.scope', 'each.wanted')} and name.until order by due limit 1)
-      from (select unnest(${states}) as wanted) each)`
+const states = ['reporting', 'delayed', 'running', 'ended']
 
 /**
  * A lease that has ended leaves an index entry in the future. While those are kept, the search for the next due time of a busy name
  * stops early, and its worker asks again then.
  */
-const searchedUntil = `case when p_scans -> scope ->> 'isBusy' = 'true' then p_now + 250 else ${neverMs} end`
+const searchedUntil = `case when p_scans -> name.scope ->> 'isBusy' = 'true' then p_now + 250 else ${neverMs} end`
+
+interface DueSearch {
+  readonly name: string
+  readonly until: string
+  range(state: string): string
+}
+
+const fromFront: DueSearch = { name: 'holdfast_job_maintain', until: `${neverMs}`, range: () => '' }
+const fromPositions: DueSearch = {
+  name: 'holdfast_job_maintain_from',
+  until: searchedUntil,
+  range: (state) =>
+    `and due between ${dueFloor('p_positions -> name.scope', `'${state}'`)} and ${searchedUntil}`,
+}
+
+const firstDue = (state: string, range: string): string => `
+      (select due from holdfast_job where scope || state = name.scope || '${state}' ${range} order by due limit 1)`
 
 const isDue = `key = any(array(${dueJobs('key', 'p_now and due >= v_due')}))`
 
@@ -48,7 +59,7 @@ declare
   v_linger bigint := 0;
 begin
   for place in 1..4 loop
-    v_state := (${states})[place];
+    v_state := ('{${states.join()}}'::text[])[place];
     v_due := p_dues[place];
     if v_state = 'ended' and v_due <= p_now then v_linger := ${lingerOf('p_scope')}; end if;
     if v_due + v_linger <= p_now then
@@ -77,8 +88,8 @@ end $maintain_one$;
 const maintenanceMs = 100
 
 /** Returns `[next due time, unreported jobs, has more due]` for each name. Only names with something due are changed. */
-const maintainFunction = `
-create or replace function holdfast_job_maintain(p_scopes text[], p_now bigint, p_scans jsonb, inout p_positions jsonb, out o_results json)
+const maintainFunction = ({ name, until, range }: DueSearch): string => `
+create or replace function ${name}(p_scopes text[], p_now bigint, p_scans jsonb, inout p_positions jsonb, out o_results json)
 language plpgsql set lock_timeout = ${lockTimeouts.row} as $maintain$
 declare
   v_results json[] := '{}';
@@ -88,9 +99,9 @@ declare
   one record;
 begin
   for one in
-    select name.scope, name.until, ${firstDues} as dues,
+    select name.scope, ${until} as until, array[${states.map((state) => firstDue(state, range(state))).join()}] as dues,
       (select expires from holdfast_job_rate r where r.scope = name.scope order by expires limit 1) as expires
-    from (select scope, ${searchedUntil} as until from unnest(p_scopes) as given (scope) offset 0) name
+    from unnest(p_scopes) as name (scope)
   loop
     v_done := null;
     v_due := least(one.until, one.dues[1], one.dues[2], one.dues[3], one.dues[4]);
@@ -117,10 +128,11 @@ begin
         v_more := found;
       end if;
     end if;
-    v_results := v_results || json_build_array(v_due, v_done -> 0, v_more);
+    v_results := array_append(v_results, json_build_array(nullif(v_due, ${neverMs}), v_done -> 0, v_more));
   end loop;
   o_results := array_to_json(v_results);
 end $maintain$;
 `
 
-export const maintenanceFunctions: string = maintainOneFunction + maintainFunction
+export const maintenanceFunctions: string =
+  maintainOneFunction + maintainFunction(fromFront) + maintainFunction(fromPositions)
