@@ -17,6 +17,7 @@ import {
   type StoredStatus,
 } from '../../../ports/jobs/stored-job.ts'
 import { repeatKeyOf, stateListFor } from '../../shared/jobs/write-rules.ts'
+import { isPlainCompletion, isPlainJob } from './plain-jobs.ts'
 
 /** Makes a large text an argument of its own. @returns its index in ARGV. */
 export type AddArgument = (text: string) => number
@@ -40,6 +41,14 @@ export function addRequestOf(
   jobs: readonly NewJob[],
   argument: AddArgument,
 ): unknown {
+  if (jobs.every(isPlainJob)) {
+    let last = 0
+    for (const { input, meta } of jobs) {
+      argument(input)
+      last = argument(meta)
+    }
+    return [channel, jobs.map(({ id }) => id), last - 2 * jobs.length + 1]
+  }
   const tuples = jobs.map((job) => {
     const { debounce, entry, tags, dueAtMs, unique } = job
     const index = argument(job.input)
@@ -93,6 +102,7 @@ export function exchangeRequestOf(
 function writeOf(write: JobWrite, argument: AddArgument): object {
   const { id, lease, receipt, seen, clears, attempt, entries, output, tags, progress, move } = write
   const end = move?.to === 'end' ? move : undefined
+  if (end && isPlainCompletion(write)) return [id, lease, receipt, end.inMs, argument(end.result)]
   const change = move?.to === 'reschedule' ? move : undefined
   return {
     id,
@@ -168,6 +178,7 @@ function surveyResultOf(text: string, nowMs: number): SurveyResult {
 }
 
 function writeResultOf(text: string): WriteResult {
+  if (text === 'completed') return { outcome: 'applied', state: 'ended', status: text, entries: 0 }
   const [outcome, state, status, entries] = text.split(' ')
   return (
     outcome === 'absent' ? { outcome } : { outcome, state, status, entries: Number(entries) }

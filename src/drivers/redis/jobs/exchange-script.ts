@@ -5,7 +5,8 @@
 import { reportWithinMs, takeLengthMax, tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import { whenFull } from '../server/when-full.ts'
-import { expiry, forEachName, prelude, sequenceLimit } from './prelude.ts'
+import { completePlain, leasePlain } from './plain-jobs.ts'
+import { expiry, forEachName, inlineFields, prelude, sequenceLimit } from './prelude.ts'
 
 /** Reads the hash `name` at most once in a name's turn. */
 const nameFields = `
@@ -39,7 +40,7 @@ local function reschedule(w, job)
   local id, due = w.id, w.at or (w.ms and now + w.ms)
   if w.priority then
     job[PRIORITY], job[ORDER] = w.priority, orderOf(w.priority, tonumber(job[ORDER]) % ${sequenceLimit})
-    if job[STATE] == 'waiting' then put('ready:' .. job[GROUP], id, job[ORDER]) end
+    if job[STATE] == 'waiting' then put('ready:' .. job[GROUP], id, job[ORDER]) markGroup(job[GROUP], 'grown') end
   end
   if due and due > now then move(id, job, 'delayed', whole(math.min(${neverMs}, due)))
   elseif due and job[STATE] == 'delayed' then move(id, job, 'waiting', nowText) end
@@ -82,16 +83,23 @@ local function apply(w, job, hints)
   if w.result then call('HSET', key, 'r', encode(job), 'result', ARGV[w.result]) else call('HSET', key, 'r', encode(job)) end
   if w.progress then call('HSET', key, 'progress', ARGV[w.progress]) end
 end
+local function writeOne(w, hints)
+  local key = base .. 'job:' .. (w[1] or w.id)
+  local text = call('HGET', key, 'r')
+  if not text then return 'absent' end
+  if w[1] then
+    if completePlain(key, text, w[1], w[2], w[3], w[4], ARGV[w[5]]) then hints.changed = true return 'completed' end
+    w = { id = w[1], lease = w[2], receipt = w[3], ms = w[4], result = w[5], move = 'end', ending = 'completed', states = 'running' }
+  end
+  local job = decode(text)
+  if isExpired(job) then return 'absent' end
+  local outcome = outcomeOf(w, job)
+  if outcome == 'applied' and not w.probe then apply(w, job, hints) end
+  return format('%s %s %s %d', outcome, job[STATE], job[STATUS], job[ENTRIES])
+end
 local function write(writes, channel)
   local written, hints = {}, {}
-  for place, w in ipairs(writes) do
-    local job = read(w.id)
-    if not job or isExpired(job) then written[place] = 'absent' else
-      local outcome = outcomeOf(w, job)
-      if outcome == 'applied' and not w.probe then apply(w, job, hints) end
-      written[place] = outcome .. ' ' .. job[STATE] .. ' ' .. job[STATUS] .. ' ' .. job[ENTRIES]
-    end
-  end
+  for place = 1, #writes do written[place] = writeOne(writes[place], hints) end
   for kind in pairs(hints) do hint(channel, kind) end
   return table.concat(written, ',')
 end
@@ -108,7 +116,6 @@ local function firstDue(state)
   return tonumber(call('ZRANGE', base .. 'due:' .. state, '0', '0', 'WITHSCORES')[2]) or ${neverMs}
 end
 local function changeDue(state, unreported)
-  isBuffered = true
   for _, id in ipairs(call('ZRANGEBYSCORE', base .. 'due:' .. state, '-inf', nowText, 'LIMIT', '0', '${tendedMax}')) do
     local job = read(id)
     maintained = maintained + 1
@@ -191,6 +198,16 @@ local function sharesOf(take, nameKey)
   call('HSET', nameKey, 'gate', name.gate, 'rate', name.rate)
   return take.shares
 end
+-- Returns the new row, since when the job was ready, and its attempt if the row does not count that.
+local function leaseOne(id, job, take, due)
+  local readyAt, attempt, uncounted = job[DUE], job[ATTEMPT], nil
+  move(id, job, 'running', due)
+  if not job[PINNED] then label(id, job, 'running') end
+  job[LEASE], job[PINNED] = take.lease, job[PINNED] or take.pins
+  if attempt < (take.countedAttemptsMax or math.huge) then job[ATTEMPT] = attempt + 1 else uncounted = attempt + 1 end
+  if job[STARTED] == '' then job[STARTED] = nowText end
+  return encode(job), readyAt, uncounted
+end
 local function lease(take, nameKey)
   if takenLength >= ${takeLengthMax} then return {}, 1 end
   if next(groups) then flush() end
@@ -198,26 +215,23 @@ local function lease(take, nameKey)
   for place, share in ipairs(shares) do
     offers[place] = share.count == 0 and {} or call('ZRANGE', base .. 'ready:' .. share.group, '0', whole(share.count - 1))
     turns = math.max(turns, #offers[place])
-    isBuffered = isBuffered or turns > 2 or place > 2
     if share.rate then call('HSET', base .. 'rates', share.group, share.rate) put('rate-ends', share.group, whole(now + take.rateMs)) end
   end
+  local due = whole(now + take.ttlMs)
+  local leaseJson = turns > 0 and not take.pins and take.countedAttemptsMax ~= 0 and encode(take.lease)
   for turn = 1, turns do
     for place, ids in ipairs(offers) do
       local id = ids[turn]
       if id and takenLength >= ${takeLengthMax} then return taken, 1 end
-      local fields = id and shown(id)
-      if fields then
-        local job = decode(fields[2])
-        local attempt = job[ATTEMPT]
-        fields[7] = job[DUE]
-        move(id, job, 'running', whole(now + take.ttlMs))
-        if not job[PINNED] then label(id, job, 'running') end
-        job[LEASE], job[PINNED] = take.lease, job[PINNED] or take.pins
-        if attempt < (take.countedAttemptsMax or math.huge) then job[ATTEMPT] = attempt + 1 else fields[8] = attempt + 1 end
-        if job[STARTED] == '' then job[STARTED] = nowText end
-        fields[2] = encode(job)
-        call('HSET', base .. 'job:' .. id, 'r', fields[2])
-        taken[#taken + 1], takenLength = fields, takenLength + #fields[3]
+      local key = id and base .. 'job:' .. id
+      local fields = id and call('HMGET', key, 'r', 'input', 'meta', 'progress', 'result')
+      if fields and fields[1] then
+        local text, readyAt, uncounted
+        if leaseJson then text, readyAt = leasePlain(id, fields[1], leaseJson, due) end
+        if not text then text, readyAt, uncounted = leaseOne(id, decode(fields[1]), take, due) end
+        call('HSET', key, 'r', text)
+        taken[#taken + 1] = { id, text, fields[2], fields[3], fields[4], fields[5], readyAt, uncounted }
+        takenLength = takenLength + #fields[2]
       elseif id then
         -- Its key was evicted or deleted by hand.
         put('ready:' .. shares[place].group, id, false) put('due:waiting', id, false) put('at:waiting', id, false)
@@ -248,10 +262,10 @@ local function survey(asked)
 end
 `
 
-export const exchangeScript: string =
-  whenFull(`${prelude}${expiry}${nameFields}${write}${maintain}${take}${survey}
+export const exchangeScript: string = whenFull(
+  inlineFields(`${prelude}${expiry}${nameFields}${completePlain}${leasePlain}${write}${maintain}${take}${survey}
 local function forName(request, nameKey)
-  isBuffered, cachedName = request.writes and #request.writes > 2, nil
+  cachedName = nil
   local written = request.writes and write(request.writes, request.channel) or ''
   local maintenance = request.tends and maintain(request.sweepsTags, nameKey) or false
   local taken, isTruncated = {}, 0
@@ -259,4 +273,5 @@ local function forName(request, nameKey)
   flush()
   return { written, taken, isTruncated, maintenance, request.survey and survey(request.survey) or false }
 end
-${forEachName}`)
+${forEachName}`),
+)

@@ -75,9 +75,50 @@ engineSuiteWith(describe, { controlled: true })('redis', 'jobs in Redis', () => 
       await exchange({ writes: [{ id: 'plain0', lease: 'L', move: end(0) }], tends: true })
     })
     expect(commands.filter(([, key]) => key === 'job:plain0').map(([name]) => name)).toEqual([
-      ...['HGET', 'HSET', 'HMGET', 'HSET', 'HGET', 'HSET', 'HGET', 'DEL'],
+      ...['EXISTS', 'HSET', 'HMGET', 'HSET', 'HGET', 'HSET', 'HGET', 'DEL'],
     ])
     expect(commands.filter(([, key]) => key.includes('tag'))).toEqual([])
+  })
+
+  test('the fast paths of a plain job store what the general code stores', async () => {
+    async function statesOf(isPlain: boolean) {
+      const { admin, store, exchange, keys } = await open()
+      const states: unknown[] = []
+      async function dump(result: unknown) {
+        states.push(result)
+        for (const key of await keys()) {
+          const isHash = (await admin.type(key)) === 'hash'
+          const value = isHash
+            ? await admin.hgetall(key)
+            : await admin.zrange(key, 0, '-1', 'WITHSCORES')
+          states.push(key, Object.entries(value).sort())
+        }
+      }
+      // Each of these changes nothing, except that the general code runs.
+      const [ofJob, ofWrite] = isPlain ? [{}, {}] : [{ tags: {} }, { seen: 0 }]
+      const jobs = ['a', 'b"/é', 'c'].map((id) => ({ ...plain, id, input: id, ...ofJob }))
+      await dump(await store.add('a', jobs.slice(0, 2)))
+      await dump(await store.add('a', jobs))
+      for (const key of isPlain ? [] : (await keys()).filter((one) => one.includes('}:job:')))
+        await admin.hset(key, 'r', ` ${await admin.hget(key, 'r')}`)
+      await dump(await exchange({ take }))
+      const writes = jobs.map(({ id }) => {
+        const lease = id === 'c' ? 'lost' : 'L'
+        return { id, lease, receipt: '1:"/', move: end(1_200_000), ...ofWrite }
+      })
+      await dump(await exchange({ writes: [...writes, ...writes, { ...writes[0], id: 'none' }] }))
+      const inTenMinutes = (time) => Math.round((Number(time) - Date.now()) / 600_000)
+      return JSON.stringify(states, null, 1).replace(/\b\d{13}\b/g, inTenMinutes)
+    }
+    expect(await statesOf(true)).toBe(await statesOf(false))
+  })
+
+  test('a take sees a priority that the same exchange has changed', async () => {
+    const { add, exchange } = await open()
+    await add('', 4)
+    const writes = ['1', '2', '3'].map((id) => ({ id, move: { to: 'reschedule', priority: +id } }))
+    const { taken } = await exchange({ writes, take })
+    expect(taken.map(({ id }) => id)).toEqual(['3', '2', '1', '0'])
   })
 
   test('an idle poll reads the due sets, the name and the groups once each', async () => {

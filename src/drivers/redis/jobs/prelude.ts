@@ -22,7 +22,8 @@
  * tags and the output in it. It updates neither `tags` nor `expired:STATUS`, so `tags` has no status or time, and readers verify the
  * members of both.
  *
- * Changes of sorted sets are collected, and sent as one command for each key. For a single job that costs more than it saves.
+ * Consecutive additions to a sorted set, or removals from it, are sent as one command. A script calls `flush` before it reads a set
+ * that it has changed.
  */
 import { lingerMs } from '../../../ports/jobs/job-admin.ts'
 
@@ -54,6 +55,13 @@ const places = rowFields
   .map((field, index) => `local ${field.toUpperCase()} = ${index + 1}`)
   .join('\n')
 
+/** Replaces the names of fields by numbers. Redis creates a script's functions at each call, and each name that one uses adds to that. */
+export const inlineFields = (script: string): string =>
+  rowFields.reduce(
+    (text, field, index) => text.replaceAll(`[${field.toUpperCase()}]`, `[${index + 1}]`),
+    script,
+  )
+
 export const prelude: string = `
 local call, decode, encode, format = redis.call, cjson.decode, cjson.encode, string.format
 local base = string.sub(KEYS[1], 1, -5)
@@ -61,23 +69,32 @@ ${places}
 local time = call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 local texts = {}
+-- Formatting a float is slow, and %d has only 32 bits on some servers.
+local function digits(number)
+  if number < 1e9 then return format('%d', number) end
+  local low = math.fmod(number, 1e9)
+  return format('%d%09d', (number - low) / 1e9, low)
+end
 local function whole(number)
-  local text = texts[number] or format('%.0f', number)
-  texts[number] = text
+  local text = texts[number]
+  if not text then text = digits(number) texts[number] = text end
   return text
 end
-local nowText = whole(now)
+local nowText = digits(now)
 
-local sets, busy, groups, isBuffered = {}, {}, {}, true
+local sets, busy, groups = {}, {}, {}
 -- The score false removes the member.
 local function put(part, member, score)
-  if not isBuffered then
-    if score then call('ZADD', base .. part, score, member) else call('ZREM', base .. part, member) end
-    return
+  local words = sets[part]
+  if words then
+    local length = #words
+    if length < 4000 and words[1] == (score and 'ZADD' or 'ZREM') then
+      if score then words[length + 1] = score words[length + 2] = member else words[length + 1] = member end
+      return
+    end
+    call(unpack(words))
   end
-  local set = sets[part]
-  if not set then set = {} sets[part] = set end
-  set[member] = score
+  sets[part] = score and { 'ZADD', base .. part, score, member } or { 'ZREM', base .. part, member }
 end
 local function send(command, key, words)
   local count = 0
@@ -87,15 +104,7 @@ end
 -- Returns whether a group has got its first waiting job.
 local function flush()
   local isNewGroup = false
-  for part, set in pairs(sets) do
-    local added, removed, a, r = {}, {}, 0, 0
-    for member, score in pairs(set) do
-      if score then added[a + 1], added[a + 2], a = score, member, a + 2 else r = r + 1 removed[r] = member end
-    end
-    if r > 0 then send('ZREM', base .. part, removed) end
-    if a > 0 then send('ZADD', base .. part, added) end
-    sets[part] = nil
-  end
+  for part, words in pairs(sets) do call(unpack(words)) sets[part] = nil end
   if next(groups) then
     local filled, emptied = {}, {}
     for group, change in pairs(groups) do
@@ -115,7 +124,7 @@ local function flush()
 end
 
 -- 43 bits number the jobs, and the 10 above them hold the priority.
-local function orderOf(priority, seq) return format('%.0f', (1000 - priority) * ${sequenceLimit} + seq) end
+local function orderOf(priority, seq) return digits((1000 - priority) * ${sequenceLimit} + seq) end
 local function setOptional(job, field, value)
   for at = TAGS, field - 1 do job[at] = job[at] or false end
   job[field] = value
@@ -171,6 +180,7 @@ local function forget(id, job)
   if job[KEPT] then put('expired:' .. job[STATUS], id, false) end
   if job[UNIQUE] then put('tags', uniqueMember(job[UNIQUE], id), false) end
   setTags(id, job, false)
+  if job[ENTRIES] == 0 and not job[OUTPUT] then return call('DEL', base .. 'job:' .. id) end
   call(job[OUTPUT] and 'UNLINK' or 'DEL', base .. 'job:' .. id, base .. 'log:' .. id, base .. 'keys:' .. id)
 end
 

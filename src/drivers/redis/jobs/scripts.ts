@@ -2,7 +2,8 @@
  * The scripts that declare, add and read jobs. Large texts are arguments of their own; all else is one JSON argument.
  */
 import { whenFull } from '../server/when-full.ts'
-import { forEachName, prelude } from './prelude.ts'
+import { addPlain } from './plain-jobs.ts'
+import { forEachName, inlineFields, prelude } from './prelude.ts'
 
 /** KEYS[1] is any hash. ARGV: field and value. */
 export const keepFirstScript: string = whenFull(`
@@ -19,9 +20,10 @@ redis.pcall('PUBLISH', ARGV[1] .. 'ready', '')`)
 /**
  * The request of a name is its channel and its jobs, each `[id, group, priority, delayMs, child, debounce, delayMaxMs, has an
  * entry, its key, the index in ARGV of its input, tags, dueAtMs, unique key, until]`. The last four are absent or `false` unless
- * they are used. Its meta and entry follow the input. The result has those that were not added.
+ * they are used. Its meta and entry follow the input. If all jobs are plain, the request has only their ids, and then the index of the
+ * first input. The result has those that were not added.
  */
-export const addScript: string = `${prelude}
+export const addScript: string = inlineFields(`${prelude}${addPlain}
 -- Returns the id under which the key is indexed, and whether a repeat joins that job.
 local function holderOf(key, untilWhen)
   local prefix = uniqueMember(key, '')
@@ -33,9 +35,12 @@ local function holderOf(key, untilWhen)
   return id, untilWhen == 'ended' or job[STARTED] == ''
 end
 local function forName(request, nameKey)
-  local jobs, others = request[2], {}
+  local jobs, first, others = request[2], request[3], {}
+  if first then
+    if addPlain(nameKey, request[1], jobs, first) then return others end
+    for place, id in ipairs(jobs) do jobs[place] = { id, '', 0, 0, false, '', 0, false, '', first + 2 * place - 2 } end
+  end
   local isDelayed = false
-  isBuffered = #jobs > 2
   local seq = call('HINCRBY', nameKey, 'seq', whole(#jobs)) - #jobs
   for place, given in ipairs(jobs) do
     local id, debounce, unique = given[1], given[6], given[13]
@@ -81,7 +86,7 @@ local function forName(request, nameKey)
   if flush() or isDelayed then hint(request[1], 'ready') end
   return others
 end
-${forEachName}`
+${forEachName}`)
 
 /** Old work needs its children in order to end. */
 export const addChildrenScript: string = whenFull(addScript)

@@ -1,0 +1,76 @@
+/**
+ * Fast paths for a plain job: one that uses no option, and completes at its first attempt. They match and build its row as text,
+ * because decoding and encoding it costs more than the commands do. They store exactly what the general code stores, and leave any
+ * other row to it. `prelude.ts` describes the row and the keys.
+ */
+import type { JobWrite } from '../../../ports/jobs/job-exchange.ts'
+import type { NewJob } from '../../../ports/jobs/job-store.ts'
+
+export const isPlainJob = (job: NewJob): boolean =>
+  job.group === '' &&
+  job.priority === 0 &&
+  job.delayMs === 0 &&
+  !job.hasParent &&
+  (job.dueAtMs ?? job.debounce ?? job.unique ?? job.entry ?? job.tags) === undefined
+
+export const isPlainCompletion = (write: JobWrite): boolean =>
+  write.move?.to === 'end' &&
+  write.move.status === 'completed' &&
+  write.lease !== undefined &&
+  write.receipt !== undefined &&
+  (write.from ?? write.seen ?? write.clears ?? write.entries ?? write.output) === undefined &&
+  (write.tags ?? write.progress ?? write.attempt ?? write.status) === undefined
+
+/** The fields from `pinned` on, none of which is used. */
+const unused = 'false,false,"","","",""'
+
+/** Adds all jobs, unless one of the ids is taken. Their inputs and metas alternate in ARGV from `first` on. */
+export const addPlain: string = `
+local waitingRow = '["waiting","waiting","",0,0,"",0,"' .. nowText .. '","","' .. nowText .. '","' .. nowText .. '","'
+local function addPlain(nameKey, channel, ids, first)
+  local count, keys, scored = #ids, {}, { false, false }
+  for at = 1, count do keys[at] = base .. 'job:' .. ids[at] end
+  if call('EXISTS', unpack(keys)) > 0 then return false end
+  local seq = call('HINCRBY', nameKey, 'seq', whole(count)) - count
+  for at = 1, count do
+    local order, input = orderOf(0, seq + at), first + 2 * at - 2
+    call('HSET', keys[at], 'r', waitingRow .. order .. '",${unused}]', 'input', ARGV[input], 'meta', ARGV[input + 1])
+    scored[2 * at - 1] = order
+    scored[2 * at] = ids[at]
+  end
+  call('ZADD', base .. 'ready:', unpack(scored))
+  for at = 1, 2 * count, 2 do scored[at] = nowText end
+  call('ZADD', base .. 'due:waiting', unpack(scored))
+  call('ZADD', base .. 'at:waiting', unpack(scored))
+  if call('ZADD', base .. 'groups', '0', '') > 0 then hint(channel, 'ready') end
+  return true
+end
+`
+
+/** Returns the new row and since when the job was ready, or nothing if the job is not plain. */
+export const leasePlain: string = `
+local function leasePlain(id, row, leaseJson, due)
+  local created, readyAt, rest = row:match('^%["waiting","waiting","",0,0,"",0,"(%d+)","","%d+","(%d+)"(,"%d+",${unused}%])$')
+  if not created then return end
+  put('ready:', id, false) put('due:waiting', id, false) put('at:waiting', id, false)
+  put('due:running', id, due) put('at:running', id, nowText)
+  markGroup('', 'shrunk')
+  busy[''] = (busy[''] or 0) + 1
+  return '["running","running","",0,1,' .. leaseJson .. ',0,"' .. created .. '","' .. nowText .. '","' .. nowText .. '","' .. due .. '"' .. rest, readyAt
+end
+`
+
+/** Returns false if the job is not plain, or not under this lease. */
+export const completePlain: string = `
+local function completePlain(key, row, id, lease, receipt, retainMs, result)
+  local holder, times, order = row:match('^%["running","running","",0,1,"([^"\\\\]+)",0,("%d+","%d+"),"%d+","%d+",("%d+"),${unused}%]$')
+  if holder ~= lease then return false end
+  local due = whole(now + retainMs)
+  call('HSET', key, 'r', '["ended","completed","",0,1,"",0,' .. times .. ',"' .. nowText .. '","' .. due .. '",' .. order .. ',false,false,' ..
+    encode(receipt) .. ',"' .. whole(retainMs) .. '","",""]', 'result', result)
+  put('due:running', id, false) put('at:running', id, false)
+  put('due:ended', id, due) put('at:completed', id, nowText)
+  busy[''] = (busy[''] or 0) - 1
+  return true
+end
+`
