@@ -2,6 +2,9 @@
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { postgres } from '../../src/drivers/postgres/index.ts'
+import { holdfast } from '../../src/index.ts'
+import { job } from '../../src/jobs/index.ts'
 import { engineSuiteWith } from '../../src/testing/engines/index.ts'
 import { eventually, ownPostgres } from '../drivers/postgres-fixture.ts'
 
@@ -20,7 +23,7 @@ async function setUp(settings) {
   const heard: string[] = []
   listener.on('notification', ({ payload }) => heard.push(payload.split(' ')[0]))
   await listener.query('listen holdfast_job')
-  return { ask, send, heard }
+  return { ask, send, heard, url: server.url }
 }
 
 engineSuiteWith(describe, { controlled: true })('postgres', 'a short process on Postgres', () => {
@@ -34,6 +37,14 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'a short process on 
       expect(await ask(counted)).toEqual([{ calls: 4 }])
       await eventually(() => heard.splice(0)).toEqual(['ready'])
     }
+  }, 60_000)
+
+  it('makes no worker poll for names that it rarely begins, however busy it is', async () => {
+    const { url, heard } = await setUp({})
+    const node = holdfast({ namespace: 'shop', otherwise: postgres(url), observe: [] })
+    onTestFinished(() => node.stop())
+    for (let index = 0; index < 20; index += 1) await job(node, `rare-${index}`).begin({})
+    await eventually(() => heard).toEqual(Array(20).fill('ready'))
   }, 60_000)
 
   it('notifies in the transaction of beginIn, unless that could be prepared', async () => {

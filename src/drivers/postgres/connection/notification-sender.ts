@@ -16,7 +16,7 @@ export interface NotificationSender {
   /** In the background. One that a crash loses is made up for by a poll. */
   send(payloads: Iterable<string>): void
   /** Once the result has settled, listeners wake even if this process stops. It never rejects. */
-  ensure(payloads: readonly string[], inBackground: () => void): Promise<void> | undefined
+  ensure(payloads: readonly string[], inBackground?: () => void): Promise<void> | undefined
   /** The same, for the end of a user's transaction. A `NOTIFY` inside would forbid `PREPARE TRANSACTION`. */
   ensureAfter(transactionId: string, payload: string): Promise<void> | undefined
   /** Waits for those on their way. */

@@ -19,7 +19,8 @@ export interface WakeUpGuard<Key> {
 
 export interface WakeUpWays {
   atOnce(): Promise<unknown>
-  inBackground(): void
+  /** Absent if these keys are rare, so that polling for them would cost more than the wait. */
+  readonly inBackground: (() => void) | undefined
 }
 
 /** A sender is busy after so many calls that were this close. */
@@ -95,7 +96,7 @@ export function wakeUpGuard<Key>(
       const nowMs = clock.monotonicMs()
       count(nowMs)
       const mayWait = nowMs >= waitsFromMs
-      if (calls <= busy.calls && mayWait) return waitFor(atOnce())
+      if (inBackground === undefined || (calls <= busy.calls && mayWait)) return waitFor(atOnce())
       inBackground()
       const sending = keepPolled(keys, nowMs)
       return sending.length > 0 && mayWait ? waitFor(Promise.all(sending)) : undefined

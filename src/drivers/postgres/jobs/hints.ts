@@ -13,12 +13,17 @@ import { hintChannel } from './tables.ts'
 export type ScopedHint = readonly [scope: string, hint: JobHint]
 
 export interface Hints {
-  readonly sender: Pick<NotificationSender, 'isBusy' | 'count' | 'ensureAfter'>
+  readonly sender: Pick<NotificationSender, 'isBusy' | 'count' | 'ensure' | 'ensureAfter'>
   payloadOf(scope: string, hint: JobHint): string
   /** In the background. */
   give(scope: string, hints: Iterable<JobHint>): void
   /** Once the result has settled, they arrive even if this process stops. */
   ensure(hints: readonly ScopedHint[]): Promise<void> | undefined
+  /**
+   * Counts a begin of these scopes, and says whether all of them are begun often. Only then is it cheaper to notify in the
+   * background, for which the workers must poll.
+   */
+  areFrequent(scopes: readonly string[]): boolean
   /** Jobs of this scope wait long for a worker. If hints are frequent, its `ready` and `changed` are sent less often for a moment. */
   onBacklog(scope: string): void
   watch(scope: string, hint: JobHint, wake: () => void): () => void
@@ -36,6 +41,7 @@ export const notifyAtCommit = (payloads: string, kind: 'own' | 'joined'): string
 
 /** With a backlog, no worker is idle and results are late anyway, but the processor is short. */
 const backlogPauseMs = 25
+const frequentWithinMs = 50
 
 export function postgresHints(
   connection: PostgresConnection,
@@ -44,6 +50,7 @@ export function postgresHints(
   const { timers } = runtime
   const sender = notificationSender(connection, runtime, hintChannel)
   const digests = new Map<string, string>()
+  const begunAtMs = new Map<string, number>()
   const backlogged = new Set<string>()
   const postponed = new Set<string>()
   let unsubscribe: (() => void) | undefined
@@ -84,6 +91,12 @@ export function postgresHints(
     ensure(hints) {
       const payloads = hints.map(([scope, hint]) => payloadOf(scope, hint))
       return sender.ensure(payloads, () => giveAll(hints))
+    },
+    areFrequent(scopes) {
+      const nowMs = runtime.clock.monotonicMs()
+      const oldestMs = Math.min(...scopes.map((scope) => begunAtMs.get(scope) ?? -Infinity))
+      for (const scope of scopes) begunAtMs.set(scope, nowMs)
+      return sender.isBusy && nowMs - oldestMs < frequentWithinMs
     },
     onBacklog(scope) {
       if (backlogged.size === 0) {

@@ -192,12 +192,15 @@ export function postgresJobs(
       const values = [jobsArgument(scope, jobs), ...(expectsNew ? [] : [waitsForLocks])]
       const [silent, notifying] = expectsNew ? [ADD_NEW, ADD_NEW_AND_NOTIFY] : [ADD, ADD_AND_NOTIFY]
       const scopes = [...new Set(jobs.map(({ name }) => name))].map(scope)
-      const [row] = await (hints.sender.isBusy
+      const payloads = scopes.map((one) => hints.payloadOf(one, 'ready'))
+      const areFrequent = hints.areFrequent(scopes)
+      const [row] = await (areFrequent
         ? ask(silent, values)
-        : ask(notifying, [...values, scopes.map((one) => hints.payloadOf(one, 'ready'))]))
+        : ask(notifying, [...values, payloads]))
       if (expectsNew && row?.result !== '[]') cautiousAdds = addsAfterConflict
-      if (row?.notified != null) hints.sender.count()
-      else await hints.ensure(scopes.map((one) => [one, 'ready']))
+      if (areFrequent) await hints.ensure(scopes.map((one) => [one, 'ready']))
+      else if (row?.notified == null) await hints.sender.ensure(payloads)
+      else hints.sender.count()
       return addResultsOf(jobs, row?.result)
     },
     async exchange(requests, { waitsForLocks = false, isHeartbeat } = {}) {
