@@ -22,7 +22,7 @@ const depthMax = 64
  */
 export const lossless: Codec = {
   encode(value) {
-    if (isPlainJson(value, new Set()) && !isEnvelope(value)) return value
+    if (isPlainJson(value, []) && !isEnvelope(value)) return value
     try {
       return { [mark]: stringify(value, reducers) }
     } catch (cause) {
@@ -58,18 +58,19 @@ function isEnvelope(value: unknown): value is { readonly [mark]: string } {
 }
 
 /** @param ancestors the objects on the path to `value`. */
-function isPlainJson(value: unknown, ancestors: Set<object>): boolean {
+function isPlainJson(value: unknown, ancestors: object[]): boolean {
   if (typeof value === 'number') return Number.isFinite(value) && !Object.is(value, -0)
   if (typeof value !== 'object') return typeof value === 'string' || typeof value === 'boolean'
   if (value === null) return true
-  if (ancestors.size >= depthMax || ancestors.has(value)) return false
+  if (ancestors.length >= depthMax || ancestors.includes(value)) return false
   const prototype: unknown = Object.getPrototypeOf(value)
   const isList = Array.isArray(value)
   // Not `=== Object.prototype`: values also come from other realms, such as Jest's.
   if (!isList && (prototype === null || Object.getPrototypeOf(prototype) !== null)) return false
-  ancestors.add(value)
+  ancestors.push(value)
   for (const member of isList ? value : Object.values(value)) {
     if (!isPlainJson(member, ancestors)) return false
   }
-  return ancestors.delete(value)
+  ancestors.pop()
+  return true
 }

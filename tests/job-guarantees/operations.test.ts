@@ -80,6 +80,23 @@ describe('short retention', () => {
     expect(calls).toBe(2)
   })
 
+  test('retainedMax deletes the jobs of a quiet name several at a time', async ({ node, pass }) => {
+    const mail = job(node, 'mail', { retainedMax: 200 })
+    mail.consume(() => {}, { concurrency: 100 })
+    await mail.beginAll(items(200))
+    await pass(3_000)
+    const counts = []
+    for (let round = 0; round < 10; round += 1) {
+      await mail.run(0)
+      await pass(200)
+      counts.push((await all(mail.list())).length)
+    }
+    expect(Math.max(...counts)).toBeGreaterThan(202)
+    expect(Math.max(...counts)).toBeLessThan(210)
+    await pass(1_100)
+    expect(await all(mail.list())).toHaveLength(200)
+  })
+
   test('retainedMax leaves a stream to its readers for a moment', async ({ node, pass }) => {
     const order = workflow(node, 'order', { retainedMax: 0 }, (_, flow) => flow.emit('text', 'hi'))
     await order.run(0, { id: 'a' })

@@ -30,6 +30,8 @@ interface RetentionOptions extends SharedOptions {
 
 /** A trim reads past all jobs that it keeps, so the next waits for a multiple of the time that it took. */
 const trimPause = { minMs: 50, factor: 10, afterFailureMs: 5_000 } as const
+/** It also waits, for a second at most, until a twentieth of the limit has ended. Otherwise a quiet name pays a trim for each job. */
+const trimBatch = { share: 0.05, waitMaxMs: 1_000 } as const
 const renewal = { everyMs: lingerMs / 2, afterFailureMs: 100 } as const
 const lastTrimMs = 2_000
 
@@ -47,6 +49,9 @@ export function retentionOf(
   let trimTimer: Timer | undefined
   let trimming: Promise<void> | undefined
   let pauseMs: number = trimPause.minMs
+  let trimmedAtMs = Number.NEGATIVE_INFINITY
+  /** The ends since then, as a share of their limit. */
+  let endedShare = 0
   let readers = 0
   let renewTimer: Timer | undefined
   let renewFailures = 0
@@ -83,6 +88,13 @@ export function retentionOf(
   function planTrim(): void {
     if (trimTimer !== undefined || untrimmed.size === 0 || isClosed) return
     const run = (): void => {
+      const nowMs = clock.monotonicMs()
+      if (endedShare < trimBatch.share && nowMs < trimmedAtMs + trimBatch.waitMaxMs) {
+        trimTimer = timers.schedule(2 * trimPause.minMs, run, background)
+        return
+      }
+      trimmedAtMs = nowMs
+      endedShare = 0
       trimming = trim().then(() => {
         trimTimer = undefined
         planTrim()
@@ -112,7 +124,9 @@ export function retentionOf(
 
   return {
     trimSoon(status, keptForMs = 0) {
-      if (limitOf(status) === undefined) return
+      const limit = limitOf(status)
+      if (limit === undefined) return
+      endedShare += 1 / limit
       if (keptForMs > 0 || recent.length > 0) recent.push(clock.monotonicMs() + keptForMs)
       untrimmed.add(status)
       planTrim()

@@ -22,6 +22,7 @@ export interface AttemptPlan extends Required<Pick<JobConsumeOptions, 'attemptsM
   readonly definition: JobOptions<unknown>
   readonly upgrades: ReadonlyMap<number, (old: unknown) => unknown>
   readonly handler: JobHandler<unknown, unknown> | HandlerThreads
+  readonly spanName: string
   readonly events: JobEmitter
   readonly crashesMax: number | undefined
   readonly timeoutMs: number | undefined

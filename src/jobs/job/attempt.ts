@@ -138,7 +138,7 @@ function called(
 
   const attributes = messageAttributes('process', name, id, { attempt, group })
   return node.observer
-    .span(`process ${name}`, causedBy(claim.meta, 'consumer', attributes), call)
+    .span(plan.spanName, causedBy(claim.meta, 'consumer', attributes), call)
     .catch((error: unknown) => {
       if (isRefusal(error)) return { error, final: 'not-applied' }
       return final !== undefined && outcomeOf(error) === 'invalid' ? { error, final } : { error }

@@ -67,6 +67,7 @@ export function jobConsumer(
     definition,
     upgrades,
     handler,
+    spanName: `process ${core.options.name}`,
     events,
     crashesMax,
     attemptsMax,
