@@ -9,6 +9,7 @@ import { postgres } from 'holdfast/drivers/postgres'
 import { redis } from 'holdfast/drivers/redis'
 import { job } from 'holdfast/jobs'
 import pg from 'pg'
+import { bareFormat } from './bare-format.mjs'
 
 const peer = createRequire(new URL('../peers/package.json', import.meta.url))
 const body = 'x'.repeat(100)
@@ -84,6 +85,15 @@ async function pgBoss({ url }) {
   }
 }
 
+function formatAlone({ url }) {
+  const { send, consume } = bareFormat(url)
+  return {
+    send: (id) => send('q', { id, body }),
+    consume: (handled, { concurrency }) =>
+      consume([{ name: 'q', concurrency }], ({ id }) => answering(handled)(id)),
+  }
+}
+
 export function contestantsOn(servers) {
   const drivers = driversOn(servers)
   const { host, port } = servers.redis
@@ -93,6 +103,7 @@ export function contestantsOn(servers) {
     Postgres: () => ours(drivers.Postgres()),
     BullMQ: () => bullmq({ host, port, maxRetriesPerRequest: null }),
     'BullMQ on Postgres': () => bullmq(onPostgres, peer('bullmq').createPostgresBackend),
+    'our format alone': () => formatAlone(servers.redis),
     'pg-boss': () => pgBoss(servers.postgres),
   }
 }

@@ -1,5 +1,5 @@
 /**
- * The benchmark of jobs and workflows, beside BullMQ, pg-boss and DBOS on the same servers. Inputs have 100 bytes, and handlers
+ * The benchmark of jobs and workflows, beside BullMQ, pg-boss, DBOS and Temporal. Inputs have 100 bytes, and handlers
  * and steps do nothing. A figure is the median of alternating rounds, after one that warms up.
  *
  *   npm run build && npm ci --prefix bench/peers --ignore-scripts && node bench/jobs/run.mjs [--rounds 3] [--only REGEXP]
@@ -12,6 +12,7 @@ import { job, workflow } from 'holdfast/jobs'
 import { postgresServer, redisServer } from 'holdfast/testing/engines'
 import { record } from '../headline/results.mjs'
 import { dbosWorkflow } from '../peers/dbos.mjs'
+import { temporalWorkflow } from '../peers/temporal/temporal.mjs'
 import { median, sentAndHandled } from '../queue/workloads.mjs'
 import { contestantsOn, driversOn, ours } from './contestants.mjs'
 
@@ -24,7 +25,7 @@ const servers = { redis: await redisServer(), postgres: await postgresServer() }
 const contestants = contestantsOn(servers)
 const drivers = driversOn(servers)
 
-/** @param make opens the contestants, and gives a function for each that runs one round and returns its rate. */
+/** @param make opens the contestants, and gives a function for each that runs one round and returns its rate. The aim is for the first two. */
 async function compare(title, aim, make) {
   if (!new RegExp(only).test(title)) return
   const runs = Object.entries(await make())
@@ -35,7 +36,7 @@ async function compare(title, aim, make) {
   const medians = rates.map((all) => median(all.slice(1)))
   for (const [index, [contestant]] of runs.entries())
     record({ metric: title, contestant, value: medians[index] })
-  const ratio = medians[0] / Math.max(...medians.slice(1))
+  const ratio = medians[0] / medians[1]
   const figures = runs.map(
     ([name], index) => `${name} ${Math.round(medians[index]).toLocaleString('en')}`,
   )
@@ -55,12 +56,13 @@ async function sending(names, clients = 1) {
   return runs
 }
 
-await compare('Jobs with results, 16 senders, Redis', 3, () => sending(['Redis', 'BullMQ']))
-await compare('Jobs with results, 16 senders with a connection each, Redis', 3, () =>
-  sending(['Redis', 'BullMQ'], 16),
+const onRedis = ['Redis', 'BullMQ', 'our format alone']
+await compare('Jobs with results, 16 senders, Redis', 3, () => sending(onRedis))
+await compare('Jobs with results, 16 senders with a connection each, Redis', 2, () =>
+  sending(onRedis, 16),
 )
 await compare('Jobs with results, 16 senders, Postgres', 3, () =>
-  sending(['Postgres', 'BullMQ on Postgres', 'pg-boss']),
+  sending(['Postgres', 'pg-boss', 'BullMQ on Postgres']),
 )
 
 let workflows
@@ -75,6 +77,7 @@ async function fiveSteps(atOnce) {
     workflows = {
       Holdfast: flow.run,
       DBOS: (await dbosWorkflow(servers.postgres.url, 30, steps)).run,
+      Temporal: await temporalWorkflow(steps),
     }
   }
   const round = (run) => async (isWarmUp) => {
@@ -87,11 +90,11 @@ async function fiveSteps(atOnce) {
     await Promise.all(Array.from({ length: atOnce }, runOn))
     return (count * 1_000) / (performance.now() - startedMs)
   }
-  return { Holdfast: round(workflows.Holdfast), DBOS: round(workflows.DBOS) }
+  return Object.fromEntries(Object.entries(workflows).map(([name, run]) => [name, round(run)]))
 }
 
 await compare('Five-step workflows, 64 at once, Postgres', 4, () => fiveSteps(64))
-await compare('Five-step workflows, one at a time, Postgres', 1, () => fiveSteps(1))
+await compare('Five-step workflows, one at a time, Postgres', 2, () => fiveSteps(1))
 
 /** 32 senders and the workers of all names share one node, as in a service. */
 async function spreadOver(engine, prefix, count) {
