@@ -4,6 +4,7 @@
  */
 import { reportWithinMs } from '../../../ports/jobs/job-exchange.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
+import { loneStepFunction } from './exchange/lone-step.ts'
 import { maintenanceFunctions } from './exchange/maintenance-functions.ts'
 import { positionFunctions, voidPositions } from './exchange/position-functions.ts'
 import { takeFunctions } from './exchange/take-functions.ts'
@@ -197,6 +198,7 @@ export const exchangeFunctions: string = [
   positionFunctions,
   writeExtendedFunction,
   writeOneFunction,
+  loneStepFunction,
   writeBatchFunction,
   maintenanceFunctions,
   takeFunctions,

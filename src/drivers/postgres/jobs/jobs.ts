@@ -30,6 +30,7 @@ import type { StoredState } from '../server/stored-state.ts'
 import { type Ask, postgresJobAdmin } from './admin.ts'
 import { addResultsOf, exchangeCall, jobsArgument, type PostgresExchangeResult } from './calls.ts'
 import { postgresCounts } from './counts/counts.ts'
+import { APPEND, loneStepValues } from './exchange/lone-step.ts'
 import { notifyAtCommit, postgresHints, type ScopedHint } from './hints.ts'
 import { typedJobColumns } from './read-functions.ts'
 import { postgresJobSchema } from './schema.ts'
@@ -205,6 +206,9 @@ export function postgresJobs(
     },
     async exchange(requests, { waitsForLocks = false, isHeartbeat } = {}) {
       const { values, resultsOf } = exchangeCall(scope, requests, waitsForLocks, beginScan)
+      const step = loneStepValues(scope, requests)
+      const appended = step && (await ask(APPEND, step))[0]?.result
+      if (appended != null) return resultsOf(appended)
       const [row] = await ask(EXCHANGE, values, isHeartbeat ? connection.urgent : connection)
       const results = resultsOf(row?.result)
       const ofClients: ScopedHint[] = []

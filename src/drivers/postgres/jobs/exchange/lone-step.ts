@@ -1,0 +1,42 @@
+/**
+ * A fast path for the exchange of a workflow that runs alone: it appends one entry under a lease, and does nothing else. Setting
+ * up the statement for a batch costs the server more than that write.
+ */
+import type { NamedExchange } from '../../../../ports/jobs/job-store.ts'
+import type { PostgresArgument } from '../../client.ts'
+import { lockTimeouts } from '../tables.ts'
+
+/** Responds as an exchange does. With null it has changed nothing, and the exchange finds out why. */
+export const loneStepFunction: string = `
+create or replace function holdfast_job_append(p_key text, p_lease text, p_receipt text, p_attempt int, p_value text) returns text
+language plpgsql set enable_seqscan = off set plan_cache_mode = force_generic_plan set lock_timeout = ${lockTimeouts.row} as $append$
+declare
+  j record;
+begin
+  update holdfast_job set entries = entries + 1, receipt = p_receipt, attempt = coalesce(p_attempt, attempt)
+  where key = p_key and lease = p_lease and receipt is distinct from p_receipt returning seq, status, entries into j;
+  if not found then return null; end if;
+  insert into holdfast_job_entry (job, position, value) values (j.seq, j.entries, p_value);
+  return '[0,[[1,"applied","running","' || j.status || '",' || j.entries || ']]]';
+exception when lock_not_available or deadlock_detected then return null;
+end $append$;
+`
+
+export const APPEND =
+  'select holdfast_job_append($1::text, $2::text, $3::text, $4::int, $5::text) as result'
+
+/** @returns the values of `APPEND`, if that is all that the requests do. */
+export function loneStepValues(
+  scopeOf: (name: string) => string,
+  requests: readonly NamedExchange[],
+): PostgresArgument[] | undefined {
+  if (requests.length !== 1) return undefined
+  const { name, exchange } = requests[0] as NamedExchange
+  const [write, other] = exchange.writes
+  if (!write || other || exchange.tends || exchange.take || exchange.survey) return undefined
+  const { id, lease, receipt, attempt = null, entries, output, ...rest } = write
+  const entry = entries?.length === 1 ? entries[0] : undefined
+  if (!lease || !receipt || !entry || entry.key !== undefined || output?.length) return undefined
+  if (Object.values(rest).some((value) => value !== undefined)) return undefined
+  return [scopeOf(name) + id, lease, receipt, attempt, entry.value]
+}
