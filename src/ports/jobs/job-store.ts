@@ -76,6 +76,8 @@ export interface JobStore extends HoldsValues {
  * After `invalid-argument` the feature splits the call until the cause is alone. A driver retries deadlocks itself.
  */
 export interface JobBatchStore {
+  /** The server runs one call at a time, so a second call in flight would only make both batches smaller. */
+  readonly isSerial?: boolean | undefined
   /** 1 to 1_000 jobs, in order. No two of one name have the same id, debounce key or unique key. */
   add(
     jobs: readonly NamedJob[],

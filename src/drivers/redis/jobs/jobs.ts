@@ -189,6 +189,7 @@ function redisBatch(
   }
 
   return {
+    isSerial: true,
     async add(jobs) {
       const { names, groups, inOrder } = byName(jobs)
       const parts = groups.map((group, index): ScriptPart<AddReply, readonly AddResult[]> => {

@@ -95,7 +95,7 @@ function storeClient(node: HoldfastNode, batch: JobBatchStore): StoreClient {
   // A store that is full refuses new work, but accepts the children that old work needs in order to end.
   const children = adds()
   // Names are spread over two batches, so that client and server work at the same time. Each name keeps its order.
-  const newWork = [adds(), adds()]
+  const newWork = batch.isSerial ? [adds()] : [adds(), adds()]
   const byName = new Map<string, IsolatedBatch<NamedJob, AddResult>>()
   function batchFor(name: string): IsolatedBatch<NamedJob, AddResult> {
     const found = byName.get(name) ?? (newWork[byName.size % newWork.length] as typeof children)

@@ -37,8 +37,6 @@ interface Member {
   state: 'idle' | 'in-flight' | 'left'
 }
 
-/** With two, client and server work at the same time, and one slow round trip does not stop the other names. */
-const inFlightMax = 2
 const sizeMax = { names: 200, writes: 500 } as const
 /**
  * A name in a round trip costs the server more than a job. So after a round trip of many names that had spare slots, the next
@@ -57,6 +55,8 @@ export function dispatcherOf(runtime: Runtime, client: StoreClient): Dispatcher 
 }
 
 function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatcher {
+  // With two, client and server work at the same time, and one slow round trip does not stop the other names.
+  const inFlightMax = batch.isSerial ? 1 : 2
   const defer = timers.deferIsolated ?? timers.defer
   const timeouts = deadlines(clock, timers, { keepsAlive: true })
   const exchange = splitOnRefusal<NamedExchange, BatchExchangeResult | Error>((requests) =>
