@@ -10,18 +10,53 @@ const jobs = 'Jobs with results, 16 senders'
 const flows = 'Five-step workflows'
 const onRedis = 'holdfast on Redis'
 
+const bare = 'our format alone'
+
+/** @param peers the rate and latency of each have an aim. */
+const realistic = (engine, peers, bound = []) => ({
+  title: `A realistic load on ${engine}`,
+  command: ['realistic/run.mjs', '--only', engine, '--seconds', '4'],
+  rows: [
+    ['highest sustained rate', 'saturated: perSecond', 2, bound],
+    ['begin to start, 99th percentile', 'steady: p99Ms', 1],
+    ['processor time of a job, clients', 'saturated: clientUs'],
+    ['processor time of a job, server', 'saturated: serverUs', undefined, bound],
+    ['memory, six clients', 'saturated: clientMb'],
+    ['memory, server', 'saturated: serverMb'],
+  ].flatMap(([label, metric, aim, others = []]) =>
+    [...peers, ...others].map((peer, index) => [
+      ...[index === 0 ? label : 'the same', `${engine}, ${metric}`, 'Holdfast', peer],
+      index < peers.length ? aim : undefined,
+    ]),
+  ),
+})
+
 // biome-ignore format: one row on each line
 export const groups = [
+  realistic('Redis', ['BullMQ'], [bare]),
+  realistic('Postgres', ['pg-boss', 'graphile-worker']),
   {
     title: 'Jobs and workflows',
-    command: ['jobs/run.mjs', '--only', 'Jobs|Five'],
+    command: ['jobs/run.mjs', '--only', 'Jobs|Five|Spreading'],
     rows: [
       ['jobs with results, 16 senders, Redis', `${jobs}, Redis`, 'Redis', 'BullMQ', 3],
-      ['the same, a connection for each sender', `${jobs} with a connection each, Redis`, 'Redis', 'BullMQ', 3],
+      ['the same', `${jobs}, Redis`, 'Redis', bare],
+      ['the same, a connection for each sender', `${jobs} with a connection each, Redis`, 'Redis', 'BullMQ', 2],
+      ['the same', `${jobs} with a connection each, Redis`, 'Redis', bare],
       ['jobs with results, 16 senders, Postgres', `${jobs}, Postgres`, 'Postgres', 'pg-boss', 3],
       ['the same', `${jobs}, Postgres`, 'Postgres', 'BullMQ on Postgres', 3],
+      ['jobs of 50 names, Redis', 'Spreading over 50 names, Redis', '50 names', 'one name', 0.7],
+      ['the same, Postgres', 'Spreading over 50 names, Postgres', '50 names', 'one name', 0.7],
       ['workflows of five steps, 64 at once, Postgres', `${flows}, 64 at once, Postgres`, 'Holdfast', 'DBOS', 4],
-      ['the same, one at a time', `${flows}, one at a time, Postgres`, 'Holdfast', 'DBOS', 1],
+      ['the same, one at a time', `${flows}, one at a time, Postgres`, 'Holdfast', 'DBOS', 2],
+    ],
+  },
+  {
+    title: "Workflows beside Temporal's development server",
+    command: ['jobs/run.mjs', '--only', 'Temporal'],
+    rows: [
+      ['five steps, 64 at once', 'Beside Temporal, 64 at once', 'Holdfast', 'Temporal'],
+      ['the same, one at a time', 'Beside Temporal, one at a time', 'Holdfast', 'Temporal'],
     ],
   },
   {
@@ -37,6 +72,7 @@ export const groups = [
       ['the same with `prefetch: 500`', drained, 'Redis with prefetch', 'BullMQ', 4],
       ['drained by 16 handlers, Postgres', drained, 'Postgres', 'graphile-worker'],
       ['the same with `prefetch: 500`', drained, 'Postgres with prefetch', 'graphile-worker', 1.5],
+      ['the same', drained, 'Postgres with prefetch', 'bare Postgres with prefetch'],
       ['drained in batches, Redis', batches, 'Redis', 'BullMQ'],
       ['drained in batches, Postgres', batches, 'Postgres', 'graphile-worker'],
       ['the same', batches, 'Postgres', 'pg-boss'],

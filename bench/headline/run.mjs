@@ -19,6 +19,7 @@ const shownPeers = [
   'pg-boss',
   'graphile-worker',
   '@dbos-inc/dbos-sdk',
+  '@temporalio/worker',
   'moleculer',
   '@verrou/core',
   'redis-semaphore',
@@ -70,12 +71,12 @@ function measure(node, { title, command: [script, ...args], rows }) {
   }
   return rows.map(([label, metric, ours, peer, aim]) => {
     const [own, other] = [figureOf(metric, ours), figureOf(metric, peer)]
-    const isTime = own.unit === 'ms' || own.unit === 's'
-    const ratio = isTime ? other.value / own.value : own.value / other.value
+    const isCost = ['µs', 'ms', 's', 'MB'].includes(own.unit)
+    const ratio = isCost ? other.value / own.value : own.value / other.value
     const shown = ({ value }) =>
-      isTime
+      isCost
         ? `${Number(value.toPrecision(3))} ${own.unit}`
-        : `${Math.round(value).toLocaleString('en')}/s`
+        : `${value.toLocaleString('en', { maximumFractionDigits: value < 10 ? 1 : 0 })}/s`
     return { label, peer, aim, ratio, ours: shown(own), theirs: shown(other) }
   })
 }

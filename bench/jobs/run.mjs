@@ -12,7 +12,6 @@ import { job, workflow } from 'holdfast/jobs'
 import { postgresServer, redisServer } from 'holdfast/testing/engines'
 import { record } from '../headline/results.mjs'
 import { dbosWorkflow } from '../peers/dbos.mjs'
-import { temporalWorkflow } from '../peers/temporal/temporal.mjs'
 import { median, sentAndHandled } from '../queue/workloads.mjs'
 import { contestantsOn, driversOn, ours } from './contestants.mjs'
 
@@ -65,21 +64,23 @@ await compare('Jobs with results, 16 senders, Postgres', 3, () =>
   sending(['Postgres', 'pg-boss', 'BullMQ on Postgres']),
 )
 
-let workflows
-async function fiveSteps(atOnce) {
-  const steps = Array(5).fill(async ({ body }) => body.length)
-  if (workflows === undefined) {
+const steps = Array(5).fill(async ({ body }) => body.length)
+const openWorkflow = {
+  async Holdfast() {
     const node = holdfast({ namespace: 'bench', jobs: drivers.Postgres(), observe: [] })
     const flow = workflow(node, 'transfer', { concurrency: 64 }, async (input, { step }) => {
       for (const [index, work] of steps.entries()) await step(`step-${index}`, () => work(input))
     })
     await node.start()
-    workflows = {
-      Holdfast: flow.run,
-      DBOS: (await dbosWorkflow(servers.postgres.url, 30, steps)).run,
-      Temporal: await temporalWorkflow(steps),
-    }
-  }
+    return flow.run
+  },
+  DBOS: async () => (await dbosWorkflow(servers.postgres.url, 30, steps)).run,
+  Temporal: async () => (await import('../peers/temporal/temporal.mjs')).temporalWorkflow(steps),
+}
+const workflows = {}
+
+async function fiveSteps(atOnce, peer = 'DBOS') {
+  for (const name of ['Holdfast', peer]) workflows[name] ??= await openWorkflow[name]()
   const round = (run) => async (isWarmUp) => {
     const startedMs = performance.now()
     let count = 0
@@ -90,7 +91,7 @@ async function fiveSteps(atOnce) {
     await Promise.all(Array.from({ length: atOnce }, runOn))
     return (count * 1_000) / (performance.now() - startedMs)
   }
-  return Object.fromEntries(Object.entries(workflows).map(([name, run]) => [name, round(run)]))
+  return { Holdfast: round(workflows.Holdfast), [peer]: round(workflows[peer]) }
 }
 
 await compare('Five-step workflows, 64 at once, Postgres', 4, () => fiveSteps(64))
@@ -157,6 +158,10 @@ for (const engine of ['Redis', 'Postgres']) {
     beside('backlog', { behind: Number(backlog) }),
   )
 }
+
+// Last, because Temporal's server uses the processor while it is idle.
+await compare('Beside Temporal, 64 at once', 1, () => fiveSteps(64, 'Temporal'))
+await compare('Beside Temporal, one at a time', 1, () => fiveSteps(1, 'Temporal'))
 
 console.log(
   `node bench/jobs/run.mjs; Node ${process.versions.node}, ${availableParallelism()} cores, load ${load} before the run`,

@@ -62,13 +62,13 @@ async function bullmq(url) {
   }
 }
 
-/** Batches with a result for each job, continuous fetching under a backlog, and the shortest polling interval. */
-async function pgBoss(connectionString, notify) {
+/** Batches with a result for each job, continuous fetching under a backlog, and the shortest polling interval. `NOTIFY` would lower its latency, but also its rate. */
+async function pgBoss(connectionString) {
   const { PgBoss } = peer('pg-boss')
-  const boss = new PgBoss({ connectionString, max: connectionsMax, useListenNotify: notify })
+  const boss = new PgBoss({ connectionString, max: connectionsMax })
   await boss.on('error', console.error).start()
   for (const { name } of names)
-    await boss.createQueue(name, { notify, retryLimit: 9, retryDelay: retryDelayMs / 1_000 })
+    await boss.createQueue(name, { retryLimit: 9, retryDelay: retryDelayMs / 1_000 })
   return {
     send: ({ name, input, delayMs }) =>
       boss.send(name, input, delayMs > 0 ? { startAfter: delayMs / 1_000 } : {}),
@@ -83,7 +83,6 @@ async function pgBoss(connectionString, notify) {
         perJobResults: true,
         burstWhenBatchFull: true,
         pollingIntervalSeconds: 0.5,
-        notifyPollingIntervalSeconds: 0.5,
       }
       for (const { name, concurrency: batchSize } of names)
         await boss.work(name, { ...options, batchSize }, (jobs) => Promise.all(jobs.map(work)))
@@ -135,8 +134,7 @@ export const contestants = {
   Redis: { Holdfast: ours, BullMQ: bullmq, 'our format alone': formatAlone },
   Postgres: {
     Holdfast: ours,
-    'pg-boss': (url) => pgBoss(url, false),
-    'pg-boss with NOTIFY': (url) => pgBoss(url, true),
+    'pg-boss': pgBoss,
     'graphile-worker': graphileWorker,
   },
 }

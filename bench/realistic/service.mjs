@@ -45,7 +45,7 @@ const commands = {
     const sending = []
     const gapMs = () => (-1_000 * Math.log(random())) / perSecond
     for (let atMs = nowMs(); atMs < untilMs; atMs += gapMs()) {
-      while (nowMs() < atMs) await sleep(Math.ceil(atMs - nowMs()))
+      while (nowMs() < atMs) await sleep(Math.max(1, Math.ceil(atMs - nowMs())))
       sending.push(send(atMs < fromMs ? 0 : atMs))
     }
     await Promise.all(sending)
