@@ -260,11 +260,11 @@ engineSuite(['postgres', 'pgbouncer'], 'hosted Postgres', () => {
       'the migration stores/topic-positions',
       'the migration stores/queue-vacuum',
       'the migration stores/queue-position-owner',
-      'the migration stores/queue-arrivals',
       'the migration stores/queue-scan-positions',
       'the migration stores/lease-lookups',
       'the migration stores/rate-changes',
       'the migration stores/topic-reads',
+      'the migration stores/queue-arrivals',
     ])
 
     await ask(await migrationSql('postgres', { schema: 'jobs', grant: 'app' }))

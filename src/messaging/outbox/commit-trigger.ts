@@ -14,6 +14,7 @@ const setting = 'holdfast.wakes_relay'
 
 export const commitTriggerMigration: SqlMigration = {
   name: 'commit-trigger',
+  altersTable: 'holdfast_outbox',
   isOptional: true,
   postgres: [
     `

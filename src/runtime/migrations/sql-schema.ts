@@ -30,6 +30,8 @@ export interface SqlMigration {
   readonly name: string
   /** The schema works without it, so `ensureSchema` leaves it to `holdfast migrate` and to the feature that gains from it. */
   readonly isOptional?: boolean
+  /** The existing table that its statements lock on Postgres. An autovacuum of that table is cancelled first. */
+  readonly altersTable?: string
   /** Statements, which run in one transaction; or an index on an existing table, which is built without blocking writes. */
   readonly postgres?: readonly string[] | OnlineIndex
   readonly mysql?: readonly string[]

@@ -84,14 +84,25 @@ function postgresBaseline(schema: SqlSchema): string {
 ${forget}${script(statements)}`)
 }
 
+/**
+ * Autovacuum yields only to a lock request that has waited for `deadlock_timeout`, by default a second, and DDL gives up sooner.
+ * This lock can wait that long, because it does not block reads or writes.
+ */
+const cancelAutovacuum = (table: string): string => `SET LOCAL lock_timeout = '3s';
+LOCK TABLE ${table} IN SHARE UPDATE EXCLUSIVE MODE;
+SET LOCAL lock_timeout = '${postgresLockTimeout}';
+`
+
 function postgresMigration(schema: SqlSchema, name: string): readonly string[] {
-  const change = schema.migrations.find((migration) => migration.name === name)?.postgres ?? []
+  const migration = schema.migrations.find((one) => one.name === name)
+  const change = migration?.postgres ?? []
+  const lock = migration?.altersTable ? cancelAutovacuum(migration.altersTable) : ''
   const recorded = (body: string): string =>
     block(`${createLedger('postgres')};
 IF EXISTS (SELECT FROM ${ledger} WHERE schema_name = '${schema.name}' AND name = '${name}') THEN RETURN; END IF;
 ${body}
 ${recordMigration('postgres', schema, name)};`)
-  if (!('index' in change)) return [recorded(script(change))]
+  if (!('index' in change)) return [recorded(lock + script(change))]
   return [
     block(dropIfInvalid(change)),
     `CREATE INDEX CONCURRENTLY IF NOT EXISTS ${change.index} ON ${change.table} ${change.definition}`,

@@ -21,6 +21,7 @@ export const postgresJobSchema: SqlSchema = {
   migrations: [
     {
       name: 'shared-batches',
+      altersTable: 'holdfast_job',
       postgres: [
         adminTables +
           addFunctions +

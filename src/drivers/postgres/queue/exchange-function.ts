@@ -142,5 +142,6 @@ end $exchange$;
 
 export const exchangeMigration: SqlMigration = {
   name: 'queue-scan-positions',
+  altersTable: 'holdfast_queue_consumer',
   postgres: [settleFunction + exchangeFunction + positionFunctions],
 }

@@ -1,25 +1,9 @@
 /**
  * The scan positions of queues. Ordinary messages have the priority 0, and urgent ones 1.
  */
-import type { SqlMigration } from '../../../runtime/migrations/sql-schema.ts'
 import { locateFunction, rangesIn } from '../positions/locate-function.ts'
 import { inIndexOrder } from '../positions/newest-version.ts'
-
-/** Always true. Only a query that repeats it can use the index of arrivals, so no other plan changes. */
-const isArrival = "state = 'r' and since > '-infinity'"
-
-/**
- * A concurrent build waits for every open transaction, and cannot be part of a script that runs as one. A plain build blocks
- * writes, so for a large table it is left to the operator.
- */
-export const arrivalsMigration: SqlMigration = {
-  name: 'queue-arrivals',
-  postgres: [
-    `if pg_relation_size('holdfast_queue_message'::regclass) < ${128 * 2 ** 20} then
-  create index if not exists holdfast_queue_arrived on holdfast_queue_message (queue, since) where ${isArrival};
-end if`,
-  ],
-}
+import { hasArrivalsIndex, isArrival } from './arrivals-index.ts'
 
 export const timeOf = (ms: string): string => `to_timestamp((${ms})::float8 / 1000)`
 
@@ -37,7 +21,7 @@ const locate = locateFunction({
   name: 'holdfast_queue_locate',
   owner: 'in_queue int',
   epoch: "pg_relation_filenode('holdfast_queue_message'::regclass)",
-  allRanges: `case when (select indisvalid from pg_index where indexrelid = to_regclass('holdfast_queue_arrived')) then (
+  allRanges: `case when ${hasArrivalsIndex} then (
     select coalesce(jsonb_agg(jsonb_build_object('grp', '', 'priority', class.urgent::int, 'low', head.row_id,
       'high', ${end('m.urgent, m.row_id desc')})), '[]')
     from (values (true), (false)) class (urgent), lateral ${end('m.urgent desc, m.row_id')} head) end`,

@@ -7,6 +7,7 @@ import type { PostgresConnection } from '../client.ts'
 import { openListening } from '../connection/listening.ts'
 import { hearsNotifications } from '../connection/notifications.ts'
 import { postgresDatabase } from '../database.ts'
+import { arrivalsFindings } from '../queue/arrivals-index.ts'
 import { connectError } from './errors.ts'
 import { finding, serverFacts, serverFindings } from './preflight.ts'
 import { postgresStoreSchema } from './schema.ts'
@@ -104,5 +105,6 @@ async function privilegeFindings(
       pending.length === 0 ? 'up to date' : `pending: ${pending.join(', ')}`,
       isBlocked && ['error', 'this role cannot apply them', change],
     ),
+    ...(await arrivalsFindings(connection, pending, schema)),
   ]
 }

@@ -14,9 +14,9 @@ import { logTables } from '../logs/logs.ts'
 import { positionMigration } from '../logs/position-tables.ts'
 import { readMigration } from '../logs/read-function.ts'
 import { leaseLookupMigration } from '../positions/lease-functions.ts'
+import { arrivalsMigration } from '../queue/arrivals-index.ts'
 import { exchangeMigration } from '../queue/exchange-function.ts'
 import { queueTables } from '../queue/functions.ts'
-import { arrivalsMigration } from '../queue/position-functions.ts'
 import { sequenceOwnerMigration, vacuumMigration } from '../queue/tables.ts'
 import { rateChangeMigration, rateTables } from '../rates/tables.ts'
 import { recordTables } from '../record-tables.ts'
@@ -53,11 +53,11 @@ on conflict (is_only) do update set digest = excluded.digest`,
     positionMigration,
     vacuumMigration,
     sequenceOwnerMigration,
-    arrivalsMigration,
     exchangeMigration,
     leaseLookupMigration,
     rateChangeMigration,
     readMigration,
+    arrivalsMigration,
   ],
 }
 

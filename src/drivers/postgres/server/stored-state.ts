@@ -10,12 +10,14 @@ import {
 } from '../../../runtime/migrations/sql-schema.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { PostgresConnection } from '../client.ts'
+import { hasArrivalsIndex } from '../queue/arrivals-index.ts'
 import type { ServerFacts } from './preflight.ts'
 import { format, postgresStoreSchema } from './schema.ts'
 
 export interface StoredState {
   /** `false`: `ensureSchema` must look, and migrate or say what is wrong. */
   wasUpToDate(schema: SqlSchema): boolean
+  readonly hadArrivalsIndex: boolean
   /** What `holdfast move` has stored about the namespace. */
   readonly moveMark: string | undefined
 }
@@ -24,12 +26,14 @@ interface StateRow {
   readonly format?: number | null
   /** `schema/name`, separated by spaces. */
   readonly migrations?: string | null
+  readonly has_arrivals?: boolean | null
   readonly move?: string | null
 }
 
 /** Each is selected if its table exists and the role may read it. */
 const columns: readonly { readonly table: string; readonly column: string }[] = [
   { table: 'holdfast_format', column: '(select format from holdfast_format) as format' },
+  { table: 'holdfast_queue_message', column: `${hasArrivalsIndex} as has_arrivals` },
   {
     table: ledger,
     column: `(select string_agg(schema_name || '/' || name, ' ') from ${ledger}) as migrations`,
@@ -56,6 +60,7 @@ export async function storedState(
       : await connection.query<StateRow>(`select ${selected.join(', ')}`, values)
   const applied = setOf(row?.migrations)
   return {
+    hadArrivalsIndex: row?.has_arrivals === true,
     moveMark: row?.move ?? undefined,
     wasUpToDate: (schema) =>
       (schema !== postgresStoreSchema || row?.format === format) &&

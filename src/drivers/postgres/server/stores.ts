@@ -29,8 +29,8 @@ import { postgresLogs } from '../logs/logs.ts'
 import { positionMigration } from '../logs/position-tables.ts'
 import { readMigration } from '../logs/read-function.ts'
 import { leaseLookupMigration } from '../positions/lease-functions.ts'
+import { arrivalsFindings, arrivalsMigration } from '../queue/arrivals-index.ts'
 import { exchangeMigration } from '../queue/exchange-function.ts'
-import { arrivalsMigration } from '../queue/position-functions.ts'
 import { sequenceOwnerMigration, vacuumMigration } from '../queue/tables.ts'
 import { postgresQueues } from '../queues.ts'
 import { postgresRates } from '../rates/rates.ts'
@@ -103,6 +103,8 @@ export async function openStores(
     if (ports?.some((port) => !onDemand.includes(port)) ?? true) {
       if (!state.wasUpToDate(postgresStoreSchema))
         pending = await ensureStoreTables(context, database)
+      if (!state.hadArrivalsIndex)
+        reportFindings(observer, 'postgres', await arrivalsFindings(opened, pending, schema))
       if (locks === 'advisory') {
         await ensure(advisoryLockSchema)
         advisory = await advisoryLeases(connection, { runtime, namespace, schema })
