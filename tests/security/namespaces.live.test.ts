@@ -6,6 +6,7 @@ import { redis } from '../../src/drivers/redis/index.ts'
 import { holdfast, reencrypt } from '../../src/index.ts'
 import { queue, topic } from '../../src/messaging/index.ts'
 import { engineSuiteWith, redisServer } from '../../src/testing/engines/index.ts'
+import { idempotency } from '../../src/transactions/index.ts'
 import { type OwnDatabase, ownMariadb, ownPostgres, ownSqlite } from './databases.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
@@ -50,6 +51,27 @@ it('keeps namespaces apart on SQLite', async () => {
   await using eu = nodeOf('shop:eu', own.engines)
   await Promise.all([queue(shop, 'eu:orders').send(1), queue(eu, 'orders').send(2)])
   expect((await reencrypt(shop)).oldSecrets).toBe('unused')
+})
+
+it.each(['shop/eu', 'shop/2:west'])('a rotation of shop skips the answers of %s', async (name) => {
+  await using own = await ownSqlite()
+  await using shop = nodeOf('shop', own.engines)
+  await using other = nodeOf(name, own.engines)
+  for (const node of [shop, other])
+    await idempotency(node, 'pay/card', { ttlMs: 30_000 }).run('a/1', {}, (attempt) =>
+      own.transact((tx) => attempt.keep(tx, 'paid')),
+    )
+  const secrets = ['new', 'shop'].map((secret) => secret.padEnd(32, '!'))
+  await using rotated = nodeOf('shop', { ...own.engines, secrets })
+  const answers = () =>
+    own.transact((tx) =>
+      tx.prepare('SELECT answer FROM holdfast_answer ORDER BY id LIKE ?').all(`${name}/%`),
+    )
+  const before = await answers()
+  expect((await reencrypt(rotated)).oldSecrets).toBe('unused')
+  const after = await answers()
+  expect(after[0]).not.toEqual(before[0])
+  expect(after[1]).toEqual(before[1])
 })
 
 for (const [engine, start] of [

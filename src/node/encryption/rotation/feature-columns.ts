@@ -3,6 +3,12 @@
  */
 import { behind, type ValueColumn } from '../../../drivers/shared/stored-values/table-scan.ts'
 
+/** The key of an answer is `LENGTH:NAME/ID`. Anything else after `shop/` belongs to a namespace such as `shop/eu`. */
+function isAnswerKey(key: string): boolean {
+  const prefix = /^(\d+):/.exec(key)
+  return prefix !== null && key[prefix[0].length + Number(prefix[1])] === '/'
+}
+
 export function featureColumns(
   namespace: string,
 ): Readonly<Record<string, readonly ValueColumn[]>> {
@@ -15,6 +21,8 @@ export function featureColumns(
     }
   const byPath = (kind: string) => within((path, _, ...rest) => [kind, path, ...rest])
   const byName = (kind: string) => within((_, name, ...rest) => [kind, name, ...rest])
+  const answerPlace: ValueColumn['placeOf'] = (id, request) =>
+    isAnswerKey(behind(`${namespace}/`, id) ?? '') ? ['answer', id, request] : undefined
   const column = (
     table: string,
     name: string,
@@ -39,7 +47,7 @@ export function featureColumns(
       ),
     ],
     audit: [column('holdfast_audit', 'entry', ['name', 'number'], byPath('audit'), ['at'])],
-    answer: [column('holdfast_answer', 'answer', ['id', 'request'], byPath('answer'))],
+    answer: [column('holdfast_answer', 'answer', ['id', 'request'], answerPlace)],
     effect: [column('holdfast_effects', 'result', ['scope', 'id'], byPath('effect'))],
     'workflow-step': [
       column('holdfast_workflow_step', 'result', ['scope', 'id'], byPath('workflow-step')),
