@@ -74,7 +74,7 @@ function crdtOf<Kind extends Replica, State>(
 
 function textOf(subject: string, value: unknown, lengthMax: number): string {
   const text = canonicalJson(subject, value, lengthMax)
-  const loss = jsonLossOf(value, text)
+  const loss = jsonLossOf(value, text, true)
   if (loss !== undefined && text !== 'null') {
     const found = loss.path === '' ? `is ${loss.what}` : `has ${loss.what} at ${loss.path}`
     throw new InvalidArgumentError(

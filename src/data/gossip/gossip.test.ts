@@ -115,3 +115,16 @@ it.each([new Set([1]), new Map([[1, 2]]), /a/, Number.NaN, new Date(Number.NaN),
     expect([set.values(), map.keys()]).toEqual([[{ part: {} }], []])
   },
 )
+
+it.each([new Date(0), undefined, new Set(), new Map(), new Uint8Array(), new URL('a:b')])(
+  'sets and maps accept %o, which loses no content as JSON',
+  (part) => {
+    const [set, map] = [orSet().create('a'), lwwMap().create('a')]
+    const value = { parts: [{ part }], none: null }
+    set.add(value)
+    map.set('key', value)
+    const stored = JSON.parse(JSON.stringify(value))
+    expect([set.has(value), set.values(), map.get('key')]).toEqual([true, [stored], stored])
+    expect(() => set.add([part, new Set([1])])).toThrow('has a Set at [1]')
+  },
+)

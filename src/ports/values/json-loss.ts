@@ -10,12 +10,19 @@ export interface JsonLoss {
   readonly becomes: '{}' | 'null'
 }
 
-/** @param text `JSON.stringify(value)`. Its success shows that the value has no cycle. */
-export function jsonLossOf(value: unknown, text: string): JsonLoss | undefined {
-  return text.includes('{}') || text.includes('null') ? lossIn(value) : undefined
+/**
+ * @param text `JSON.stringify(value)`. Its success shows that the value has no cycle.
+ * @param allowsEmpty accepts empty collections, which lose only their type.
+ */
+export function jsonLossOf(
+  value: unknown,
+  text: string,
+  allowsEmpty: boolean = false,
+): JsonLoss | undefined {
+  return text.includes('{}') || text.includes('null') ? lossIn(value, allowsEmpty) : undefined
 }
 
-function lossIn(value: unknown): JsonLoss | undefined {
+function lossIn(value: unknown, allowsEmpty: boolean): JsonLoss | undefined {
   if (typeof value === 'number') {
     return Number.isFinite(value) ? undefined : { path: '', what: `${value}`, becomes: 'null' }
   }
@@ -27,18 +34,20 @@ function lossIn(value: unknown): JsonLoss | undefined {
   }
   if (Array.isArray(value)) {
     for (let index = 0; index < value.length; index += 1) {
-      const loss = lossIn(value[index])
+      const loss = lossIn(value[index], allowsEmpty)
       if (loss !== undefined) return within(`[${index}]`, loss)
     }
     return undefined
   }
   const keys = Object.keys(value)
   for (const key of keys) {
-    const loss = lossIn((value as Record<string, unknown>)[key])
+    const loss = lossIn((value as Record<string, unknown>)[key], allowsEmpty)
     if (loss !== undefined) return within(key.slice(0, 60), loss)
   }
   const kind = keys.length === 0 ? kindOf(value) : 'Object'
   if (kind === 'Object' || /^(Number|String|Boolean)$/.test(kind)) return undefined
+  const { size, byteLength } = value as { readonly size?: unknown; readonly byteLength?: unknown }
+  if (allowsEmpty && (size ?? byteLength) === 0) return undefined
   return { path: '', what: `${/^[AEIO]/.test(kind) ? 'an' : 'a'} ${kind}`, becomes: '{}' }
 }
 
