@@ -28,6 +28,24 @@ const fail = (): never => {
 }
 const endings = [() => 'done', () => refuse('no'), fail]
 
+/** None of these ends the transaction. */
+const harmless = [
+  'CREATE TEMPORARY TABLE scratch (id INT PRIMARY KEY)',
+  'SAVEPOINT one',
+  'INSERT INTO scratch VALUES (1)',
+  'ROLLBACK TO one',
+  'ROLLBACK /* ; COMMIT */ TO SAVEPOINT one',
+  'RELEASE SAVEPOINT one',
+  ...['BEGIN', 'COMMIT', 'BEGIN', 'ROLLBACK'],
+  "SELECT '; COMMIT'",
+]
+
+async function expectOwnOutcomes(run: (end: () => unknown) => Promise<unknown>): Promise<void> {
+  expect(await run(() => 'done')).toBe('done')
+  expect(await run(() => refuse('no'))).toMatchObject({ outcome: 'not-applied' })
+  await expect(run(fail)).rejects.toThrow('the work failed')
+}
+
 function newNode(options: object = {}) {
   const node = holdfast({ namespace: crypto.randomUUID(), observe: [], ...options })
   onTestFinished(() => node.stop())
@@ -76,6 +94,15 @@ engineSuite('postgres', 'on Postgres', () => {
     for (const index of endings.keys())
       expect(await atomic.run(index)).toMatchObject({ status: 'mixed' })
   })
+
+  it('savepoints and temporary tables keep the outcome of the work', () =>
+    expectOwnOutcomes((end) =>
+      postgres(pool).transaction(async (tx) => {
+        for (const sql of [...harmless, 'DROP TABLE scratch', 'DO $$ BEGIN NULL; END $$'])
+          await tx.query(sql)
+        return end()
+      }),
+    ))
 
   it('a workflow does not repeat the transaction', async () => {
     const database = postgres(pool)
@@ -133,6 +160,21 @@ for (const [engine, start] of [
       },
     )
 
+    it('savepoints and temporary tables keep the outcome of the work', () =>
+      expectOwnOutcomes((end) =>
+        mariadb(pool).transaction(async (tx) => {
+          for (const sql of [
+            ...harmless,
+            'DROP TEMPORARY TABLE scratch',
+            "PREPARE own FROM 'DO 0'",
+            'EXECUTE own',
+            'DROP PREPARE own',
+          ])
+            await tx.query(sql)
+          return end()
+        }),
+      ))
+
     it('a later deadlock or abort does not hide the commit', async () => {
       await expect(
         calling('SELECT 1; COMMIT', () => Promise.reject({ errno: 1213 })),
@@ -168,3 +210,11 @@ it.each(['END', 'COMMIT; BEGIN'])(
     }
   },
 )
+
+it('on SQLite, savepoints and temporary tables keep the outcome of the work', () =>
+  expectOwnOutcomes((end) =>
+    sqlite(new DatabaseSync(':memory:')).transaction((tx) => {
+      for (const sql of harmless) tx.exec(sql)
+      return end()
+    }),
+  ))
