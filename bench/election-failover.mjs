@@ -1,7 +1,7 @@
 // Election failover: the time from the SIGKILL of a leader to the first step of its successor, on each engine, beside
 // redis-semaphore's mutex where bench/peers is installed. The floor is a hand-over: the leader resigns, and nobody waits for `ttlMs`.
 //
-//   node bench/election-failover.mjs [--rounds 2] [--engines redis,etcd] [--svg docs/images/election-failover.svg]
+//   node bench/election-failover.mjs [--rounds 2] [--engines redis,etcd] [--svg FILE]
 //
 // A process leads 20 elections, each on a node of its own, begun at even steps: one kill meets 20 phases of renewal.
 import { fork } from 'node:child_process'
