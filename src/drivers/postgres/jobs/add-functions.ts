@@ -12,6 +12,9 @@ const givenJobs = `json_to_recordset(p_jobs) as (
 const stateOf = (job: string): string =>
   `case when ${job}.due = v_now then 'waiting' else 'delayed' end`
 
+/** In this order, so that no scan position moves past a job that is still being added. */
+const lockThenReadClock = `lock table holdfast_job in row exclusive mode; v_now := ${nowMs};`
+
 const canJoin = `
   select state not in ('reporting', 'ended') and (p_until = 'ended' or started is null) into v_joins
   from holdfast_job where key = p_scope || v_id and unique_key = p_key`
@@ -53,13 +56,14 @@ const insertFunction = `
 create or replace function holdfast_job_insert(p_jobs json) returns json[]
 language plpgsql ${planned} set plan_cache_mode = force_generic_plan as $insert$
 declare
-  v_now bigint := ${nowMs};
+  v_now bigint;
   v_results json[] := '{}';
   v_holder text;
   v_is_new_key boolean;
   j record;
   r record;
 begin
+  ${lockThenReadClock}
   for j in
     with given as materialized (
       select *, nextval('holdfast_job_seq') as seq, greatest(v_now, coalesce(at, v_now + delay)) as due
@@ -162,8 +166,9 @@ const addNewFunction = `
 create or replace function holdfast_job_add_new(p_jobs json) returns text
 language plpgsql set lock_timeout = ${lockTimeouts.row} set plan_cache_mode = force_generic_plan as $add_new$
 declare
-  v_now bigint := ${nowMs};
+  v_now bigint;
 begin
+  ${lockThenReadClock}
   insert into holdfast_job (seq, created, changed, due, priority, child, key, scope, id, grp, state, status, meta, input, tags)
   select nextval('holdfast_job_seq'), v_now, v_now, due, priority, child, scope || id, scope, id, grp,
     ${stateOf('given')}, ${stateOf('given')}, meta, input, tags

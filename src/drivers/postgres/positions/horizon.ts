@@ -92,7 +92,9 @@ export function watchHorizon(
     } catch (error) {
       // Scans start at the front again, which is always right. The other statements report an outage.
       horizon = undefined
-      if (sqlStateOf(error) === '42501') {
+      const state = sqlStateOf(error) ?? ''
+      // A right or a feature that the server lacks.
+      if (/^(0A|42)/.test(state) && state !== '42P01') {
         connection.outages('the check for open transactions in Postgres').failed(error)
         return
       }
