@@ -5,9 +5,10 @@ import { errorMessage } from '../errors/describe-error.ts'
 import { CapabilityMissingError, HoldfastError, isHoldfastError } from '../errors.ts'
 import { silentObserver } from '../observability/observer.ts'
 import type { Driver } from '../ports/driver.ts'
+import { joinedNamesSpace } from '../ports/queue-store.ts'
 import type { Collection, TransferItem } from '../ports/transfer/collection.ts'
 import { additionSpace, type MovablePort, type MoveMark } from '../ports/transfer/move-mark.ts'
-import { type CollectionKind, joinedNamesSpace, type Transfer } from '../ports/transfer/transfer.ts'
+import type { CollectionKind, Transfer } from '../ports/transfer/transfer.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 
 export interface StoreAddress {

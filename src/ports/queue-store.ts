@@ -269,3 +269,6 @@ export interface QueueStats {
   readonly blocked: number
   readonly dead: number
 }
+
+/** These records tell which namespace uses a joined name in their store. So a move neither copies them, nor deletes them from SQL servers. */
+export const joinedNamesSpace = 'joined-names'

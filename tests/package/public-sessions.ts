@@ -117,7 +117,9 @@ export function ofSessions(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> 
     'sessions().renew': row(logins.renew, () => [id, callback]),
     'sessions().identify': row(logins.identify, () => [id]),
     'sessions().delete': row(logins.delete, () => [id]),
-    'sessions().deleteAll': row(logins.deleteAll, () => [text()]),
+    'sessions().deleteAll': row(logins.deleteAll, () => [
+      { ...text(), legal: [...text().legal, '-1'] },
+    ]),
   }
   return { calls, objects: { 'sessions()': logins, 'cronCoordinator()': coordinator } }
 }

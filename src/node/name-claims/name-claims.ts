@@ -6,10 +6,12 @@
 import { errorFields, errorMessage } from '../../errors/describe-error.ts'
 import { ClosedError, ConfigurationError, outcomeOf, UnavailableError } from '../../errors.ts'
 import { silentObserver } from '../../observability/observer.ts'
+import { homeOf } from '../../ports/data/encryption.ts'
+import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { Driver, DriverContext, Port, Stores } from '../../ports/driver.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { claimPorts, type JoinedName, joinedName } from './joined-name.ts'
-import { ownersInRecords, ownersInTable } from './owners.ts'
+import { joinedNamesSpace as space } from '../../ports/queue-store.ts'
+import type { RecordStore } from '../../ports/record-store.ts'
 
 export interface NameClaims extends NonNullable<HoldfastNode['nameClaims']> {
   /** Claims the name of a part that is about to start, unless its feature does that when it opens its store. */
@@ -160,6 +162,126 @@ export function nameClaims(context: DriverContext, options: NameClaimsOptions): 
     close() {
       isClosed = true
       return borrowed.size === 0 ? undefined : Promise.allSettled(claims.values())
+    },
+  }
+}
+
+/**
+ * Which stored names are ambiguous. Some formats join namespace and name with a separator that both may contain, so the queue
+ * `eu:orders` of `shop` has the stored name of the queue `orders` of `shop:eu`. All other formats escape or count characters.
+ */
+interface JoinedName {
+  /** Names of one kind share tables or keys. */
+  readonly kind: string
+  readonly text: string
+  /** The lengths of all namespaces that can give this text. */
+  readonly splits: readonly number[]
+}
+
+/** The port whose engine records the owner, by kind of feature. Those with `records` write to databases outside the node. */
+const claimPorts: ReadonlyMap<string, Port> = new Map([
+  ['queue', 'queues'],
+  ['topic', 'logs'],
+  ['outbox', 'database'],
+  ['inbox', 'database'],
+  ['transactional-message', 'database'],
+  ['aggregate', 'database'],
+  ['projection', 'database'],
+  ['audit-log', 'database'],
+  ['gapless-sequence', 'database'],
+  ['participant', 'database'],
+  ['transactional workflow', 'records'],
+  ['atomic commit', 'records'],
+  ['shards', 'records'],
+])
+
+function ambiguous(kind: string, text: string, separator: RegExp): JoinedName | undefined {
+  const splits = Array.from(text.matchAll(separator), ({ index }) => index).filter((at) => at > 0)
+  return splits.length > 1 ? { kind, text, splits } : undefined
+}
+
+/** @returns `undefined` if no other namespace can have the same stored name. */
+function joinedName(
+  engine: string,
+  namespace: string,
+  kind: string,
+  name: string,
+): JoinedName | undefined {
+  const home = kind === 'queue' || kind === 'outbox' ? homeOf(name) : name
+  if (kind !== 'queue' && kind !== 'topic') return ambiguous(kind, `${namespace}/${home}`, /\//g)
+  if (engine === 'redis') {
+    const text = `${namespace}:${kind === 'queue' ? 'queue' : 'log'}:${home}`
+    return ambiguous('key', text, /:(?=queue:|log:)/g)
+  }
+  if (!['postgres', 'mysql', 'mariadb'].includes(engine)) return undefined
+  return ambiguous(kind, `${namespace}:${home}`, /:/g)
+}
+
+/**
+ * Stores the owner of each ambiguous name, as the length of its namespace. Nothing here is encrypted, because the namespaces
+ * may have different secrets.
+ */
+interface Owners {
+  /** @param own the length of the caller's namespace. */
+  find(name: JoinedName, own: number): Promise<number | undefined>
+  /** @returns the owner, which is the caller if there was none. */
+  claim(name: JoinedName, own: number): Promise<number | undefined>
+}
+
+const keyOf = ({ kind, text }: JoinedName, part: number | 'owner'): string =>
+  `${kind}/${part}/${text}`
+
+/** Release 0.3 writes only a record for each user of a name, which expires after 90 days. */
+function ownersInRecords(records: RecordStore): Owners {
+  async function recorded(name: JoinedName): Promise<number | undefined> {
+    const found = await records.get(space, keyOf(name, 'owner'))
+    return found && Number(found.value)
+  }
+  async function earlierUser(name: JoinedName, own: number): Promise<number | undefined> {
+    for (const split of new Set([own, ...name.splits]))
+      if (await records.get(space, keyOf(name, split))) return split
+    return undefined
+  }
+  const create = (key: string, value: string) =>
+    records.put({ space, key, expected: 'absent', value })
+  return {
+    find: async (name, own) => (await recorded(name)) ?? earlierUser(name, own),
+    async claim(name, own) {
+      const known = await recorded(name)
+      if (known !== undefined) return known
+      const owner = (await earlierUser(name, own)) ?? own
+      if ((await create(keyOf(name, 'owner'), String(owner))) === undefined) return recorded(name)
+      await create(keyOf(name, owner), 'true')
+      return owner
+    },
+  }
+}
+
+/** For a SQLite connection of the user's, which has no records. */
+function ownersInTable(database: DatabaseStore): Owners {
+  async function find(name: JoinedName): Promise<number | undefined> {
+    const text = 'SELECT owner FROM holdfast_name_owner WHERE name = ?'
+    try {
+      const [row] = (await database.run({ text, values: [keyOf(name, 'owner')] })).rows
+      return row && Number(row.owner)
+    } catch (error) {
+      if (/no such table/.test(errorMessage(error))) return undefined
+      throw error
+    }
+  }
+  return {
+    find,
+    async claim(name, own) {
+      const known = await find(name)
+      if (known !== undefined) return known
+      if (database.migrate !== false) {
+        const text =
+          'CREATE TABLE IF NOT EXISTS holdfast_name_owner (name TEXT PRIMARY KEY, owner INTEGER NOT NULL)'
+        await database.run({ text, values: [] })
+      }
+      const text = 'INSERT OR IGNORE INTO holdfast_name_owner (name, owner) VALUES (?, ?)'
+      await database.run({ text, values: [keyOf(name, 'owner'), own] })
+      return find(name)
     },
   }
 }

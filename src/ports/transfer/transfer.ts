@@ -49,9 +49,6 @@ export interface Transfer {
 
 export type ForeignTest = (kind: CollectionKind, name: string) => boolean
 
-/** These records tell which namespace uses a joined name in their store. So a move neither copies them, nor deletes them from SQL servers. */
-export const joinedNamesSpace = 'joined-names'
-
 export const numbersPerMs = 1_024n
 
 export interface Activity {

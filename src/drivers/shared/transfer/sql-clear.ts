@@ -1,7 +1,8 @@
 /**
  * Deletes one kind of a namespace's data from SQL tables. The row of a name goes last, so a repeat finds what a crash has left.
  */
-import { type CollectionKind, joinedNamesSpace } from '../../../ports/transfer/transfer.ts'
+import { joinedNamesSpace } from '../../../ports/queue-store.ts'
+import type { CollectionKind } from '../../../ports/transfer/transfer.ts'
 import { scopeOf } from '../names.ts'
 import { foreignTest } from './sql-owners.ts'
 import { prefixRange, type SqlStore, type Value } from './sql-store.ts'
