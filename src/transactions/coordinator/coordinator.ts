@@ -189,6 +189,7 @@ export class Coordinator {
   async #work(own: Round['own'], isNew: boolean): Promise<void> {
     const { name, version } = own.state
     const plan = this.#planOf(own.state) as CommitPlan
+    if (!isNew && fits(plan, own.state)) requireCodecOf(plan, own.state)
     const round = new Round(this.#node, plan, own, this.#runner.deadlines)
     const span = causedBy(own.state, 'consumer', { name, id: round.id, version })
     this.#rounds.add(round)
@@ -262,6 +263,15 @@ export class Coordinator {
     })
     if (!isDraining) deadlines.add(due)
   }
+}
+
+/** If this throws, no attempt is used: the lease expires, and a process with the codec takes over. */
+function requireCodecOf(plan: CommitPlan, state: CommitState): void {
+  // Prepared branches hold locks, and ending them needs no values.
+  if (plan.protocol.recover !== undefined && state.xid !== undefined) return
+  plan.inputValues.requireReadable(state.input)
+  for (const [index, { result }] of state.steps.entries())
+    plan.steps[index]?.values.requireReadable(result)
 }
 
 /** A definition that was changed without a new version must not run on the old one's state. */

@@ -72,7 +72,7 @@ export function coordinated<Step extends object>(
   part.define(plan)
   const readerOf = (state: CommitState | null): ResultReader => {
     const { inputValues } = part.planOf(name, state?.version) ?? plan
-    return (stored) => inputValues.decode(stored) // results have the codec of the input
+    return (stored) => inputValues.decode(inputValues.requireReadable(stored)) // results have the codec of the input
   }
   const made: Coordinated<Step> = {
     ...commitOperator(node, name, readerOf),
