@@ -1,12 +1,15 @@
 /** Options that change in a deploy while data is stored, with old and new processes side by side. */
 import { lossless } from 'holdfast/codecs'
-import { lock, semaphore } from 'holdfast/coordination'
+import { schedule } from 'holdfast/compute'
+import { election, fenceHeaders, httpFence, lock, semaphore } from 'holdfast/coordination'
 import { cache } from 'holdfast/data'
+import { sqlite } from 'holdfast/drivers/sqlite'
 import { job } from 'holdfast/jobs'
-import { queue, topic } from 'holdfast/messaging'
+import { inbox, outbox, queue, topic } from 'holdfast/messaging'
 import { fixedWindow, slidingWindow, tokenBucket } from 'holdfast/resilience'
-import { idempotency, saga } from 'holdfast/transactions'
+import { idempotency, saga, tcc } from 'holdfast/transactions'
 import { describe, expect } from 'vitest'
+import { userDatabase } from '../../src/testing/scenarios/user-database.sim.ts'
 import { hang, test } from '../job-guarantees/virtual-time.ts'
 
 const dayMs = 86_400_000
@@ -87,6 +90,27 @@ describe('a process without the codec', () => {
     })
   })
 
+  test('neither confirms a TCC nor returns its encoded results', async ({ deploy, pass }) => {
+    const inputs = []
+    const record = async (input) => void inputs.push(input)
+    const order = (confirm, options) => (node) =>
+      tcc(node, 'order', { version: 1, ...options }).step('pay', {
+        try: () => 7n,
+        confirm,
+        cancel: hang,
+      })
+    const first = await deploy(order(hang, { codec: lossless }))
+    await first.app.begin(5n, { id: '1' })
+    await pass(100)
+    first.kill()
+    const plain = await deploy(order(record, {}))
+    await pass(60_000)
+    await deploy(order(record, { codec: lossless }))
+    await pass(300_000)
+    expect(inputs).toEqual([5n])
+    await expect(plain.app.wait('1')).rejects.toThrow('codec')
+  })
+
   test('leaves a saga with an encoded input to one that has it', async ({ deploy, pass }) => {
     const inputs = []
     const record = async (input) => void inputs.push(input)
@@ -155,4 +179,141 @@ test('a lock excludes across ttlMs and fair, and a semaphore across permits', as
     await held.release()
     expect(await app.tryAcquire('key')).toBeDefined()
   }
+})
+
+test('old consumers hand a partition to one that knows its version', async ({ deploy, pass }) => {
+  const seen = []
+  const reader = (options) => (node) => {
+    const news = topic(node, 'news', { partitions: 4, ...options })
+    news.group('all').consume((key) => void seen.push(key), { concurrency: 1 })
+    return news
+  }
+  const old = await deploy(reader({}))
+  await deploy(reader({}))
+  const next = await deploy(reader({ version: 2, upgrade: [(key) => key] }))
+  await pass(10_000)
+  for (const key of 'abcdefgh') await next.app.send(key, { key })
+  await pass(30_000)
+  expect(seen.splice(0).sort().join('')).toBe('abcdefgh')
+  await next.node.stop()
+  await old.app.send('i')
+  await pass(15_000)
+  expect(seen).toEqual(['i'])
+})
+
+test('an election keeps its leader across ttlMs', async ({ deploy, pass }) => {
+  const leaders = []
+  const candidate = (ttlMs) => (node) =>
+    election(node, 'billing', { ttlMs }).lead(() => {
+      leaders.push(ttlMs)
+      return hang()
+    })
+  const old = await deploy(candidate(20_000))
+  await pass(100)
+  await deploy(candidate(1_000))
+  await pass(30_000)
+  expect(leaders).toEqual([20_000])
+  old.kill()
+  await pass(30_000)
+  expect(leaders).toEqual([20_000, 1_000])
+})
+
+test('an HTTP fence remembers its token across ttlMs', async ({ node, deploy, pass }) => {
+  const reports = lock(node, 'report', { ttlMs: 10_000 })
+  const stale = fenceHeaders(await reports.acquire('a'))
+  await reports.evict('a')
+  async function put(ttlMs, headers) {
+    const { app } = await deploy((own) => httpFence(own, 'report', { ttlMs }))
+    const request = new Request('http://localhost/', { method: 'PUT', headers })
+    return (await app.handle('a', request, () => new Response())).status
+  }
+  expect(await put(1_000, fenceHeaders(await reports.acquire('a')))).toBe(200)
+  await pass(30_000)
+  expect(await put(60_000, stale)).toBe(412)
+})
+
+for (const change of [
+  { cron: '0,30 * * * * *' },
+  { timeZone: 'Asia/Tokyo' },
+  { missed: 'all' },
+  { missed: 'skip' },
+  { overlap: 'allow' },
+  { overlap: 'replace' },
+  { timeoutMs: 5_000 },
+  { ttlMs: 5_000 },
+  { crashesMax: 1 },
+]) {
+  test(`a schedule runs each minute once across ${JSON.stringify(change)}`, async ({
+    deploy,
+    pass,
+  }) => {
+    const minutes = []
+    const run = ({ due }) => void minutes.push(due.getTime() / 60_000)
+    const report = (options) => (node) =>
+      schedule(node, 'report', { cron: '* * * * *', timeZone: 'UTC', run, ...options })
+    const old = await deploy(report({}))
+    await pass(130_000)
+    await deploy(report(change))
+    await pass(120_000)
+    old.kill()
+    await pass(120_000)
+    const whole = minutes.filter(Number.isInteger).map((minute) => minute - minutes[0])
+    expect(whole).toEqual([0, 1, 2, 3, 4, 5])
+  })
+}
+
+for (const [options, step, status] of [
+  [{ ttlMs: 1_000, concurrency: 1, retainMs: dayMs }, {}, 'committed'],
+  [
+    { timeoutMs: dayMs },
+    { timeoutMs: 100, retry: { baseMs: 1, capMs: 1, parkAfter: 1 } },
+    'committed',
+  ],
+  [{ timeoutMs: 1_000 }, {}, 'rolled-back'],
+]) {
+  test(`a running saga ends across ${JSON.stringify([options, step])}`, async ({
+    deploy,
+    pass,
+  }) => {
+    const calls = []
+    const compensate = () => void calls.push('rolled-back')
+    const order = (own, pay) => (node) =>
+      saga(node, 'order', { version: 1, ...own }).step('pay', { compensate, ...pay })
+    const old = await deploy(order({}, { run: hang }))
+    await old.app.begin(1, { id: '1' })
+    await pass(100)
+    old.kill()
+    const { app } = await deploy(
+      order(options, { run: () => void calls.push('committed'), ...step }),
+    )
+    expect(await app.wait('1')).toMatchObject({ status })
+    expect(calls).toEqual([status])
+  })
+}
+
+test('outbox rows outlast a changed everyMs, and inbox ids get a raised retainMs', async ({
+  deploy,
+  pass,
+}) => {
+  const database = userDatabase()
+  const start = (everyMs, retainMs) =>
+    deploy(
+      (node) => ({
+        mail: queue(node, 'mail'),
+        out: outbox(node, 'out', { everyMs }),
+        ids: inbox(node, 'ids', { retainMs }),
+      }),
+      { database: sqlite(database) },
+    )
+  const old = await start(5_000, 60_000)
+  database.transact((tx) => old.app.ids.first(tx, 'a') && old.app.out.send(tx, old.app.mail, 1))
+  old.kill()
+  const { app } = await start(0, dayMs)
+  const seen = []
+  await deploy((node) =>
+    queue(node, 'mail').consume((one) => void seen.push(one), { concurrency: 1 }),
+  )
+  await pass(120_000)
+  expect(seen).toEqual([1])
+  database.transact((tx) => expect(app.ids.first(tx, 'a')).toBe(false))
 })

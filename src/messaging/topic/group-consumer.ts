@@ -3,12 +3,12 @@
  */
 
 import { requireInteger } from '../../ports/arguments.ts'
-import type { Membership } from '../../ports/log-store.ts'
+import type { LogStore, Membership } from '../../ports/log-store.ts'
 import type { Part, Running } from '../../ports/node.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
-import { settledWithin } from '../../runtime/sleep.ts'
+import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import { answerWithinMs } from '../queue/consumer.ts'
 import type { GroupPlace, GroupPlan } from './contract.ts'
 import { partitionWorker } from './partition-worker.ts'
@@ -18,6 +18,8 @@ const openPause = { baseMs: 200, capMs: 60_000, jitter: 'equal' } as const
 const lastCommitsMs = 2_000
 /** How long `node.start()` waits until a group that begins at the end has begun. */
 const joinedMs = 5_000
+/** How long a consumer that cannot read a message stays out of its group, and how often it checks that others remain. */
+const absence = { durationMs: 60_000, checkEveryMs: 5_000 } as const
 
 export function groupConsumer<Payload>(
   plan: Omit<GroupPlan<Payload>, 'dead'>,
@@ -34,6 +36,7 @@ export function groupConsumer<Payload>(
   const opening = outage(log.node, { ...reported, failedEvent: 'consumerDelayed' })
   const halted = new AbortController()
   let membership: Membership | undefined
+  let isHandingOver = false
   let letters = typeof placed === 'function' ? undefined : placed.letters
   let withdraw = (): void => {}
 
@@ -42,8 +45,17 @@ export function groupConsumer<Payload>(
     const place = typeof placed === 'function' ? await placed() : placed
     letters = place.letters
     if (stopping.aborted) return letters.stop()
-    const worker = partitionWorker({ ...plan, ...place }, store, halted.signal)
-    membership = store.join(log.name, name, { ttlMs, begin, outage: attending }, worker.work)
+    const worker = partitionWorker({ ...plan, ...place }, store, halted.signal, () => {
+      if (isHandingOver || stopping.aborted) return
+      isHandingOver = true
+      runtime.tasks.spawn(`hand over group ${label}`, async () => {
+        await handOver(store, enter)
+        isHandingOver = false
+      })
+    })
+    const enter = (): Membership =>
+      store.join(log.name, name, { ttlMs, begin, outage: attending }, worker.work)
+    membership = enter()
     withdraw = observer.snapshot(`groups/${place.label}`, async () => {
       return {
         group: place.label,
@@ -52,6 +64,23 @@ export function groupConsumer<Payload>(
       }
     })
     if (begin === 'newest') await settledWithin(timers, joinedMs, membership.joined)
+  }
+
+  /** Members take no more than their share, so a partition reaches another one only if this one leaves the group. */
+  async function handOver(store: LogStore, enter: () => Membership): Promise<void> {
+    // `track` reports a failure. Without an answer, this consumer may be the only one.
+    const members = (): Promise<number> =>
+      attending.track(store.stats(log.name, name)).then(
+        (stats) => stats.members,
+        () => 0,
+      )
+    if ((await members()) < 2 || stopping.aborted) return
+    await membership?.leave().catch((error: unknown) => attending.failed(error))
+    for (let awayMs = 0; awayMs < absence.durationMs; awayMs += absence.checkEveryMs) {
+      if (stopping.aborted || (await members()) === 0) break
+      await sleep(timers, absence.checkEveryMs, { signal: stopping }).catch(() => {})
+    }
+    if (!stopping.aborted) membership = enter()
   }
 
   /** For a store that was busy when the node started. */

@@ -31,11 +31,15 @@ const unknownVersionMs = 5_000
 /** How long a rebalance may take beyond `ttlMs`. */
 const rebalanceMs = 60_000
 
-/** @param halted aborts handlers that did not end in time when the consumer stops. */
+/**
+ * @param halted aborts handlers that did not end in time when the consumer stops.
+ * @param onUnreadable is called when a partition is given back at a message of an unknown version or codec.
+ */
 export function partitionWorker<Payload>(
   plan: GroupPlan<Payload>,
   store: LogStore,
   halted: AbortSignal,
+  onUnreadable: () => void,
 ): PartitionWorker {
   const { log, label, payloads, concurrency } = plan
   const { node, name } = log
@@ -99,6 +103,7 @@ export function partitionWorker<Payload>(
         const told = { queue: label, id: entry.id, retryMs: unknownVersionMs }
         observer.event(unknownEventOf(payloads, entry), told)
         await sleep(timers, unknownVersionMs, { signal: revoked }).catch(() => {})
+        if (!revoked.aborted) onUnreadable()
         return false
       }
       commits.done(entry.position)
