@@ -99,6 +99,8 @@ engineSuiteWith(describe, { controlled: true })('redis', 'jobs in Redis', () => 
       const jobs = ['a', 'b"/é', 'c'].map((id) => ({ ...plain, id, input: id, ...ofJob }))
       await dump(await store.add('a', jobs.slice(0, 2)))
       await dump(await store.add('a', jobs))
+      for (const group of ['é', 'a/",1']) jobs.push({ ...plain, id: group, group, priority: 7 })
+      await dump(await store.add('a', jobs))
       for (const key of isPlain ? [] : (await keys()).filter((one) => one.includes('}:job:')))
         await admin.hset(key, 'r', ` ${await admin.hget(key, 'r')}`)
       await dump(await exchange({ take }))

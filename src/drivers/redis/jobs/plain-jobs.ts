@@ -24,6 +24,9 @@ export const isPlainCompletion = (write: JobWrite): boolean =>
 /** The fields from `pinned` on, none of which is used. */
 const unused = 'false,false,"","","",""'
 
+/** Captures both fields, and the group if JSON escapes none of its characters. They need no more work in a take or a completion. */
+const groupAndPriority = '("([^"\\\\]*)",%d+)'
+
 /** Adds all jobs, unless one of the ids is taken. Their inputs and metas alternate in ARGV from `first` on. */
 export const addPlain: string = `
 local waitingRow = '["waiting","waiting","",0,0,"",0,"' .. nowText .. '","","' .. nowText .. '","' .. nowText .. '","'
@@ -50,27 +53,27 @@ end
 /** Returns the new row and since when the job was ready, or nothing if the job is not plain. */
 export const leasePlain: string = `
 local function leasePlain(id, row, leaseJson, due)
-  local created, readyAt, rest = row:match('^%["waiting","waiting","",0,0,"",0,"(%d+)","","%d+","(%d+)"(,"%d+",${unused}%])$')
+  local place, group, created, readyAt, rest = row:match('^%["waiting","waiting",${groupAndPriority},0,"",0,"(%d+)","","%d+","(%d+)"(,"%d+",${unused}%])$')
   if not created then return end
-  put('ready:', id, false) put('due:waiting', id, false) put('at:waiting', id, false)
+  put('ready:' .. group, id, false) put('due:waiting', id, false) put('at:waiting', id, false)
   put('due:running', id, due) put('at:running', id, nowText)
-  markGroup('', 'shrunk')
-  busy[''] = (busy[''] or 0) + 1
-  return '["running","running","",0,1,' .. leaseJson .. ',0,"' .. created .. '","' .. nowText .. '","' .. nowText .. '","' .. due .. '"' .. rest, readyAt
+  markGroup(group, 'shrunk')
+  busy[group] = (busy[group] or 0) + 1
+  return '["running","running",' .. place .. ',1,' .. leaseJson .. ',0,"' .. created .. '","' .. nowText .. '","' .. nowText .. '","' .. due .. '"' .. rest, readyAt
 end
 `
 
 /** Returns false if the job is not plain, or not under this lease. */
 export const completePlain: string = `
 local function completePlain(key, row, id, lease, receipt, retainMs, result)
-  local holder, times, order = row:match('^%["running","running","",0,1,"([^"\\\\]+)",0,("%d+","%d+"),"%d+","%d+",("%d+"),${unused}%]$')
+  local place, group, holder, times, order = row:match('^%["running","running",${groupAndPriority},1,"([^"\\\\]+)",0,("%d+","%d+"),"%d+","%d+",("%d+"),${unused}%]$')
   if holder ~= lease then return false end
   local due = whole(now + retainMs)
-  call('HSET', key, 'r', '["ended","completed","",0,1,"",0,' .. times .. ',"' .. nowText .. '","' .. due .. '",' .. order .. ',false,false,' ..
+  call('HSET', key, 'r', '["ended","completed",' .. place .. ',1,"",0,' .. times .. ',"' .. nowText .. '","' .. due .. '",' .. order .. ',false,false,' ..
     encode(receipt) .. ',"' .. whole(retainMs) .. '","",""]', 'result', result)
   put('due:running', id, false) put('at:running', id, false)
   put('due:ended', id, due) put('at:completed', id, nowText)
-  busy[''] = (busy[''] or 0) - 1
+  busy[group] = (busy[group] or 0) - 1
   return true
 end
 `
