@@ -1,6 +1,7 @@
 /** Resizing, listing workers, bulk methods and `watchAll`, where time and crashes matter. */
 import { job, workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { UnavailableError } from '../../src/errors.ts'
 import { aborted, all, fail, idsOf, range } from './helpers.ts'
 import { hang, test } from './virtual-time.ts'
 
@@ -276,4 +277,22 @@ describe('watchAll', () => {
     expect(ids()).toEqual(['a'])
     expect(events('backgroundRecovered')).toHaveLength(1)
   })
+})
+
+test('wait and watch outlast an outage that began before them', async ({ node, pass, events }) => {
+  const mail = job(node, 'mail')
+  mail.consume(() => 1)
+  await mail.run(0, { id: 'a' })
+  const store = await node.port('jobs')
+  const { get } = store
+  store.get = () => Promise.reject(new UnavailableError('the server is down'))
+  const calls = Promise.allSettled([mail.wait('a'), all(mail.watch('a')), mail.wait('never')])
+  await pass(10_000)
+  store.get = get
+  expect(await calls).toMatchObject([
+    { value: { status: 'completed', result: 1 } },
+    { value: [{ status: 'completed' }] },
+    { reason: { outcome: 'invalid' } },
+  ])
+  expect(events('backgroundRecovered')).toHaveLength(1)
 })

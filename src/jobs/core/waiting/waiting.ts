@@ -2,7 +2,12 @@
  * `wait`, `run` and `watch`.
  */
 import { withUnknownOutcome } from '../../../errors/inner-outcome.ts'
-import { InvalidArgumentError, OutcomeUnknownError, outcomeOf } from '../../../errors.ts'
+import {
+  InvalidArgumentError,
+  OutcomeUnknownError,
+  outcomeOf,
+  UnavailableError,
+} from '../../../errors.ts'
 import { requireOptions } from '../../../ports/arguments.ts'
 import type { JobStore, NewJob } from '../../../ports/jobs/job-store.ts'
 import { hasEnded, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
@@ -141,12 +146,15 @@ async function found(
     const stored = await get(id)
     // What a worker of this process has told meanwhile may be newer, and it would not be told again.
     if (!job.wasSeen()) job.observation.seen(stored)
-    job.observation.isStored = true
-    return job
   } catch (error) {
-    job.stop()
-    throw error
+    // The waiters' loop reads the job again, and reports the outage.
+    if (!(error instanceof UnavailableError || error instanceof OutcomeUnknownError)) {
+      job.stop()
+      throw error
+    }
   }
+  job.observation.isStored = true
+  return job
 }
 
 export async function wait(
