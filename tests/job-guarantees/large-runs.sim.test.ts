@@ -20,16 +20,16 @@ test('a run has 100,000 flow calls and recorded values between two continueAsNew
 
 /** How often the function is called for `runs` runs that store `values` values and then sleep. */
 const cases = [
-  { title: 'a short run is replayed', runs: 1, values: 190, sleepMs: 1_000, calls: 2 },
+  { title: 'a short run is replayed', runs: 1, values: 25, sleepMs: 1_000, calls: 2 },
   {
-    title: 'a run of 200 entries stays in memory',
+    title: 'a run of 32 entries stays in memory',
     runs: 1,
-    values: 200,
+    values: 32,
     sleepMs: 59_000,
     calls: 1,
   },
-  { title: 'it stays for a minute only', runs: 1, values: 200, sleepMs: 61_000, calls: 2 },
-  { title: 'at most 32 runs stay', runs: 34, values: 200, sleepMs: 10_000, calls: 36 },
+  { title: 'it stays for a minute only', runs: 1, values: 32, sleepMs: 61_000, calls: 2 },
+  { title: 'at most 2,000 runs stay', runs: 2_002, values: 32, sleepMs: 50_000, calls: 2_004 },
 ]
 for (const { title, runs, values, sleepMs, calls } of cases) {
   test(title, async ({ node }) => {
