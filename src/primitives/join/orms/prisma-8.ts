@@ -37,7 +37,7 @@ export function isPrisma8(tx: unknown): tx is Prisma8 {
 }
 
 export const prisma8Dialect = (client: Prisma8): SqlDialect =>
-  dialectNamed('Prisma', planOf(client, { text: 'SELECT 1', values: [] }).meta.target)
+  dialectNamed('Prisma', client.raw.sql(['SELECT 1']).affectedCount().build().meta.target)
 
 export function prisma8Runner(tx: Prisma8): AsyncRunner {
   if (tx.invalidated === undefined) {
