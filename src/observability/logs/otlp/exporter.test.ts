@@ -178,7 +178,7 @@ it(
       records.push(...JSON.parse(String(body)).resourceLogs[0].scopeLogs[0].logRecords)
       return { status: 200 }
     })
-    const lines = ['0001', '2099', '2600'].map((year) => `${year}-01-01T00:00:00Z expires\n`)
+    const lines = ['0001', '2300', '2600'].map((year) => `${year}-01-01T00:00:00Z expires\n`)
     await append(node.runtime.disk, '/a.log', lines.join(''))
     const otlp = { url: 'http://10.0.0.9:4318/v1/logs' }
     await logs(node, 'app', { files: ['/*.log'], retainMs: 60_000, otlp }).flush()

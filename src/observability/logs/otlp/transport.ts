@@ -3,8 +3,10 @@
  */
 import type { HttpAnswer } from '../../../runtime/network.ts'
 import type { Batch } from '../batch-reader.ts'
-import { dayMs } from '../chunk.ts'
 import { levels, processOf } from '../line-parser.ts'
+
+/** In 2262. OTLP has 64 bits for the nanoseconds, which a receiver may read as signed. */
+const latestMs = 9_223_372_036_854
 
 export type Attributes = Readonly<Record<string, string>>
 
@@ -40,8 +42,7 @@ export function recordsOf(batch: Batch, namespace: string, machine: string): Log
     },
     observedMs: atMs,
     records: lines.map(({ raw, position, parsed, orderMs }) => ({
-      // Receivers reject times far in the future. Within a day, the cause may be a clock or a time zone.
-      atMs: parsed.atMs !== undefined && parsed.atMs <= atMs + dayMs ? parsed.atMs : orderMs,
+      atMs: parsed.atMs !== undefined && parsed.atMs <= latestMs ? parsed.atMs : orderMs,
       severityNumber: 5 + 4 * levels.indexOf(parsed.level),
       severityText: parsed.level,
       body: raw,
