@@ -104,7 +104,7 @@ function inThread(path) {
   const source = `
     const { parentPort, workerData } = require('node:worker_threads')
     import(workerData.library).then(({ DatabaseSync }) => {
-      const db = new DatabaseSync(workerData.path)
+      const db = new DatabaseSync(workerData.path, { timeout: 10_000 })
       const select = db.prepare(workerData.findSql)
       parentPort.on('message', (trace) => db.isOpen && parentPort.postMessage(select.all(trace)))
     })`
