@@ -243,7 +243,7 @@ export const machineFiles = [
   'src/services/access/key-download.ts',
   'src/testing/simulation-test.ts',
   'src/testing/scenarios/seed-budget.sim.ts',
-  'src/observability/logs/otlp/sdk-transport.ts',
+  'src/log-collector/otlp/sdk-transport.ts',
   'src/observability/metrics/process-metrics.ts',
 ]
 /** Drivers of foreign engines may, too; these have only `Runtime`. */

@@ -6,7 +6,7 @@ const live = (pattern) => `${pattern}.live.test.ts`
 
 const rarerEngines = [
   'src/drivers/{etcd,kafka,memcached,nats,opensearch,rabbitmq,s3,zookeeper}/**/*',
-  'src/drivers/mariadb/{conformance,replicas,sweeps}',
+  'src/drivers/mysql-family/{conformance,replicas,sweeps}',
   'src/drivers/shared/{credentials,agreement/*}',
   'src/testing/engines/**/*',
   'tests/{logs/engines,tracing/shop,shop/etcd-and-zookeeper}',

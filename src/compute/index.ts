@@ -14,7 +14,6 @@ export type {
   JsonLinesOptions,
   ParquetOptions,
 } from './input/options.ts'
-export type { JobOptions, Jobs, JobWaiting } from './jobs/contract.ts'
 export type { ModelData, TrainingOptions } from './learning/contract.ts'
 export { type Clusters, kMeans } from './learning/k-means.ts'
 export type { Learner } from './learning/learner.ts'
@@ -38,6 +37,7 @@ export type {
 } from './sql/sql-engine.ts'
 export { type SqlJobOptions, type SqlJobStatement, type SqlResults, sqlJob } from './sql/sql-job.ts'
 export { type SupervisorOptions, supervisor } from './supervisor/supervisor.ts'
+export type { JobOptions, Jobs, JobWaiting } from './tasks/contract.ts'
 export {
   type Aggregation,
   type AggregationOptions,

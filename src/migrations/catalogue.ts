@@ -8,8 +8,8 @@ import { auditLogSchema } from '../data/audit-log/audit-table.ts'
 import { projectionSchema } from '../data/event-sourcing/checkpoint-table.ts'
 import { eventSchema } from '../data/event-sourcing/event-tables.ts'
 import { shardSchema } from '../data/sharding/ownership.ts'
-import { mysqlJobSchemas } from '../drivers/mariadb/jobs/schema.ts'
-import { mariadbStoreSchema, mysqlStoreSchema } from '../drivers/mariadb/schema.ts'
+import { mysqlJobSchemas } from '../drivers/mysql-family/jobs/schema.ts'
+import { mariadbStoreSchema, mysqlStoreSchema } from '../drivers/mysql-family/schema.ts'
 import { postgresJobSchema } from '../drivers/postgres/jobs/schema.ts'
 import {
   advisoryLockSchema,

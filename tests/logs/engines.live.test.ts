@@ -8,8 +8,8 @@ import { opensearch } from '../../src/drivers/opensearch/index.ts'
 import { postgres } from '../../src/drivers/postgres/index.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import { holdfast, type PortDrivers } from '../../src/index.ts'
+import { chunkStore } from '../../src/log-collector/chunk-store.ts'
 import { logs } from '../../src/observability/index.ts'
-import { chunkStore } from '../../src/observability/logs/chunk-store.ts'
 import {
   type EngineServer,
   engineSuiteWith,

@@ -1,8 +1,8 @@
 /**
  * The command line of `holdfast logs`.
  */
-import { levels } from '../../observability/logs/line-parser.ts'
-import { otlpProtocols } from '../../observability/logs/otlp/target.ts'
+import { levels } from '../../log-collector/line-parser.ts'
+import { otlpProtocols } from '../../log-collector/otlp/target.ts'
 import { type Command, command } from '../command-line/command.ts'
 import { flag, optional, required, withDefault } from '../command-line/option.ts'
 import { oneOf, text, wholeNumber } from '../command-line/value-kinds.ts'

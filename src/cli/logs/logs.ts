@@ -4,8 +4,8 @@
 
 import process from 'node:process'
 import { InvalidArgumentError } from '../../errors.ts'
-import type { LogFilter } from '../../observability/logs/line-search.ts'
-import { type LogsOptions, logs } from '../../observability/logs/logs.ts'
+import type { LogFilter } from '../../log-collector/line-search.ts'
+import { type LogsOptions, logs } from '../../log-collector/logs.ts'
 import { type EngineChoice, nodeOf, withNode } from '../engine-choice.ts'
 import { stopRequested } from '../stop-request.ts'
 

@@ -5,7 +5,7 @@
 
 import { appendFileSync, mkdirSync, renameSync, statSync } from 'node:fs'
 import { errorText } from '../../errors/describe-error.ts'
-import { parseLine } from '../../observability/logs/line-parser.ts'
+import { parseLine } from '../../log-collector/line-parser.ts'
 import type { Supervisor } from '../up/supervisor.ts'
 
 export interface ProcessLogs {
@@ -24,7 +24,7 @@ const levelOfState: Readonly<Record<string, string>> = { resting: 'warn', quaran
 async function collecting(name: string, folder: string) {
   const { holdfast } = await import('../../node/index.ts')
   const { sqlite } = await import('../../drivers/sqlite/index.ts')
-  const { logs } = await import('../../observability/logs/logs.ts')
+  const { logs } = await import('../../log-collector/logs.ts')
   const node = holdfast({ namespace: ownName, otherwise: sqlite(`${folder}/index.db`) })
   const options = { files: [`${folder}/*.log`], retainMs, machine: ownName }
   return { node, collected: logs(node, name, options) }

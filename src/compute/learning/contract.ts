@@ -2,8 +2,8 @@
  * The options of a training, and its model as plain data.
  */
 import type { InputCounts } from '../input/input-counts.ts'
-import type { JobOptions } from '../jobs/contract.ts'
 import type { QueryInputOptions } from '../sql/query-input.ts'
+import type { JobOptions } from '../tasks/contract.ts'
 import type { Learner } from './learner.ts'
 
 export interface TrainingOptions<Item, Prediction, Parameters = unknown>

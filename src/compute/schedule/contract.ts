@@ -2,8 +2,8 @@
  * The types that the files of a schedule share.
  */
 
+import type { DueTimes } from '../../primitives/cron/due-times.ts'
 import type { CronLine } from './cron-line.ts'
-import type { DueTimes } from './due-times.ts'
 
 export interface ScheduledRun {
   /** The scheduled time. Derive dates from it and not from the clock, because a run can be late. */

@@ -1,7 +1,7 @@
 /**
  * The cron line of a schedule as its record keeps it, and from when a changed one counts.
  */
-import { type DueTimes, dueTimes } from './due-times.ts'
+import { type DueTimes, dueTimes } from '../../primitives/cron/due-times.ts'
 
 export interface CronLine {
   readonly cron: string

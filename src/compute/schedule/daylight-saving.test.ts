@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { dueTimes } from './due-times.ts'
+import { dueTimes } from '../../primitives/cron/due-times.ts'
 
 const [minute, hour] = [60_000, 3_600_000]
 /** A day with a transition: whole hours, half an hour, two hours, at midnight, and at a quarter to the hour. */

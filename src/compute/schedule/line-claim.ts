@@ -3,7 +3,7 @@
  * deployed. While processes with different lines run side by side, each runs its own due times and claims the record back.
  */
 import type { HoldfastNode } from '../../ports/node.ts'
-import { isSilenced, recovered } from './clock-gaps.ts'
+import { isSilenced, recovered } from '../../primitives/cron/clock-gaps.ts'
 import type { ScheduleDefinition } from './contract.ts'
 import { countsAfterMs, isSameLine } from './cron-line.ts'
 import type { ScheduleRecord, ScheduleState } from './schedule-record.ts'

@@ -5,7 +5,7 @@
 
 import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
-import type { Position } from './clock-gaps.ts'
+import type { Position } from '../../primitives/cron/clock-gaps.ts'
 import type { CronLine } from './cron-line.ts'
 
 export interface OpenRun {

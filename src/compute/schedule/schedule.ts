@@ -18,9 +18,9 @@ import {
 import type { HoldfastNode, Running } from '../../ports/node.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { ambiguityOf } from '../../primitives/cron/cron-dialects.ts'
+import { dueTimes } from '../../primitives/cron/due-times.ts'
 import type { ScheduledRun } from './contract.ts'
-import { ambiguityOf } from './cron-dialects.ts'
-import { dueTimes } from './due-times.ts'
 import { schedulePart } from './schedule-part.ts'
 
 export type { ScheduledRun } from './contract.ts'

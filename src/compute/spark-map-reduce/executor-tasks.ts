@@ -10,12 +10,12 @@ import type { FileStorage } from '../../ports/data/object-store.ts'
 import type { Schema } from '../../ports/schema.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { diskSource, type Split } from '../input/splits.ts'
-import type { Attempt } from '../jobs/contract.ts'
-import { type Failure, failed } from '../jobs/task-table.ts'
 import { mapTask } from '../map-reduce/map-task.ts'
 import { reduced } from '../map-reduce/reduce-task.ts'
 import type { Entry, TaskContext, WriteRun } from '../map-reduce/sorted-runs.ts'
 import type { UserFunctions } from '../map-reduce/values.ts'
+import type { Attempt } from '../tasks/contract.ts'
+import { type Failure, failed } from '../tasks/task-table.ts'
 import {
   keyOf,
   type MapSummary,

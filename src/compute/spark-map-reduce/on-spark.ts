@@ -9,8 +9,6 @@ import { reportKeptOptions } from '../../ports/options/kept-options.ts'
 import type { StoredInput } from '../input/input.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import { type Split, splitsOf } from '../input/splits.ts'
-import type { Attempt, JobPlan, JobProgram, RunningJob } from '../jobs/contract.ts'
-import type { JobDefinition } from '../jobs/definition.ts'
 import { blockStore } from '../map-reduce/block-store.ts'
 import {
   fanInMax,
@@ -22,6 +20,8 @@ import {
 import type { SparkEngine } from '../spark/spark.ts'
 import { watchedQuery } from '../sql/query-task.ts'
 import type { SqlStatement } from '../sql/sql-engine.ts'
+import type { Attempt, JobPlan, JobProgram, RunningJob } from '../tasks/contract.ts'
+import type { JobDefinition } from '../tasks/definition.ts'
 import { type SparkResults, storeResults } from './spark-results.ts'
 import type { TaskSetup } from './task-lines.ts'
 

@@ -5,9 +5,9 @@
 import { UnavailableError } from '../../errors.ts'
 import { type InputCounts, inputCounter } from '../input/input-counts.ts'
 import type { Split } from '../input/splits.ts'
-import { outputOf } from '../jobs/task-table.ts'
 import type { Entry, SortedRun, WriteRun } from '../map-reduce/sorted-runs.ts'
 import type { SqlRow } from '../sql/sql-engine.ts'
+import { outputOf } from '../tasks/task-table.ts'
 import { keyOf, type MapSummary, type ReduceSummary } from './task-lines.ts'
 
 export interface SparkResults {

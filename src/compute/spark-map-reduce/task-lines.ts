@@ -10,7 +10,7 @@
  * | `r` | nothing, `ReduceSummary` | reduce, as its last line |
  */
 import type { SplitCounts } from '../input/input-counts.ts'
-import type { Failure } from '../jobs/task-table.ts'
+import type { Failure } from '../tasks/task-table.ts'
 
 /** The argument of both tasks. */
 export interface TaskSetup {

@@ -8,9 +8,9 @@ import { reportKeptOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import type { Split } from '../input/splits.ts'
-import type { JobProgram, RunningJob } from '../jobs/contract.ts'
-import type { JobDefinition } from '../jobs/definition.ts'
 import { blockStore } from '../map-reduce/block-store.ts'
+import type { JobProgram, RunningJob } from '../tasks/contract.ts'
+import type { JobDefinition } from '../tasks/definition.ts'
 import {
   type QueryWork,
   queryStage,

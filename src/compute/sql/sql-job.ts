@@ -10,10 +10,10 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { reportKeptOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { InputCounts } from '../input/input-counts.ts'
-import type { JobOptions, JobProgram, Jobs } from '../jobs/contract.ts'
-import { jobDefinition } from '../jobs/definition.ts'
-import { jobsPart } from '../jobs/jobs.ts'
 import { blockStore } from '../map-reduce/block-store.ts'
+import type { JobOptions, JobProgram, Jobs } from '../tasks/contract.ts'
+import { jobDefinition } from '../tasks/definition.ts'
+import { jobsPart } from '../tasks/jobs.ts'
 import {
   type QueryContext,
   type QueryWork,

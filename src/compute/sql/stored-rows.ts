@@ -1,8 +1,9 @@
 /**
  * The result of a statement in the shuffle: blocks with one row of JSON on each line. One block is in memory at a time.
  */
-import type { Attempt } from '../jobs/contract.ts'
+
 import type { BlockStore } from '../map-reduce/block-store.ts'
+import type { Attempt } from '../tasks/contract.ts'
 import type { SqlRow } from './sql-engine.ts'
 import { restoredValue, storedValue } from './stored-value.ts'
 

@@ -3,8 +3,8 @@ import mysql2 from 'mysql2/promise'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { engineSuiteWith, mariadbServer, mysqlServer } from '../../testing/engines/index.ts'
-import { mariadbConnection } from '../mariadb/client.ts'
-import { procedure } from '../mariadb/procedure.ts'
+import { mariadbConnection } from '../mysql-family/client.ts'
+import { procedure } from '../mysql-family/procedure.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const runtime = nodeRuntime()

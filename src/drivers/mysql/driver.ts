@@ -1,10 +1,10 @@
 /**
  * MySQL as a driver for `holdfast()`: `otherwise: mysql('mysql://localhost/shop')`. The implementation is shared with
- * MariaDB; `mariadb/server/mysql-syntax.ts` has what differs.
+ * MariaDB; `mysql-family/server/mysql-syntax.ts` has what differs.
  */
 import type { MigrateOption } from '../../ports/options/migrate-option.ts'
-import type { Mysql2Pool } from '../mariadb/client.ts'
-import { type Mysql2CallbackPool, type Mysql2Driver, mysql2Driver } from '../mariadb/driver.ts'
+import type { Mysql2Pool } from '../mysql-family/client.ts'
+import { type Mysql2CallbackPool, type Mysql2Driver, mysql2Driver } from '../mysql-family/driver.ts'
 
 export interface MysqlOptions extends MigrateOption {}
 

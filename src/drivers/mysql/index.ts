@@ -1,3 +1,3 @@
-export type { Mysql2Pool, Mysql2PoolConnection } from '../mariadb/client.ts'
-export type { Mysql2CallbackPool } from '../mariadb/driver.ts'
+export type { Mysql2Pool, Mysql2PoolConnection } from '../mysql-family/client.ts'
+export type { Mysql2CallbackPool } from '../mysql-family/driver.ts'
 export { type MysqlOptions, mysql } from './driver.ts'

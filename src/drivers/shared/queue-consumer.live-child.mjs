@@ -31,8 +31,8 @@ async function open() {
   }
   if (engine === 'mariadb') {
     const { default: mysql } = await import('mysql2/promise')
-    const { mariadbConnection } = await import('../../../dist/drivers/mariadb/client.js')
-    const { mariadbQueues } = await import('../../../dist/drivers/mariadb/queues.js')
+    const { mariadbConnection } = await import('../../../dist/drivers/mysql-family/client.js')
+    const { mariadbQueues } = await import('../../../dist/drivers/mysql-family/queues.js')
     // The test has made the tables.
     const connection = mariadbConnection(mysql.createPool(url), { runtime })
     return mariadbQueues(connection, { runtime, namespace: 'test' })

@@ -4,12 +4,13 @@
  * A due time is first marked as pending in the record, then begun under an id that names it, and then the mark is cleared. A
  * process that finds the mark begins that id again.
  */
-import { advanced, cursorOf, isSilenced, recovered } from '../../compute/schedule/clock-gaps.ts'
-import type { DueTimes } from '../../compute/schedule/due-times.ts'
-import { type NextDue, nextDue } from '../../compute/schedule/next-due.ts'
+
 import { errorFields } from '../../errors/describe-error.ts'
 import { isHoldfastError, outcomeOf } from '../../errors.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
+import { advanced, cursorOf, isSilenced, recovered } from '../../primitives/cron/clock-gaps.ts'
+import type { DueTimes } from '../../primitives/cron/due-times.ts'
+import { type NextDue, nextDue } from '../../primitives/cron/next-due.ts'
 import { durationMaxMs } from '../core/options.ts'
 import { decodeValue } from '../core/values.ts'
 import { overlapWait } from './overlap.ts'

@@ -1,9 +1,10 @@
 /**
  * A stored schedule as `find` and `list` give it.
  */
-import { cursorOf } from '../../compute/schedule/clock-gaps.ts'
+
 import { errorFields } from '../../errors/describe-error.ts'
 import type { StoredRecord } from '../../ports/record-store.ts'
+import { cursorOf } from '../../primitives/cron/clock-gaps.ts'
 import { decodeValue } from '../core/values.ts'
 import type { FoundSchedule } from './contract.ts'
 import type { RunnerPlan } from './plan.ts'

@@ -2,8 +2,6 @@
  * `schedules()`: schedules as data, each of which begins a job or workflow at its due times.
  */
 
-import { cursorOf, isSilenced, rewound } from '../../compute/schedule/clock-gaps.ts'
-import { ambiguityOf } from '../../compute/schedule/cron-dialects.ts'
 import { CapabilityMissingError, InvalidArgumentError, StoreBusyError } from '../../errors.ts'
 import {
   requireGiven,
@@ -16,6 +14,8 @@ import {
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
+import { cursorOf, isSilenced, rewound } from '../../primitives/cron/clock-gaps.ts'
+import { ambiguityOf } from '../../primitives/cron/cron-dialects.ts'
 import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'

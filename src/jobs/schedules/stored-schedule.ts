@@ -2,10 +2,10 @@
  * One schedule as its record keeps it, and its due times. The record is due when the schedule is.
  */
 
-import type { Position } from '../../compute/schedule/clock-gaps.ts'
-import { type DueTimes, dueTimes } from '../../compute/schedule/due-times.ts'
 import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
 import type { JobKind } from '../../ports/jobs/job-store.ts'
+import type { Position } from '../../primitives/cron/clock-gaps.ts'
+import { type DueTimes, dueTimes } from '../../primitives/cron/due-times.ts'
 import type { ScheduledJobOptions } from './contract.ts'
 
 export type Timing =

@@ -17,9 +17,9 @@ import { aggregate, cache, projection } from '../../../src/data/index.ts'
 import { postgres } from '../../../src/drivers/postgres/index.ts'
 import { sqlite } from '../../../src/drivers/sqlite/index.ts'
 import { holdfast } from '../../../src/index.ts'
+import { logs } from '../../../src/log-collector/logs.ts'
 import { topic } from '../../../src/messaging/index.ts'
 import { alert } from '../../../src/observability/index.ts'
-import { logs } from '../../../src/observability/logs/logs.ts'
 import type { BackgroundRow } from '../background-row.ts'
 
 const nothing = async () => {}

@@ -18,7 +18,7 @@ for (const engine of servers) {
     const [server, file] = [serverOf(engine), serverOf('sqlite')]
     describe('as the target', () => stateCase(file.side, server.side))
     describe('as the source', () => stateCase(server.side, file.side))
-    // Those of these two are in `src/drivers/mariadb/transfer/jobs.long.test.ts`.
+    // Those of these two are in `src/drivers/mysql-family/transfer/jobs.long.test.ts`.
     if (engine !== 'mariadb' && engine !== 'mysql') engineCases(server.side)
   })
 }

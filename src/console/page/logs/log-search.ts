@@ -2,7 +2,7 @@
  * The state of a log search: the query as it is typed, the pages that were loaded, and the live tail.
  */
 import { useEffect, useState } from 'preact/hooks'
-import type { FoundLogs } from '../../../observability/logs/find-command.ts'
+import type { FoundLogs } from '../../../log-collector/find-command.ts'
 import { type Answer, ask, type Offer } from '../data/ask.ts'
 
 export type Line = FoundLogs['lines'][number]

@@ -3,8 +3,8 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { FoundLogs } from '../../../observability/logs/find-command.ts'
-import type { LogLevel } from '../../../observability/logs/line-parser.ts'
+import type { FoundLogs } from '../../../log-collector/find-command.ts'
+import type { LogLevel } from '../../../log-collector/line-parser.ts'
 import { type Offer, offers } from '../data/ask.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'

@@ -1,9 +1,10 @@
 /**
  * What the two kinds of schedules have in common for the console.
  */
-import { advanced, cursorOf, type Position } from '../../../compute/schedule/clock-gaps.ts'
-import type { DueTimes } from '../../../compute/schedule/due-times.ts'
+
 import type { RecordStore, RecordWrite, StoredRecord } from '../../../ports/record-store.ts'
+import { advanced, cursorOf, type Position } from '../../../primitives/cron/clock-gaps.ts'
+import type { DueTimes } from '../../../primitives/cron/due-times.ts'
 import type { WorkAction, WorkDetail, WorkEntry, WorkFact, WorkStatus } from '../contract.ts'
 
 /** The schedules in one space of the record store. */

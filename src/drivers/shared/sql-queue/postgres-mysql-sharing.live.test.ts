@@ -13,11 +13,11 @@ import {
   mysqlServer,
   postgresServer,
 } from '../../../testing/engines/index.ts'
-import { mariadbConnection } from '../../mariadb/client.ts'
-import { adminProcedures } from '../../mariadb/queue/admin.ts'
-import { queueTables as mariadbTables } from '../../mariadb/queue/procedures.ts'
-import { verifiedQueueProcedures } from '../../mariadb/queue/verified.ts'
-import { mariadbQueues } from '../../mariadb/queues.ts'
+import { mariadbConnection } from '../../mysql-family/client.ts'
+import { adminProcedures } from '../../mysql-family/queue/admin.ts'
+import { queueTables as mariadbTables } from '../../mysql-family/queue/procedures.ts'
+import { verifiedQueueProcedures } from '../../mysql-family/queue/verified.ts'
+import { mariadbQueues } from '../../mysql-family/queues.ts'
 import { postgresConnection } from '../../postgres/client.ts'
 import { postgresQueues } from '../../postgres/queues.ts'
 import { postgresStoreSchema } from '../../postgres/server/schema.ts'

@@ -7,7 +7,7 @@
  *   order         The lines of one file are found in their order.
  */
 import { sqlite } from '../../../drivers/sqlite/index.ts'
-import { logs } from '../../../observability/logs/logs.ts'
+import { logs } from '../../../log-collector/logs.ts'
 import { type Runtime, sleep } from '../../../runtime/index.ts'
 import type { FaultKind } from '../../index.ts'
 import type { World } from '../../world.ts'

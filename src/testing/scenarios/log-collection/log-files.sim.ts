@@ -1,7 +1,7 @@
 /**
  * Log files on a simulated disk, as an application and logrotate treat them.
  */
-import type { Logs } from '../../../observability/logs/logs.ts'
+import type { Logs } from '../../../log-collector/logs.ts'
 import type { Disk } from '../../../runtime/disk.ts'
 
 export async function append(disk: Disk, path: string, text: string | Uint8Array): Promise<void> {

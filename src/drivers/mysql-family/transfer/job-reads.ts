@@ -1,0 +1,165 @@
+/**
+ * Pages of jobs, entries and output. A page is measured first, so that the server sends no value beyond its limit in bytes.
+ */
+import {
+  type JobPlace,
+  type JobTransferTables,
+  type PartType,
+  pageBytesMax,
+  pageItemsMax,
+} from '../../shared/jobs/job-transfer.ts'
+import { scopeOf } from '../../shared/names.ts'
+import type { MariadbValue } from '../client.ts'
+import { storedJobColumns } from '../jobs/procedures/leases.ts'
+import { idText, isRetained } from '../jobs/sql.ts'
+import { statementsFor } from '../procedure.ts'
+import { serverKindOf } from '../server/findings.ts'
+import type { Rows } from '../server/mysql2.ts'
+import type { MariadbTransferContext } from './context.ts'
+
+type Row = Rows[number]
+
+const nameStatement = `select kind, paused, low, high from holdfast_job_name,
+  (select min(seq) as low, max(seq) as high from holdfast_job force index (holdfast_job_ready) where scope = ?) as bounds
+  where scope = ?`
+
+// These are about a row `j` of `holdfast_job`.
+
+const partTables: Readonly<Record<PartType, string>> = {
+  entry: 'holdfast_job_entry as part force index (primary)',
+  output: 'holdfast_job_output_value as part force index (primary)',
+}
+const ofJob: Readonly<Record<PartType, string>> = {
+  entry: 'part.job = j.seq',
+  output: 'part.output_id = j.output_id',
+}
+const overParts = (type: PartType, hasAny: string, total: string): string =>
+  `if(${hasAny} and ${isRetained}, (select coalesce(${total}, 0) from ${partTables[type]} where ${ofJob[type]}), 0)`
+
+const outputs = overParts('output', 'j.output_id is not null', 'count(*)')
+const jobSizes = `status, changed, id, 1 + entries + ${outputs} as items,
+    length(input) + length(meta) + coalesce(length(progress), 0) + coalesce(length(result), 0)
+      + ${overParts('entry', 'entries > 0', 'sum(length(value))')}
+      + ${overParts('output', 'j.output_id is not null', 'sum(length(value))')} as bytes`
+
+/**
+ * A job has its debounce key in its own column or in `holdfast_job_debounce`: see `drivers/mysql-family/jobs/procedures/add.ts`. If two jobs have one
+ * key, the later keeps it. The clock plays no part, so that source and target agree.
+ */
+const debounceKey = `case
+    when state <> 'delayed' or started is not null or latest is null then null
+    when debounce is null then (
+      select name from holdfast_job_debounce as k force index (holdfast_job_debounce_job)
+      where k.scope = j.scope and k.job_id = j.id and k.due = j.due and (
+        select true from holdfast_job as later force index (holdfast_job_debounce)
+        where later.scope = k.scope and later.debounce = k.name and later.seq > j.seq) is null
+      limit 1)
+    when (
+      select true from holdfast_job_debounce as k force index (primary) straight_join holdfast_job as later force index (primary)
+        on later.scope = k.scope and later.id = k.job_id
+      where k.scope = j.scope and k.name = j.debounce and later.due = k.due and later.state = 'delayed' and later.seq > j.seq) is null
+    then debounce end`
+const uniqueKey = `if(unique_key is null, null, (select name from holdfast_job_unique as k
+    where k.scope = j.scope and k.name = j.unique_key and k.job_id = j.id and k.job_created = j.created))`
+const jobValues = `${storedJobColumns}, seq, pinned, child, retain_ms as retain, latest, ${outputs} as outputs,
+    (not ${isRetained}) as expired, ${debounceKey} as debounce, ${uniqueKey} as unique_key`
+
+const partValues = (type: PartType): string =>
+  `j.id, position, ${type === 'entry' ? 'name, ' : ''}value`
+const partsStatement = (type: PartType): string => `select ${partValues(type)}
+  from json_table(?, '$[*]' columns (wanted ${idText} path '$')) as ids
+  straight_join holdfast_job as j force index (primary) on j.scope = ? and j.id = wanted
+  straight_join ${partTables[type]} on ${ofJob[type]}`
+
+interface PageSize {
+  readonly rows: number
+  readonly items: number
+  readonly bytes: number
+}
+
+/**
+ * The server reads a whole value to measure it, so rows are measured in growing steps.
+ * @param sizesAfter gives rows with `items` and `bytes`.
+ */
+async function measurePage(
+  sizesAfter: (last: Row | undefined, limit: number) => Promise<Rows>,
+): Promise<PageSize> {
+  const page = { rows: 0, items: 0, bytes: 0 }
+  for (let last: Row | undefined, step = 16; ; step *= 4) {
+    const limit = Math.min(step, pageItemsMax - page.items)
+    const sizes = await sizesAfter(last, limit)
+    for (last of sizes) {
+      page.rows += 1
+      page.items += Number(last.items)
+      page.bytes += Number(last.bytes)
+      if (page.items >= pageItemsMax || page.bytes >= pageBytesMax) return page
+    }
+    if (sizes.length < limit) return page
+  }
+}
+
+export function jobReads({
+  connection,
+  namespace,
+}: MariadbTransferContext): Pick<
+  JobTransferTables,
+  'readName' | 'readJobs' | 'readParts' | 'readPartsAfter'
+> {
+  const scope = (name: string): string => scopeOf(namespace, name)
+  const query = (text: string, ...values: MariadbValue[]) => connection.query<Row>(text, values)
+
+  /** The servers use no index for a comparison of rows, so it is written out. */
+  function jobsAfter(
+    name: string,
+    columns: string,
+    [status, changed, id]: JobPlace,
+    limit: number,
+  ) {
+    const isFirst = status === ''
+    const beyond = 'and (status > ? or (status = ? and (changed > ? or (changed = ? and id > ?))))'
+    return query(
+      `select ${columns} from holdfast_job as j force index (holdfast_job_listed) where scope = ? ${isFirst ? '' : beyond}
+        order by status, changed, id limit ?`,
+      ...[scope(name), ...(isFirst ? [] : [status, status, changed, changed, id]), String(limit)],
+    )
+  }
+
+  return {
+    readName: async (name) => (await query(nameStatement, scope(name), scope(name)))[0],
+    async readJobs(name, after) {
+      const placeOf = (row: Row): JobPlace => [
+        String(row.status),
+        Number(row.changed),
+        String(row.id),
+      ]
+      const { rows, ...totals } = await measurePage((last, limit) =>
+        jobsAfter(name, jobSizes, last === undefined ? after : placeOf(last), limit),
+      )
+      const jobs = await jobsAfter(name, jobValues, after, rows)
+      return jobs.map((job, at) => (at === jobs.length - 1 ? { ...job, ...totals } : job))
+    },
+    /** Sorted here, because a long value does not fit the server's sort buffer. */
+    async readParts(name, type, ids) {
+      const server = serverKindOf((await connection.settings()).version)
+      const [text = ''] = statementsFor(server, [partsStatement(type)])
+      const rows = await query(text, JSON.stringify(ids), scope(name))
+      return [...rows].sort((a, b) => Number(a.position) - Number(b.position))
+    },
+    async readPartsAfter(name, type, id, after) {
+      const partsAfter = (columns: string, position: number, limit: number) =>
+        query(
+          `select ${columns} from holdfast_job as j straight_join ${partTables[type]} on ${ofJob[type]}
+            where j.scope = ? and j.id = ? and position > ? order by position limit ?`,
+          ...[scope(name), id, position, String(limit)],
+        )
+      const { rows } = await measurePage((last, limit) =>
+        partsAfter(
+          'position, 1 as items, length(value) as bytes',
+          Number(last?.position ?? after),
+          limit,
+        ),
+      )
+      return partsAfter(partValues(type), after, rows)
+    },
+  }
+}

@@ -1,0 +1,162 @@
+/**
+ * The chunk store: writes, lists and expires the chunks of one name in the search port.
+ */
+
+import { errorMessage } from '../errors/describe-error.ts'
+import { CancelledError, UnavailableError } from '../errors.ts'
+import type { HoldfastNode } from '../ports/node.ts'
+import type { SearchConditions, SearchShard } from '../ports/search/search-store.ts'
+import type { Timers } from '../runtime/clock.ts'
+import { openOnce } from '../runtime/lifecycle/open-once.ts'
+import type { Batch } from './batch-reader.ts'
+import {
+  type ChunkSummary,
+  chunksOf,
+  dayMs,
+  descending,
+  hourMs,
+  periodOf,
+  summaryOf,
+} from './chunk.ts'
+
+/** Chunks whose last line lies between two moments, both included. */
+export interface ChunkQuery extends Pick<SearchConditions, 'equal'> {
+  readonly sinceMs: number
+  readonly untilMs: number
+  readonly signal: AbortSignal | undefined
+  /** Few chunks are expected to match, as for a trace. */
+  readonly isSelective?: boolean
+}
+
+export interface ChunkStore {
+  /** Safe to repeat. */
+  write(batch: Batch): Promise<void>
+  /** The newest first, in groups that are small enough to fetch. */
+  list(query: ChunkQuery): AsyncIterable<readonly ChunkSummary[]>
+  /** Bodies by id. */
+  fetch(chunks: readonly ChunkSummary[], signal?: AbortSignal): Promise<Map<string, string>>
+  expire(untilMs: number, signal: AbortSignal): Promise<void>
+}
+
+const pageLength = 1_000
+const groupLength = 16
+const readTimeoutMs = 30_000
+const unranked = {
+  words: [],
+  ranges: [],
+  facets: [],
+  facetValuesMax: 1,
+  ranking: { weights: [], base: 0, slope: 0 },
+  limit: pageLength,
+}
+
+/** Ends the wait for the store, not the work. */
+export function inTime<Answer>(
+  timers: Timers,
+  name: string,
+  { signal, timeoutMs }: { readonly signal?: AbortSignal | undefined; readonly timeoutMs: number },
+  work: Promise<Answer>,
+  lastFailure?: () => unknown,
+): Promise<Answer> {
+  return new Promise((resolve, reject) => {
+    function end(): void {
+      timer.cancel()
+      signal?.removeEventListener('abort', abort)
+    }
+    function fail(error: unknown): void {
+      end()
+      reject(error)
+    }
+    const abort = (): void =>
+      fail(new CancelledError('the wait was aborted', { cause: signal?.reason }))
+    const timer = timers.schedule(timeoutMs, () => {
+      const message = `the store of the logs "${name}" needs more than ${timeoutMs} ms`
+      const cause = lastFailure?.()
+      if (cause === undefined) fail(new UnavailableError(message))
+      else fail(new UnavailableError(`${message}; last failure: ${errorMessage(cause)}`, { cause }))
+    })
+    if (signal?.aborted) abort()
+    else signal?.addEventListener('abort', abort)
+    work.then((answer) => {
+      end()
+      resolve(answer)
+    }, fail)
+  })
+}
+
+export function chunkStore(node: HoldfastNode, name: string, machine: string): ChunkStore {
+  const { clock, timers } = node.runtime
+  const open = openOnce(async () => {
+    const store = await node.port('search')
+    const copies = store.capabilities.distributes ? 2 : 1
+    const layout = 'log chunks; format 1'
+    return store.open({ index: `logs.${name}`, layout, shards: 1, copies, shard: 0, copy: 0 })
+  })
+
+  async function ask<Answer>(work: (shard: SearchShard) => Promise<Answer>): Promise<Answer> {
+    const opened = open()
+    try {
+      return await work(await opened)
+    } catch (error) {
+      open.forget(opened)
+      throw error
+    }
+  }
+
+  const read = <Answer>(
+    signal: AbortSignal | undefined,
+    work: (shard: SearchShard) => Promise<Answer>,
+  ) => inTime(timers, name, { signal, timeoutMs: readTimeoutMs }, ask(work))
+
+  /** An engine sorts all matches. So this asks for one hour, and only after finding nothing for a day, and then for all. A selective query asks for all at once. */
+  async function* list({ equal, sinceMs, untilMs, signal, isSelective }: ChunkQuery) {
+    const few =
+      isSelective && (await read(signal, async (shard) => shard.lookup?.(equal, groupLength)))
+    if (few && few.length < groupLength) {
+      const wanted = few
+        .map(summaryOf)
+        .filter(({ lastMs }) => lastMs >= sinceMs && lastMs <= untilMs)
+      if (wanted.length > 0) yield wanted.sort((one, other) => (one.id < other.id ? -1 : 1))
+      return
+    }
+    const spansMs = isSelective ? [] : [hourMs, hourMs, dayMs]
+    let cursor = { lastMs: untilMs, id: descending(untilMs) }
+    for (let misses = 0; cursor.lastMs >= sinceMs; ) {
+      const { lastMs, id } = cursor
+      const spanMs = lastMs - sinceMs < hourMs ? hourMs : spansMs[misses]
+      const period = spanMs ? [['period', periodOf(lastMs, spanMs)] as const] : []
+      const query = { ...unranked, equal: [...equal, ...period], after: { id, score: 0 } }
+      const { hits, shardsMissing } = await read(signal, (shard) => shard.query(query))
+      if (shardsMissing) throw new UnavailableError(`a shard of the logs "${name}" did not answer`)
+      const chunks = hits.map(summaryOf)
+      const wanted = chunks.filter((chunk) => chunk.lastMs >= sinceMs)
+      while (wanted.length > 0) yield wanted.splice(0, groupLength)
+      const earlierMs = spanMs ? lastMs - (lastMs % spanMs) - 1 : sinceMs - 1
+      cursor = chunks[pageLength - 1] ?? { lastMs: earlierMs, id: descending(earlierMs) }
+      misses = hits.length === 0 ? misses + 1 : 0
+    }
+  }
+
+  return {
+    list,
+    async write(batch) {
+      await ask((shard) => Promise.all(chunksOf(batch, machine).map((one) => shard.apply(one))))
+    },
+    async fetch(chunks, signal) {
+      if (chunks.every(({ body }) => body !== undefined))
+        return new Map(chunks.map(({ id, body = '' }) => [id, body]))
+      const found = await read(signal, (shard) => shard.fetch(chunks.map(({ id }) => id)))
+      return new Map(found.map(({ id, body }) => [id, body]))
+    },
+    async expire(untilMs, signal) {
+      for await (const chunks of list({ equal: [], sinceMs: 0, untilMs, signal })) {
+        signal.throwIfAborted()
+        const tombstones = chunks.map(({ id, version: stored }) => {
+          const version = Math.max(stored + 1, Math.floor(clock.wallMs()) * 1_000)
+          return { id, version, body: '', words: [], values: {} }
+        })
+        await ask((shard) => Promise.all(tombstones.map((one) => shard.apply(one))))
+      }
+    },
+  }
+}

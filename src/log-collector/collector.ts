@@ -1,0 +1,282 @@
+/**
+ * The log collector: scans for files, reads batches, sends them, and then moves their checkpoints.
+ *
+ * The files are the only buffer. While the store is slow or down nothing more is read, but scans go on and open new
+ * files, so that rotation cannot take them away.
+ */
+import { errorFields } from '../errors/describe-error.ts'
+import type { HoldfastNode } from '../ports/node.ts'
+import { outage } from '../runtime/lifecycle/outage.ts'
+import { retryUntilDone } from '../runtime/lifecycle/retry-loop.ts'
+import { type Batch, batchBytesMax, type ReadOptions, readBatch } from './batch-reader.ts'
+import { type FileCheckpoint, type FileCheckpoints, fileCheckpoints } from './checkpoints.ts'
+import { type FilePatterns, filePatterns } from './file-patterns.ts'
+import { type FileTracker, fileTracker, isHeld, type Tail } from './file-tracker.ts'
+
+export interface CollectorOptions {
+  readonly name: string
+  readonly machine: string
+  readonly files: readonly string[]
+  readonly everyMs: number
+  readonly zone: ReadOptions['zone']
+  readonly signal: AbortSignal
+  /** Must bear repeating. */
+  send(batch: Batch): Promise<void>
+  /** For how long `send` is certain to fail. */
+  readonly pauseMs?: (() => number) | undefined
+}
+
+export interface LogStats {
+  /** With the rotated ones. */
+  readonly files: number
+  /** What the last scan saw in plain files beyond their checkpoints. */
+  readonly lagBytes: number
+  /** For how long the collector has not reached the end of all files. 0 while it waits for lines. */
+  readonly lagMs: number
+  /** What this process saw in files that vanished before it was stored. */
+  readonly lostBytes: number
+}
+
+export interface Collector {
+  /** Until the signal aborts. */
+  run(): Promise<void>
+  /** Resolves when the complete lines that the files have now are stored, or `run` has ended. */
+  flush(isFinal?: boolean): Promise<void>
+  stats(): LogStats
+  /** The last error since the collector reached the end of all files. */
+  failure(): unknown
+}
+
+/** What a collector knows from loading the checkpoints until it meets a conflict. */
+interface Session extends CollectorOptions {
+  readonly node: HoldfastNode
+  readonly patterns: FilePatterns
+  readonly tracker: FileTracker
+  readonly checkpoints: FileCheckpoints
+  /** Repeats the work until it succeeds. */
+  retried<Result>(work: () => Promise<Result>, pauseMinMs?: () => number): Promise<Result>
+  /** Scans while it waits. */
+  scanning(work: Promise<unknown>): Promise<void>
+  lost(bytes: number): void
+}
+
+const conflict = Symbol('another collector has written a checkpoint')
+const backoff = { baseMs: 200, capMs: 10_000, jitter: 'equal' } as const
+/** How long the loser of a conflict leaves the files to the other collector. */
+const standbyMs = 5_000
+const goneAfterMs = 10_000
+/** A file that comes back later than this is read again. */
+const forgottenAfterMs = 86_400_000
+
+const lagOf = ({ sizeBytes, checkpoint }: Tail) => Math.max(0, sizeBytes - checkpoint.position)
+
+async function save(session: Session, tail: Tail, next: FileCheckpoint): Promise<void> {
+  const checkpoint = { ...next, fileId: tail.fileId, fingerprint: tail.fingerprint }
+  if (!(await session.retried(() => session.checkpoints.save(checkpoint)))) throw conflict
+  tail.checkpoint = checkpoint
+}
+
+async function deliver(session: Session, tail: Tail, batch: Batch): Promise<void> {
+  await save(session, tail, batch.before)
+  await session.retried(() => session.send(batch), session.pauseMs)
+  await save(session, tail, batch.after)
+  session.node.observer.count('logLinesCollected', { name: session.name }, batch.lines.length)
+}
+
+/** Saves that a stream is new, or has another file or none, and forgets it a day after its last file. */
+async function recordIdentity(session: Session, tail: Tail): Promise<void> {
+  const { node, name, checkpoints, tracker, scanning } = session
+  const { clock } = node.runtime
+  const { checkpoint } = tail
+  const { goneAtMs } = checkpoint
+  if (isHeld(tail) || !checkpoints.isStored(checkpoint)) {
+    const finished = tail.file?.isCompressed ? tail.finished : undefined
+    const isSame = checkpoint.fileId === tail.fileId && checkpoint.finished === finished
+    if (isSame && goneAtMs === undefined && checkpoints.isStored(checkpoint)) return
+    return scanning(save(session, tail, { ...checkpoint, finished, goneAtMs: undefined }))
+  }
+  // Another process of this machine may collect other files under the same name.
+  if (!session.patterns.matches(checkpoint.name)) return
+  if (clock.monotonicMs() - tail.seenAtMs < goneAfterMs + 2 * session.everyMs) return
+  if (goneAtMs === undefined) {
+    await scanning(save(session, tail, { ...checkpoint, goneAtMs: clock.wallMs() }))
+    const bytes = lagOf(tail)
+    if (bytes === 0 || isHeld(tail)) return
+    session.lost(bytes)
+    node.observer.count('logBytesLost', { name }, bytes)
+    node.observer.event('logFileLost', { name, path: checkpoint.name, bytes })
+  } else if (clock.wallMs() - goneAtMs > forgottenAfterMs && tail !== [...tracker.tails].at(-1)) {
+    // The last one stays, because the next number follows from it.
+    if (!(await session.retried(() => checkpoints.remove(checkpoint)))) throw conflict
+    tracker.tails.delete(tail)
+  }
+}
+
+async function nextBatch(
+  { tracker, node, zone }: Session,
+  tail: Tail,
+  flush: ReadOptions['flush'],
+) {
+  const { file, reader, finished } = tail
+  const mayClose = reader !== undefined && file?.isRotated !== false
+  if (!mayClose && (file === undefined || file.revision === finished)) return undefined
+  const { clock } = node.runtime
+  if (clock.monotonicMs() < (tail.retryAtMs ?? 0)) return undefined
+  const read = await tracker.using(tail, file, (open) =>
+    readBatch(tail, open, { clock, zone, flush }),
+  )
+  if (typeof read !== 'string') return read
+  if (read !== 'waiting') tail.finished = file?.revision
+  if (read === 'closed') await tracker.release(tail)
+  return undefined
+}
+
+/** One batch of each file; small ones share commits. A file waits for those rotated before it. @returns whether more is there. */
+async function round(session: Session, flush: ReadOptions['flush']): Promise<boolean> {
+  const behind = new Set<string>()
+  const group = new Map<string, [Tail, Batch]>()
+  let groupBytes = 0
+  async function deliverGroup(): Promise<void> {
+    await session.scanning(Promise.all([...group.values()].map((one) => deliver(session, ...one))))
+    group.clear()
+    groupBytes = 0
+  }
+  for (const tail of session.tracker.tails) {
+    await recordIdentity(session, tail)
+    const { name, position } = tail.checkpoint
+    const batch = behind.has(name) ? undefined : await nextBatch(session, tail, flush)
+    if (batch === undefined) continue
+    if (batch.hasMore) behind.add(name)
+    if (group.has(name) || group.size === 32 || groupBytes > batchBytesMax) await deliverGroup()
+    group.set(name, [tail, batch])
+    groupBytes += batch.after.position - position
+  }
+  if (group.size > 0) await deliverGroup()
+  return behind.size > 0
+}
+
+export function collector(node: HoldfastNode, options: CollectorOptions): Collector {
+  const { runtime, observer } = node
+  const { clock, timers } = runtime
+  const { name, machine, everyMs, signal } = options
+  const patterns = filePatterns(runtime.disk, options.files, failed)
+  const sending = outage(node, {
+    task: `collection of logs "${name}"`,
+    fields: { name },
+    failedEvent: 'logCollectionPaused',
+    signal,
+  })
+  const flushes: { readonly isFinal: boolean; resolve(): void }[] = []
+  let reported = { untilMs: 0, paths: new Set<string>() }
+  let tracker: FileTracker | undefined
+  let scanAtMs = 0
+  let behindSinceMs: number | undefined
+  let lostBytes = 0
+  let lastError: unknown
+  let wake = (): void => {}
+  signal.addEventListener('abort', () => wake())
+
+  /** Once a minute for each path. */
+  function failed(path: string, error: unknown): undefined {
+    const nowMs = clock.monotonicMs()
+    if (nowMs > reported.untilMs) reported = { untilMs: nowMs + 60_000, paths: new Set() }
+    if (reported.paths.has(path)) return
+    reported.paths.add(path)
+    observer.event('logFileUnreadable', { name, path, ...errorFields(error) })
+  }
+
+  async function pause(delayMs: number): Promise<void> {
+    signal.throwIfAborted()
+    await new Promise<void>((resolve) => {
+      const timer = timers.schedule(delayMs, resolve)
+      wake = () => resolve(timer.cancel())
+    })
+    signal.throwIfAborted()
+  }
+
+  async function scan(): Promise<void> {
+    await tracker?.scan()
+    scanAtMs = clock.monotonicMs() + everyMs
+  }
+
+  function retried<Result>(
+    work: () => Promise<Result>,
+    pauseMinMs?: () => number,
+  ): Promise<Result> {
+    const retry = { outage: sending, signal, backoff, pauseMinMs, stream: 'log-collector' }
+    return retryUntilDone(runtime, retry, () =>
+      work().catch((error: unknown) => {
+        lastError = error
+        throw error
+      }),
+    )
+  }
+
+  async function scanning<Result>(work: Promise<Result>): Promise<Result> {
+    let isSettled = false
+    const settled = (): void => {
+      isSettled = true
+      wake()
+    }
+    work.then(settled, settled)
+    while (!isSettled) {
+      const leftMs = scanAtMs - clock.monotonicMs()
+      await (leftMs > 0 ? pause(Math.ceil(leftMs)) : scan())
+    }
+    return work
+  }
+
+  async function load(): Promise<Session> {
+    const checkpoints = fileCheckpoints(await node.port('records'), name, machine)
+    const tracker = fileTracker(runtime, patterns, await checkpoints.load(), failed)
+    const lost = (bytes: number): void => {
+      lostBytes += bytes
+    }
+    const wait = async (work: Promise<unknown>) => void (await scanning(work))
+    return { ...options, node, patterns, tracker, checkpoints, retried, scanning: wait, lost }
+  }
+
+  async function follow(): Promise<never> {
+    behindSinceMs ??= clock.monotonicMs()
+    const session = await scanning(retried(load))
+    tracker = session.tracker
+    for (;;) {
+      const flushing = flushes.length
+      const kind = flushes.some(({ isFinal }) => isFinal) ? 'final' : 'lines'
+      behindSinceMs ??= clock.monotonicMs()
+      await scan()
+      while (await round(session, flushing > 0 ? kind : 'none'));
+      behindSinceMs = undefined
+      lastError = undefined
+      for (const { resolve } of flushes.splice(0, flushing)) resolve()
+      if (flushes.length === 0) await pause(everyMs)
+    }
+  }
+
+  return {
+    async run() {
+      while (!signal.aborted) {
+        const error = await follow().catch((thrown: unknown) => thrown)
+        for (const tail of tracker?.tails ?? []) await tracker?.release(tail)
+        tracker = undefined
+        if (error === conflict) behindSinceMs = undefined
+        else sending.failed(error, { retryMs: standbyMs })
+        if (error !== conflict || flushes.length === 0) await pause(standbyMs).catch(() => {})
+      }
+      for (const { resolve } of flushes.splice(0)) resolve()
+    },
+    flush: (isFinal = false) =>
+      new Promise((resolve) => {
+        flushes.push({ isFinal, resolve })
+        wake()
+      }),
+    failure: () => lastError,
+    stats() {
+      const held = [...(tracker?.tails ?? [])].filter(isHeld)
+      const lagBytes = held.reduce((sum, tail) => sum + lagOf(tail), 0)
+      const nowMs = clock.monotonicMs()
+      const lagMs = Math.round(nowMs - (behindSinceMs ?? nowMs))
+      return { files: held.length, lagBytes, lagMs, lostBytes }
+    },
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * File readers: the bytes of a plain or a gzip file by position, and its fingerprint.
+ */
+import { CapabilityMissingError } from '../errors.ts'
+import type { Disk, DiskFile } from '../runtime/disk.ts'
+import type { FoundFile } from './file-patterns.ts'
+
+export interface FileReader {
+  /** The first bytes, as `byteText`. */
+  fingerprint(): Promise<string>
+  /** Fewer bytes only at the end. In a gzip file, `position` must never go back. */
+  read(position: number, length: number): Promise<Uint8Array>
+  close(): Promise<void>
+}
+
+export const fingerprintBytes = 1_024
+
+/** One character for each byte, so that beginnings can be compared and stored as JSON. */
+export const byteText = (bytes: Uint8Array): string => String.fromCharCode(...bytes)
+
+/** @returns `undefined` if the path has come to name another file, or none. */
+export async function openReader(disk: Disk, found: FoundFile): Promise<FileReader | undefined> {
+  const isThere = async () => (await disk.stat(found.path))?.id === found.id
+  let file: DiskFile | undefined
+  let reader: FileReader | undefined
+  try {
+    file = await disk.open(found.path, 'read')
+    if (await isThere()) reader = await (found.isCompressed ? gzipReader : plainReader)(file, disk)
+  } catch (error) {
+    if (await isThere()) throw error
+  } finally {
+    if (reader === undefined) await file?.close()
+  }
+  return reader
+}
+
+function plainReader(file: DiskFile): FileReader {
+  return {
+    fingerprint: async () => byteText(await file.readAt(0, fingerprintBytes)),
+    async read(position, length) {
+      const leftBytes = Math.max(0, (await file.sizeBytes()) - position)
+      return file.readAt(position, Math.min(length, leftBytes))
+    },
+    close: () => file.close(),
+  }
+}
+
+async function gzipReader(file: DiskFile, disk: Disk): Promise<FileReader> {
+  if (disk.gunzip === undefined) throw new CapabilityMissingError('this runtime cannot read gzip')
+  const pieces = disk.gunzip(file)
+  /** The last bytes that were decompressed, and the position behind them. */
+  let window = new Uint8Array(0)
+  let end = 0
+  const from = (position: number) => window.subarray(Math.max(0, window.length - (end - position)))
+
+  async function read(position: number, length: number): Promise<Uint8Array> {
+    while (end < position + length) {
+      const { done, value } = await pieces.next()
+      if (done) break
+      const kept = from(position)
+      window = new Uint8Array(kept.length + value.length)
+      window.set(kept)
+      window.set(value, kept.length)
+      end += value.length
+    }
+    return from(position).subarray(0, length)
+  }
+
+  const fingerprint = byteText(await read(0, fingerprintBytes))
+  return {
+    fingerprint: async () => fingerprint,
+    read,
+    async close() {
+      await pieces.return?.()
+      await file.close()
+    },
+  }
+}

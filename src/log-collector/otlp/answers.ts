@@ -1,0 +1,59 @@
+/**
+ * What an OTLP receiver says, in JSON or protobuf: a partial success, the reason for a refusal, and when to retry.
+ */
+import { fieldsOf } from '../../runtime/framing/protobuf.ts'
+import type { HttpAnswer } from '../../runtime/network.ts'
+
+export interface Verdict {
+  /** The records that a successful answer rejects. */
+  readonly rejected: number
+  /** The receiver's own words, or empty. */
+  readonly reason: string
+  /** A web page, such as the login of a proxy, does not come from a receiver. */
+  readonly isPage: boolean
+}
+
+const retryAfterMaxMs = 3_600_000
+
+export function verdictOf({ status, headers, body = new Uint8Array() }: HttpAnswer): Verdict {
+  const text = new TextDecoder().decode(body)
+  const isPage = /^\s*<(!doctype html|html)/i.test(text)
+  const isSuccess = status < 300
+  try {
+    const isProtobuf = headers['content-type']?.includes('protobuf')
+    const [count, words] = isProtobuf ? inProtobuf(body, isSuccess) : inJson(text, isSuccess)
+    const rejected = Number(count) > 0 ? Math.ceil(Number(count)) : 0
+    return { rejected, reason: typeof words === 'string' ? words : '', isPage }
+  } catch {
+    // Receivers and proxies also answer in plain text, or with nothing. JSON that was cut off may still have the count.
+    const [, count = 0] = /"rejected_?log_?records"\s*:\s*"?(\d+)/i.exec(text) ?? []
+    const rejected = Number(count)
+    return { rejected, reason: isPage || (isSuccess && rejected === 0) ? '' : text, isPage }
+  }
+}
+
+/** `ExportLogsServiceResponse`, or the `Status` of a failure. */
+function inProtobuf(body: Uint8Array, isSuccess: boolean): readonly [unknown, unknown] {
+  const fields = isSuccess ? fieldsOf(body).messages(1).at(-1) : fieldsOf(body)
+  return [isSuccess && fields?.count(1), fields?.text(2)]
+}
+
+function inJson(text: string, isSuccess: boolean): readonly [unknown, unknown] {
+  const json = JSON.parse(text)
+  if (!isSuccess) return [0, json.message ?? text]
+  // Protobuf's JSON printers can also keep the names of the schema.
+  const partial = json.partialSuccess ?? json.partial_success ?? {}
+  return [
+    partial.rejectedLogRecords ?? partial.rejected_log_records,
+    partial.errorMessage ?? partial.error_message,
+  ]
+}
+
+/** `Retry-After` in seconds or as a date, at most an hour. 0 without a readable one. */
+export function retryAfterMs({ headers }: HttpAnswer, wallMs: number): number {
+  const asked = headers['retry-after']?.trim() ?? ''
+  // The receiver's own clock, if it shows it, makes a date independent of clock skew.
+  const nowMs = Date.parse(headers.date ?? '') || wallMs
+  const delayMs = /^-?\d+(\.\d+)?$/.test(asked) ? Number(asked) * 1_000 : Date.parse(asked) - nowMs
+  return delayMs > 0 ? Math.min(delayMs, retryAfterMaxMs) : 0
+}

@@ -1,0 +1,156 @@
+/**
+ * OTLP export of batches of lines: decides from each answer what is delivered, dropped or sent again. Delivery is at
+ * least once; `log.record.uid` identifies duplicates.
+ */
+import { ConfigurationError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
+import type { Batch } from '../batch-reader.ts'
+import { retryAfterMs, type Verdict, verdictOf } from './answers.ts'
+import { jsonTransport } from './json-transport.ts'
+import { otlpPace } from './pace.ts'
+import type { OtlpTarget } from './target.ts'
+import { type OtlpTransport, recordsOf } from './transport.ts'
+
+export interface OtlpExporter {
+  /** @throws {ConfigurationError} the protocol's package is missing. */
+  open(): Promise<unknown>
+  /** Rejects if the batch must be sent again. A call with the same object continues after the lines that were delivered. */
+  send(batch: Batch): Promise<void>
+  /** For how long the receiver still wants no request. */
+  pauseMs(): number
+}
+
+interface Progress {
+  /** The lines that are still to be sent, in order. A piece that the receiver refuses is split. */
+  readonly pieces: Batch['lines'][]
+  /** The answers with status 429 since the last delivery. */
+  throttles: number
+}
+
+class RateLimitedError extends UnavailableError {}
+
+/** A rate limiter never admits a request above its burst size, so one that is throttled this often gets smaller. */
+const throttlesMax = 2
+
+export function otlpExporter(
+  { runtime, observer, namespace }: HoldfastNode,
+  { name, machine, ...target }: OtlpTarget & { name: string; machine: string },
+  signal: AbortSignal,
+): OtlpExporter {
+  const { clock, network } = runtime
+  const receiver = `the OTLP receiver at ${new URL(target.url).host}`
+  const open = openOnce(async (): Promise<OtlpTransport> => {
+    if (target.protocol !== 'http/protobuf') return jsonTransport(network, target, signal)
+    return (await import('./sdk-transport.ts')).sdkTransport(target)
+  })
+  const pace = otlpPace(runtime)
+  const unfinished = new WeakMap<Batch, Progress>()
+  let previous: Promise<unknown> = Promise.resolve()
+  let lastWarning = ''
+
+  /** Only 400 and 413 blame the lines. After any other failure, such as a wrong password, they wait in their file. */
+  async function post(
+    transport: OtlpTransport,
+    batch: Batch,
+  ): Promise<Verdict & { isRefused: boolean }> {
+    await pace.ready(signal)
+    const answer = await transport.post(recordsOf(batch, namespace, machine))
+    const { status } = answer
+    const verdict = verdictOf(answer)
+    const reason = shownReason(verdict.reason, target)
+    const isRefused = (status === 400 || status === 413) && batch.lines.length > 0
+    const isAccepted = status < 300 && !verdict.isPage
+    if (isAccepted) pace.accepted()
+    if (isRefused || isAccepted) return { ...verdict, reason, isRefused }
+    const delayMs = retryAfterMs(answer, clock.wallMs())
+    const asked = delayMs > 0 ? ` and asked to wait ${Math.ceil(delayMs / 1_000)} s` : ''
+    const words = verdict.isPage ? ' with a web page' : ''
+    const error = failure(
+      status,
+      `${receiver} answered ${status}${words}${asked}${reason && `: ${reason}`}`,
+    )
+    if (delayMs > 0 || status === 429 || status === 503) pace.throttled(error, delayMs)
+    throw error
+  }
+
+  async function ask(batch: Batch): ReturnType<typeof post> {
+    const transport = await open()
+    // While the receiver throttles, one request at a time finds out whether that has ended.
+    if (!transport.isSerial && !pace.isThrottled()) return post(transport, batch)
+    signal.throwIfAborted()
+    const posted = previous.then(() => post(transport, batch))
+    previous = Promise.allSettled([posted])
+    return untilAborted(posted, signal)
+  }
+
+  /** The specification forbids sending the rejected lines again, and the answer does not say which they are. */
+  function reportPartial({ lines, file: path }: Batch, { rejected, reason }: Verdict): void {
+    if (rejected > 0) {
+      const count = Math.min(rejected, lines.length)
+      const place = { path, position: lines[0]?.position, lines: lines.length }
+      observer.count('logLinesDropped', { name, reason: 'rejected' }, count)
+      observer.event('logLinesRejected', { name, count, ...place, ...(reason && { reason }) })
+    } else if (reason !== '' && reason !== lastWarning) {
+      lastWarning = reason
+      observer.event('logReceiverWarned', { name, reason })
+    }
+  }
+
+  async function send(batch: Batch): Promise<void> {
+    if (batch.lines.length === 0) return
+    const progress = unfinished.get(batch) ?? { pieces: [batch.lines], throttles: 0 }
+    unfinished.set(batch, progress)
+    const { pieces } = progress
+    for (let piece = pieces[0]; piece !== undefined; piece = pieces[0]) {
+      const lines = piece.slice(0, pace.fitting(piece))
+      const verdict = await ask({ ...batch, lines }).catch((error: unknown) => {
+        if (error instanceof RateLimitedError && ++progress.throttles >= throttlesMax)
+          pace.shrink(lines)
+        throw error
+      })
+      progress.throttles = 0
+      const next = [piece.slice(lines.length)]
+      const half = lines.length >> 1
+      if (!verdict.isRefused) reportPartial({ ...batch, lines }, verdict)
+      else if (half > 0) next.unshift(lines.slice(0, half), lines.slice(half))
+      else await drop({ ...batch, lines }, verdict)
+      pieces.splice(0, 1, ...next.filter(({ length }) => length > 0))
+    }
+    unfinished.delete(batch)
+  }
+
+  async function drop(batch: Batch, { reason }: Verdict): Promise<void> {
+    const { lines, file: path } = batch
+    // This throws if the receiver refuses everything: then the line is not to blame.
+    await ask({ ...batch, lines: [] })
+    observer.count('logLinesDropped', { name, reason: 'refused' })
+    observer.event('logLineRefused', {
+      name,
+      path,
+      position: lines[0]?.position,
+      ...(reason && { reason }),
+    })
+  }
+
+  return { send, open, pauseMs: pace.leftMs }
+}
+
+function failure(status: number, message: string): Error {
+  if (status === 429) return new RateLimitedError(message)
+  if (status === 408 || status === 503) return new UnavailableError(message)
+  if (status >= 500) return new OutcomeUnknownError(message)
+  return new ConfigurationError(`${message}; check the url, headers and protocol of otlp`)
+}
+
+/** One short line. A receiver may quote the credentials that it refuses. */
+function shownReason(reason: string, { headers = {} }: OtlpTarget): string {
+  const secrets = Object.values(headers).flatMap((value) => value.split(' '))
+  return secrets
+    .filter(({ length }) => length >= 8)
+    .reduce((text, secret) => text.replaceAll(secret, '…'), reason)
+    .replace(/[\s\p{Cc}]+/gu, ' ')
+    .trim()
+    .slice(0, 300)
+}

@@ -1,0 +1,80 @@
+/**
+ * The pace of an OTLP export, which the batches of all files share: when the next request may go, and how large it may be.
+ */
+import { backoffMs } from '../../runtime/backoff.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { sleep } from '../../runtime/sleep.ts'
+import type { CollectedLine } from '../batch-reader.ts'
+
+type Lines = readonly CollectedLine[]
+
+export interface Pace {
+  /** From a throttling answer to the first success after its pause. */
+  isThrottled(): boolean
+  /** What is left of the pause. */
+  leftMs(): number
+  /** Waits for a short pause to end. During a long one, rejects with its cause. */
+  ready(signal: AbortSignal): Promise<void>
+  /** @param askedMs `Retry-After`, or 0 for exponential backoff. */
+  throttled(error: Error, askedMs: number): void
+  accepted(): void
+  /** Limits requests to half the size of these lines. The limit grows again with each accepted request. */
+  shrink(lines: Lines): void
+  /** How many of the first lines fit into one request: at least one. */
+  fitting(lines: Lines): number
+}
+
+/** A longer wait is left to the caller's retry loop, which would report a pending call as a silent receiver. */
+const waitInCallMaxMs = 4_000
+const backoff = { baseMs: 200, capMs: waitInCallMaxMs, jitter: 'equal' } as const
+/** About what a record adds to its line. */
+const recordOverhead = 250
+const requestSizeMin = 4_096
+const growth = 1.05
+
+const sizeOf = ({ raw }: CollectedLine): number => raw.length + recordOverhead
+
+export function otlpPace({ clock, timers, random }: Runtime): Pace {
+  let pause: { readonly untilMs: number; readonly error: Error } | undefined
+  let pauses = 0
+  let requestSizeMax = Number.POSITIVE_INFINITY
+  const leftMs = (): number =>
+    pause === undefined ? 0 : Math.max(0, Math.ceil(pause.untilMs - clock.monotonicMs()))
+
+  return {
+    isThrottled: () => pause !== undefined,
+    leftMs,
+    async ready(signal) {
+      while (leftMs() > 0) {
+        if (leftMs() > waitInCallMaxMs) throw pause?.error
+        await sleep(timers, leftMs(), { signal })
+      }
+      signal.throwIfAborted()
+    },
+    throttled(error, askedMs) {
+      // Requests that were in flight together count once.
+      if (leftMs() === 0) pauses += 1
+      const delayMs = askedMs || backoffMs(backoff, random, 'otlp-throttle', pauses)
+      if (delayMs > leftMs()) pause = { untilMs: clock.monotonicMs() + delayMs, error }
+    },
+    accepted() {
+      requestSizeMax *= growth
+      if (leftMs() > 0) return
+      pause = undefined
+      pauses = 0
+    },
+    shrink(lines) {
+      const size = lines.reduce((sum, line) => sum + sizeOf(line), 0)
+      if (size > requestSizeMin)
+        requestSizeMax = Math.min(requestSizeMax, Math.max(requestSizeMin, size / 2))
+    },
+    fitting(lines) {
+      let size = 0
+      const firstOver = lines.findIndex((line) => {
+        size += sizeOf(line)
+        return size > requestSizeMax
+      })
+      return firstOver < 0 ? lines.length : Math.max(1, firstOver)
+    },
+  }
+}
