@@ -10,8 +10,8 @@ export const features = [
   'services',
   'data',
   'transactions',
-  'compute',
   'jobs',
+  'compute',
 ]
 const foundation = ['errors', 'runtime', 'runtime/lifecycle', 'observability', 'ports', 'protocols']
 const underFeatures = [...foundation, 'resilience', 'protocol-hosts', 'primitives']
@@ -61,7 +61,7 @@ export const areas = {
     floor: 'contracts',
     imports: ['errors', 'runtime:types', 'observability:types'],
   },
-  'observability/logs': {
+  'log-collector': {
     about: 'log collection',
     floor: 'features',
     imports: [...foundation, 'data/search'],
@@ -78,7 +78,7 @@ export const areas = {
     imports: foundation,
   },
   primitives: {
-    about: 'lease, decision, checkpoint',
+    about: 'lease, checkpoint, cron',
     floor: 'mechanisms',
     imports: foundation,
   },
@@ -106,8 +106,8 @@ export const areas = {
           'RPC, gateway',
           'caches, shards',
           'sagas, commits',
-          'schedules, MapReduce',
           'jobs, workflows',
+          'schedules, MapReduce',
         ][index],
         floor: 'features',
         imports: [
@@ -183,7 +183,7 @@ export const areas = {
       ...features,
       'node',
       'observability/profiling',
-      'observability/logs:types',
+      'log-collector:types',
       'runtime/nodejs/package-files',
     ],
   },
@@ -250,7 +250,7 @@ export const machineFiles = [
 export const driversInWorlds = ['sqlite', 'cluster', 'shared']
 
 /** A driver imports no other, except the one whose implementation it shares. */
-export const driverBases = { mysql: 'mariadb' }
+export const driverBases = { mysql: 'mysql-family', mariadb: 'mysql-family' }
 
 /** Protocols and checkers are pure and synchronous. */
 export const pureFolders = ['src/protocols/', 'src/verification/']
@@ -274,7 +274,7 @@ export const packagesOf = {
   'src/data/sharding/query/': /^kysely$/, // the user's own, loaded by the first query
   'src/services/access/': /^jose$/,
   'src/compute/input/': /^(hyparquet|hyparquet-compressors|fzstd)$/, // the user's own, loaded by the first such input
-  'src/compute/schedule/': /^croner$/,
+  'src/primitives/cron/': /^croner$/,
   'src/data/sessions/': /^(jose$|@noble\/hashes\/)/,
   'src/transactions/two-phase-commit/': /^@noble\/hashes\//,
   'src/transactions/idempotency/': /^@noble\/hashes\//, // docs/internals/design/services.md

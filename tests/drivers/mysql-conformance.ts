@@ -2,8 +2,8 @@
  * The conformance cases of every port of `mariadb()` and `mysql()`, through the driver, on a real server.
  */
 import { createPool, type Pool } from 'mysql2/promise'
+import { mariadb } from '../../src/drivers/mariadb/index.ts'
 import { mysql } from '../../src/drivers/mysql/index.ts'
-import { mariadb } from '../../src/drivers/mysql-family/index.ts'
 import { tellAll } from '../../src/observability/observer.ts'
 import { jobStoreCases } from '../../src/testing/conformance/jobs/jobs.conformance.ts'
 import { leaseStoreCases } from '../../src/testing/conformance/leases/leases.conformance.ts'

@@ -2,7 +2,7 @@
 import { createConnection } from 'mysql2/promise'
 import { Client } from 'pg'
 import { describe, expect, it } from 'vitest'
-import { mariadb } from '../../src/drivers/mysql-family/index.ts'
+import { mariadb } from '../../src/drivers/mariadb/index.ts'
 import { postgres } from '../../src/drivers/postgres/index.ts'
 import { holdfast } from '../../src/index.ts'
 import { queue } from '../../src/messaging/index.ts'

@@ -3,9 +3,9 @@
  */
 
 import { auditLog, auditLogTables } from '../../src/data/index.ts'
+import { mariadb } from '../../src/drivers/mariadb/index.ts'
 import { memcached } from '../../src/drivers/memcached/index.ts'
 import { mysql } from '../../src/drivers/mysql/index.ts'
-import { mariadb } from '../../src/drivers/mysql-family/index.ts'
 import { nats } from '../../src/drivers/nats/index.ts'
 import { logicalDecoding, postgres } from '../../src/drivers/postgres/index.ts'
 import { rabbitmq } from '../../src/drivers/rabbitmq/index.ts'

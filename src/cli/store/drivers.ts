@@ -15,7 +15,7 @@ const postgres: DriverOf = async (url, options) =>
 const mysql: DriverOf = async (url, { migrate = true }) =>
   (await import('../../drivers/mysql/index.ts')).mysql(url, { migrate })
 const mariadb: DriverOf = async (url, { migrate = true }) =>
-  (await import('../../drivers/mysql-family/index.ts')).mariadb(url, { migrate })
+  (await import('../../drivers/mariadb/index.ts')).mariadb(url, { migrate })
 const redis: DriverOf = async (url, { migrate = true }) =>
   (await import('../../drivers/redis/index.ts')).redis(url, { migrate })
 const rabbitmq: DriverOf = async (url) =>

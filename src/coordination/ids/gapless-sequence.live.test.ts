@@ -4,7 +4,7 @@
 import mysql from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { mariadb } from '../../drivers/mysql-family/index.ts'
+import { mariadb } from '../../drivers/mariadb/index.ts'
 import { postgres } from '../../drivers/postgres/index.ts'
 import { holdfast } from '../../node/index.ts'
 import type { Driver } from '../../ports/driver.ts'

@@ -1,7 +1,6 @@
 /**
- * MariaDB as a driver for `holdfast()`: `otherwise: mariadb('mysql://localhost/shop')`.
+ * The driver behind both `mysql()` and `mariadb()`. `server/mysql-syntax.ts` has the SQL in which the two engines differ.
  */
-
 import { requireOptions } from '../../ports/arguments.ts'
 import type { BranchDatabase, DatabaseStore } from '../../ports/database-store.ts'
 import type { Driver } from '../../ports/driver.ts'
@@ -31,9 +30,7 @@ import { readMoveMark, requireUnaffected } from './server/move-mark.ts'
 import { corePool } from './server/mysql2.ts'
 import { urlPool } from './server/url-pool.ts'
 
-export interface MariadbOptions extends MigrateOption {}
-
-const names = optionNames<MariadbOptions>({ migrate: true })
+const names = optionNames<MigrateOption>({ migrate: true })
 
 export interface Mysql2CallbackPool {
   promise(): Mysql2Pool
@@ -45,29 +42,11 @@ export type Mysql2Driver = Driver<
   BranchDatabase<Mysql2Transaction> &
   Database<Mysql2Transaction>
 
-/**
- * Creates a driver for MariaDB 10.6 or newer, with leases, records, queues, logs, rates, jobs and `database`. It also works on
- * MySQL. Tables and procedures begin with `holdfast_` and are created at first use. Processes find each other's changes
- * by polling.
- * @param server A `mysql://` or `mariadb://` URL, which needs the package `mysql2`: the driver opens a pool and closes
- * it when the node stops. Or your mysql2 pool, which stays open.
- * @example
- * const shop = holdfast({ namespace: 'shop', otherwise: mariadb('mysql://localhost:3306/shop') })
- */
-export function mariadb(
-  server: string | Mysql2Pool | Mysql2CallbackPool,
-  options?: MariadbOptions,
-): Driver<'leases' | 'records' | 'queues' | 'logs' | 'rates' | 'jobs' | 'database'> &
-  BranchDatabase<Mysql2Transaction> &
-  Database<Mysql2Transaction> {
-  return mysql2Driver('MariaDB', server, options)
-}
-
 /** The product only names the driver. Its SQL follows the version that the server reports. */
 export function mysql2Driver(
   product: Product,
   server: string | Mysql2Pool | Mysql2CallbackPool,
-  options?: MariadbOptions,
+  options?: MigrateOption,
 ): Mysql2Driver {
   const name = product.toLowerCase()
   const owned = typeof server === 'string' ? urlPool(server, `${name}()`) : undefined

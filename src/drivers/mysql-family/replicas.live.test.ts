@@ -4,7 +4,7 @@ import { describe, it } from 'vitest'
 import { expectSplitting } from '../../../tests/replicas/split-cases.ts'
 import { holdfast } from '../../index.ts'
 import { engineSuiteWith, mariadbServer, mysqlServer } from '../../testing/engines/index.ts'
-import { mariadb } from './index.ts'
+import { mariadb } from '../mariadb/index.ts'
 
 const servers = {
   mariadb: {

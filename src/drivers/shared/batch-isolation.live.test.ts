@@ -18,7 +18,7 @@ import {
   postgresServer,
 } from '../../testing/engines/index.ts'
 import { saga } from '../../transactions/index.ts'
-import { mariadb } from '../mysql-family/driver.ts'
+import { mariadb } from '../mariadb/driver.ts'
 import { postgres } from '../postgres/driver.ts'
 import { sqlite } from '../sqlite/driver.ts'
 

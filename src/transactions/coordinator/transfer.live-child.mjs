@@ -3,7 +3,7 @@
 import { DatabaseSync } from '@photostructure/sqlite'
 import mysql from 'mysql2/promise'
 import pg from 'pg'
-import { mariadb } from '../../../dist/drivers/mysql-family/index.js'
+import { mariadb } from '../../../dist/drivers/mariadb/index.js'
 import { postgres } from '../../../dist/drivers/postgres/index.js'
 import { sqlite } from '../../../dist/drivers/sqlite/index.js'
 import { holdfast, refuse } from '../../../dist/index.js'

@@ -1,6 +1,6 @@
 import mysql from 'mysql2/promise'
 import { describe, expect, test } from 'vitest'
-import { mariadb } from '../../drivers/mysql-family/index.ts'
+import { mariadb } from '../../drivers/mariadb/index.ts'
 import { holdfast } from '../../index.ts'
 import { migrate } from '../../migrations/index.ts'
 import { engineSuiteWith, mariadbServer } from '../../testing/engines/index.ts'

@@ -2,7 +2,7 @@
 import mysql from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { mariadb } from '../../drivers/mysql-family/index.ts'
+import { mariadb } from '../../drivers/mariadb/index.ts'
 import { postgres } from '../../drivers/postgres/index.ts'
 import { isRefusal } from '../../errors.ts'
 import { holdfast } from '../../node/index.ts'
