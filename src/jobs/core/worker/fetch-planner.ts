@@ -15,7 +15,7 @@ export type FetchRequest = Omit<Exchange, 'writes'>
 
 export interface FetchPlanner {
   markJobsAvailable(): void
-  /** The same, by a hint of the store, which the other workers get too. */
+  /** Called on a store notification that jobs may be available. Other workers get it too. */
   onNotification(): void
   /** A job of the last take was given back without a start, so it does not count against a rate limit. */
   onNotStarted(job: StoredJob): void
