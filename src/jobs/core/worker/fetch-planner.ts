@@ -20,7 +20,7 @@ export interface FetchPlanner {
   /** A job of the last take was given back without a start, so it does not count against a rate limit. */
   onNotStarted(job: StoredJob): void
   /** Whether the next take must wait until so many leased jobs have started or have been given back. */
-  waitsForStarts(starting: number): boolean
+  mustWaitForStarts(starting: number): boolean
   /** Monotonic: when the store should be asked even if there is nothing to write. */
   dueAtMs(freeSlots: number): number
   /** @param releasesLeases the exchange ends leases, which may admit other jobs. */
@@ -53,7 +53,7 @@ export function fetchPlanner(
   const nextLease = leaseTerms(options, worker, workerId)
   const limits = isLimited(options) ? limitPlanner(options, nextLease) : undefined
   const hints = hintBackoff(runtime)
-  let after = ''
+  let lastGroup = ''
   let takeAtMs = 0
   let tookAtMs = Number.NEGATIVE_INFINITY
   let maintainAtMs = 0
@@ -80,7 +80,7 @@ export function fetchPlanner(
     markJobsAvailable,
     onNotification: hints.onHint,
     onNotStarted: (job) => limits?.onNotStarted(job),
-    waitsForStarts: (starting) =>
+    mustWaitForStarts: (starting) =>
       starting > 0 && limits?.hasRate === true && clock.monotonicMs() < tookAtMs + blockedPollMs,
     dueAtMs(freeSlots) {
       if (hasMoreDue || isInOutage()) return 0
@@ -90,24 +90,24 @@ export function fetchPlanner(
     },
     nextRequest(freeSlots, releasesLeases, nowMs) {
       if (hints.follow(nowMs)) markJobsAvailable()
-      const tends = hasMoreDue || nowMs >= Math.max(maintainAtMs, reclaimFromMs)
-      if (tends) {
+      const runsMaintenance = hasMoreDue || nowMs >= Math.max(maintainAtMs, reclaimFromMs)
+      if (runsMaintenance) {
         maintainedAtMs = nowMs
         maintainAtMs = nextMultiple(nowMs, Math.min(store.pollMs, worker.ttlMs))
       }
       if (freeSlots <= 0 || (hasMoreDue && nowMs < tookAtMs + takeDuringBacklogMs)) {
-        if (tends || releasesLeases) takeAtMs = 0
-        return { tends }
+        if (runsMaintenance || releasesLeases) takeAtMs = 0
+        return { tends: runsMaintenance }
       }
-      if (!tends && !releasesLeases && nowMs < takeAtMs) return {}
+      if (!runsMaintenance && !releasesLeases && nowMs < takeAtMs) return {}
       isMarkedSinceRequest = false
       const limit = Math.min(freeSlots, limitMax)
       // In V8, an object that begins with a spread gets a shape of its own, which deoptimizes the code that reads it.
-      const request = limits?.nextRequest(after, limit) ?? {
-        take: { limit, after, ...nextLease() },
+      const request = limits?.nextRequest(lastGroup, limit) ?? {
+        take: { limit, after: lastGroup, ...nextLease() },
       }
       if (request.take !== undefined) tookAtMs = nowMs
-      return { tends, ...request }
+      return { tends: runsMaintenance, ...request }
     },
     onFailure() {
       if (clock.monotonicMs() - respondedAtMs < worker.ttlMs / 2) return
@@ -127,13 +127,14 @@ export function fetchPlanner(
       }
       if (take === undefined && survey === undefined) return
       hints.onFetched(taken.length > 0 || Boolean(response.surveyed?.groups.length))
-      after = taken.at(-1)?.group ?? after
+      lastGroup = taken.at(-1)?.group ?? lastGroup
       if (taken.length > 0 || response.isTruncated)
         limitMax = response.isTruncated ? 2 * taken.length + 1 : Math.min(takeMax, 2 * limitMax)
       let pauseMs = limits?.onResponse(request, response) ?? Number.POSITIVE_INFINITY
       // Each group offers an equal part, so a take from several can be short although more jobs wait.
       if (take !== undefined && 'limit' in take) {
-        if (taken.length === take.limit || taken.some(({ group }) => group !== after)) pauseMs = 0
+        if (taken.length === take.limit || taken.some(({ group }) => group !== lastGroup))
+          pauseMs = 0
       }
       takeAtMs = isMarkedSinceRequest || response.isTruncated ? 0 : nowMs + pauseMs
     },

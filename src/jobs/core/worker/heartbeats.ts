@@ -50,7 +50,7 @@ export class Heartbeats {
   readonly #nextProbe = deadlineOf(Number.POSITIVE_INFINITY, (nowMs) => this.#probeAll(nowMs))
   #probedAtMs = Number.NEGATIVE_INFINITY
   #areRenewalsFailing = false
-  #hintedAtMs = Number.NEGATIVE_INFINITY
+  #notifiedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(core: JobCore, options: HeartbeatOptions) {
     const { node, kind, name } = core.options
@@ -68,7 +68,7 @@ export class Heartbeats {
     const lease: Lease = { deadline, validUntilMs: 0, probe: 'none', lockedCount: 0 }
     this.#leases.set(job, lease)
     this.#extend(lease, sentAtMs)
-    if (this.#hintedAtMs >= sentAtMs) this.probeSoon()
+    if (this.#notifiedAtMs >= sentAtMs) this.probeSoon()
     else if (this.#nextProbe.before === undefined) this.#planProbe(sentAtMs)
   }
 
@@ -105,7 +105,7 @@ export class Heartbeats {
 
   /** Another process has changed a running job, perhaps one whose take is still in flight. */
   probeSoon(): void {
-    this.#hintedAtMs = this.#nowMs()
+    this.#notifiedAtMs = this.#nowMs()
     if (this.#leases.size === 0) return
     this.#nextProbe.atMs = Math.min(this.#nextProbe.atMs, this.#probedAtMs + probeEveryMs)
     this.#deadlines.add(this.#nextProbe)

@@ -32,7 +32,7 @@ export interface JobWorker extends Running {
 }
 
 interface RunningWorker {
-  readonly leased: LeasedJobs
+  readonly leasedJobs: LeasedJobs
   onResized(): void
   /** Takes no more jobs. Resolves when it holds none, and has no request in flight. */
   drain(): Promise<void>
@@ -67,12 +67,12 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part & JobWork
   let running: RunningWorker | undefined
   let presence: Presence | undefined
   let unpublish: (() => void) | undefined
-  const life = lifecycle(task, {
+  const workerLifecycle = lifecycle(task, {
     async drain(drainMs, reason) {
       if (running === undefined) return
       const drained = running.drain()
       await settledWithin(timers, drainMs, drained)
-      running.leased.releaseAll(reason)
+      running.leasedJobs.releaseAll(reason)
       await settledWithin(timers, lastWritesMs, drained)
     },
     async close(reason) {
@@ -88,19 +88,19 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part & JobWork
 
   return {
     role: kind === 'job' ? 'source' : 'worker',
-    ...life.running,
+    ...workerLifecycle.running,
     async start() {
       const [store] = await Promise.all([core.open(), options.open?.()])
       await withoutContext(timers, async () => {
-        if (life.stopping.aborted || running !== undefined) return
+        if (workerLifecycle.stopping.aborted || running !== undefined) return
         worker.id = newWorkerId(node.runtime)
         worker.startedAtMs = Math.floor(clock.wallMs())
-        running = runWorker(core, options, store, { task, signal: life.signal, worker })
-        const { leased } = running
+        running = runWorker(core, options, store, { task, signal: workerLifecycle.signal, worker })
+        const { leasedJobs } = running
         const snapshot = () => ({
           kind,
           name,
-          inFlight: leased.slotsInUse,
+          inFlight: leasedJobs.slotsInUse,
           concurrency: worker.concurrency,
         })
         unpublish = node.observer.snapshot(`job-workers/${name}`, snapshot)
@@ -116,7 +116,7 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part & JobWork
     resize(concurrency) {
       requireInteger(`concurrency of ${core.subject}`, concurrency, 0, 10_000)
       worker.concurrency = concurrency
-      if (life.stopping.aborted) return
+      if (workerLifecycle.stopping.aborted) return
       running?.onResized()
       void presence?.set(worker)
     },
@@ -142,7 +142,7 @@ function runWorker(
   const health = outage(node, { task, fields: { kind, name }, answerWithinMs: 3_500, signal })
   const backoff = { baseMs: 50, capMs: retryMaxMs(ttlMs), jitter: 'equal' } as const
   const planner = fetchPlanner(core.options, options, store, worker.id)
-  const leased = new LeasedJobs(core, options, {
+  const leasedJobs = new LeasedJobs(core, options, {
     ...{ store, client, signal, onChange, onFailure },
     onNotStarted: planner.onNotStarted,
     onReleased: planner.markJobsAvailable,
@@ -157,11 +157,11 @@ function runWorker(
   let onDrained: (() => void) | undefined
 
   const mayFetch = (): boolean =>
-    onDrained === undefined && !isRecovering && !planner.waitsForStarts(leased.starting)
+    onDrained === undefined && !isRecovering && !planner.mustWaitForStarts(leasedJobs.starting)
 
   function onChange(): void {
     membership.wake()
-    if (onDrained && leased.isIdle && !isRecovering && !isInFlight) onDrained()
+    if (onDrained && leasedJobs.isIdle && !isRecovering && !isInFlight) onDrained()
   }
 
   function onFailure(error: unknown): void {
@@ -175,7 +175,8 @@ function runWorker(
   async function recover(lease: string, sentAtMs: number): Promise<void> {
     isRecovering = true
     const lost = { lease, sentAtMs, outage: health, backoff, signal }
-    for (const job of await jobsOfLostTake(core, store, options, lost)) leased.add(job, sentAtMs)
+    for (const job of await jobsOfLostTake(core, store, options, lost))
+      leasedJobs.add(job, sentAtMs)
     isRecovering = false
     onChange()
   }
@@ -186,17 +187,17 @@ function runWorker(
     isFailing: () => failures >= 2,
     watch: health.watch,
     dueAtMs() {
-      if (leased.hasWrites) return retryAtMs
+      if (leasedJobs.hasWrites) return retryAtMs
       if (onDrained !== undefined || isRecovering) return Number.POSITIVE_INFINITY
       return Math.max(
         retryAtMs,
-        planner.dueAtMs(mayFetch() ? worker.concurrency - leased.slotsInUse : 0),
+        planner.dueAtMs(mayFetch() ? worker.concurrency - leasedJobs.slotsInUse : 0),
       )
     },
     nextRequest(nowMs) {
-      const outgoing = leased.outgoing(nowMs)
+      const outgoing = leasedJobs.outgoing(nowMs)
       const freeSlots = mayFetch()
-        ? worker.concurrency - leased.slotsInUse + outgoing.freedSlots
+        ? worker.concurrency - leasedJobs.slotsInUse + outgoing.freedSlots
         : 0
       const fetch = onDrained ? {} : planner.nextRequest(freeSlots, outgoing.freedSlots > 0, nowMs)
       sent = { outgoing, fetch }
@@ -210,7 +211,7 @@ function runWorker(
       sent.outgoing.onResponse(response.written)
       for (const job of response.taken) {
         if (hasLostLease(job)) node.observer.count('jobLeasesExpired', { name })
-        leased.add(job, sentAtMs)
+        leasedJobs.add(job, sentAtMs)
       }
       for (const child of response.unreported)
         runtime.tasks.spawn(task, () => core.internals.report(child))
@@ -238,24 +239,24 @@ function runWorker(
   const onLocalReady = onReady(planner.markJobsAvailable)
   const subscriptions = [
     store.watch(name, 'ready', onReady(planner.onNotification)),
-    store.watch(name, 'interrupted', () => leased.probeSoon()),
+    store.watch(name, 'interrupted', () => leasedJobs.probeSoon()),
     core.internals.localHints.add((hint) =>
-      hint === 'ready' ? onLocalReady() : leased.probeSoon(),
+      hint === 'ready' ? onLocalReady() : leasedJobs.probeSoon(),
     ),
   ]
 
   return {
-    leased,
+    leasedJobs,
     onResized: onLocalReady,
     drain: () =>
       new Promise((resolve) => {
         onDrained = resolve
-        leased.drain()
+        leasedJobs.drain()
         onChange()
       }),
     close(reason) {
       membership.leave()
-      leased.close(reason)
+      leasedJobs.close(reason)
       for (const unsubscribe of subscriptions) unsubscribe()
     },
   }
