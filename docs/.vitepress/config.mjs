@@ -7,8 +7,14 @@ import { fileURLToPath } from 'node:url'
 import { contents } from '../../scripts/docs/contents.mjs'
 
 const docs = dirname(dirname(fileURLToPath(import.meta.url)))
-const { summary, sections } = contents(join(docs, 'README.md'))
+const { summary, parts } = contents(join(docs, 'README.md'))
 const linkOf = (path) => `/${path.replace(/(README)?\.md$/, '')}`
+
+const sidebarGroup = (section) => ({
+  text: section.title,
+  collapsed: section !== parts[0].sections[0],
+  items: section.pages.map((page) => ({ text: page.title, link: linkOf(page.path) })),
+})
 
 const modules = readdirSync(join(docs, 'reference/api'))
   .filter((name) => name.startsWith('holdfast'))
@@ -46,6 +52,8 @@ export default {
     search: { provider: 'local', options: { detailedView: true } },
     nav: [
       { text: 'Tutorial', link: '/tutorial' },
+      { text: 'Jobs', link: '/guides/jobs' },
+      { text: 'Workflows', link: '/guides/workflows' },
       { text: 'Questions', link: '/questions' },
       { text: '经典问题', link: '/questions.zh-CN' },
       { text: 'API', link: '/reference/api/' },
@@ -53,11 +61,7 @@ export default {
     ],
     sidebar: {
       '/reference/api/': [{ text: 'API reference', items: modules }],
-      '/': sections.map(({ title, pages }, index) => ({
-        text: title,
-        collapsed: index > 0,
-        items: pages.map((page) => ({ text: page.title, link: linkOf(page.path) })),
-      })),
+      '/': parts.map(({ title, sections }) => ({ text: title, items: sections.map(sidebarGroup) })),
     },
   },
 }

@@ -3,25 +3,37 @@
  */
 import { readFileSync } from 'node:fs'
 
-/** @returns `summary`, and `sections` of `{ title, pages }`, where a page is `{ title, path, covers }`. */
+const titleOf = (text) => text.split('\n')[0]
+
+function parseSection(text) {
+  const items = [...text.matchAll(/^- \[(.+?)\]\((.+?)\): (.+)$/gm)]
+  return {
+    title: titleOf(text),
+    pages: items.map(([, title, path, covers]) => ({ title, path, covers })),
+  }
+}
+
+/**
+ * @returns `summary`, and `parts` of `{ title, sections }`. A section is `{ title, pages }`, and a page is `{ title, path, covers }`.
+ */
 export function contents(indexPath) {
-  const [head, ...sections] = readFileSync(indexPath, 'utf8').split(/^## /m)
+  const [head, ...parts] = readFileSync(indexPath, 'utf8').split(/^## /m)
   return {
     summary: head.split('\n\n')[1],
-    sections: sections.map((section) => ({
-      title: section.split('\n')[0],
-      pages: [...section.matchAll(/^\| \[(.+?)\]\((.+?)\) \| (.+) \|$/gm)].map(
-        ([, title, path, covers]) => ({ title, path, covers }),
-      ),
+    parts: parts.map((part) => ({
+      title: titleOf(part),
+      sections: part.split(/^### /m).slice(1).map(parseSection),
     })),
   }
 }
 
 /** In the form of https://llmstxt.org. @param base is put before each path. */
-export function llmsText({ summary, sections }, base) {
-  const lists = sections.map(({ title, pages }) => {
-    const lines = pages.map((page) => `- [${page.title}](${base}${page.path}): ${page.covers}`)
-    return `## ${title}\n\n${lines.join('\n')}`
-  })
+export function llmsText({ summary, parts }, base) {
+  const lists = parts.flatMap((part) =>
+    part.sections.map(({ title, pages }) => {
+      const lines = pages.map((page) => `- [${page.title}](${base}${page.path}): ${page.covers}`)
+      return `## ${part.title}: ${title}\n\n${lines.join('\n')}`
+    }),
+  )
   return `# Holdfast\n\n> ${summary}\n\n${lists.join('\n\n')}\n`
 }

@@ -55,7 +55,9 @@ writeReference()
 tool('vitepress', 'build')
 
 const table = contents(join(docs, 'README.md'))
-const paths = table.sections.flatMap(({ pages }) => pages.map(({ path }) => path))
+const paths = table.parts
+  .flatMap(({ sections }) => sections)
+  .flatMap(({ pages }) => pages.map(({ path }) => path))
 for (const path of paths) cpSync(join(docs, path), join(site, path))
 writeFileSync(join(site, 'llms.txt'), llmsText(table, ''))
 writeFileSync(
