@@ -21,7 +21,7 @@ import {
 } from '../ports/arguments.ts'
 import type { HoldfastNode, Page, Part, Running, Waiting } from '../ports/node.ts'
 import { checkOptionNames, optionNames } from '../ports/options/option-names.ts'
-import { lifecycle } from '../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../runtime/lifecycle/outage.ts'
 import { settledWithin, sleep } from '../runtime/sleep.ts'
 import { type TimeZone, timeZoneOf } from '../runtime/text/time-zone.ts'
@@ -220,7 +220,7 @@ async function expireLines(
 function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
   const { name, files, retainMs, machine, otlp } = definition
   const { clock, timers, tasks } = node.runtime
-  const life = lifecycle(`the logs "${name}"`, {
+  const life = createLifecycle(`the logs "${name}"`, {
     drain: (drainMs): unknown =>
       (exporter?.pauseMs() ?? 0) <= drainMs && settledWithin(timers, drainMs, flushed()),
     async close() {

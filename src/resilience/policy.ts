@@ -20,7 +20,7 @@ import type { HoldfastNode, Part, Waiting } from '../ports/node.ts'
 import { reportKeptOptions } from '../ports/options/kept-options.ts'
 import { optionNames } from '../ports/options/option-names.ts'
 import { checkCallOptions } from '../ports/options/signal-option.ts'
-import { lifecycle } from '../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../runtime/lifecycle/lifecycle.ts'
 import { AttemptScope, isAborted, PolicyCaller } from './attempt-scope.ts'
 import { type Attempt, compose, type ExecuteOptions, type Rule } from './executor.ts'
 import { type ForeignPolicy, foreignExecutor } from './foreign-policy.ts'
@@ -121,7 +121,7 @@ function policyPart(
   }))
   const subject = `the policy "${name}"`
   const runSubject = `run() of ${subject}`
-  const life = lifecycle(subject, {
+  const life = createLifecycle(subject, {
     drain: running.drained,
     close(reason) {
       withdraw()

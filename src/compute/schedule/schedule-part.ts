@@ -9,7 +9,7 @@ import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { advanced, cursorOf } from '../../primitives/cron/clock-gaps.ts'
 import { type NextDue, nextDue } from '../../primitives/cron/next-due.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -43,7 +43,7 @@ export function schedulePart(node: HoldfastNode, definition: ScheduleDefinition)
   let claim: LineClaim | undefined
   let record: ScheduleRecord | undefined
   let hadRuns = false
-  const life = lifecycle(`the schedule "${name}"`, {
+  const life = createLifecycle(`the schedule "${name}"`, {
     async drain(drainMs, reason) {
       hadRuns = runs !== undefined && !runs.isIdle()
       // An engine that does not answer must not hold up the shutdown.

@@ -14,7 +14,7 @@ import { decisions } from '../../primitives/decision/decision.ts'
 import { type DecisionRunner, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
 import { guardedCall } from '../../runtime/lifecycle/guarded-call.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { reasonOf } from '../input/bad-record.ts'
 import { filesOf } from '../input/files.ts'
@@ -39,7 +39,7 @@ export function jobsPart<Work, Stored extends InputCounts, End, Given = Input>(
   const { node, name, version, concurrency, ttlMs, timeoutMs } = definition
   const { runtime, observer } = node
   const subject = `${definition.kind} "${name}"`
-  const life = lifecycle(`the ${subject}`, {
+  const life = createLifecycle(`the ${subject}`, {
     async close(reason, drainMs) {
       withdraw()
       kind.handOver(reason)

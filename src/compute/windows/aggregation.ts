@@ -23,7 +23,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import type { Schema } from '../../ports/schema.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { leasedLoop } from '../../primitives/lease/leased-loop.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { requireSynchronous } from '../input/synchronous.ts'
@@ -210,7 +210,7 @@ function aggregationPart(definition: Definition): Part {
   const { node, name, ttlMs } = definition
   const { runtime, observer } = node
   const task = `aggregation "${name}"`
-  const life = lifecycle(`the ${task}`, {
+  const life = createLifecycle(`the ${task}`, {
     async close(reason, drainMs) {
       if (working !== undefined) await settledWithin(runtime.timers, drainMs, working)
       await leases?.close(reason as ClosedError)

@@ -13,7 +13,7 @@ import {
   leaseHolder,
 } from '../../primitives/lease/lease-holder.ts'
 import { leasedLoop } from '../../primitives/lease/leased-loop.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -56,7 +56,7 @@ export const leaseName = (kind: ControllerOptions['kind'], name: string): string
 export function controller(node: HoldfastNode, options: ControllerOptions): Controller {
   const { kind, name, ttlMs, everyMs, watches = [] } = options
   const { runtime, observer } = node
-  const life = lifecycle(`the ${kind} "${name}"`, {
+  const life = createLifecycle(`the ${kind} "${name}"`, {
     async drain(drainMs, reason) {
       if (running) await settledWithin(runtime.timers, drainMs, running.loop)
       await running?.leases.close(reason as ClosedError)

@@ -11,7 +11,7 @@ import { InvalidArgumentError, LimitExceededError } from '../../errors.ts'
 import { requireInteger, requireNode, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { kubernetesYaml, type Scaling } from './kubernetes/manifests.ts'
 import { type KubernetesOptions, kubernetesSettings } from './kubernetes/options.ts'
@@ -137,7 +137,7 @@ function workloadPart(
   copies: number,
 ): Workload & Part {
   const { runtime } = node
-  const life = lifecycle(`the workload "${name}"`)
+  const life = createLifecycle(`the workload "${name}"`)
   const shared: WorkloadInternals = { specification }
   const address = { space: 'workload', key: name }
   const newRevision = () => runtime.random.id('workload-revision').slice(0, 16)

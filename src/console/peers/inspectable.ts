@@ -16,7 +16,7 @@ import {
   requireAdvertised,
 } from '../../primitives/registration/advertised-address.ts'
 import { nodeSession } from '../../primitives/registration/node-session.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { type OpenOnce, openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { requireLoopback } from '../../runtime/tls/credentials.ts'
@@ -119,7 +119,7 @@ function inspectablePart(node: HoldfastNode, settings: Settings): InspectablePar
   const opened: OpenOnce<PeerDirectory> = openOnce(() =>
     peerDirectory(node, settings.secret, life.signal),
   )
-  const life = lifecycle('the inspection of this process', {
+  const life = createLifecycle('the inspection of this process', {
     async close() {
       for (const withdraw of withdrawals) withdraw()
       await Promise.allSettled([

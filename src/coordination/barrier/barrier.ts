@@ -19,7 +19,7 @@ import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { keyBelow } from '../ids/tool.ts'
 import { awaitRecord, changeRecord } from './meeting-record.ts'
@@ -77,7 +77,7 @@ function barrierPart(
 ): Barrier & Part {
   const { runtime, observer } = node
   const subject = `the barrier "${name}"`
-  const part = lifecycle(subject, {
+  const part = createLifecycle(subject, {
     close: (reason) => holder?.close(reason as ClosedError),
   }).running
   const polls = outage(node, { task: `the wait for ${subject}`, signal: part.signal })

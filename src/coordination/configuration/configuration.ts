@@ -27,7 +27,7 @@ import {
 } from '../../ports/versioned.ts'
 import { backoffMs, spreadMs } from '../../runtime/backoff.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
@@ -152,7 +152,7 @@ function configurationPart<Value>(
   const subject = `the configuration "${name}"`
   const values = versionedValues(node, subject, options)
   const inputs = versionedValues(node, subject, { ...options, schema: undefined as never })
-  const life = lifecycle(subject, { close: () => withdraw() })
+  const life = createLifecycle(subject, { close: () => withdraw() })
   const watchers = subscribers()
   const initial = copyOf(options.initial)
   let current = initial

@@ -13,7 +13,7 @@ import {
 import { nodeSession } from '../../primitives/registration/node-session.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import { type Held, heldOf } from '../lock/held.ts'
 
@@ -40,7 +40,7 @@ export function candidate(node: HoldfastNode, options: CandidateOptions): Candid
   const { runtime, observer } = node
   const { clock, timers, tasks, random } = runtime
   const session = nodeSession(node, ttlMs)
-  const life = lifecycle(`the candidate for "${name}"`, {
+  const life = createLifecycle(`the candidate for "${name}"`, {
     async drain(drainMs, reason) {
       if (standing) await settledWithin(timers, drainMs, standing)
       // Also if the work goes on: it was told.

@@ -5,7 +5,7 @@
 import { CapabilityMissingError } from '../../errors.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 
 /** @param title for messages: `sequence "customer"`. @param make gets a check for the head of each method. */
 export function tool<Methods extends object>(
@@ -13,7 +13,7 @@ export function tool<Methods extends object>(
   make: (requireOpen: () => void) => Methods,
   start: () => Promise<unknown> = async () => {},
 ): Methods & Part {
-  const { running, signal } = lifecycle(`the ${title}`)
+  const { running, signal } = createLifecycle(`the ${title}`)
   return {
     ...make(() => signal.throwIfAborted()),
     ...running,

@@ -10,7 +10,7 @@
 import type { ClosedError } from '../../errors.ts'
 import { requireList, requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { type Held, heldOf } from './held.ts'
 import { acquireTogether, type HeldTogether } from './held-together.ts'
 import { keysBelow, requireKey } from './key-path.ts'
@@ -90,7 +90,7 @@ export function lock(
 
 /** Starts and stops rights with their node. */
 export function livingPart(what: string, all: readonly LeasedRights<Permit>[]): Part {
-  const { running } = lifecycle(`the ${what}`, {
+  const { running } = createLifecycle(`the ${what}`, {
     close: (reason) => Promise.all(all.map((rights) => rights.stop(reason as ClosedError))),
   })
   return {

@@ -20,7 +20,7 @@ import { nodeSession } from '../../primitives/registration/node-session.ts'
 import type { Followed } from '../../primitives/registration/observed-part.ts'
 import type { KeptEntry } from '../../primitives/registration/shared-session.ts'
 import { watchedRegistry } from '../../primitives/registration/watched-registry.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import type { Detector, Member, MemberGroup } from './membership.ts'
@@ -85,7 +85,7 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
         // Left in place, it would be listed again by watchers that start after the newer process has gone.
         entry.leave().catch(() => {})
       }
-      const { running: member } = lifecycle(`the member ${process} of "${name}"`, {
+      const { running: member } = createLifecycle(`the member ${process} of "${name}"`, {
         close(_, drainMs) {
           joined.delete(member)
           const left = Promise.all([watch?.close(), ...entries.map((each) => each.leave())])

@@ -10,7 +10,7 @@ import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { PhiTuning } from '../../protocols/phi-accrual/phi-accrual.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import type { PeerDetector } from './contract.ts'
 import type { Detector, MemberGroup } from './membership.ts'
@@ -95,7 +95,7 @@ function group(this: PeerDetector, node: HoldfastNode, name: string): MemberGrou
       const hosted = await follow()
       await hosted.ready()
       if (hasLeft) throw left()
-      const { running: member } = lifecycle(
+      const { running: member } = createLifecycle(
         `the member ${node.runtime.identity.process} of "${name}"`,
         {
           close() {

@@ -31,7 +31,7 @@ import {
   type Unconfirmed,
 } from '../../protocols/chandy-lamport/snapshot-machine.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
@@ -135,7 +135,7 @@ function hosting(node: HoldfastNode, name: string, machine: SnapshotMachine) {
   const { timers } = node.runtime
   const answers: Answers = new Map()
   const host = openOnce(() => open(node, name, machine, answers))
-  const life = lifecycle(`the snapshot "${name}"`, {
+  const life = createLifecycle(`the snapshot "${name}"`, {
     async close(_, drainMs) {
       const begun = await host.settled()
       if (begun !== undefined) await drain(node, begun, drainMs)

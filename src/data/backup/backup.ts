@@ -19,7 +19,7 @@ import type { BackupSource } from '../../ports/data/backup-engine.ts'
 import type { HoldfastNode, Part, Running, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import type { OpenBackup, RecoveryWindow, Verified } from './open-backup.ts'
@@ -130,7 +130,7 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
   // Two holders cannot mix their logs: the archive never replaces an object.
   const lease = lock(node, `backup-${name}`, { ttlMs, fence: false })
   const subject = `the backup "${name}"`
-  const life = lifecycle(subject, {
+  const life = createLifecycle(subject, {
     close: (_reason, drainMs) => running && settledWithin(timers, drainMs, running),
   })
   const opened = openOnce(async () =>

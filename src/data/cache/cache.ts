@@ -16,7 +16,7 @@ import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { SchemaOption } from '../../ports/schema.ts'
 import type { Joined, Transaction } from '../../ports/transaction.ts'
 import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { cancelled, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { storeOnMembers } from '../keyspace/cache-option.ts'
@@ -139,7 +139,7 @@ function cachePart<Value>(
 ): Cache<Value, undefined> & Part {
   const { runtime, observer } = node
   const { name, timeoutMs, concurrency } = settings
-  const life = lifecycle(`the cache "${name}"`, {
+  const life = createLifecycle(`the cache "${name}"`, {
     drain: (drainMs): Promise<unknown> => settledWithin(runtime.timers, drainMs, outbox.drain()),
     async close(_reason, drainMs) {
       near?.forget('all')

@@ -16,7 +16,7 @@ import type { Part } from '../../ports/node.ts'
 import type { RecordStore, RecordWrite, StoredRecord } from '../../ports/record-store.ts'
 import type { StoredValue } from '../../ports/versioned.ts'
 import { backoffMs, grownMs } from '../../runtime/backoff.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -80,7 +80,7 @@ export function journal({ node, name, moment }: CacheContext, options: JournalOp
   const space = `cache/${name}`
   const holdMs = 2 * timeoutMs + 1_000
   const place = { runtime: node.runtime, name, space, holdMs }
-  const life = lifecycle(`the journal of the cache "${name}"`, {
+  const life = createLifecycle(`the journal of the cache "${name}"`, {
     close: (_reason, drainMs) =>
       saving && (isWriteBehind || hasValues) ? settledWithin(timers, drainMs, saving) : undefined,
   })

@@ -21,7 +21,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import type { AsJson, IfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
 import { requireVersioned, type VersionedOptions } from '../../ports/versioned.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { writeQueue } from '../sessions/write-queue.ts'
 import { type EventStore, eventStore } from './event-store.ts'
@@ -135,7 +135,7 @@ function aggregatePart<State, Event>(
 ): Aggregate<State, Event> & Part {
   const { runtime, observer } = node
   const subject = `the aggregate "${name}"`
-  const life = lifecycle(subject)
+  const life = createLifecycle(subject)
   const runSubject = `run() of ${subject}`
   const store = eventStore(node, name, options)
   const replay = replayer(node, name, store, options)

@@ -22,7 +22,7 @@ import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Database } from '../../ports/transaction.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { leasedLoop } from '../../primitives/lease/leased-loop.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -158,7 +158,7 @@ function projectionPart<Tx, Event>(
 ): Projection & Part {
   const { runtime, observer } = node
   const { store, version, ttlMs } = definition
-  const life = lifecycle(`the projection "${name}"`, {
+  const life = createLifecycle(`the projection "${name}"`, {
     drain(drainMs) {
       withdraw?.()
       return following && settledWithin(runtime.timers, drainMs, following)

@@ -22,7 +22,7 @@ import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { AsJson, IfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
 import { requireVersioned, type VersionedOptions, versionedValues } from '../../ports/versioned.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { cancelled, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import type { HashTableMember } from './member.ts'
@@ -108,7 +108,7 @@ function dhtPart<Value>(
   const values = versionedValues(node, `a value of ${subject}`, options)
   const labels = { table: name }
   const opened = openOnce(async () => (await memberCode()).openMember(node, name, copies))
-  const life = lifecycle(subject, {
+  const life = createLifecycle(subject, {
     drain: async (drainMs) => (await opened.settled())?.leave(drainMs),
   })
 

@@ -13,7 +13,7 @@ import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { Answer, Request } from '../../protocols/keyspace/contract.ts'
 import { type Vector, zeroVector } from '../../protocols/keyspace/vector.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { cancelled, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -43,7 +43,7 @@ const callsMax = 10_000
 export function copiesPart(node: HoldfastNode, definition: CopiesDefinition): Copies {
   const subject = `the ${definition.kind} "${definition.name}"`
   const inFlight = new Set<Promise<Answer>>()
-  const life = lifecycle(subject, {
+  const life = createLifecycle(subject, {
     async drain(drainMs) {
       const { clock, timers } = node.runtime
       const untilMs = clock.monotonicMs() + drainMs

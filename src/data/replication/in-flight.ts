@@ -6,7 +6,7 @@
 import { ClosedError, LimitExceededError } from '../../errors.ts'
 import type { Running } from '../../ports/node.ts'
 import type { Timers } from '../../runtime/clock.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 
 export interface InFlight {
@@ -59,7 +59,7 @@ export function draining(
   calls: InFlight,
   close: () => unknown,
 ): Running {
-  return lifecycle(subject, {
+  return createLifecycle(subject, {
     async drain(drainMs) {
       await settledWithin(timers, drainMs, calls.close())
       calls.abort()

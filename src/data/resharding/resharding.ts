@@ -19,7 +19,7 @@ import { completionWaiters } from '../../primitives/decision/completion-waiters.
 import { decisions } from '../../primitives/decision/decision.ts'
 import { type DecisionKind, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { adoptBroadcast } from '../sharding/broadcast/membership.ts'
 import { type Placement, placementOf, type ShardPlacement } from '../sharding/placement.ts'
 import { type ShardMap, type ShardSet, shardNamed } from '../sharding/shard-map.ts'
@@ -64,7 +64,7 @@ export function reshardingPart(set: ShardSet): Part & { readonly verbs: Reshardi
   const { node, name } = set
   const { runtime } = node
   const prefix = `resharding/${name}/`
-  const life = lifecycle(`the shards "${name}"`, { close: (): void => waiters.close() })
+  const life = createLifecycle(`the shards "${name}"`, { close: (): void => waiters.close() })
   const subject = `a resharding of "${name}"`
   const shared = decisionRunnerOf(node)
   /** For each awaited resharding that has no mover: when to warn next. */

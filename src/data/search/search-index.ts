@@ -25,7 +25,7 @@ import {
   type VersionedValues,
   versionedValues,
 } from '../../ports/versioned.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type HighlightPart, highlighted, loadAnalysis, type TextAnalysis } from './analysis.ts'
@@ -228,7 +228,7 @@ function indexPart<Document>(
   values: VersionedValues<Document>,
 ): SearchIndex<Document> & Part {
   const { index } = definition
-  const life = lifecycle(`the search index "${index}"`, {
+  const life = createLifecycle(`the search index "${index}"`, {
     close: (_reason, drainMs): Promise<unknown> =>
       settledWithin(node.runtime.timers, drainMs, shards.drained()),
   })

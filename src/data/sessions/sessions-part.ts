@@ -8,7 +8,7 @@ import { requireFunction, requireLength, shownValue } from '../../ports/argument
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { type StoredValue, versionedValues } from '../../ports/versioned.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import type { Session, Sessions, SessionsOptions } from './contract.ts'
 import { ownerOf, ownerOfStored, ownerText } from './session-owner.ts'
@@ -54,7 +54,7 @@ export function sessionsPart<Data>(
   const records = sessionRecords(node, name, storage, options)
   const values = versionedValues(node, subject, options)
   const inTurn = writeQueue(runtime, subject)
-  const life = lifecycle(`the sessions "${name}"`)
+  const life = createLifecycle(`the sessions "${name}"`)
   const touches = outage(node, { task: `extension of sessions "${name}"`, signal: life.signal })
   const nowMs = (): number => Math.floor(runtime.clock.wallMs())
   const randomId = (): string => runtime.random.id('session-id')

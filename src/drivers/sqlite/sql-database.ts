@@ -13,7 +13,7 @@ import {
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
@@ -50,7 +50,7 @@ function databasePart(
   options: SqliteDatabaseOptions,
 ): Part & { opened(): Promise<SqlDatabase> } {
   const opened = openOnce(() => openDatabase(runtime, options))
-  const life = lifecycle(`the database ${options.path}`, {
+  const life = createLifecycle(`the database ${options.path}`, {
     close: async () => (await opened.settled())?.close(),
   })
   return { ...life.running, opened }

@@ -9,7 +9,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { requireSchema } from '../../ports/schema.ts'
 import { upgradesOf } from '../../ports/values/upgrades.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { jobCore } from '../core/core.ts'
 import type { JobCore } from '../core/core-contract.ts'
 import {
@@ -76,7 +76,7 @@ function jobPart(
   options: JobOptions<unknown>,
 ): Job<unknown> & Part {
   const core = jobCore({ ...options, node, name, kind: 'job' })
-  const life = lifecycle(core.subject, { close: core.close })
+  const life = createLifecycle(core.subject, { close: core.close })
   const { methods, prepare, start } = producer(core, options)
   const events = jobEmitter(core)
   const cancel: Job<unknown>['cancel'] = (id, given) => cancelJob(core, id, given)

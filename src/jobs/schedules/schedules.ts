@@ -17,7 +17,7 @@ import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import { cursorOf, isSilenced, rewound } from '../../primitives/cron/clock-gaps.ts'
 import { ambiguityOf } from '../../primitives/cron/cron-dialects.ts'
 import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { cancelled } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -125,7 +125,7 @@ function schedulesPart(plan: RunnerPlan): Schedules<unknown> & Part {
   const { node, name, subject, space } = plan
   const { timers, tasks } = node.runtime
   let running: Promise<void> | undefined
-  const life = lifecycle(subject, {
+  const life = createLifecycle(subject, {
     drain: (drainMs) => running && settledWithin(timers, Math.max(drainMs, lastWritesMs), running),
   })
   const open = openOnce(async (): Promise<RecordStore> => {

@@ -19,7 +19,7 @@ import {
   type SchemaInput,
   type SchemaOutput,
 } from '../../ports/schema.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { jobCore } from '../core/core.ts'
 import {
   checkSharedOptions,
@@ -192,7 +192,7 @@ export function workflow(
     definitions.set(version, definition)
     const beginning = producer(core, definition)
     const made = methodsOf(core, definition, beginning, options)
-    return { ...lifecycle(subject).running, start: beginning.start, made }
+    return { ...createLifecycle(subject).running, start: beginning.start, made }
   }).made
 }
 
@@ -230,7 +230,7 @@ function versionsOf(
         }),
       )
     }
-    const { running } = lifecycle(core.subject, {
+    const { running } = createLifecycle(core.subject, {
       close(reason) {
         runner?.close()
         return core.close(reason)

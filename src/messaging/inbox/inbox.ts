@@ -21,7 +21,7 @@ import type {
 } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
 import { spreadMs } from '../../runtime/backoff.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../runtime/lifecycle/retry-loop.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
@@ -114,7 +114,7 @@ export function inbox(node: HoldfastNode, name: string, options: InboxOptions = 
 
 function inboxPart(node: HoldfastNode, name: string, retainMs: number): Inbox & Part {
   const { clock, random, tasks } = node.runtime
-  const life = lifecycle(`inbox "${name}"`)
+  const life = createLifecycle(`inbox "${name}"`)
   const { signal } = life
   const path = `${node.namespace}/${name}`
 

@@ -33,7 +33,7 @@ import type { Joined, SqlDialect, Transaction, TransactionPart } from '../../por
 import { join } from '../../primitives/join/join.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -152,7 +152,7 @@ function outboxPart(
   { from: stream, database: batches, everyMs = 0 }: OutboxOptions,
 ): Outbox & Part {
   const { runtime, observer, encryption } = node
-  const life = lifecycle(`outbox "${name}"`, { close })
+  const life = createLifecycle(`outbox "${name}"`, { close })
   const sendSubject = `a message for outbox "${name}"`
   const path = `${node.namespace}/${name}`
   const own = batches && storeOfBatches(batches)

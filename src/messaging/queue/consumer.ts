@@ -7,7 +7,7 @@ import { outcomeOf } from '../../errors.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import type { Pausable } from '../../ports/node.ts'
 import type { Inflow, QueueStore } from '../../ports/queue-store.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { type Outage, outage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -26,7 +26,7 @@ export function consumer(plan: ConsumerPlan): Pausable {
   const { runtime, observer } = node
   const { timers } = runtime
   const task = `the consumer of queue "${name}"`
-  const life = lifecycle(task, { drain })
+  const life = createLifecycle(task, { drain })
   const { stopping } = life
   const reported = { task, fields: { queue: name }, answerWithinMs, signal: stopping }
   const receiving = outage(node, { ...reported, failedEvent: 'claimFailed' })

@@ -22,7 +22,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import type { Versioned } from '../../ports/schema.ts'
 import type { ByteCodec } from '../../ports/values/byte-codec.ts'
 import type { AsJson, Codec } from '../../ports/values/codec.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { requirePayloadOptions } from '../dispatch/body-formats.ts'
 import { senders } from '../dispatch/senders.ts'
 import {
@@ -198,7 +198,7 @@ function queuePart<Payload>(
   options: QueueOptions<Payload>,
 ): Queue<Payload> & Part {
   const opened = openedQueue(node, name, options)
-  const life = lifecycle(`queue "${name}"`, { close: opened.close })
+  const life = createLifecycle(`queue "${name}"`, { close: opened.close })
   const payloads = payloadsOf(node, `queue "${name}"`, options)
   const { send, sendAll } = sender<Payload>(opened, payloads, life.signal)
   let consumers = 0

@@ -5,7 +5,7 @@
 import { requireInteger } from '../../ports/arguments.ts'
 import type { LogStore, Membership } from '../../ports/log-store.ts'
 import type { Part, Running } from '../../ports/node.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
@@ -29,7 +29,7 @@ export function groupConsumer<Payload>(
   const { runtime, observer } = log.node
   const { timers } = runtime
   const task = `the consumer of group "${label}"`
-  const life = lifecycle(task, { drain })
+  const life = createLifecycle(task, { drain })
   const { stopping } = life
   const reported = { task, fields: { queue: label }, answerWithinMs, signal: stopping }
   const attending = outage(log.node, reported)

@@ -8,7 +8,7 @@ import { requireInteger, requireOptions, requireText, shownValue } from '../../p
 import type { HoldfastNode, Page, Part, Running } from '../../ports/node.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import {
   type ConsumeOptions,
@@ -92,7 +92,7 @@ export function checkGroup(
 export function groupPart<Payload>(definition: GroupDefinition<Payload>): Group<Payload> & Part {
   const { log, name, label } = definition
   const { node } = log
-  const life = lifecycle(`group "${label}"`)
+  const life = createLifecycle(`group "${label}"`)
   const placeAt = (own: string) => ({ label: own, dead: deadQueue({ ...definition, label: own }) })
   const plain = isAmbiguous(label) ? undefined : placeAt(label)
   const place = openOnce(async () => {

@@ -22,7 +22,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import type { Versioned } from '../../ports/schema.ts'
 import type { ByteCodec } from '../../ports/values/byte-codec.ts'
 import type { AsJson, Codec } from '../../ports/values/codec.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { requirePayloadOptions } from '../dispatch/body-formats.ts'
 import { senders } from '../dispatch/senders.ts'
@@ -163,7 +163,7 @@ function topicPart<Payload>(
   name: string,
   options: TopicOptions<Payload>,
 ): Topic<Payload> & Part {
-  const life = lifecycle(`topic "${name}"`)
+  const life = createLifecycle(`topic "${name}"`)
   const log = openedLog(node, name, options)
   const payloads = payloadsOf(node, `topic "${name}"`, options)
   const sender = topicSender<Payload>(log, payloads, life.signal)

@@ -22,7 +22,7 @@ import { decisions } from '../../primitives/decision/decision.ts'
 import { requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
 import { requireIds } from '../../primitives/decision/parked-decisions.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { addressOf, type Destination, type SentLater } from '../outbox/destination.ts'
@@ -222,7 +222,7 @@ function sender(
 ): TransactionalMessage<unknown> & Part {
   const { runtime } = node
   const subject = `transactional message "${name}"`
-  const life = lifecycle(subject, { close })
+  const life = createLifecycle(subject, { close })
   const running = new Set<Promise<void>>()
   const shared = decisionRunnerOf(node)
   const open = openOnce(openNow)

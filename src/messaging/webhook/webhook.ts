@@ -32,7 +32,7 @@ import {
   redriveParked,
   requireIds,
 } from '../../primitives/decision/parked-decisions.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { checkPage } from '../queue/dead-letters.ts'
@@ -162,7 +162,7 @@ function webhookPart(
   } = options
   const prefix = `webhook/${name}/`
   const subject = `webhook "${name}"`
-  const life = lifecycle(subject, { close })
+  const life = createLifecycle(subject, { close })
   const payloadSubject = `payload of ${subject}`
   const sendSubject = `send() of ${subject}`
   const encode = checkedEncoder(node, payloadSubject, {})

@@ -20,7 +20,7 @@ import {
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Timer, Timers } from '../../runtime/clock.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type AlertState, nextState, type Thresholds } from './hysteresis.ts'
@@ -150,7 +150,7 @@ function alertPart(node: HoldfastNode, name: string, rule: Rule): Part {
   const { observer, runtime } = node
   const { clock, timers } = runtime
   const { above, forMs } = rule
-  const life = lifecycle(`the alert "${name}"`, {
+  const life = createLifecycle(`the alert "${name}"`, {
     async close(_reason, drainMs) {
       timer?.cancel()
       withdraw()

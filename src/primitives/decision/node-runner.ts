@@ -5,7 +5,7 @@
 
 import { ClosedError } from '../../errors.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type DecisionRunner, decisionRunner } from './decision-runner.ts'
@@ -28,7 +28,7 @@ function runnerPart(node: HoldfastNode): NodeRunner {
   const runner = openOnce(async () =>
     decisionRunner({ runtime, records: await node.port('records'), observer }),
   )
-  const life = lifecycle('the runner of decisions', {
+  const life = createLifecycle('the runner of decisions', {
     async drain(drainMs) {
       const opened = await runner.settled()
       if (opened === undefined) return

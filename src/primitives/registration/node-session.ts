@@ -3,7 +3,7 @@
  */
 
 import type { HoldfastNode, Part } from '../../ports/node.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type SharedSession, sharedSession } from './shared-session.ts'
 
@@ -19,7 +19,7 @@ function sessionPart(node: HoldfastNode, ttlMs: number): SharedSession & Part {
     owner: runtime.identity.process.slice(0, 200),
     ...{ ttlMs, observer },
   })
-  const { running } = lifecycle('the registry session of the node', {
+  const { running } = createLifecycle('the registry session of the node', {
     // A registry that does not answer is left alone: the session ends by itself.
     drain: (drainMs) => settledWithin(runtime.timers, drainMs, session.close()),
   })

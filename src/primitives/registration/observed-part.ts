@@ -5,7 +5,7 @@
 import { requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode, Observed, Part } from '../../ports/node.ts'
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
@@ -44,7 +44,9 @@ export function observedPart<State, Source extends Followed<State>>(
 ): ObservedPart<State, Source> {
   const { timers } = node.runtime
   const opened = openOnce(begin)
-  const life = lifecycle(`the ${subject}`, { close: async () => (await opened.settled())?.close() })
+  const life = createLifecycle(`the ${subject}`, {
+    close: async () => (await opened.settled())?.close(),
+  })
   const opening = outage(node, { task: `opening the ${subject}`, signal: life.signal })
 
   async function begin(): Promise<Source> {

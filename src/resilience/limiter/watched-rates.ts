@@ -6,7 +6,7 @@
 import { isHoldfastError, outcomeOf } from '../../errors.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { RateAnswer, RateAsk, RateStore } from '../../ports/rate-store.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { timeoutExecutor } from '../timeout.ts'
 import { pauseMs } from './outage.ts'
@@ -29,7 +29,7 @@ export function ratesOf(node: HoldfastNode): WatchedRates {
 function ratesPart(node: HoldfastNode): WatchedRates {
   const { runtime } = node
   const { clock } = runtime
-  const { running, signal } = lifecycle('the rate store of the node')
+  const { running, signal } = createLifecycle('the rate store of the node')
   const health = outage(node, {
     task: 'the rate store',
     failedEvent: 'ratesLost',

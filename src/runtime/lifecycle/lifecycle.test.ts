@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import { lifecycle } from './lifecycle.ts'
+import { createLifecycle } from './lifecycle.ts'
 import { openOnce } from './open-once.ts'
 
 describe('lifecycle', () => {
   it('stops once: new work ends, then the drain, then work in flight, then resources', async () => {
     const seen = []
-    const life = lifecycle('queue "orders"', {
+    const life = createLifecycle('queue "orders"', {
       drain: async (drainMs) => seen.push([drainMs, life.stopping.aborted, life.signal.aborted]),
       close: (reason) => seen.push([reason.message, life.signal.aborted]),
     })
@@ -19,7 +19,7 @@ describe('lifecycle', () => {
 
   it('closes after a failed drain, and a bad argument stops nothing', async () => {
     let isClosed = false
-    const life = lifecycle('x', {
+    const life = createLifecycle('x', {
       drain: () => Promise.reject(new Error('drain')),
       close: () => {
         isClosed = true
@@ -35,7 +35,7 @@ describe('lifecycle', () => {
     const warnings = []
     const heard = (warning) => warnings.push(warning)
     process.on('warning', heard)
-    const { signal } = lifecycle('x')
+    const { signal } = createLifecycle('x')
     for (let n = 0; n < 50; n++) signal.addEventListener('abort', () => {})
     await new Promise((resolve) => process.nextTick(resolve))
     process.off('warning', heard)

@@ -26,7 +26,7 @@ export interface Lifecycle {
 }
 
 /** @param subject for the `ClosedError` that is the reason of the signals: `queue "orders"`. */
-export function lifecycle(subject: string, steps: LifecycleSteps = {}): Lifecycle {
+export function createLifecycle(subject: string, steps: LifecycleSteps = {}): Lifecycle {
   const over = sharedAbortController()
   const stopping = steps.drain === undefined ? over : sharedAbortController()
   let ended: Promise<void> | undefined

@@ -10,7 +10,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { isReachable } from '../../primitives/registration/advertised-address.ts'
 import { nodeSession } from '../../primitives/registration/node-session.ts'
 import type { SharedSession } from '../../primitives/registration/shared-session.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import type { Endpoint } from '../endpoint.ts'
 import { type InstanceRegistration, registerInstance } from './instance-registration.ts'
@@ -86,7 +86,7 @@ function registrationPart(node: HoldfastNode, entry: RegisteredEntry): Part {
   const session = nodeSession(node, entry.ttlMs)
   let registered: Promise<InstanceRegistration> | undefined
 
-  const life = lifecycle(`the registration of "${entry.service}"`, {
+  const life = createLifecycle(`the registration of "${entry.service}"`, {
     async close(_, drainMs) {
       // A failure has gone to the caller of `start`.
       const own = await registered?.catch(() => undefined)

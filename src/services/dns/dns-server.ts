@@ -11,7 +11,7 @@ import { desiredState } from '../../primitives/registration/desired-state.ts'
 import { watchedRegistry } from '../../primitives/registration/watched-registry.ts'
 import { framed, readMessage, unframer } from '../../runtime/dns/message.ts'
 import { isName } from '../../runtime/dns/name-resolver.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import type { ByteStream } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -84,7 +84,7 @@ function serverPart(
   const { runtime } = node
   const closers: (() => Promise<void>)[] = []
   const subject = `the DNS server of "${name}"`
-  const life = lifecycle(subject, {
+  const life = createLifecycle(subject, {
     close: () => Promise.all(closers.splice(0).map((close) => close())),
   })
   let address: string | undefined

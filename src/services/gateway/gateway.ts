@@ -6,7 +6,7 @@
 import { requireNode, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
 import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { checkGatewayNames, type GatewayOptions, requireGateway } from './gateway-options.ts'
 import type { GatewayServer } from './gateway-server.ts'
 import { checkRouteNames, requireRoutes } from './route-options.ts'
@@ -58,7 +58,7 @@ function gatewayPart(node: HoldfastNode, name: string, options: GatewayOptions):
   let opening: Promise<GatewayServer> | undefined
   let address: string | undefined
   let { routes } = options
-  const life = lifecycle(`the gateway "${name}"`, {
+  const life = createLifecycle(`the gateway "${name}"`, {
     // A failure to open has gone to the caller of `start`.
     drain: async (drainMs) => (await opening?.catch(() => undefined))?.stop(drainMs),
   })

@@ -13,7 +13,7 @@ import { persist } from '../../primitives/decision/conditional-write.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
 import { type DecisionKind, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { discovery, type Endpoints } from '../discovery/discovery.ts'
 import { byRelease } from '../endpoint.ts'
 import type { AnalysisRules } from './canary-analysis.ts'
@@ -47,7 +47,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
   const { runtime, observer } = node
   const prefix = `rollout/${name}/`
   const subject = `the rollout "${name}"`
-  const life = lifecycle(subject, {
+  const life = createLifecycle(subject, {
     close() {
       withdrawSnapshot()
       waiters.close()

@@ -24,7 +24,7 @@ import { isReachable } from '../../primitives/registration/advertised-address.ts
 import { nextPauseMs } from '../../resilience/backoff.ts'
 import { inFlight } from '../../resilience/in-flight.ts'
 import { retryBudget } from '../../resilience/retry-budget.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import { type Balancer, powerOfTwo } from '../balancing/balancer.ts'
 import { discovery, type Endpoints } from '../discovery/discovery.ts'
@@ -226,7 +226,7 @@ function clientPart<P extends Procedures>(
   const endpointsMax = subsetSize(node, name, { ...options, balancer })
   const queues = callQueues(runtime, name)
   const calls = inFlight(runtime.timers)
-  const life = lifecycle(`the client of "${name}"`, {
+  const life = createLifecycle(`the client of "${name}"`, {
     async drain(drainMs) {
       await calls.drained(drainMs)
       rpc.close()

@@ -19,7 +19,7 @@ import {
   requireAdvertised,
 } from '../../primitives/registration/advertised-address.ts'
 import { nodeSession } from '../../primitives/registration/node-session.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import { accessControl } from '../access/access-control.ts'
 import type { Allow } from '../access/allow-list.ts'
@@ -204,7 +204,7 @@ function servicePart<P extends Procedures>(
   const { timers, clock } = node.runtime
   const host = serviceHost(node)
   const session = nodeSession(node, ttlMs)
-  const life = lifecycle(`the service "${service.name}"`, { drain })
+  const life = createLifecycle(`the service "${service.name}"`, { drain })
   let begun: Promise<Begun> | undefined
 
   async function begin(): Promise<Begun> {

@@ -5,7 +5,7 @@
 
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { recentCalls } from '../rpc/server/response-cache.ts'
 import { type RpcServer, rpcServer } from '../rpc/server.ts'
@@ -33,7 +33,7 @@ function hostPart(node: HoldfastNode): ServiceHost & Part {
       }),
     ),
   )
-  const life = lifecycle('the RPC server of the node', {
+  const life = createLifecycle('the RPC server of the node', {
     close: async (_, drainMs) =>
       (await server.settled())?.drain({ timeoutMs: Math.min(drainMs, 3_600_000) }),
   })

@@ -25,7 +25,7 @@ import { completionWaiters } from '../../primitives/decision/completion-waiters.
 import { decisions } from '../../primitives/decision/decision.ts'
 import { type DecisionKind, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { claimName } from '../coordinator/transaction-name.ts'
 import { requireName, runOptionNames } from '../steps/transaction-options.ts'
 import { backlogOf } from './backlog.ts'
@@ -117,7 +117,7 @@ function choreographyPart<Event>(
   const { runtime } = node
   const { overdue = () => {} } = options
   const subject = `choreography "${name}"`
-  const life = lifecycle(subject, { close: () => waits.close() })
+  const life = createLifecycle(subject, { close: () => waits.close() })
   const shared = decisionRunnerOf(node)
   const prefix = `${choreographyPrefix}${name}/`
   const read = async (key: string) => (await storedOf(node)).find<Watched, End>(key)

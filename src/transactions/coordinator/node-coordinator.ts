@@ -8,7 +8,7 @@ import type { RecordStore } from '../../ports/record-store.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
 import { requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { Coordinator } from './coordinator.ts'
 import type { CommitPlan } from './protocol.ts'
 
@@ -28,7 +28,9 @@ export function coordinatorOf(node: HoldfastNode): NodeCoordinator {
 }
 
 function coordinatorPart(node: HoldfastNode): NodeCoordinator {
-  const life = lifecycle('the coordinator', { drain: (drainMs) => coordinator?.close(drainMs) })
+  const life = createLifecycle('the coordinator', {
+    drain: (drainMs) => coordinator?.close(drainMs),
+  })
   const shared = decisionRunnerOf(node)
   const plans: CommitPlan[] = []
   let coordinator: Coordinator | undefined

@@ -24,7 +24,7 @@ import {
   requireCodec,
 } from '../../ports/values/codec.ts'
 import { type StoredValues, storedValues } from '../../ports/values/stored-values.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type AnswerKeeper, answerKeeper } from './answer-keeper.ts'
 import { fingerprintOf } from './fingerprint.ts'
@@ -181,7 +181,7 @@ function idempotencyPart(
   { ttlMs, retainMs = 86_400_000, codec, database, refusalIsFinal = false }: IdempotencyOptions,
 ): Part & { readonly run: unknown; readonly [misuseContext]: MisuseContext } {
   const { runtime, observer } = node
-  const life = lifecycle(`the idempotency "${name}"`, {
+  const life = createLifecycle(`the idempotency "${name}"`, {
     async drain(drainMs, reason) {
       await settledWithin(runtime.timers, drainMs, Promise.allSettled([...working]))
       keys?.abort(reason)

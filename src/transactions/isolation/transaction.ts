@@ -28,7 +28,7 @@ import {
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { type Database, type Isolation, isolations } from '../../ports/transaction.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { requireSynchronous } from '../../runtime/sqlite/synchronous-work.ts'
 import { runOptionNames } from '../steps/transaction-options.ts'
 import { retryConflicts } from './conflict-retry.ts'
@@ -176,7 +176,7 @@ function transactionPart<Tx>(
     }
   }
 
-  return { ...lifecycle(`transaction "${name}"`).running, run }
+  return { ...createLifecycle(`transaction "${name}"`).running, run }
 }
 
 function accepted(answer: unknown): unknown {

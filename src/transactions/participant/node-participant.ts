@@ -36,7 +36,7 @@ import type { StatementRunner } from '../../primitives/join/contract.ts'
 import { join, runPart } from '../../primitives/join/join.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { refusalNoted } from '../../runtime/lifecycle/refusal-notes.ts'
 import { allStatementsOf } from '../../runtime/migrations/sql-statements.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
@@ -262,7 +262,7 @@ function participantPart(
     apply: either('apply') as Participant['apply'],
     confirm: either('confirm') as Participant['confirm'],
     undo: either('undo') as Participant['undo'],
-    ...lifecycle(`the participant "${name}"`).running,
+    ...createLifecycle(`the participant "${name}"`).running,
     async start() {
       await node.nameClaims?.claim('participant', name, database)
       const opened = await database?.open({ runtime, namespace, observer, ports: ['database'] })

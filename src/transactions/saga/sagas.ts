@@ -7,7 +7,7 @@ import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
 import type { Decisions } from '../../primitives/decision/decision-contract.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { claimName } from '../coordinator/transaction-name.ts'
 import type { RunOptions, SagaEngine, SagaHandle } from './contract.ts'
@@ -48,7 +48,7 @@ function sagasPart(node: HoldfastNode): Sagas {
   const known = new Map<string, Known>()
   const shared = decisionRunnerOf(node)
   const engine = openOnce(open)
-  const life = lifecycle('the saga engine', {
+  const life = createLifecycle('the saga engine', {
     drain: async (drainMs) => (await engine.settled())?.close({ drainMs }),
   })
   let started = false

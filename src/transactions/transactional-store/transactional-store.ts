@@ -26,7 +26,7 @@ import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkJson } from '../../ports/values/stored-values.ts'
-import { lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { retryConflicts } from '../isolation/conflict-retry.ts'
 import { runOptionNames } from '../steps/transaction-options.ts'
@@ -107,7 +107,7 @@ function storePart<Value>(
   name: string,
   { control, attemptsMax, timeoutMs }: Required<TransactionalStoreOptions>,
 ): TransactionalStore<Value> & Part {
-  const life = lifecycle(`the store "${name}"`, {
+  const life = createLifecycle(`the store "${name}"`, {
     async drain(drainMs) {
       await settledWithin(node.runtime.timers, drainMs, Promise.allSettled(running.keys()))
       for (const interrupt of running.values()) interrupt(new ClosedError('the node was stopped'))

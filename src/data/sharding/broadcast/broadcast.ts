@@ -5,7 +5,7 @@
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { isRefusal, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Part } from '../../../ports/node.ts'
-import { lifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../../runtime/lifecycle/retry-loop.ts'
 import { ask } from '../../resharding/schema/contract.ts'
@@ -50,7 +50,7 @@ export function broadcastPart(set: ShardSet, open: () => Promise<unknown>): Broa
   const { node, name } = set
   const task = `broadcast tables of the shards "${name}"`
   let loop: Promise<void> | undefined
-  const { running, signal } = lifecycle(`the ${task}`, { close: () => loop })
+  const { running, signal } = createLifecycle(`the ${task}`, { close: () => loop })
   const retries = {
     outage: outage(node, { task: `copy of the ${task}`, signal }),
     backoff: { baseMs: 100, capMs: pollMs },

@@ -6,7 +6,7 @@ import { messageOptionNames } from '../../../messaging/queue/message-options.ts'
 import { payloadsOf } from '../../../messaging/queue/payloads.ts'
 import type { JobKind, NewJob } from '../../../ports/jobs/job-store.ts'
 import type { HoldfastNode, Part } from '../../../ports/node.ts'
-import { lifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
 import { jobCore, statusesOf } from '../core.ts'
 import type { JobCore } from '../core-contract.ts'
 import { merged, pagesOf } from '../listing.ts'
@@ -44,7 +44,7 @@ export function inletOf(node: HoldfastNode): Inlet {
       Promise.all([...cores.values()].map((core) => core.close(reason)))
     return asDestination(node, {
       name: outboxName,
-      ...lifecycle('the relay of jobs', { close }).running,
+      ...createLifecycle('the relay of jobs', { close }).running,
       send(relayed) {
         const { name, kind, job, atMs } = relayed
         const core = cores.get(name) ?? jobCore({ node, name, kind })
@@ -65,7 +65,7 @@ export function extendedInletOf(node: HoldfastNode): Inlet {
   return node.part('job-inlet', extendedName, {}, () =>
     asDestination(node, {
       name: extendedName,
-      ...lifecycle('the relay of jobs with tags or keys', { close() {} }).running,
+      ...createLifecycle('the relay of jobs with tags or keys', { close() {} }).running,
       send,
     }),
   )

@@ -10,7 +10,7 @@ import { endStatuses } from '../../../ports/jobs/stored-job.ts'
 import type { Part, Running } from '../../../ports/node.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
 import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
-import { lifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
+import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
 import type { JobCore, WorkerOptions } from '../core-contract.ts'
@@ -67,7 +67,7 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part & JobWork
   let running: RunningWorker | undefined
   let presence: Presence | undefined
   let unpublish: (() => void) | undefined
-  const workerLifecycle = lifecycle(task, {
+  const workerLifecycle = createLifecycle(task, {
     async drain(drainMs, reason) {
       if (running === undefined) return
       const drained = running.drain()
