@@ -220,7 +220,7 @@ async function expireLines(
 function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
   const { name, files, retainMs, machine, otlp } = definition
   const { clock, timers, tasks } = node.runtime
-  const life = createLifecycle(`the logs "${name}"`, {
+  const lifecycle = createLifecycle(`the logs "${name}"`, {
     drain: (drainMs): unknown =>
       (exporter?.pauseMs() ?? 0) <= drainMs && settledWithin(timers, drainMs, flushed()),
     async close() {
@@ -228,7 +228,7 @@ function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
       await running
     },
   })
-  const { signal } = life
+  const { signal } = lifecycle
   const store = chunkStore(node, name, machine)
   const exporter = otlp && otlpExporter(node, { ...otlp, name, machine }, signal)
   const send = exporter?.send ?? store.write
@@ -285,6 +285,6 @@ function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
     },
     stats,
     start,
-    ...life.running,
+    ...lifecycle.running,
   }
 }

@@ -121,7 +121,7 @@ function policyPart(
   }))
   const subject = `the policy "${name}"`
   const runSubject = `run() of ${subject}`
-  const life = createLifecycle(subject, {
+  const lifecycle = createLifecycle(subject, {
     drain: running.drained,
     close(reason) {
       withdraw()
@@ -147,7 +147,7 @@ function policyPart(
   }
 
   return {
-    ...life.running,
+    ...lifecycle.running,
     async run(work, options = noOptions) {
       requireFunction(`work of the policy "${name}"`, work)
       requireOptions('options', options)
@@ -155,7 +155,7 @@ function policyPart(
       const { signal, fallback, singleCall = false } = options
       if (fallback !== undefined) requireFunction('fallback', fallback)
       requireBoolean('singleCall', singleCall)
-      if (life.stopping.aborted) throw new ClosedError(`${subject} was stopped`)
+      if (lifecycle.stopping.aborted) throw new ClosedError(`${subject} was stopped`)
       const whole = singleCall ? work : asWhole(work)
       const caller = signal === undefined ? alone : new PolicyCaller(signal, over)
       running.begin()

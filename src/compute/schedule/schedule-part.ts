@@ -43,7 +43,7 @@ export function schedulePart(node: HoldfastNode, definition: ScheduleDefinition)
   let claim: LineClaim | undefined
   let record: ScheduleRecord | undefined
   let hadRuns = false
-  const life = createLifecycle(`the schedule "${name}"`, {
+  const lifecycle = createLifecycle(`the schedule "${name}"`, {
     async drain(drainMs, reason) {
       hadRuns = runs !== undefined && !runs.isIdle()
       // An engine that does not answer must not hold up the shutdown.
@@ -66,7 +66,7 @@ export function schedulePart(node: HoldfastNode, definition: ScheduleDefinition)
       await settledWithin(timers, lastWriteMs, record.wakeOthers())
     },
   })
-  const signal = life.stopping
+  const signal = lifecycle.stopping
   const polls = outage(node, {
     task: `schedule "${name}"`,
     fields: { name },
@@ -85,7 +85,7 @@ export function schedulePart(node: HoldfastNode, definition: ScheduleDefinition)
   }
 
   return {
-    ...life.running,
+    ...lifecycle.running,
     role: 'source',
     async start() {
       const [store, records] = await Promise.all([node.port('leases'), node.port('records')])

@@ -39,7 +39,7 @@ export function jobsPart<Work, Stored extends InputCounts, End, Given = Input>(
   const { node, name, version, concurrency, ttlMs, timeoutMs } = definition
   const { runtime, observer } = node
   const subject = `${definition.kind} "${name}"`
-  const life = createLifecycle(`the ${subject}`, {
+  const lifecycle = createLifecycle(`the ${subject}`, {
     async close(reason, drainMs) {
       withdraw()
       kind.handOver(reason)
@@ -73,7 +73,7 @@ export function jobsPart<Work, Stored extends InputCounts, End, Given = Input>(
 
   function keyOf(id: string): string {
     requireText(`id for the ${subject}`, id, 200)
-    life.signal.throwIfAborted()
+    lifecycle.signal.throwIfAborted()
     return kind.prefix + id
   }
 
@@ -179,7 +179,7 @@ export function jobsPart<Work, Stored extends InputCounts, End, Given = Input>(
       )
     },
     role: 'worker',
-    ...life.running,
+    ...lifecycle.running,
     start: async () => (await open()).start(),
   }
 }

@@ -210,13 +210,13 @@ function aggregationPart(definition: Definition): Part {
   const { node, name, ttlMs } = definition
   const { runtime, observer } = node
   const task = `aggregation "${name}"`
-  const life = createLifecycle(`the ${task}`, {
+  const lifecycle = createLifecycle(`the ${task}`, {
     async close(reason, drainMs) {
       if (working !== undefined) await settledWithin(runtime.timers, drainMs, working)
       await leases?.close(reason as ClosedError)
     },
   })
-  const over = life.signal
+  const over = lifecycle.signal
   const health = outage(node, {
     task,
     fields: { aggregation: name },
@@ -244,7 +244,7 @@ function aggregationPart(definition: Definition): Part {
 
   return {
     role: 'worker',
-    ...life.running,
+    ...lifecycle.running,
     async start() {
       await node.port('logs')
       // A store that is only busy is left to the loop, which checks again.

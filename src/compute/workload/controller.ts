@@ -56,13 +56,13 @@ export const leaseName = (kind: ControllerOptions['kind'], name: string): string
 export function controller(node: HoldfastNode, options: ControllerOptions): Controller {
   const { kind, name, ttlMs, everyMs, watches = [] } = options
   const { runtime, observer } = node
-  const life = createLifecycle(`the ${kind} "${name}"`, {
+  const lifecycle = createLifecycle(`the ${kind} "${name}"`, {
     async drain(drainMs, reason) {
       if (running) await settledWithin(runtime.timers, drainMs, running.loop)
       await running?.leases.close(reason as ClosedError)
     },
   })
-  const signal = life.stopping
+  const signal = lifecycle.stopping
   const health = outage(node, {
     task: `${kind} "${name}"`,
     fields: { kind, name },
@@ -93,7 +93,7 @@ export function controller(node: HoldfastNode, options: ControllerOptions): Cont
 
   return {
     role: 'source',
-    ...life.running,
+    ...lifecycle.running,
     wake: changes.notify,
     async start() {
       const [store, records] = await Promise.all([node.port('leases'), node.port('records')])

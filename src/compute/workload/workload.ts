@@ -137,7 +137,7 @@ function workloadPart(
   copies: number,
 ): Workload & Part {
   const { runtime } = node
-  const life = createLifecycle(`the workload "${name}"`)
+  const lifecycle = createLifecycle(`the workload "${name}"`)
   const shared: WorkloadInternals = { specification }
   const address = { space: 'workload', key: name }
   const newRevision = () => runtime.random.id('workload-revision').slice(0, 16)
@@ -146,7 +146,7 @@ function workloadPart(
   let wasStored = false
 
   function opened() {
-    life.signal.throwIfAborted()
+    lifecycle.signal.throwIfAborted()
     return node.port('records')
   }
 
@@ -172,7 +172,7 @@ function workloadPart(
 
   const part: Workload & Part = {
     name,
-    ...life.running,
+    ...lifecycle.running,
     start() {
       wasStored = false
       return change((before) => ({

@@ -117,9 +117,9 @@ function inspectablePart(node: HoldfastNode, settings: Settings): InspectablePar
   ]
   let serving: Promise<() => Promise<void>> | undefined
   const opened: OpenOnce<PeerDirectory> = openOnce(() =>
-    peerDirectory(node, settings.secret, life.signal),
+    peerDirectory(node, settings.secret, lifecycle.signal),
   )
-  const life = createLifecycle('the inspection of this process', {
+  const lifecycle = createLifecycle('the inspection of this process', {
     async close() {
       for (const withdraw of withdrawals) withdraw()
       await Promise.allSettled([
@@ -130,21 +130,21 @@ function inspectablePart(node: HoldfastNode, settings: Settings): InspectablePar
   })
 
   async function directory(): Promise<PeerDirectory> {
-    life.signal.throwIfAborted()
+    lifecycle.signal.throwIfAborted()
     return opened()
   }
 
   return {
     // It stays while consumers and services drain, and leaves before its session in the registry ends.
     role: 'worker',
-    ...life.running,
+    ...lifecycle.running,
     directory,
     async ask(process, request, signal) {
       const client = (await directory()).client(process)
       return client.run(request, { timeoutMs: request.timeoutMs, ...(signal && { signal }) })
     },
     async start() {
-      serving = servePeers(node, settings, life.signal)
+      serving = servePeers(node, settings, lifecycle.signal)
       await serving
     },
   }

@@ -152,7 +152,7 @@ function configurationPart<Value>(
   const subject = `the configuration "${name}"`
   const values = versionedValues(node, subject, options)
   const inputs = versionedValues(node, subject, { ...options, schema: undefined as never })
-  const life = createLifecycle(subject, { close: () => withdraw() })
+  const lifecycle = createLifecycle(subject, { close: () => withdraw() })
   const watchers = subscribers()
   const initial = copyOf(options.initial)
   let current = initial
@@ -178,7 +178,7 @@ function configurationPart<Value>(
   async function follow(records: RecordStore): Promise<void> {
     const changes = notifier(runtime.timers)
     const unwatch = watchConfigurations(records, changes.notify)
-    const { signal } = life
+    const { signal } = lifecycle
     const reads = outage(node, {
       task: subject,
       fields: { name },
@@ -233,7 +233,7 @@ function configurationPart<Value>(
   }
 
   async function update(change: (present: Value) => Value): Promise<Value> {
-    life.signal.throwIfAborted()
+    lifecycle.signal.throwIfAborted()
     requireFunction(`change of the configuration "${name}"`, change)
     const records = await node.port('records')
     for (let conflicts = 0; conflicts < conflictsMax; conflicts += 1) {
@@ -263,7 +263,8 @@ function configurationPart<Value>(
       requireOptions('options', waiting)
       checkSignalOption(node, `watch() of ${subject}`, waiting)
       const { signal } = waiting ?? {}
-      const ends = signal === undefined ? life.signal : AbortSignal.any([signal, life.signal])
+      const ends =
+        signal === undefined ? lifecycle.signal : AbortSignal.any([signal, lifecycle.signal])
       if (ends.aborted) return
       await start()
       const changes = notifier(runtime.timers)
@@ -278,7 +279,7 @@ function configurationPart<Value>(
         stopListening()
       }
     },
-    ...life.running,
+    ...lifecycle.running,
     start: () => start(),
   }
   return part

@@ -40,7 +40,7 @@ export function candidate(node: HoldfastNode, options: CandidateOptions): Candid
   const { runtime, observer } = node
   const { clock, timers, tasks, random } = runtime
   const session = nodeSession(node, ttlMs)
-  const life = createLifecycle(`the candidate for "${name}"`, {
+  const lifecycle = createLifecycle(`the candidate for "${name}"`, {
     async drain(drainMs, reason) {
       if (standing) await settledWithin(timers, drainMs, standing)
       // Also if the work goes on: it was told.
@@ -48,7 +48,7 @@ export function candidate(node: HoldfastNode, options: CandidateOptions): Candid
     },
   })
   /** Aborts the work, before the name goes to somebody else. */
-  const resigning = life.stopping
+  const resigning = lifecycle.stopping
   let leases: LeaseHolder | undefined
   let standing: Promise<void> | undefined
 
@@ -100,7 +100,7 @@ export function candidate(node: HoldfastNode, options: CandidateOptions): Candid
 
   return {
     role: 'source',
-    ...life.running,
+    ...lifecycle.running,
     resign(token) {
       if (term?.token !== token) return false
       term.ending.abort(new ClosedError(`an operator asked the leader of "${name}" to resign`))

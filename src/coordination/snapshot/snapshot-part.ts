@@ -135,7 +135,7 @@ function hosting(node: HoldfastNode, name: string, machine: SnapshotMachine) {
   const { timers } = node.runtime
   const answers: Answers = new Map()
   const host = openOnce(() => open(node, name, machine, answers))
-  const life = createLifecycle(`the snapshot "${name}"`, {
+  const lifecycle = createLifecycle(`the snapshot "${name}"`, {
     async close(_, drainMs) {
       const begun = await host.settled()
       if (begun !== undefined) await drain(node, begun, drainMs)
@@ -147,7 +147,7 @@ function hosting(node: HoldfastNode, name: string, machine: SnapshotMachine) {
   let isFlushDue = false
 
   async function opened(): Promise<Host> {
-    life.signal.throwIfAborted()
+    lifecycle.signal.throwIfAborted()
     return host()
   }
 
@@ -161,7 +161,7 @@ function hosting(node: HoldfastNode, name: string, machine: SnapshotMachine) {
     requireInteger('timeoutMs', timeoutMs, 1, 3_600_000)
     const { run } = await opened()
     const subject = `the ${cut ? 'restore' : 'snapshot'} of "${name}"`
-    const ends = AbortSignal.any(signal ? [signal, life.signal] : [life.signal])
+    const ends = AbortSignal.any(signal ? [signal, lifecycle.signal] : [lifecycle.signal])
     const cancelled = () => new CancelledError(`${subject} was cancelled`, { cause: ends.reason })
     if (ends.aborted) throw cancelled()
     if (answers.size >= requestsMax)
@@ -192,7 +192,7 @@ function hosting(node: HoldfastNode, name: string, machine: SnapshotMachine) {
       if (!isFlushDue) timers.defer(flush)
       isFlushDue = true
     },
-    ...life.running,
+    ...lifecycle.running,
     start: async (): Promise<void> => void (await opened()),
   }
 }

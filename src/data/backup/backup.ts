@@ -130,7 +130,7 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
   // Two holders cannot mix their logs: the archive never replaces an object.
   const lease = lock(node, `backup-${name}`, { ttlMs, fence: false })
   const subject = `the backup "${name}"`
-  const life = createLifecycle(subject, {
+  const lifecycle = createLifecycle(subject, {
     close: (_reason, drainMs) => running && settledWithin(timers, drainMs, running),
   })
   const opened = openOnce(async () =>
@@ -144,20 +144,22 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
     waiting: Waiting | undefined,
     work: (open: OpenBackup, signal: AbortSignal) => Promise<Result>,
   ): Promise<Result> {
-    const signal = AbortSignal.any(waiting?.signal ? [life.signal, waiting.signal] : [life.signal])
+    const signal = AbortSignal.any(
+      waiting?.signal ? [lifecycle.signal, waiting.signal] : [lifecycle.signal],
+    )
     try {
       signal.throwIfAborted()
       return await work(await opened(), signal)
     } catch (cause) {
       const mayHaveHappened = cause !== signal.reason && outcomeOf(cause) === 'unknown'
       if (!signal.aborted || mayHaveHappened) throw cause
-      life.signal.throwIfAborted()
+      lifecycle.signal.throwIfAborted()
       throw new CancelledError(`a call of the backup "${name}" was aborted`, { cause })
     }
   }
 
   async function run(): Promise<void> {
-    const { signal } = life
+    const { signal } = lifecycle
     const withdrawals = [
       observer.snapshot(`backups/${name}`, () => ({ ...status.snapshot(), isDrilling })),
       observer.command(`backups/${name}/verify`, { access: 'act' }, beginDrill),
@@ -201,7 +203,7 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
     tasks.spawn('backup-drill', async () => {
       await verify().then(
         () => status.succeeded('drill'),
-        (error) => life.signal.aborted || status.failed('drill', error),
+        (error) => lifecycle.signal.aborted || status.failed('drill', error),
       )
       isDrilling = false
     })
@@ -210,7 +212,7 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
 
   return {
     role: 'worker',
-    ...life.running,
+    ...lifecycle.running,
     async start() {
       await node.port('leases')
       const [open, { requireOwner }] = await Promise.all([opened(), import('./ownership.ts')])

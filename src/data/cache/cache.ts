@@ -139,7 +139,7 @@ function cachePart<Value>(
 ): Cache<Value, undefined> & Part {
   const { runtime, observer } = node
   const { name, timeoutMs, concurrency } = settings
-  const life = createLifecycle(`the cache "${name}"`, {
+  const lifecycle = createLifecycle(`the cache "${name}"`, {
     drain: (drainMs): Promise<unknown> => settledWithin(runtime.timers, drainMs, outbox.drain()),
     async close(_reason, drainMs) {
       near?.forget('all')
@@ -147,7 +147,7 @@ function cachePart<Value>(
       await coherent?.close(drainMs)
     },
   })
-  const context = cacheContext(node, name, life.signal)
+  const context = cacheContext(node, name, lifecycle.signal)
   const { counters, tick } = context
   const entries = entriesOf(node, settings)
   const coherent = settings.coherence === 'mesi' ? coherentStore(node, settings) : undefined
@@ -171,7 +171,7 @@ function cachePart<Value>(
     requireText(keySubject, key, 512)
     if (key.includes('\0'))
       throw new InvalidArgumentError(`${keySubject} has a NUL character; expected text without one`)
-    life.stopping.throwIfAborted()
+    lifecycle.stopping.throwIfAborted()
   }
   function forget(keys: readonly string[]): void {
     near?.forget(keys)
@@ -268,7 +268,7 @@ function cachePart<Value>(
   }
 
   return {
-    ...life.running,
+    ...lifecycle.running,
     get,
     set,
     stats,

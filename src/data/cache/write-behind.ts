@@ -80,11 +80,11 @@ export function journal({ node, name, moment }: CacheContext, options: JournalOp
   const space = `cache/${name}`
   const holdMs = 2 * timeoutMs + 1_000
   const place = { runtime: node.runtime, name, space, holdMs }
-  const life = createLifecycle(`the journal of the cache "${name}"`, {
+  const lifecycle = createLifecycle(`the journal of the cache "${name}"`, {
     close: (_reason, drainMs) =>
       saving && (isWriteBehind || hasValues) ? settledWithin(timers, drainMs, saving) : undefined,
   })
-  const { signal } = life
+  const { signal } = lifecycle
   const polls = outage(node, {
     task: `write-behind of cache "${name}"`,
     fields: { cache: name },
@@ -208,7 +208,7 @@ export function journal({ node, name, moment }: CacheContext, options: JournalOp
   }
 
   return {
-    ...life.running,
+    ...lifecycle.running,
     set,
     async discard(key, upTo) {
       await writeBetweenSaves({ records: await open(), key, ...place }, upTo, () => ({

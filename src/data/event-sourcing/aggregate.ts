@@ -135,7 +135,7 @@ function aggregatePart<State, Event>(
 ): Aggregate<State, Event> & Part {
   const { runtime, observer } = node
   const subject = `the aggregate "${name}"`
-  const life = createLifecycle(subject)
+  const lifecycle = createLifecycle(subject)
   const runSubject = `run() of ${subject}`
   const store = eventStore(node, name, options)
   const replay = replayer(node, name, store, options)
@@ -147,7 +147,7 @@ function aggregatePart<State, Event>(
     decide: Decide<State, Event>,
     signal: AbortSignal | undefined,
   ): Promise<Decided<State> | 'conflict'> {
-    life.signal.throwIfAborted()
+    lifecycle.signal.throwIfAborted()
     const seen = await replay(key, id)
     if (seen.repeated) return { status: 'committed', state: seen.state, position: seen.repeated }
     const decided = decision(decide, seen.state)
@@ -180,10 +180,10 @@ function aggregatePart<State, Event>(
     },
     async get(key) {
       requireKey(`key of ${subject}`, key)
-      life.signal.throwIfAborted()
+      lifecycle.signal.throwIfAborted()
       return (await replay(key)).state
     },
-    ...life.running,
+    ...lifecycle.running,
     async start() {
       await store.open()
     },

@@ -158,14 +158,14 @@ function projectionPart<Tx, Event>(
 ): Projection & Part {
   const { runtime, observer } = node
   const { store, version, ttlMs } = definition
-  const life = createLifecycle(`the projection "${name}"`, {
+  const lifecycle = createLifecycle(`the projection "${name}"`, {
     drain(drainMs) {
       withdraw?.()
       return following && settledWithin(runtime.timers, drainMs, following)
     },
     close: (reason) => leases?.close(reason as ClosedError),
   })
-  const over = life.stopping
+  const over = lifecycle.stopping
   const task = `projection "${name}"`
   const health = outage(node, {
     task,
@@ -173,7 +173,7 @@ function projectionPart<Tx, Event>(
     failedEvent: 'projectionFailed',
     signal: over,
   })
-  const model = readModel(node, { ...definition, aborted: life.signal })
+  const model = readModel(node, { ...definition, aborted: lifecycle.signal })
   const guard = crashGuard(node, task, model.crashMarks, over)
   const progress = subscribers<number>()
   const projector = {
@@ -218,7 +218,7 @@ function projectionPart<Tx, Event>(
       await rebuild(projector, options.signal ? AbortSignal.any([over, options.signal]) : over)
     },
     role: 'worker',
-    ...life.running,
+    ...lifecycle.running,
     signal: over,
     async start() {
       await store.open()

@@ -108,12 +108,12 @@ function dhtPart<Value>(
   const values = versionedValues(node, `a value of ${subject}`, options)
   const labels = { table: name }
   const opened = openOnce(async () => (await memberCode()).openMember(node, name, copies))
-  const life = createLifecycle(subject, {
+  const lifecycle = createLifecycle(subject, {
     drain: async (drainMs) => (await opened.settled())?.leave(drainMs),
   })
 
   function open(): Promise<HashTableMember> {
-    life.stopping.throwIfAborted()
+    lifecycle.stopping.throwIfAborted()
     return opened()
   }
 
@@ -151,7 +151,7 @@ function dhtPart<Value>(
         `only ${holders.length} of the processes of ${subject} confirmed the value; expected ${member.majority()}`,
       )
     },
-    ...life.running,
+    ...lifecycle.running,
     async start() {
       await open()
     },

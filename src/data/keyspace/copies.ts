@@ -43,7 +43,7 @@ const callsMax = 10_000
 export function copiesPart(node: HoldfastNode, definition: CopiesDefinition): Copies {
   const subject = `the ${definition.kind} "${definition.name}"`
   const inFlight = new Set<Promise<Answer>>()
-  const life = createLifecycle(subject, {
+  const lifecycle = createLifecycle(subject, {
     async drain(drainMs) {
       const { clock, timers } = node.runtime
       const untilMs = clock.monotonicMs() + drainMs
@@ -52,7 +52,7 @@ export function copiesPart(node: HoldfastNode, definition: CopiesDefinition): Co
       await host?.close(untilMs - clock.monotonicMs())
     },
   })
-  const { stopping } = life
+  const { stopping } = lifecycle
   const opened = openOnce<CopiesHost>(async () => {
     try {
       const { openCopies } = await hostCode()
@@ -60,7 +60,7 @@ export function copiesPart(node: HoldfastNode, definition: CopiesDefinition): Co
       return await openCopies(
         node,
         definition,
-        (error) => void life.end(error as Error).catch(() => {}),
+        (error) => void lifecycle.end(error as Error).catch(() => {}),
       )
     } catch (cause) {
       if (outcomeOf(cause) !== 'unknown') throw cause
@@ -107,7 +107,7 @@ export function copiesPart(node: HoldfastNode, definition: CopiesDefinition): Co
     },
     position: () =>
       opened.current?.position() ?? shardsOf(definition).map(({ length }) => zeroVector(length)),
-    ...life.running,
+    ...lifecycle.running,
     start: async () => (await open()).filled(stopping),
   }
 }

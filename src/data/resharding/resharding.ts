@@ -64,7 +64,7 @@ export function reshardingPart(set: ShardSet): Part & { readonly verbs: Reshardi
   const { node, name } = set
   const { runtime } = node
   const prefix = `resharding/${name}/`
-  const life = createLifecycle(`the shards "${name}"`, { close: (): void => waiters.close() })
+  const lifecycle = createLifecycle(`the shards "${name}"`, { close: (): void => waiters.close() })
   const subject = `a resharding of "${name}"`
   const shared = decisionRunnerOf(node)
   /** For each awaited resharding that has no mover: when to warn next. */
@@ -76,7 +76,7 @@ export function reshardingPart(set: ShardSet): Part & { readonly verbs: Reshardi
     concurrency: 4,
     ttlMs: 5_000,
     accepts: ({ format, needs }) =>
-      !life.signal.aborted &&
+      !lifecycle.signal.aborted &&
       format === 1 &&
       needs.databases.every((database) => set.shards.has(database)) &&
       (needs.moverDatabases ?? []).every((database) => set.moverShards?.has(database)) &&
@@ -84,12 +84,12 @@ export function reshardingPart(set: ShardSet): Part & { readonly verbs: Reshardi
         (table) =>
           table === verifyingMover || set.tables.has(table) || set.broadcast.includes(table),
       ),
-    work: (own) => controlResharding(set, own, life.signal),
+    work: (own) => controlResharding(set, own, lifecycle.signal),
     left: ({ key }) => waiters.left(key, undefined),
   }
 
   async function stored() {
-    life.signal.throwIfAborted()
+    lifecycle.signal.throwIfAborted()
     const records = await node.port('records')
     requireDueTimes(records, 'shards')
     return decisions(runtime, records)
@@ -173,7 +173,7 @@ export function reshardingPart(set: ShardSet): Part & { readonly verbs: Reshardi
   }
 
   const start = async (): Promise<void> => (await runner()).start()
-  return { verbs, role: 'worker', start, ...life.running }
+  return { verbs, role: 'worker', start, ...lifecycle.running }
 }
 
 const targetOf = ({ databases, placement }: ReshardingState): string =>

@@ -228,11 +228,11 @@ function indexPart<Document>(
   values: VersionedValues<Document>,
 ): SearchIndex<Document> & Part {
   const { index } = definition
-  const life = createLifecycle(`the search index "${index}"`, {
+  const lifecycle = createLifecycle(`the search index "${index}"`, {
     close: (_reason, drainMs): Promise<unknown> =>
       settledWithin(node.runtime.timers, drainMs, shards.drained()),
   })
-  const { signal } = life
+  const { signal } = lifecycle
   const findSubject = `find() of the search index "${index}"`
   const shards = indexShards(node, definition, signal)
   const loaded = openOnce(() => loadAnalysis(language))
@@ -275,7 +275,7 @@ function indexPart<Document>(
           throw result.reason
       }
     },
-    ...life.running,
+    ...lifecycle.running,
   }
 }
 

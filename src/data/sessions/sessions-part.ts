@@ -54,8 +54,11 @@ export function sessionsPart<Data>(
   const records = sessionRecords(node, name, storage, options)
   const values = versionedValues(node, subject, options)
   const inTurn = writeQueue(runtime, subject)
-  const life = createLifecycle(`the sessions "${name}"`)
-  const touches = outage(node, { task: `extension of sessions "${name}"`, signal: life.signal })
+  const lifecycle = createLifecycle(`the sessions "${name}"`)
+  const touches = outage(node, {
+    task: `extension of sessions "${name}"`,
+    signal: lifecycle.signal,
+  })
   const nowMs = (): number => Math.floor(runtime.clock.wallMs())
   const randomId = (): string => runtime.random.id('session-id')
 
@@ -182,7 +185,7 @@ export function sessionsPart<Data>(
   }
 
   return {
-    ...life.running,
+    ...lifecycle.running,
     name,
     ageMaxMs,
     async create(given) {

@@ -50,10 +50,10 @@ function databasePart(
   options: SqliteDatabaseOptions,
 ): Part & { opened(): Promise<SqlDatabase> } {
   const opened = openOnce(() => openDatabase(runtime, options))
-  const life = createLifecycle(`the database ${options.path}`, {
+  const lifecycle = createLifecycle(`the database ${options.path}`, {
     close: async () => (await opened.settled())?.close(),
   })
-  return { ...life.running, opened }
+  return { ...lifecycle.running, opened }
 }
 
 /** The same without a node. Closing finishes what was sent. */

@@ -76,7 +76,7 @@ function jobPart(
   options: JobOptions<unknown>,
 ): Job<unknown> & Part {
   const core = jobCore({ ...options, node, name, kind: 'job' })
-  const life = createLifecycle(core.subject, { close: core.close })
+  const lifecycle = createLifecycle(core.subject, { close: core.close })
   const { methods, prepare, start } = producer(core, options)
   const events = jobEmitter(core)
   const cancel: Job<unknown>['cancel'] = (id, given) => cancelJob(core, id, given)
@@ -119,7 +119,7 @@ function jobPart(
     ...bulkMethods(core),
     pause: () => core.pause(true),
     resume: () => core.pause(false),
-    ...life.running,
+    ...lifecycle.running,
     start,
   }
   targets.set(part, { core, prepare, cancel, upgrade })

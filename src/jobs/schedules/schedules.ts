@@ -125,7 +125,7 @@ function schedulesPart(plan: RunnerPlan): Schedules<unknown> & Part {
   const { node, name, subject, space } = plan
   const { timers, tasks } = node.runtime
   let running: Promise<void> | undefined
-  const life = createLifecycle(subject, {
+  const lifecycle = createLifecycle(subject, {
     drain: (drainMs) => running && settledWithin(timers, Math.max(drainMs, lastWritesMs), running),
   })
   const open = openOnce(async (): Promise<RecordStore> => {
@@ -188,12 +188,12 @@ function schedulesPart(plan: RunnerPlan): Schedules<unknown> & Part {
       }
     },
     role: 'source',
-    ...life.running,
+    ...lifecycle.running,
     async start() {
       const records = await open()
       await registered()
       if (running !== undefined) return
-      const loop = withoutContext(timers, () => runSchedules(plan, records, life.stopping))
+      const loop = withoutContext(timers, () => runSchedules(plan, records, lifecycle.stopping))
       running = loop
       tasks.spawn(`the runner of ${subject}`, () => loop)
     },

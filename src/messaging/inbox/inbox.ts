@@ -114,8 +114,8 @@ export function inbox(node: HoldfastNode, name: string, options: InboxOptions = 
 
 function inboxPart(node: HoldfastNode, name: string, retainMs: number): Inbox & Part {
   const { clock, random, tasks } = node.runtime
-  const life = createLifecycle(`inbox "${name}"`)
-  const { signal } = life
+  const lifecycle = createLifecycle(`inbox "${name}"`)
+  const { signal } = lifecycle
   const path = `${node.namespace}/${name}`
 
   async function forgetForever(database: DatabaseStore): Promise<void> {
@@ -157,7 +157,7 @@ function inboxPart(node: HoldfastNode, name: string, retainMs: number): Inbox & 
       }
       return join(tx, note, node.databaseSchema)
     },
-    ...life.running,
+    ...lifecycle.running,
     async start() {
       const database = await node.port('database')
       await ensureSchema(node, database, inboxSchema)

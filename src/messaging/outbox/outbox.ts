@@ -152,7 +152,7 @@ function outboxPart(
   { from: stream, database: batches, everyMs = 0 }: OutboxOptions,
 ): Outbox & Part {
   const { runtime, observer, encryption } = node
-  const life = createLifecycle(`outbox "${name}"`, { close })
+  const lifecycle = createLifecycle(`outbox "${name}"`, { close })
   const sendSubject = `a message for outbox "${name}"`
   const path = `${node.namespace}/${name}`
   const own = batches && storeOfBatches(batches)
@@ -166,7 +166,7 @@ function outboxPart(
     const database = await store()
     await node.nameClaims?.claim('outbox', name)
     await ensureSchema(node, database, outboxSchema)
-    identity = await databaseIdentity(node, database, life.signal)
+    identity = await databaseIdentity(node, database, lifecycle.signal)
     return database
   })
 
@@ -190,7 +190,7 @@ function outboxPart(
   }
 
   function rowFor(to: Destination<never, never>, payload: unknown, options: SentLater = {}) {
-    if (life.signal.aborted) throw life.signal.reason
+    if (lifecycle.signal.aborted) throw lifecycle.signal.reason
     node.nameClaims?.assert('outbox', name)
     const target = addressOf(node, to)
     checkLaterOptions(node, sendSubject, to, options)
@@ -284,7 +284,7 @@ function outboxPart(
       return count
     },
     role: 'worker',
-    ...life.running,
+    ...lifecycle.running,
     async start() {
       const database = await open()
       if (stream === undefined) await installCommitTrigger(node, database)
@@ -302,7 +302,7 @@ function outboxPart(
         stream,
         everyMs,
         leases,
-        over: life.signal,
+        over: lifecycle.signal,
       })
     },
   }

@@ -26,8 +26,8 @@ export function consumer(plan: ConsumerPlan): Pausable {
   const { runtime, observer } = node
   const { timers } = runtime
   const task = `the consumer of queue "${name}"`
-  const life = createLifecycle(task, { drain })
-  const { stopping } = life
+  const lifecycle = createLifecycle(task, { drain })
+  const { stopping } = lifecycle
   const reported = { task, fields: { queue: name }, answerWithinMs, signal: stopping }
   const receiving = outage(node, { ...reported, failedEvent: 'claimFailed' })
   const intake = intakeOf(plan, stopping, receiving)
@@ -56,7 +56,7 @@ export function consumer(plan: ConsumerPlan): Pausable {
 
   return {
     role: 'source',
-    ...life.running,
+    ...lifecycle.running,
     async start() {
       const { capabilities } = await queue.start()
       requireInteger(`ttlMs of queue "${name}"`, ttlMs, capabilities.ttlMinMs, 86_400_000)

@@ -198,9 +198,9 @@ function queuePart<Payload>(
   options: QueueOptions<Payload>,
 ): Queue<Payload> & Part {
   const opened = openedQueue(node, name, options)
-  const life = createLifecycle(`queue "${name}"`, { close: opened.close })
+  const lifecycle = createLifecycle(`queue "${name}"`, { close: opened.close })
   const payloads = payloadsOf(node, `queue "${name}"`, options)
-  const { send, sendAll } = sender<Payload>(opened, payloads, life.signal)
+  const { send, sendAll } = sender<Payload>(opened, payloads, lifecycle.signal)
   let consumers = 0
 
   function consume(
@@ -245,13 +245,13 @@ function queuePart<Payload>(
       return store.cancel(name, id)
     },
     deadLetters: (page) => deadLettersOf(opened, payloads, page),
-    redrive: (which, pace) => redrive(opened, payloads, which, pace, life.signal),
+    redrive: (which, pace) => redrive(opened, payloads, which, pace, lifecycle.signal),
     async stats() {
       const { store } = await opened.open()
       const { ready, delayed, blocked, inFlight, dead, oldestMs } = await store.stats(name)
       return { waiting: ready + delayed + blocked, delayed, inFlight, dead, oldestMs }
     },
-    ...life.running,
+    ...lifecycle.running,
     async start() {
       await opened.start()
     },

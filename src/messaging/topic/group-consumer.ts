@@ -29,8 +29,8 @@ export function groupConsumer<Payload>(
   const { runtime, observer } = log.node
   const { timers } = runtime
   const task = `the consumer of group "${label}"`
-  const life = createLifecycle(task, { drain })
-  const { stopping } = life
+  const lifecycle = createLifecycle(task, { drain })
+  const { stopping } = lifecycle
   const reported = { task, fields: { queue: label }, answerWithinMs, signal: stopping }
   const attending = outage(log.node, reported)
   const opening = outage(log.node, { ...reported, failedEvent: 'consumerDelayed' })
@@ -100,7 +100,7 @@ export function groupConsumer<Payload>(
 
   return {
     role: 'source',
-    ...life.running,
+    ...lifecycle.running,
     async start() {
       const { capabilities } = await log.node.port('logs')
       requireInteger(`ttlMs of group "${label}"`, ttlMs, capabilities.ttlMinMs, 86_400_000)

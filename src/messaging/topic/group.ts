@@ -92,7 +92,7 @@ export function checkGroup(
 export function groupPart<Payload>(definition: GroupDefinition<Payload>): Group<Payload> & Part {
   const { log, name, label } = definition
   const { node } = log
-  const life = createLifecycle(`group "${label}"`)
+  const lifecycle = createLifecycle(`group "${label}"`)
   const placeAt = (own: string) => ({ label: own, dead: deadQueue({ ...definition, label: own }) })
   const plain = isAmbiguous(label) ? undefined : placeAt(label)
   const place = openOnce(async () => {
@@ -135,7 +135,7 @@ export function groupPart<Payload>(definition: GroupDefinition<Payload>): Group<
       ])
       return { waiting, oldestMs, dead: letters, members }
     },
-    ...life.running,
+    ...lifecycle.running,
   }
   return part
 }

@@ -163,10 +163,10 @@ function topicPart<Payload>(
   name: string,
   options: TopicOptions<Payload>,
 ): Topic<Payload> & Part {
-  const life = createLifecycle(`topic "${name}"`)
+  const lifecycle = createLifecycle(`topic "${name}"`)
   const log = openedLog(node, name, options)
   const payloads = payloadsOf(node, `topic "${name}"`, options)
-  const sender = topicSender<Payload>(log, payloads, life.signal)
+  const sender = topicSender<Payload>(log, payloads, lifecycle.signal)
   internals.set(sender.send, { log, payloads, options })
   const part: Topic<Payload> & Part = {
     name,
@@ -181,7 +181,7 @@ function topicPart<Payload>(
         groupPart({ ...groupOptions, log, payloads, name: groupName, label }),
       )
     },
-    ...life.running,
+    ...lifecycle.running,
     async start() {
       await log.start()
     },

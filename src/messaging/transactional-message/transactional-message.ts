@@ -222,7 +222,7 @@ function sender(
 ): TransactionalMessage<unknown> & Part {
   const { runtime } = node
   const subject = `transactional message "${name}"`
-  const life = createLifecycle(subject, { close })
+  const lifecycle = createLifecycle(subject, { close })
   const running = new Set<Promise<void>>()
   const shared = decisionRunnerOf(node)
   const open = openOnce(openNow)
@@ -234,7 +234,7 @@ function sender(
     const context = { node, name, prefix, to, timeoutMs, runner, stored }
     const halves = settings
       ? functionSender(context, settings)
-      : await markerSender(context, life.signal, running)
+      : await markerSender(context, lifecycle.signal, running)
     runner.add(checkBack(context, markerPrefix(name), settings ? undefined : halves, noMarker))
     runner.add(checkBack(context, functionPrefix(name), settings ? halves : undefined, noFunction))
     return { context, halves }
@@ -256,7 +256,7 @@ function sender(
       checkLaterOptions(node, `send() of ${subject}`, to, options)
       const { text: message, checking } = prepareMessage(node, to, { id, payload, options })
       if (checking !== undefined) await checking
-      if (life.signal.aborted) throw life.signal.reason
+      if (lifecycle.signal.aborted) throw lifecycle.signal.reason
       const atMs = Math.round(runtime.clock.wallMs())
       const sent = open().then(({ halves }) =>
         halves.send({ id, message, atMs, failures: 0 }, work as (message: unknown) => unknown),
@@ -278,7 +278,7 @@ function sender(
       return resolveMessage((await open()).context, id, decision)
     },
     role: 'worker',
-    ...life.running,
+    ...lifecycle.running,
     async start() {
       requireDueTimes(await node.port('records'), `transactional messages ("${name}")`)
       const { context } = await open()

@@ -162,7 +162,7 @@ function webhookPart(
   } = options
   const prefix = `webhook/${name}/`
   const subject = `webhook "${name}"`
-  const life = createLifecycle(subject, { close })
+  const lifecycle = createLifecycle(subject, { close })
   const payloadSubject = `payload of ${subject}`
   const sendSubject = `send() of ${subject}`
   const encode = checkedEncoder(node, payloadSubject, {})
@@ -175,7 +175,7 @@ function webhookPart(
   })
 
   async function open(): Promise<DecisionRunner> {
-    if (life.signal.aborted) throw life.signal.reason
+    if (lifecycle.signal.aborted) throw lifecycle.signal.reason
     return runner()
   }
 
@@ -243,7 +243,7 @@ function webhookPart(
       return redriveParked(await givenUp(), ids)
     },
     role: 'worker',
-    ...life.running,
+    ...lifecycle.running,
     async start() {
       requireDueTimes(await node.port('records'), `webhooks ("${name}")`)
       const opened = await open()

@@ -150,7 +150,7 @@ function alertPart(node: HoldfastNode, name: string, rule: Rule): Part {
   const { observer, runtime } = node
   const { clock, timers } = runtime
   const { above, forMs } = rule
-  const life = createLifecycle(`the alert "${name}"`, {
+  const lifecycle = createLifecycle(`the alert "${name}"`, {
     async close(_reason, drainMs) {
       timer?.cancel()
       withdraw()
@@ -158,7 +158,7 @@ function alertPart(node: HoldfastNode, name: string, rule: Rule): Part {
       await settledWithin(timers, drainMs, Promise.resolve(shared?.settled()).then(outgoing.flush))
     },
   })
-  const readings = outage(node, { task: `reading of alert "${name}"`, signal: life.signal })
+  const readings = outage(node, { task: `reading of alert "${name}"`, signal: lifecycle.signal })
   const read = reader(timers, rule.when)
   const outgoing = rule.notify && notifications(node, name, rule.notify)
   let state: AlertState = { isRaised: false }
@@ -184,7 +184,7 @@ function alertPart(node: HoldfastNode, name: string, rule: Rule): Part {
     rule.shared === false
       ? undefined
       : sharedState(node, name, {
-          ...{ notification, outgoing, everyMs: rule.everyMs, signal: life.signal },
+          ...{ notification, outgoing, everyMs: rule.everyMs, signal: lifecycle.signal },
           own: ({ isRaised, changingSinceMs } = state) => ({
             isRaised,
             pendingSinceMs:
@@ -211,7 +211,7 @@ function alertPart(node: HoldfastNode, name: string, rule: Rule): Part {
   async function evaluate(): Promise<void> {
     const { thrown, ...found } = await read()
     reading = found
-    if (life.signal.aborted) return
+    if (lifecycle.signal.aborted) return
     if (reading.error === undefined) readings.recovered()
     else readings.failed(thrown ?? reading.error)
     timer = timers.schedule(rule.everyMs, () => void evaluate(), { background: true })
@@ -225,7 +225,7 @@ function alertPart(node: HoldfastNode, name: string, rule: Rule): Part {
   return {
     // It stops before its webhook does, and before the things that it reads.
     role: 'source',
-    ...life.running,
+    ...lifecycle.running,
     start: async () =>
       void settledWithin(timers, 2_000, Promise.resolve(shared?.sync())).then(evaluate),
   }

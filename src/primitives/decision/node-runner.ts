@@ -28,7 +28,7 @@ function runnerPart(node: HoldfastNode): NodeRunner {
   const runner = openOnce(async () =>
     decisionRunner({ runtime, records: await node.port('records'), observer }),
   )
-  const life = createLifecycle('the runner of decisions', {
+  const lifecycle = createLifecycle('the runner of decisions', {
     async drain(drainMs) {
       const opened = await runner.settled()
       if (opened === undefined) return
@@ -36,5 +36,5 @@ function runnerPart(node: HoldfastNode): NodeRunner {
       await opened.close(new ClosedError('the node was stopped'))
     },
   })
-  return { ...life.running, runner }
+  return { ...lifecycle.running, runner }
 }

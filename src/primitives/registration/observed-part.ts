@@ -44,15 +44,15 @@ export function observedPart<State, Source extends Followed<State>>(
 ): ObservedPart<State, Source> {
   const { timers } = node.runtime
   const opened = openOnce(begin)
-  const life = createLifecycle(`the ${subject}`, {
+  const lifecycle = createLifecycle(`the ${subject}`, {
     close: async () => (await opened.settled())?.close(),
   })
-  const opening = outage(node, { task: `opening the ${subject}`, signal: life.signal })
+  const opening = outage(node, { task: `opening the ${subject}`, signal: lifecycle.signal })
 
   async function begin(): Promise<Source> {
     const begun = await open()
     opening.recovered()
-    if (life.signal.aborted) await begun.close()
+    if (lifecycle.signal.aborted) await begun.close()
     return begun
   }
 
@@ -62,14 +62,15 @@ export function observedPart<State, Source extends Followed<State>>(
     },
     current() {
       // Who only looks, and never starts the node, gets a state the next time.
-      if (opened.attempt === undefined && !life.signal.aborted) void opening.track(opened())
+      if (opened.attempt === undefined && !lifecycle.signal.aborted) void opening.track(opened())
       return opened.current?.state() ?? unknown
     },
     async *watch(options) {
       requireOptions('options', options)
       checkSignalOption(node, `watch() of the ${subject}`, options)
       const { signal } = options ?? {}
-      const ends = signal === undefined ? life.signal : AbortSignal.any([signal, life.signal])
+      const ends =
+        signal === undefined ? lifecycle.signal : AbortSignal.any([signal, lifecycle.signal])
       if (ends.aborted) return
       const followed = await opened()
       const changes = notifier(timers)
@@ -85,7 +86,7 @@ export function observedPart<State, Source extends Followed<State>>(
         unsubscribe()
       }
     },
-    ...life.running,
+    ...lifecycle.running,
     async start() {
       const followed = await opened()
       const known = new AbortController()

@@ -5,12 +5,16 @@ import { openOnce } from './open-once.ts'
 describe('lifecycle', () => {
   it('stops once: new work ends, then the drain, then work in flight, then resources', async () => {
     const seen = []
-    const life = createLifecycle('queue "orders"', {
-      drain: async (drainMs) => seen.push([drainMs, life.stopping.aborted, life.signal.aborted]),
-      close: (reason) => seen.push([reason.message, life.signal.aborted]),
+    const lifecycle = createLifecycle('queue "orders"', {
+      drain: async (drainMs) =>
+        seen.push([drainMs, lifecycle.stopping.aborted, lifecycle.signal.aborted]),
+      close: (reason) => seen.push([reason.message, lifecycle.signal.aborted]),
     })
-    life.stopping.addEventListener('abort', () => void life.running.stop())
-    await Promise.all([life.running.stop({ drainMs: 5 }), life.running[Symbol.asyncDispose]()])
+    lifecycle.stopping.addEventListener('abort', () => void lifecycle.running.stop())
+    await Promise.all([
+      lifecycle.running.stop({ drainMs: 5 }),
+      lifecycle.running[Symbol.asyncDispose](),
+    ])
     expect(seen).toEqual([
       [5, true, false],
       ['queue "orders" was stopped', true],
@@ -19,15 +23,17 @@ describe('lifecycle', () => {
 
   it('closes after a failed drain, and a bad argument stops nothing', async () => {
     let isClosed = false
-    const life = createLifecycle('x', {
+    const lifecycle = createLifecycle('x', {
       drain: () => Promise.reject(new Error('drain')),
       close: () => {
         isClosed = true
       },
     })
-    await expect(life.running.stop({ drainMs: -1 })).rejects.toMatchObject({ outcome: 'invalid' })
-    expect(life.stopping.aborted).toBe(false)
-    await expect(life.running.stop()).rejects.toThrow('drain')
+    await expect(lifecycle.running.stop({ drainMs: -1 })).rejects.toMatchObject({
+      outcome: 'invalid',
+    })
+    expect(lifecycle.stopping.aborted).toBe(false)
+    await expect(lifecycle.running.stop()).rejects.toThrow('drain')
     expect(isClosed).toBe(true)
   })
 

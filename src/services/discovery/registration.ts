@@ -86,7 +86,7 @@ function registrationPart(node: HoldfastNode, entry: RegisteredEntry): Part {
   const session = nodeSession(node, entry.ttlMs)
   let registered: Promise<InstanceRegistration> | undefined
 
-  const life = createLifecycle(`the registration of "${entry.service}"`, {
+  const lifecycle = createLifecycle(`the registration of "${entry.service}"`, {
     async close(_, drainMs) {
       // A failure has gone to the caller of `start`.
       const own = await registered?.catch(() => undefined)
@@ -96,9 +96,9 @@ function registrationPart(node: HoldfastNode, entry: RegisteredEntry): Part {
 
   return {
     role: 'source',
-    ...life.running,
+    ...lifecycle.running,
     async start() {
-      registered = registerOn(node, session, entry, life.signal)
+      registered = registerOn(node, session, entry, lifecycle.signal)
       await registered
     },
   }

@@ -84,20 +84,20 @@ function serverPart(
   const { runtime } = node
   const closers: (() => Promise<void>)[] = []
   const subject = `the DNS server of "${name}"`
-  const life = createLifecycle(subject, {
+  const lifecycle = createLifecycle(subject, {
     close: () => Promise.all(closers.splice(0).map((close) => close())),
   })
   let address: string | undefined
 
   return {
     role: 'source',
-    ...life.running,
+    ...lifecycle.running,
     get address() {
       return address
     },
     async start() {
       const registry = await node.port('registry')
-      life.signal.throwIfAborted()
+      lifecycle.signal.throwIfAborted()
       const directory = serviceDirectory()
       const { clock, network } = runtime
       const first = desiredState(undefined)
@@ -131,7 +131,7 @@ function serverPart(
       })
       closers.push(socket.close)
       // Without a registry it says so to whoever asks.
-      await settledWithin(runtime.timers, firstNewsMs, first.granted(life.signal))
+      await settledWithin(runtime.timers, firstNewsMs, first.granted(lifecycle.signal))
     },
   }
 }

@@ -58,21 +58,21 @@ function gatewayPart(node: HoldfastNode, name: string, options: GatewayOptions):
   let opening: Promise<GatewayServer> | undefined
   let address: string | undefined
   let { routes } = options
-  const life = createLifecycle(`the gateway "${name}"`, {
+  const lifecycle = createLifecycle(`the gateway "${name}"`, {
     // A failure to open has gone to the caller of `start`.
     drain: async (drainMs) => (await opening?.catch(() => undefined))?.stop(drainMs),
   })
 
   return {
     role: 'source',
-    ...life.running,
+    ...lifecycle.running,
     get address() {
       return address
     },
     async reload(next) {
       requireRoutes(name, next)
       checkRouteNames(node, name, next)
-      life.stopping.throwIfAborted()
+      lifecycle.stopping.throwIfAborted()
       const copy = [...next]
       if (opening === undefined) routes = copy
       else {
@@ -81,7 +81,7 @@ function gatewayPart(node: HoldfastNode, name: string, options: GatewayOptions):
       }
     },
     async start() {
-      if (life.stopping.aborted) return
+      if (lifecycle.stopping.aborted) return
       opening = import('./node-gateway.ts').then((code) =>
         withoutContext(node.runtime.timers, () =>
           code.nodeGateway(node, name, { ...options, routes }),

@@ -47,7 +47,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
   const { runtime, observer } = node
   const prefix = `rollout/${name}/`
   const subject = `the rollout "${name}"`
-  const life = createLifecycle(subject, {
+  const lifecycle = createLifecycle(subject, {
     close() {
       withdrawSnapshot()
       waiters.close()
@@ -65,10 +65,10 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     prefix,
     concurrency: 4,
     ttlMs: 5_000,
-    accepts: (state) => !life.signal.aborted && (state === null || state.format === 1),
+    accepts: (state) => !lifecycle.signal.aborted && (state === null || state.format === 1),
     async work(own) {
       const [records, runner] = [await node.port('records'), await shared.runner()]
-      const isLeaving = (): boolean => life.signal.aborted || runner.isDraining
+      const isLeaving = (): boolean => lifecycle.signal.aborted || runner.isDraining
       const listedAs = serviceOf(own.state)
       const found = endpointsOf(listedAs)
       if (found !== endpoints) await found.start?.()
@@ -79,7 +79,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
   }
 
   async function opened() {
-    if (life.signal.aborted) throw life.signal.reason
+    if (lifecycle.signal.aborted) throw lifecycle.signal.reason
     const records = await node.port('records')
     requireDueTimes(records, 'rollouts')
     return { records, stored: decisions(runtime, records) }
@@ -187,7 +187,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
       return (await (await opened()).stored.request(keyOf(id), request)) === 'stored'
     },
     role: 'worker',
-    ...life.running,
+    ...lifecycle.running,
     start: async () => (await runner()).start(),
   }
 }

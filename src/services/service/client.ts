@@ -226,13 +226,13 @@ function clientPart<P extends Procedures>(
   const endpointsMax = subsetSize(node, name, { ...options, balancer })
   const queues = callQueues(runtime, name)
   const calls = inFlight(runtime.timers)
-  const life = createLifecycle(`the client of "${name}"`, {
+  const lifecycle = createLifecycle(`the client of "${name}"`, {
     async drain(drainMs) {
       await calls.drained(drainMs)
       rpc.close()
     },
   })
-  const found = endpointsOf(node, name, options.endpoints, life.signal)
+  const found = endpointsOf(node, name, options.endpoints, lifecycle.signal)
 
   const rpc = rpcClient(runtime, service, {
     source:
@@ -241,7 +241,7 @@ function clientPart<P extends Procedures>(
       ...options,
       balancer,
       source: found,
-      signal: life.signal,
+      signal: lifecycle.signal,
     }),
     timeoutMs,
     waitForReadyMs,
@@ -267,7 +267,7 @@ function clientPart<P extends Procedures>(
       return rpc[procedure as keyof P](input as never, placed)
     }
     async function method(input: unknown, given?: CallOptions): Promise<unknown> {
-      if (life.stopping.aborted) throw new ClosedError(`the client of "${name}" was stopped`)
+      if (lifecycle.stopping.aborted) throw new ClosedError(`the client of "${name}" was stopped`)
       checkCallOptions(node, subject, given, callNames)
       calls.begin()
       const order = isOrdered ? callOrder(queues, subject) : undefined
@@ -294,7 +294,7 @@ function clientPart<P extends Procedures>(
   return {
     // Each method was made for the procedure of its name, which the compiler cannot follow.
     methods: Object.fromEntries(methods) as unknown as Client<P>,
-    ...life.running,
+    ...lifecycle.running,
   }
 }
 

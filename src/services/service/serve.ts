@@ -204,12 +204,12 @@ function servicePart<P extends Procedures>(
   const { timers, clock } = node.runtime
   const host = serviceHost(node)
   const session = nodeSession(node, ttlMs)
-  const life = createLifecycle(`the service "${service.name}"`, { drain })
+  const lifecycle = createLifecycle(`the service "${service.name}"`, { drain })
   let begun: Promise<Begun> | undefined
 
   async function begin(): Promise<Begun> {
     const server = await host.server()
-    const measured = measuredOneWay(node, service, handlers, life.signal)
+    const measured = measuredOneWay(node, service, handlers, lifecycle.signal)
     const leases = hasOrdered(service) ? await keyLeases(node, service.name, ttlMs) : undefined
     const served = server.serve(service, measured, {
       concurrencyMax: concurrency,
@@ -221,7 +221,7 @@ function servicePart<P extends Procedures>(
       const entry = { service: registeredName(service), address, ttlMs, weight, metadata: {} }
       const described = { ...entry, server: describeServer(node.namespace, service.procedures) }
       const registration = await pausableRegistration(node, session, described, {
-        signal: life.stopping,
+        signal: lifecycle.stopping,
         keep: async (kept, signal) =>
           reportLoad ? reportLoads(timers, served, kept, { concurrency, signal }) : undefined,
       })
@@ -249,9 +249,9 @@ function servicePart<P extends Procedures>(
 
   return {
     role: 'source',
-    ...life.running,
+    ...lifecycle.running,
     async start() {
-      if (life.stopping.aborted) return
+      if (lifecycle.stopping.aborted) return
       begun = begin()
       await begun
     },

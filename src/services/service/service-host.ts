@@ -33,12 +33,12 @@ function hostPart(node: HoldfastNode): ServiceHost & Part {
       }),
     ),
   )
-  const life = createLifecycle('the RPC server of the node', {
+  const lifecycle = createLifecycle('the RPC server of the node', {
     close: async (_, drainMs) =>
       (await server.settled())?.drain({ timeoutMs: Math.min(drainMs, 3_600_000) }),
   })
   return {
-    ...life.running,
-    server: () => (life.signal.aborted ? Promise.reject(life.signal.reason) : server()),
+    ...lifecycle.running,
+    server: () => (lifecycle.signal.aborted ? Promise.reject(lifecycle.signal.reason) : server()),
   }
 }

@@ -117,7 +117,7 @@ function choreographyPart<Event>(
   const { runtime } = node
   const { overdue = () => {} } = options
   const subject = `choreography "${name}"`
-  const life = createLifecycle(subject, { close: () => waits.close() })
+  const lifecycle = createLifecycle(subject, { close: () => waits.close() })
   const shared = decisionRunnerOf(node)
   const prefix = `${choreographyPrefix}${name}/`
   const read = async (key: string) => (await storedOf(node)).find<Watched, End>(key)
@@ -155,7 +155,7 @@ function choreographyPart<Event>(
     },
     force: (id, reason) => forceChoreography(node, name, id, reason),
     role: 'worker',
-    ...life.running,
+    ...lifecycle.running,
     async start() {
       requireDueTimes(await node.port('records'), 'choreographies')
       const runner = await shared.runner()

@@ -28,7 +28,7 @@ export function coordinatorOf(node: HoldfastNode): NodeCoordinator {
 }
 
 function coordinatorPart(node: HoldfastNode): NodeCoordinator {
-  const life = createLifecycle('the coordinator', {
+  const lifecycle = createLifecycle('the coordinator', {
     drain: (drainMs) => coordinator?.close(drainMs),
   })
   const shared = decisionRunnerOf(node)
@@ -69,7 +69,7 @@ function coordinatorPart(node: HoldfastNode): NodeCoordinator {
   return {
     ...{ opened, working },
     role: 'worker',
-    ...life.running,
+    ...lifecycle.running,
     newest: (name) =>
       plans
         .filter((plan) => plan.name === name)

@@ -181,7 +181,7 @@ function idempotencyPart(
   { ttlMs, retainMs = 86_400_000, codec, database, refusalIsFinal = false }: IdempotencyOptions,
 ): Part & { readonly run: unknown; readonly [misuseContext]: MisuseContext } {
   const { runtime, observer } = node
-  const life = createLifecycle(`the idempotency "${name}"`, {
+  const lifecycle = createLifecycle(`the idempotency "${name}"`, {
     async drain(drainMs, reason) {
       await settledWithin(runtime.timers, drainMs, Promise.allSettled([...working]))
       keys?.abort(reason)
@@ -199,7 +199,7 @@ function idempotencyPart(
     database,
     values,
     keepMs,
-    over: life.signal,
+    over: lifecycle.signal,
   })
   let keys: IdempotentKeys | undefined
 
@@ -237,7 +237,7 @@ function idempotencyPart(
     work: (attempt: IdempotentAttempt) => Promise<Response | Refusal>,
     options?: IdempotentRunOptions & { readonly [requestScope]?: string },
   ): Promise<IdempotentAnswer<Response>> {
-    if (life.stopping.aborted) throw life.stopping.reason
+    if (lifecycle.stopping.aborted) throw lifecycle.stopping.reason
     requireText('id', id, 255)
     requireWork(`work of the idempotency "${name}"`, work)
     requireOptions('options', options)
@@ -252,7 +252,8 @@ function idempotencyPart(
     if (signal?.aborted)
       throw new CancelledError('aborted before it began', { cause: signal.reason })
     // Of its own for each call: a thousand listeners on one signal would be a warning.
-    const ends = waitMs === 0 ? undefined : AbortSignal.any([life.stopping, signal].flatMap(given))
+    const ends =
+      waitMs === 0 ? undefined : AbortSignal.any([lifecycle.stopping, signal].flatMap(given))
     const key = `${name.length}:${name}/${id}` // the length keeps "a/b"+"c" from "a"+"b/c"
     const asked = { ...fingerprint, waitMs, signal: ends }
     return (await open()).run<Response>(key, asked, (attempt) =>
@@ -263,7 +264,7 @@ function idempotencyPart(
   }
 
   return {
-    ...life.running,
+    ...lifecycle.running,
     run: (...request: Parameters<typeof run>) => inFlight(run(...request)),
     start: () => open().then(() => {}),
     [misuseContext]: node,

@@ -48,7 +48,7 @@ function sagasPart(node: HoldfastNode): Sagas {
   const known = new Map<string, Known>()
   const shared = decisionRunnerOf(node)
   const engine = openOnce(open)
-  const life = createLifecycle('the saga engine', {
+  const lifecycle = createLifecycle('the saga engine', {
     drain: async (drainMs) => (await engine.settled())?.close({ drainMs }),
   })
   let started = false
@@ -94,7 +94,7 @@ function sagasPart(node: HoldfastNode): Sagas {
 
   return {
     role: 'worker',
-    ...life.running,
+    ...lifecycle.running,
     engine,
     definitionOf: (name, version) => known.get(`${name}@${version}`)?.current(),
     define(current) {

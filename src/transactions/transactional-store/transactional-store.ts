@@ -107,7 +107,7 @@ function storePart<Value>(
   name: string,
   { control, attemptsMax, timeoutMs }: Required<TransactionalStoreOptions>,
 ): TransactionalStore<Value> & Part {
-  const life = createLifecycle(`the store "${name}"`, {
+  const lifecycle = createLifecycle(`the store "${name}"`, {
     async drain(drainMs) {
       await settledWithin(node.runtime.timers, drainMs, Promise.allSettled(running.keys()))
       for (const interrupt of running.values()) interrupt(new ClosedError('the node was stopped'))
@@ -116,7 +116,7 @@ function storePart<Value>(
   const ofRun = `run() of store "${name}"`
   const ofValue = `a value of store "${name}"`
   const check = (value: unknown, text: string): void => checkJson(node, ofValue, value, text)
-  const opener = storeOpener(node, name, control, life.signal)
+  const opener = storeOpener(node, name, control, lifecycle.signal)
   const running = new Map<Promise<unknown>, (reason: Error) => void>()
   /** Settles when all transactions that must run alone have ended. */
   let starving: Promise<unknown> = Promise.resolve()
@@ -129,7 +129,7 @@ function storePart<Value>(
     requireFunction('work', work)
     requireOptions('options', options)
     checkOptionNames(node, ofRun, options, runOptionNames)
-    if (life.stopping.aborted) throw new ClosedError(`the store "${name}" was stopped`)
+    if (lifecycle.stopping.aborted) throw new ClosedError(`the store "${name}" was stopped`)
     if (running.size >= runningMax)
       throw new LimitExceededError(`${runningMax} transactions run on the store "${name}"`)
     births += 1
@@ -176,7 +176,7 @@ function storePart<Value>(
     }
   }
 
-  return { ...life.running, run }
+  return { ...lifecycle.running, run }
 }
 
 function interruption(node: HoldfastNode, timeoutMs: number, signal: AbortSignal | undefined) {

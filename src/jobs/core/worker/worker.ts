@@ -67,7 +67,7 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part & JobWork
   let running: RunningWorker | undefined
   let presence: Presence | undefined
   let unpublish: (() => void) | undefined
-  const workerLifecycle = createLifecycle(task, {
+  const lifecycle = createLifecycle(task, {
     async drain(drainMs, reason) {
       if (running === undefined) return
       const drained = running.drain()
@@ -88,14 +88,14 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part & JobWork
 
   return {
     role: kind === 'job' ? 'source' : 'worker',
-    ...workerLifecycle.running,
+    ...lifecycle.running,
     async start() {
       const [store] = await Promise.all([core.open(), options.open?.()])
       await withoutContext(timers, async () => {
-        if (workerLifecycle.stopping.aborted || running !== undefined) return
+        if (lifecycle.stopping.aborted || running !== undefined) return
         worker.id = newWorkerId(node.runtime)
         worker.startedAtMs = Math.floor(clock.wallMs())
-        running = runWorker(core, options, store, { task, signal: workerLifecycle.signal, worker })
+        running = runWorker(core, options, store, { task, signal: lifecycle.signal, worker })
         const { leasedJobs } = running
         const snapshot = () => ({
           kind,
@@ -116,7 +116,7 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part & JobWork
     resize(concurrency) {
       requireInteger(`concurrency of ${core.subject}`, concurrency, 0, 10_000)
       worker.concurrency = concurrency
-      if (workerLifecycle.stopping.aborted) return
+      if (lifecycle.stopping.aborted) return
       running?.onResized()
       void presence?.set(worker)
     },
