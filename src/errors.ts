@@ -1,14 +1,8 @@
 /**
- * Every error of Holdfast on one page, sorted by the question a caller has after a failure:
- * *did it happen?*
+ * Holdfast's error classes, grouped by whether the failed operation took effect (see `Outcome`). Never treat an `unknown`
+ * outcome as a failure: the operation may have happened, or may still happen.
  *
- *   not-applied  It did not happen and never will. Trying again is safe.
- *   unknown      It may have happened, or may still happen. Trying again is safe only under the same
- *                operation id. Never treat this as "failed".
- *   invalid      It cannot happen as asked: the arguments, the configuration or the stored data are
- *                wrong. Trying again without a change gives the same answer.
- *
- * A refusal (held, full, absent, conflict) is an answer, not an error: it is a return value.
+ * Expected negative results, such as a held lock, a missing record or a version conflict, are return values and not errors.
  */
 
 import { redact } from './errors/redact.ts'
@@ -21,7 +15,7 @@ export type Outcome = 'not-applied' | 'unknown' | 'invalid'
 
 export interface ErrorOptions {
   readonly cause?: unknown
-  /** Facts for a program: names, limits, values. Never secrets, never more than a few hundred bytes. */
+  /** Structured data such as names, limits and values. It must contain no secrets, and at most a few hundred bytes. */
   readonly details?: Readonly<Record<string, unknown>>
 }
 
@@ -35,7 +29,7 @@ export class HoldfastError extends Error {
   readonly details: Readonly<Record<string, unknown>>
 
   constructor(code: string, outcome: Outcome, message: string, options: ErrorOptions = {}) {
-    // A refusal is the application's answer, and reaches the caller as it was given.
+    // A refusal's message belongs to the application, so it reaches the caller unredacted.
     const shown = code === 'refused' || typeof message !== 'string' ? message : redact(message)
     super(shown, options.cause === undefined ? undefined : { cause: options.cause })
     this.name = new.target.name

@@ -1,8 +1,9 @@
 /**
- * The error classes as applications get them. They are the classes of `errors.ts`, and mark what the application constructs.
+ * The error classes that applications import. They wrap those of `errors.ts`, and mark each error that the application
+ * constructs.
  *
- * A policy and an interceptor need the difference. An error that the function constructs is its own statement about all
- * that it did. The same error out of a Holdfast call covers only that call.
+ * Policies and interceptors need the distinction. The outcome of an error that the user's function constructs covers the whole
+ * function. The same error thrown by a Holdfast call covers only that call.
  */
 import * as errors from '../errors.ts'
 

@@ -3,7 +3,10 @@
  */
 import { describeError } from './describe-error.ts'
 
-/** Drizzle and Prisma's adapters, TypeORM, Sequelize, Objection, then Prisma. */
+/**
+ * The fields that hold a wrapped error in, respectively, Drizzle and Prisma's adapters, TypeORM, Sequelize, Objection, and
+ * Prisma (the last two).
+ */
 const wrappers = ['cause', 'driverError', 'original', 'nativeError', 'meta', 'driverAdapterError']
 const codeFields = ['code', 'errno', 'originalCode']
 const depthMax = 4

@@ -27,7 +27,7 @@ export type ErrorFields = {
   /** One line, from `errorText`. */
   readonly error: string
   readonly errorCode?: string
-  /** Only of Holdfast's own errors. It speaks of the call that threw, not of the callback around it. */
+  /** Set only for Holdfast's errors. It describes the call that threw, not the callback around it. */
   readonly errorOutcome?: Outcome
   /** From `errorReport`: the stack traces of the error and its causes. */
   readonly errorStack?: string
@@ -39,7 +39,7 @@ const reportLengthMax = 4_000
 const framesMax = 12
 const causesMax = 8
 const membersMax = 5
-/** For the whole tree of causes and members. */
+/** The limit for the whole tree of causes and members. */
 const errorsMax = 16
 const fieldsMax = 12
 const fieldDepthMax = 3
@@ -137,7 +137,7 @@ export function textOf(description: ErrorDescription): string {
   return cut(text, textLengthMax)
 }
 
-/** Every message comes before any frame is cut, so that a long stack cannot hide the root cause. */
+/** Drops stack frames before it shortens any message, so that a long stack cannot hide the root cause. */
 export function reportOf(description: ErrorDescription): string {
   const parts: { readonly head: string; readonly frames: readonly string[] }[] = []
   const add = (one: ErrorDescription, label: string): void => {
@@ -187,7 +187,7 @@ function read(value: object, key: string): unknown {
   return attempt(() => (value as Record<string, unknown>)[key])
 }
 
-/** A getter or a proxy that throws has nothing to tell. */
+/** Returns `undefined` if a getter or a proxy throws. */
 function attempt<Value>(get: () => Value): Value | undefined {
   try {
     return get()

@@ -1,5 +1,5 @@
 /**
- * The error for work that ended the transaction that it ran in. No rollback can undo what that has committed.
+ * The error for a callback that ended the transaction that it ran in. A rollback cannot undo what it has committed.
  */
 import { isHoldfastError, OutcomeUnknownError } from '../errors.ts'
 

@@ -13,7 +13,7 @@ import {
 
 const inner: unique symbol = Symbol.for('holdfast.innerOutcome')
 
-/** The error to pass on for a user's function that threw `error`: only a refusal still says that nothing happened. */
+/** Returns the error to rethrow when a user's function threw `error`. Its outcome becomes `unknown`, unless it is a refusal. */
 export function escapedError(error: unknown): unknown {
   return isRefusal(error) ? error : withUnknownOutcome(error)
 }
@@ -24,7 +24,7 @@ export function unlessRefusal<Result>(result: Result): Result {
   return result
 }
 
-/** The error of an operation of which another attempt may have taken effect. Even a refusal does not undo that. */
+/** Returns the error to throw when another attempt may have taken effect. Its outcome is `unknown`, even after a refusal. */
 export function afterPossibleEffect(error: unknown): unknown {
   if (!isRefusal(error)) return withUnknownOutcome(error)
   const message = `an earlier attempt may have taken effect, and a later one was refused: ${error.message}`
@@ -44,8 +44,8 @@ export function withUnknownOutcome<Thrown>(error: Thrown): Thrown {
 }
 
 /**
- * What the failed call itself said. It never tells whether the operation happened, but `invalid` still means that a retry
- * would fail again and that the other side is healthy.
+ * Returns the original outcome of the inner call that failed. It does not say whether the whole operation happened, but
+ * `invalid` still means that a retry would fail again and that the other side is healthy.
  */
 export function innerOutcomeOf(error: unknown): Outcome {
   const noted = isHoldfastError(error) ? (error as { [inner]?: Outcome })[inner] : undefined

@@ -14,7 +14,7 @@ export interface MysqlClientError {
 /** `read_only`, a read-only transaction, and `innodb_read_only`. */
 const readOnly = [1290, 1792, 1836]
 
-/** The server rolled the statement back for a reason that can pass. */
+/** The server rolled the statement back, and a retry may succeed. */
 const refusals = new Set([
   ...readOnly,
   ...[1020, 1205, 1206, 1213, 3058, 3101, 3572], // lock conflicts, and certification in group replication

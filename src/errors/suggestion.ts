@@ -5,7 +5,7 @@
 
 /** @returns the known word closest to the one given, or `undefined` if none is close. */
 export function nearest(given: string, known: readonly string[]): string | undefined {
-  // Long words cost the square of their length, and are no typing errors.
+  // The distance takes quadratic time, and such a long word is not a typing error.
   if (given.length === 0 || given.length > 40) return undefined
   const ranked = known
     .map((word) => ({ word, distance: word.startsWith(given) ? 0 : editDistance(given, word) }))

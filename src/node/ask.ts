@@ -1,5 +1,6 @@
 /**
- * `node.ask`: runs a command in this process, or passes it to the part that `inspectable(node)` gave the node.
+ * Implements `node.ask`: runs a command in this process, or sends it through the transport that `inspectable(node)`
+ * registered.
  */
 
 import {
@@ -19,7 +20,7 @@ import { requireInteger, requireOptions, requireText } from '../ports/arguments.
 import type { HoldfastNode, Part } from '../ports/node.ts'
 import { checkOptionNames, optionNames } from '../ports/options/option-names.ts'
 
-/** The part of the kind `inspectable`, under the name of its process. */
+/** The part of kind `inspectable`, which is registered under the name of its process. */
 export interface CommandTransport extends Part {
   ask(process: string, request: CommandRequest, signal?: AbortSignal): Promise<CommandResult>
 }
@@ -52,7 +53,7 @@ export async function ask(
   throw new HoldfastError(result.error.code, result.error.outcome, result.error.message)
 }
 
-/** Ends in time even if the command ignores its signal. */
+/** Resolves at the timeout even if the command ignores its signal. */
 export function runHere(
   node: HoldfastNode,
   request: CommandRequest,

@@ -1,12 +1,12 @@
 /**
- * Background tasks of a node's parts. A lock that gives up waiting leaves the line after its caller has heard of it; the
- * node closes its ports only then, or the lock might stay taken by nobody.
+ * Tracks background tasks, so that the node closes its ports only after they end. For example, a lock that times out leaves
+ * the wait queue in the background. If that were cut short, the lock could be granted to a waiter that is gone.
  */
 import type { Runtime } from '../runtime/runtime.ts'
 import { sleep } from '../runtime/sleep.ts'
 
 export interface BackgroundTasks {
-  /** The same runtime, whose tasks are counted. */
+  /** A runtime that counts the tasks that it spawns. */
   readonly runtime: Runtime
   /** Waits until no task runs, `waitMs` at most. */
   ended(waitMs: number): Promise<void>
@@ -33,7 +33,7 @@ export function backgroundTasks(runtime: Runtime): BackgroundTasks {
       },
     },
     async ended(waitMs) {
-      // Who was told to end a moment ago has yet to begin its last task.
+      // A part that has just been stopped may not have spawned its cleanup task yet.
       await sleep(runtime.timers, 0)
       if (running === 0) return
       await new Promise<void>((resolve) => {

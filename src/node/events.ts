@@ -25,7 +25,7 @@ export function nodeEvents<Known>(observer: Observer, strict?: boolean): NodeEve
       checkEventName({ observer, strict }, name as string)
       const known = listeners.get(name) ?? new Set()
       listeners.set(name, known)
-      // Own function, so that the same listener can be added twice and each be taken back.
+      // The wrapper lets the same listener be added twice and removed separately.
       const heard = (event: never): void => listener(event)
       known.add(heard)
       return () => known.delete(heard)
@@ -43,7 +43,7 @@ export function nodeEvents<Known>(observer: Observer, strict?: boolean): NodeEve
   }
 }
 
-/** What users of jobs, here or in other libraries, expect to hear. */
+/** Names of job events, ours or those of other libraries, that users may pass to `node.on` by mistake. */
 const ofJobs =
   /^(started|completed|attemptFailed|failed|active|stalled|progress|error|(job|workflow)[A-Z:]\w*)$/
 

@@ -1,6 +1,6 @@
 /**
- * The front door. `holdfast()` makes a node and opens nothing; features take it as their first argument. The node
- * starts and stops them, gives them their ports, and tells events.
+ * The main entry point. `holdfast()` creates a node, which features take as their first argument. The node starts and stops
+ * them, opens their ports on demand, and emits their events.
  */
 
 import { errorFields } from '../errors/describe-error.ts'
@@ -27,7 +27,7 @@ import { nodeParts, type Parts } from './parts.ts'
 import { type PortOpener, portOpener } from './port-opener.ts'
 import { offerProfiles } from './profile-commands.ts'
 
-/** After so long a node whose consumers still wait for `start()` says so. */
+/** The node warns if its consumers have waited this long for `start()`. */
 const forgottenMs = 10_000
 const hourMs = 3_600_000
 
@@ -123,7 +123,7 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
   return node
 }
 
-/** @param counted the runtime whose tasks the node waits for when it stops. */
+/** @param trackedRuntime the runtime whose tasks the node waits for when it stops. */
 function portsOf(
   context: DriverContext,
   options: HoldfastOptions & { readonly production: boolean },
@@ -139,12 +139,12 @@ function portsOf(
   return { ports, encryption: secured?.encryption ?? keys }
 }
 
-/** Behind a function, the private key does not show when somebody logs the node. */
+/** Wraps the options in a function, so that logging the node does not print the private key. */
 function hidden(tls: HoldfastOptions['tls']): HoldfastNode['endpoint']['tls'] {
   return typeof tls === 'object' ? () => tls : tls || undefined
 }
 
-/** In a simulated world nobody reads standard error, and channels are of this process, not of that world. */
+/** A simulated node does not write to standard error or to diagnostics channels, which belong to the real process. */
 function observerOf({ observe, runtime }: HoldfastOptions, published: Publications): Observer {
   if (runtime !== undefined) return tellAll([...(observe ?? []), published])
   return tellAll([...(observe ?? [standardErrorEvents()]), diagnosticsChannels(), published])
@@ -166,7 +166,7 @@ function runtimeOf(
   return { runtime, production: isProduction(), closeRuntime: () => runtime.close() }
 }
 
-/** A process with a consumer, a service or a schedule lives until they are stopped, busy or not. */
+/** Keeps a process with a consumer, a service or a schedule alive until the node stops, even while it is idle. */
 function keepAlive({ timers }: Runtime): { hold(): void; release(): void } {
   let timer: Timer | undefined
   const again = (): void => {
@@ -178,7 +178,7 @@ function keepAlive({ timers }: Runtime): { hold(): void; release(): void } {
   }
 }
 
-/** Who forgets `start()` would otherwise wait for messages that never come. */
+/** Warns a user who forgets `start()`, and would otherwise wait for messages that never come. */
 function remindToStart(
   { timers }: Runtime,
   observer: Observer,

@@ -173,7 +173,7 @@ export function checkOptions(options: HoldfastOptions): void {
 function checkTls({ tls, listen, runtime }: HoldfastOptions): void {
   if (tls === false) return
   if (tls !== undefined) requireTls('tls', tls, 'mutual')
-  // A given runtime is a test's, whose network has no strangers.
+  // A custom runtime belongs to a test, whose network is trusted.
   else if (listen !== undefined && runtime === undefined) {
     requireLoopback('listen', listen, 'tls (or tls: false, in a network that you trust)')
   }

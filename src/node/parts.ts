@@ -1,5 +1,6 @@
 /**
- * The parts of a node: what its features made, each once for its kind and name, started and stopped together.
+ * The registry of a node's parts. A part is an instance of a feature, such as one queue. It is unique by kind and name, and
+ * starts and stops with the node.
  */
 
 import { ClosedError, InvalidArgumentError, LimitExceededError } from '../errors.ts'
@@ -17,17 +18,16 @@ interface Entry {
 }
 
 export interface Parts {
-  /** What is defined under this kind and name. */
   find(kind: string, name: string): Part | undefined
   part<Made extends Part>(kind: string, name: string, options: object, make: () => Made): Made
-  /** Starts what is not started yet, and from now on whatever is made. */
+  /** Starts every part that has not started. Parts that are created later start at once. */
   start(): Promise<void>
-  /** Parts that run by themselves, and whether all of them were started. */
+  /** Returns the names of the sources and workers, and how many of them have not been started. */
   running(): { readonly names: readonly string[]; readonly waiting: number }
   /**
-   * Stops all: sources, then workers, then tools.
-   * @param isDefault the caller has named no `drainMs`.
-   * @returns what failed on the way.
+   * Stops sources, then workers, then tools.
+   * @param isDefault the caller did not pass `drainMs`.
+   * @returns the parts that failed to stop.
    */
   stop(drainMs: number, nowMs: () => number, isDefault?: boolean): Promise<readonly StopFailure[]>
 }
@@ -37,13 +37,13 @@ export interface StopFailure {
   readonly error: unknown
 }
 
-/** Names are for code; what comes from data is a key. */
+/** The limit for each kind. Names should be constants in code; values from data belong in keys. */
 const namesMax = 1_000
 const roles = ['source', 'worker', 'tool'] as const
 
 const roleOf = ({ part }: Entry): (typeof roles)[number] => part.role ?? 'tool'
 
-/** @param startFailed hears of parts that were made after the node's start and could not start. */
+/** @param onStartFailed called when a part that was created after the node started fails to start. */
 export function nodeParts(
   startFailed: (part: string, error: unknown) => void,
   beforeStart?: (kind: string, name: string) => Promise<void> | undefined,
@@ -60,7 +60,7 @@ export function nodeParts(
     entry.part.signal.addEventListener('abort', forget, { once: true })
     if (!starting) return
     entry.start().catch((error: unknown) => {
-      // What is stopped while it starts has not failed.
+      // A start that shutdown interrupts is not a failure.
       if (!stopped) startFailed(key, error)
     })
   }

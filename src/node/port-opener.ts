@@ -1,6 +1,6 @@
 /**
- * Opens the ports of a node: a driver when its first port is needed, each once however many ports it serves, and
- * closes all together.
+ * Opens and closes the ports of a node. A driver opens when its first port is needed, and only once, however many ports it
+ * serves.
  */
 
 import { errorFields, errorMessage } from '../errors/describe-error.ts'
@@ -25,7 +25,10 @@ export interface PortOpener {
   engineOf(name: Port): string | undefined
   sharedPort<Name extends Port>(name: Name): Promise<Stores[Name] | undefined>
   readonly claims: NameClaims
-  /** Closes what was opened, all of it, whatever fails on the way. @returns the failures. */
+  /**
+   * Closes every open driver, even if some fail.
+   * @returns the errors.
+   */
   close(): Promise<readonly unknown[]>
 }
 
@@ -46,14 +49,14 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
   const claims = nameClaims(context, { driverOf: namedFor, open })
   let closed = false
   let leftBehind: Promise<void> | undefined
-  /** The engine behind each port that was asked for. */
+  /** The name of the driver behind each opened port. */
   const served: Partial<Record<Port, string>> = {}
   const capabilities: Partial<Record<Port, unknown>> = {}
   let withdrawals: readonly (() => void)[] | undefined
 
   function namedFor(name: Port): Driver<never> | undefined {
     const own = Object.hasOwn(options, name) ? options[name] : undefined
-    // Jobs are expected where the queues are.
+    // Jobs default to the driver of the queues.
     const follows = name === 'jobs' && Object.hasOwn(options.queues?.offers ?? {}, name)
     return own ?? (follows ? options.queues : options.otherwise)
   }
@@ -65,14 +68,14 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
     return ownFile()
   }
 
-  /** Those that it is named for, or, for the default file, those that nobody is named for. */
+  /** Returns the ports that the driver is configured for. The default file serves those without a driver. */
   function portsOf(driver: Driver<never>): readonly Port[] {
     const offered = Object.keys(driver.offers) as Port[]
     const named = offered.filter((name) => namedFor(name) === driver)
     return named.length > 0 ? named : offered.filter((name) => namedFor(name) === undefined)
   }
 
-  /** A driver that could not be opened is tried again by the next who needs it. */
+  /** If a driver fails to open, the next call tries again. */
   function open(driver: Driver<never>): Promise<Opened> {
     const known = opened.get(driver)
     if (known !== undefined) return known
@@ -80,7 +83,7 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
     const opening = (async () => driver.open(own))().catch((error: unknown) => {
       opened.delete(driver)
       if (outcomeOf(error) !== 'unknown') throw error
-      // Whatever became of its own questions, nobody else's were asked.
+      // The caller's operation has not been sent, so its outcome is `not-applied`.
       throw new UnavailableError(
         `driver "${driver.name}" could not be opened: ${errorMessage(error)}`,
         {
@@ -159,7 +162,7 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
   return opener
 }
 
-/** What users know each port by. */
+/** The features that use each port, for error messages. */
 const usedFor: Readonly<Record<Port, string>> = {
   leases: 'locks, semaphores and elections',
   registry: 'service discovery and membership',
@@ -195,11 +198,11 @@ function checkFallback(context: DriverContext, options: PortOpenerOptions, port:
 
 const defaultPath = (namespace: string): string => `.holdfast/${encodeURIComponent(namespace)}.db`
 
-/** One that `holdfast move` can move the default file to. */
+/** Whether `holdfast move` can move the default file to this driver. */
 const isServer = (driver: Driver<never> | undefined): boolean =>
   driver?.transfer !== undefined && driver.name !== 'sqlite'
 
-/** Never rejects. */
+/** Warns if the default file holds unfinished work for ports that now use a server. Never rejects. */
 async function warnOfDefaultFile(
   context: DriverContext,
   namedFor: (name: Port) => Driver<never> | undefined,
@@ -210,7 +213,7 @@ async function warnOfDefaultFile(
     isServer(namedFor(name)),
   )
   try {
-    // A process that may not look at its working directory has no file there.
+    // An unreadable working directory counts as having no file.
     if (ports.length === 0 || !(await runtime.disk.stat(path).catch(() => undefined))) return
     const { unfinishedWork } = await import('../drivers/sqlite/transfer/unfinished-work.ts')
     const work = (await unfinishedWork(context, path, ports)).join(', and ')

@@ -1,5 +1,5 @@
 /**
- * The commands `profile/cpu` and `profile/heap`, which every node of a real process offers to those who may act.
+ * The commands `profile/cpu` and `profile/heap`. Every node on the real runtime registers them, and they require `act` access.
  */
 import type { HoldfastNode } from '../ports/node.ts'
 

@@ -1,5 +1,5 @@
 /**
- * Encryption of the values of a cache store. A copy that cannot be read counts as absent, and is loaded again.
+ * Encrypts the values of a cache store. An entry that cannot be decrypted counts as a miss, and is loaded again.
  */
 import { errorFields } from '../../errors/describe-error.ts'
 import type { Observer } from '../../observability/observer.ts'
@@ -35,7 +35,7 @@ export function encryptedCache(
       const answer = decrypted(space, key, stored)
       const isUnreadable = stored.value !== undefined && answer.value === undefined
       if (!isUnreadable || claim === undefined || answer.right !== undefined) return answer
-      // While it is there, nobody gets the right to fill.
+      // The store grants no fill lease while the unreadable entry exists.
       await inner.drop(space, [key])
       return decrypted(space, key, await inner.read(space, key, claim))
     },

@@ -23,7 +23,7 @@ import { deadLetterHeaders, type QueueStore } from '../../ports/queue-store.ts'
 
 /** Engines and the composed store route by these headers. */
 const isRouting = (name: string): boolean => name !== 'holdfast-version' && isReservedHeader(name)
-/** Encrypted, so many characters of three bytes are within the 4_096 of a reason. */
+/** This many three-byte characters, once encrypted, still fit the limit of 4_096 for a reason. */
 const reasonLengthMax = 980
 
 function headersOf({ headers = {} }: LogEntry, areRouting: boolean): Record<string, string> {
@@ -50,7 +50,7 @@ function messageCipher(
     encrypt<Message extends LogEntry>(name: string, message: Message): Message {
       if (inner.isExisting?.(name)) return message
       const { body } = message
-      // What could not be read goes back as it came, when a long delay or a redrive publishes it again.
+      // An unreadable message is stored unchanged when a long delay or a redrive publishes it again.
       if (body.startsWith(forged)) return { ...message, body: body.slice(forged.length) }
       if (!encryption.isOn || isEncrypted(body)) return message
       requireEncryptable('body', body, encryptedBodyBytesMax)

@@ -15,13 +15,16 @@ import type { StoredValue } from '../../ports/data/stored-values.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 
 export interface EncryptedRecords extends RecordStore {
-  /** Writes each record of an older secret again. Safe to repeat, and beside other writers. @returns how many. */
+  /**
+   * Rewrites each record that uses an older secret. It is safe to repeat, and to run beside other writers.
+   * @returns the number of records rewritten.
+   */
   reencrypt(): Promise<number>
 }
 
-/** No engine lists its spaces, so this one has a record for each that `reencrypt` must visit. */
+/** No engine can list its spaces, so this space has a record for each one that `reencrypt` must visit. */
 const spaceIndex = 'encrypted-spaces'
-/** Beyond it all are forgotten, and written to the index again. */
+/** At this size the cache of indexed spaces is cleared, and spaces are written to the index again. */
 const indexedMax = 10_000
 const pageMax = 100
 const isNumber = (value: string): boolean => /^-?\d{1,19}$/.test(value)
@@ -36,7 +39,7 @@ export function encryptedRecords(
 
   function decrypted(space: string, record: StoredRecord): StoredRecord {
     if (isNumber(record.value)) return record
-    // It may be older than the index. After a failure the next read tries again.
+    // The record may be older than the index. If indexing fails, the next read tries again.
     if (!encryption.isCurrent(record.value)) index(space).catch(() => {})
     return { ...record, value: encryption.decrypt(record.value, ['record', space, record.key]) }
   }
@@ -61,7 +64,7 @@ export function encryptedRecords(
         try {
           return decrypted(space, record)
         } catch (error) {
-          // It comes back after `holdMs`, and must not hold up those beside it.
+          // The record is due again after `holdMs`, and must not block the rest of the batch.
           observer.event('decryptionFailed', errorFields(error))
           return []
         }
@@ -123,7 +126,7 @@ export async function* recordValues(inner: RecordStore): AsyncIterable<StoredVal
 function spaceIndexer(inner: RecordStore): (space: string) => Promise<unknown> {
   const indexed = new Map<string, Promise<unknown>>()
   async function write(space: string): Promise<void> {
-    // The store refuses a wrong name here, before it is in the index.
+    // This read rejects an invalid space name before it gets into the index.
     await inner.get(space, spaceIndex)
     await inner.put({
       space: spaceIndex,

@@ -54,7 +54,7 @@ export function nodeEncryption(
   }
 }
 
-/** A broker cannot list its queues or logs, so a rotation learns their names from this. */
+/** Records each declared name for key rotation, because a broker cannot list its queues or logs. */
 function notingNames<Store extends QueueStore | LogStore>(
   kind: string,
   wrapper: Wrapper<Store>,

@@ -1,6 +1,6 @@
 /**
- * The stores of a namespace that `holdfast move` has marked: refuses those that are elsewhere, and continues the numbers and
- * remembered ids of the source in those that have arrived.
+ * Wraps the stores of a namespace that `holdfast move` has marked. A port that was moved away throws. A port that was moved
+ * here continues the source's versions, fencing tokens and deduplication ids.
  */
 import { additionDigest } from '../../drivers/shared/transfer/addition-digest.ts'
 import type { DriverContext, Port, Stores } from '../../ports/driver.ts'
@@ -84,7 +84,7 @@ function offsetRecords(inner: RecordStore, offset: bigint): RecordStore {
 }
 
 function offsetLeases(inner: LeaseStore, offset: bigint): LeaseStore {
-  /** Drivers recognise their own objects. */
+  /** Drivers may compare leases by identity, so they get their original objects back. */
   const originals = new WeakMap<Lease, Lease>()
   const shifted = <Held extends { readonly token?: bigint }>(held: Held, by: bigint): Held =>
     held.token === undefined ? held : { ...held, token: held.token + by }

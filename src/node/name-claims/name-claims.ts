@@ -1,7 +1,7 @@
 /**
- * Keeps namespaces apart where their stored names can be equal. Stored names cannot change, so the first namespace that uses an
- * ambiguous one owns it, and any other is refused. The owners are stored beside the data, in the namespace that all rivals
- * begin with: `shop` for `shop:eu`. A name that is not ambiguous costs no I/O.
+ * Keeps namespaces apart where their stored names can collide. Stored names cannot change, so the first namespace that uses an
+ * ambiguous name owns it, and any other is refused. Owners are stored beside the data, in the namespace that is the common
+ * prefix: `shop` for `shop:eu`. An unambiguous name costs no I/O.
  */
 import { errorFields, errorMessage } from '../../errors/describe-error.ts'
 import { ClosedError, ConfigurationError, outcomeOf, UnavailableError } from '../../errors.ts'
@@ -41,7 +41,7 @@ export function nameClaims(context: DriverContext, options: NameClaimsOptions): 
   const root = namespace.replace(/(?<=.)[:/].*/s, '')
   const claims = new Map<string, Promise<void>>()
   const refusals = new Map<string, Error>()
-  /** An owner never changes. */
+  /** An owner never changes, so it can be cached. */
   const knownOwners = new Map<string, number>()
   const borrowed = new Map<Driver<never>, { readonly stores: Promise<Opened>; users: number }>()
   let isClosed = false
@@ -222,7 +222,6 @@ function joinedName(
  * may have different secrets.
  */
 interface Owners {
-  /** @param own the length of the caller's namespace. */
   find(name: JoinedName, own: number): Promise<number | undefined>
   /** @returns the owner, which is the caller if there was none. */
   claim(name: JoinedName, own: number): Promise<number | undefined>

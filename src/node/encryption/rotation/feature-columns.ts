@@ -3,7 +3,7 @@
  */
 import { behind, type ValueColumn } from '../../../drivers/shared/stored-values/table-scan.ts'
 
-/** The key of an answer is `LENGTH:NAME/ID`. Anything else after `shop/` belongs to a namespace such as `shop/eu`. */
+/** The key of an idempotency result is `LENGTH:NAME/ID`. Anything else after `shop/` belongs to a namespace such as `shop/eu`. */
 function isAnswerKey(key: string): boolean {
   const prefix = /^(\d+):/.exec(key)
   return prefix !== null && key[prefix[0].length + Number(prefix[1])] === '/'
@@ -52,7 +52,7 @@ export function featureColumns(
     'workflow-step': [
       column('holdfast_workflow_step', 'result', ['scope', 'id'], byPath('workflow-step')),
     ],
-    // Its rows name no namespace. Their key ids tell.
+    // These rows have no namespace, so the key id identifies ours.
     branch: [column('holdfast_branch', 'note', ['id'], (id) => ['branch', id])],
     outbox: [
       {

@@ -4,7 +4,7 @@
 import type { StoredValue } from '../../../ports/data/stored-values.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 
-/** The feature behind each kind of value whose place has its name. */
+/** Maps a kind of value to its feature, for places that contain the feature's plain name. */
 const byName: Readonly<Record<string, string>> = {
   queue: 'queue',
   reason: 'queue',

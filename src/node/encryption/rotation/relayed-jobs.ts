@@ -14,7 +14,7 @@ interface Message {
   readonly payload: { readonly name: string; readonly job: NewJob }
 }
 
-/** @param value of an outbox, with its text. @returns it, and the input within it if it is a job. */
+/** Returns the stored value and, if it is a job in the outbox, also the job's input inside it. */
 export function withJobInput(keys: NodeKeyring, value: StoredValue): readonly StoredValue[] {
   const { place, stored = '' } = value
   if (place[0] !== 'outbox' || place[1] !== outboxName) return [value]

@@ -97,7 +97,7 @@ async function rotateIn(
 
 function isOutdated(keys: NodeKeyring, { place: [kind], stored }: StoredValue): boolean {
   if (stored === undefined || keys.isCurrent(stored)) return false
-  // Its table is shared by all namespaces, and has plain notes that are no results.
+  // The branch table is shared by all namespaces, and its `note` column also holds plain text that is not a result.
   if (kind === 'branch')
     return keys.keyIds.includes(keyIdOf(stored)) && (isEncrypted(stored) || isJson(stored))
   if (isEncrypted(stored)) return true
@@ -114,14 +114,15 @@ function isJson(text: string): boolean {
   }
 }
 
-/** @returns whether a write was made. What stays is counted by the check that follows. */
+/** @returns whether it wrote. The second scan counts the values that remain. */
 async function rewrite(
   keys: NodeKeyring,
   { place, stored = '', replace }: StoredValue,
 ): Promise<boolean> {
   const [kind = ''] = place
   if (replace === undefined || kindOf(kind)?.rotation !== 'rewritten') return false
-  // An encrypted message holds its headers, which a plain one keeps apart. A plain branch note may be another namespace's.
+  // An encrypted body includes the headers, which a plain message stores separately. A plain branch row may belong to another
+  // namespace.
   const isAtPlain = keyIdOf(stored) === unencrypted || !keys.isOn
   if (isAtPlain && (kind === 'queue' || kind === 'log' || (kind === 'branch' && keys.isOn)))
     return false

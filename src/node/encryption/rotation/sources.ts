@@ -1,5 +1,5 @@
 /**
- * Where a rotation finds the encrypted values of a namespace, and what it cannot look into.
+ * Scans the encrypted values of a namespace for a key rotation, and reports what it cannot inspect.
  */
 import { columnValues } from '../../../drivers/shared/stored-values/table-scan.ts'
 import { errorMessage } from '../../../errors/describe-error.ts'
@@ -26,7 +26,7 @@ export interface Unchecked {
 export interface Scan {
   readonly node: HoldfastNode
   readonly keys: NodeKeyring
-  /** Besides that of the node. */
+  /** Databases to scan in addition to the node's. */
   readonly databases: readonly DatabaseStore[]
   readonly current: string | undefined
   unchecked(kind: string, reason: string): void
@@ -38,7 +38,7 @@ export async function* allValues(scan: Scan): AsyncIterable<StoredValue> {
   const isForeign = foreignValueTest(scan.node)
   for await (const value of storedValues(scan, uses)) {
     if (await isForeign(value)) continue
-    // The notes of branches may be those of another namespace.
+    // Branch rows may belong to another namespace.
     isEmpty &&= value.place[0] === 'branch'
     yield value
   }
@@ -49,11 +49,11 @@ export async function* allValues(scan: Scan): AsyncIterable<StoredValue> {
   )
 }
 
-/** @param uses is filled with the notes of the namespace. */
+/** @param uses receives the usage records of the namespace. */
 async function* storedValues(scan: Scan, uses: Use[]): AsyncIterable<StoredValue> {
   const { node, keys, current } = scan
   async function store<Name extends Port>(port: Name): Promise<Stores[Name] | undefined> {
-    // Beside an engine for records, the default file is that of another process.
+    // If records have an engine, any default file belongs to another process.
     const isThere =
       node.hasEngine(port) ||
       (!node.hasEngine('records') && (await node.sharedPort?.(port)) !== undefined)
@@ -101,7 +101,7 @@ function isElsewhere(keys: NodeKeyring, { kind, engine }: Use): boolean {
 /** A URL with `mysql://` also names MariaDB, and both drivers use the same tables. */
 const familyOf = (engine: string | undefined) => (engine === 'mariadb' ? 'mysql' : engine)
 
-/** @param found the kinds whose tables exist, with whether they have values. */
+/** @param tableKinds maps each kind whose table exists to whether it has values. */
 function whyUnchecked(
   { node, keys }: Scan,
   use: Use,
@@ -130,7 +130,7 @@ async function* tableValues(
       // Aggregates do not run there, and their column `key` is a reserved word.
       if (database.dialect === 'mysql' && (kind === 'event' || kind === 'snapshot')) continue
       try {
-        // A current message of an outbox may hold the input of a job that is not.
+        // An outbox message under the current secret may hold a job input under an older one.
         const values = columnValues(database, columns)(kind === 'outbox' ? undefined : current)
         for await (const value of values) {
           found.set(kind, true)

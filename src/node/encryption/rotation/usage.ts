@@ -1,6 +1,6 @@
 /**
- * Notes which kinds of values a namespace encrypts, and on which engine. So a rotation that is given the wrong engines, or
- * meets a kind that it does not know, says so instead of finding nothing.
+ * Records which kinds of values a namespace encrypts, and on which engine. A rotation can then report that it was given the
+ * wrong engines, or that it does not know a kind, instead of finding nothing.
  */
 import { errorFields } from '../../../errors/describe-error.ts'
 import { ClosedError } from '../../../errors.ts'
@@ -11,9 +11,9 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 
 export interface Use {
   readonly kind: string
-  /** The name of the driver, for the kinds of a port. */
+  /** The name of the driver, for kinds that a port stores. */
   readonly engine: string
-  /** Of a queue or log. */
+  /** The name of the queue or log. */
   readonly name: string
 }
 
@@ -40,9 +40,9 @@ export function useOf(key: string): Use {
   return { kind, engine, name: name.join('\n') }
 }
 
-/** They are found without a note, or need no rotation. */
+/** A rotation finds these kinds without a usage record, or can ignore them. */
 const unnoted = ['record', 'reason', 'cache', 'peer']
-/** Beyond it all are forgotten, and noted again. */
+/** At this size the cache is cleared, and usage is recorded again. */
 const notedMax = 10_000
 const retryMs = 60_000
 
@@ -59,7 +59,7 @@ export function notingKeyring(
     if (noted.has(id)) return
     if (noted.size >= notedMax) noted.clear()
     noted.add(id)
-    // The default file is not created for this.
+    // A usage record alone must not create the default file.
     if (access.engineOf('records') === undefined || unnoted.includes(kind)) return
     const port = portOfKind.get(kind)
     const key = [kind.slice(0, 100), (port && access.engineOf(port)) ?? '', name ?? ''].join('\n')
