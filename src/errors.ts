@@ -46,8 +46,12 @@ Object.defineProperty(HoldfastError, Symbol.hasInstance, {
   value(this: typeof HoldfastError, value: unknown): boolean {
     if (inherits(value, this)) return true
     if (!isHoldfastError(value) || inherits(value, HoldfastError)) return false
-    for (let at = Object.getPrototypeOf(value); at !== null; at = Object.getPrototypeOf(at)) {
-      if (at.constructor?.name === this.name) return true
+    for (
+      let prototype = Object.getPrototypeOf(value);
+      prototype !== null;
+      prototype = Object.getPrototypeOf(prototype)
+    ) {
+      if (prototype.constructor?.name === this.name) return true
     }
     return false
   },

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import process from 'node:process'
 import { exitCodeFor } from '../compat/features/command-line.ts'
 import { errorMessage } from '../errors/describe-error.ts'
-import { nearest } from '../errors/suggestion.ts'
+import { closestWord } from '../errors/suggestion.ts'
 import { InvalidArgumentError, isHoldfastError } from '../errors.ts'
 import { shownValue } from '../ports/arguments.ts'
 import { exitCodeOf } from './command-line/exit-code.ts'
@@ -56,7 +56,7 @@ function unknownCommand(group: string, word: string): InvalidArgumentError {
     .filter(({ name }) => name.startsWith(prefix))
     .map(({ name }) => name.slice(prefix.length).split(' ')[0] ?? '')
   const known = [...new Set(names)]
-  const close = nearest(word, known)
+  const close = closestWord(word, known)
   const hint =
     close === undefined
       ? `expected one of ${known.join(', ')}`

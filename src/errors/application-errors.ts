@@ -15,10 +15,10 @@ export function isApplicationError(error: unknown): boolean {
 }
 
 /** A proxy and not a subclass, so that `instanceof` and `constructor` also match the errors that Holdfast throws. */
-function marking<Class extends new (...given: never[]) => Error>(base: Class): Class {
+function markInstances<Class extends new (...args: never[]) => Error>(base: Class): Class {
   const exported = new Proxy(base, {
-    construct(target, given, subclass) {
-      const error: Error = Reflect.construct(target, given, subclass)
+    construct(target, args, subclass) {
+      const error: Error = Reflect.construct(target, args, subclass)
       return Object.defineProperty(error, mark, { value: true })
     },
   })
@@ -27,25 +27,27 @@ function marking<Class extends new (...given: never[]) => Error>(base: Class): C
 }
 
 /** The base of every error thrown on purpose. `code` is stable; `message` is for people. */
-export const HoldfastError: typeof errors.HoldfastError = marking(errors.HoldfastError)
+export const HoldfastError: typeof errors.HoldfastError = markInstances(errors.HoldfastError)
 export type HoldfastError = errors.HoldfastError
 
 /** An argument is outside its range. The message names the argument, the value and the expectation. */
-export const InvalidArgumentError: typeof errors.InvalidArgumentError = marking(
+export const InvalidArgumentError: typeof errors.InvalidArgumentError = markInstances(
   errors.InvalidArgumentError,
 )
 export type InvalidArgumentError = errors.InvalidArgumentError
 
 /** A stated limit was reached: queue full, too many waiters, payload too large. */
-export const LimitExceededError: typeof errors.LimitExceededError = marking(
+export const LimitExceededError: typeof errors.LimitExceededError = markInstances(
   errors.LimitExceededError,
 )
 export type LimitExceededError = errors.LimitExceededError
 
 /** The store stayed busy for the whole time allowed: another process holds its write lock. */
-export const StoreBusyError: typeof errors.StoreBusyError = marking(errors.StoreBusyError)
+export const StoreBusyError: typeof errors.StoreBusyError = markInstances(errors.StoreBusyError)
 export type StoreBusyError = errors.StoreBusyError
 
 /** The other side could not be reached, or refused before doing anything. */
-export const UnavailableError: typeof errors.UnavailableError = marking(errors.UnavailableError)
+export const UnavailableError: typeof errors.UnavailableError = markInstances(
+  errors.UnavailableError,
+)
 export type UnavailableError = errors.UnavailableError

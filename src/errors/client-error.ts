@@ -7,7 +7,14 @@ import { describeError } from './describe-error.ts'
  * The fields that hold a wrapped error in, respectively, Drizzle and Prisma's adapters, TypeORM, Sequelize, Objection, and
  * Prisma (the last two).
  */
-const wrappers = ['cause', 'driverError', 'original', 'nativeError', 'meta', 'driverAdapterError']
+const wrapperFields = [
+  'cause',
+  'driverError',
+  'original',
+  'nativeError',
+  'meta',
+  'driverAdapterError',
+]
 const codeFields = ['code', 'errno', 'originalCode']
 const depthMax = 4
 
@@ -15,11 +22,11 @@ const depthMax = 4
 export function errorCodes(error: unknown, depth = 0): readonly string[] {
   if (typeof error !== 'object' || error === null || depth > depthMax) return []
   try {
-    const own = codeFields
+    const codes = codeFields
       .map((field) => Reflect.get(error, field))
       .filter((code) => typeof code === 'string' || typeof code === 'number')
-    const inner = wrappers.flatMap((field) => errorCodes(Reflect.get(error, field), depth + 1))
-    return [...own.map(String), ...inner]
+    const inner = wrapperFields.flatMap((field) => errorCodes(Reflect.get(error, field), depth + 1))
+    return [...codes.map(String), ...inner]
   } catch {
     return [] // no client throws a value that cannot be read
   }

@@ -3,7 +3,7 @@
  */
 import { isHoldfastError, OutcomeUnknownError } from '../errors.ts'
 
-export function endedByWork(cause?: unknown): OutcomeUnknownError {
+export function endedByWorkError(cause?: unknown): OutcomeUnknownError {
   if (isEndedByWork(cause)) return cause
   return new OutcomeUnknownError(
     'the transaction ended during the work, so a part of it may have committed; run every statement on tx, and do not commit, call a procedure that commits, or catch a deadlock',

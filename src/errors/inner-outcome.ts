@@ -19,7 +19,7 @@ export function escapedError(error: unknown): unknown {
 }
 
 /** The result of a user's function. A refusal that it returns is thrown, so that both forms mean the same. */
-export function unlessRefusal<Result>(result: Result): Result {
+export function throwIfRefusal<Result>(result: Result): Result {
   if (isRefusal(result)) throw result
   return result
 }
@@ -48,6 +48,6 @@ export function withUnknownOutcome<Thrown>(error: Thrown): Thrown {
  * `invalid` still means that a retry would fail again and that the other side is healthy.
  */
 export function innerOutcomeOf(error: unknown): Outcome {
-  const noted = isHoldfastError(error) ? (error as { [inner]?: Outcome })[inner] : undefined
-  return noted ?? outcomeOf(error)
+  const recorded = isHoldfastError(error) ? (error as { [inner]?: Outcome })[inner] : undefined
+  return recorded ?? outcomeOf(error)
 }

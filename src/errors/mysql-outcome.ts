@@ -15,7 +15,7 @@ export interface MysqlClientError {
 const readOnly = [1290, 1792, 1836]
 
 /** The server rolled the statement back, and a retry may succeed. */
-const refusals = new Set([
+const transientErrors = new Set([
   ...readOnly,
   ...[1020, 1205, 1206, 1213, 3058, 3101, 3572], // lock conflicts, and certification in group replication
   ...[1021, 1037, 1038, 1041, 1114, 1135, 1637], // disk, memory, threads or undo slots are exhausted
@@ -38,7 +38,7 @@ const invalidNumbers = new Set([
 
 export function mysqlOutcome(cause: unknown): 'not-applied' | 'invalid' | 'unknown' {
   const { errno = 0, sqlState = '' } = Object(cause) as MysqlClientError
-  if (refusals.has(errno) || sqlState === '40001') return 'not-applied'
+  if (transientErrors.has(errno) || sqlState === '40001') return 'not-applied'
   return invalidNumbers.has(errno) || invalidStates.test(sqlState) ? 'invalid' : 'unknown'
 }
 

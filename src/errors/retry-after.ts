@@ -9,7 +9,7 @@ const retryAfterMaxMs = 3_153_600_000_000
 /** `details.retryAfterMs` of a Holdfast error, in whole milliseconds and at most 100 years. 0 if it has none. */
 export function retryAfterMsOf(thrown: unknown): number {
   if (!isHoldfastError(thrown)) return 0
-  const asked = thrown.details.retryAfterMs
-  const askedMs = typeof asked === 'number' || typeof asked === 'string' ? Number(asked) : 0
-  return askedMs > 0 ? Math.min(retryAfterMaxMs, Math.ceil(askedMs)) : 0
+  const value = thrown.details.retryAfterMs
+  const delayMs = typeof value === 'number' || typeof value === 'string' ? Number(value) : 0
+  return delayMs > 0 ? Math.min(retryAfterMaxMs, Math.ceil(delayMs)) : 0
 }

@@ -4,13 +4,13 @@
  */
 
 /** @returns the known word closest to the one given, or `undefined` if none is close. */
-export function nearest(given: string, known: readonly string[]): string | undefined {
+export function closestWord(input: string, candidates: readonly string[]): string | undefined {
   // The distance takes quadratic time, and such a long word is not a typing error.
-  if (given.length === 0 || given.length > 40) return undefined
-  const ranked = known
-    .map((word) => ({ word, distance: word.startsWith(given) ? 0 : editDistance(given, word) }))
+  if (input.length === 0 || input.length > 40) return undefined
+  const ranked = candidates
+    .map((word) => ({ word, distance: word.startsWith(input) ? 0 : editDistance(input, word) }))
     .filter(({ word, distance }) => distance <= Math.max(1, Math.floor(word.length / 3)))
-    .sort((one, other) => one.distance - other.distance)
+    .sort((a, b) => a.distance - b.distance)
   return ranked[0]?.word
 }
 
@@ -23,13 +23,13 @@ export function editDistance(source: string, target: string): number {
       const isSame = source[row - 1] === target[column - 1]
       const isSwap =
         source[row - 1] === target[column - 2] && source[row - 2] === target[column - 1]
-      const ways = [
+      const costs = [
         at(last, column) + 1,
         at(current, column - 1) + 1,
         at(last, column - 1) + (isSame ? 0 : 1),
       ]
-      if (row > 1 && column > 1 && isSwap) ways.push(at(beforeLast, column - 2) + 1)
-      current.push(Math.min(...ways))
+      if (row > 1 && column > 1 && isSwap) costs.push(at(beforeLast, column - 2) + 1)
+      current.push(Math.min(...costs))
     }
     beforeLast = last
     last = current

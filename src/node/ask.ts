@@ -27,7 +27,7 @@ export interface CommandTransport extends Part {
 
 const names = optionNames<Parameters<HoldfastNode['ask']>[3]>({ timeoutMs: true, signal: true })
 
-export async function ask(
+export async function sendCommand(
   node: HoldfastNode,
   ...[process, name, input = null, options]: Parameters<HoldfastNode['ask']>
 ): Promise<unknown> {
@@ -39,14 +39,14 @@ export async function ask(
   requireInteger(`timeoutMs of "${name}"`, timeoutMs, 1, commandLimits.timeoutMsMax)
   if (signal?.aborted) throw new CancelledError(`"${name}" was cancelled`)
   const request = { name, input, access: 'act', timeoutMs } as const
-  const own = node.runtime.identity.process
-  const transport = node.findPart('inspectable', own) as CommandTransport | undefined
-  const result = await (process === own
-    ? runHere(node, request, signal)
+  const localProcess = node.runtime.identity.process
+  const transport = node.findPart('inspectable', localProcess) as CommandTransport | undefined
+  const result = await (process === localProcess
+    ? runLocalCommand(node, request, signal)
     : transport?.ask(process, request, signal))
   if (result === undefined) {
     throw new UnavailableError(
-      `"${own}" cannot reach "${process}"; both need inspectable(node) of holdfast/console`,
+      `"${localProcess}" cannot reach "${process}"; both need inspectable(node) of holdfast/console`,
     )
   }
   if ('json' in result) return JSON.parse(result.json)
@@ -54,13 +54,13 @@ export async function ask(
 }
 
 /** Resolves at the timeout even if the command ignores its signal. */
-export function runHere(
+export function runLocalCommand(
   node: HoldfastNode,
   request: CommandRequest,
   signal?: AbortSignal,
 ): Promise<CommandResult> {
   const { name, timeoutMs } = request
-  const over = new AbortController()
+  const controller = new AbortController()
   return new Promise((resolve) => {
     const finish = (result: CommandResult): void => {
       timer.cancel()
@@ -69,7 +69,7 @@ export function runHere(
     }
     const abort = (error: Error): void => {
       finish(commandFailure(error))
-      over.abort(error)
+      controller.abort(error)
     }
     const cancel = (): void =>
       abort(new OutcomeUnknownError(`"${name}" was cancelled while it ran`))
@@ -77,6 +77,6 @@ export function runHere(
       abort(new DeadlineExceededError('unknown', `"${name}" took more than ${timeoutMs} ms`)),
     )
     signal?.addEventListener('abort', cancel)
-    void node.publications.run(request, over.signal).then(finish)
+    void node.publications.run(request, controller.signal).then(finish)
   })
 }

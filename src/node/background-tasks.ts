@@ -9,12 +9,12 @@ export interface BackgroundTasks {
   /** A runtime that counts the tasks that it spawns. */
   readonly runtime: Runtime
   /** Waits until no task runs, `waitMs` at most. */
-  ended(waitMs: number): Promise<void>
+  waitForIdle(waitMs: number): Promise<void>
 }
 
-export function backgroundTasks(runtime: Runtime): BackgroundTasks {
+export function trackBackgroundTasks(runtime: Runtime): BackgroundTasks {
   let running = 0
-  let allEnded = (): void => {}
+  let onIdle = (): void => {}
   return {
     runtime: {
       ...runtime,
@@ -26,19 +26,19 @@ export function backgroundTasks(runtime: Runtime): BackgroundTasks {
               await work()
             } finally {
               running -= 1
-              if (running === 0) allEnded()
+              if (running === 0) onIdle()
             }
           })
         },
       },
     },
-    async ended(waitMs) {
+    async waitForIdle(waitMs) {
       // A part that has just been stopped may not have spawned its cleanup task yet.
       await sleep(runtime.timers, 0)
       if (running === 0) return
       await new Promise<void>((resolve) => {
         const timer = runtime.timers.schedule(waitMs, resolve)
-        allEnded = () => {
+        onIdle = () => {
           timer.cancel()
           resolve()
         }

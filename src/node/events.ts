@@ -3,7 +3,7 @@
  */
 
 import { errorFields } from '../errors/describe-error.ts'
-import { nearest } from '../errors/suggestion.ts'
+import { closestWord } from '../errors/suggestion.ts'
 import { describeEvent } from '../observability/event-catalogue.ts'
 import type { Observer } from '../observability/observer.ts'
 import { requireFunction, requireText } from '../ports/arguments.ts'
@@ -11,24 +11,27 @@ import { emitted } from '../ports/options/emitted-events.ts'
 import { type MisuseContext, reportMisuse } from '../ports/options/misuse.ts'
 import { guardedCall } from '../runtime/lifecycle/guarded-call.ts'
 
-export interface NodeEvents<Known> {
-  on<Name extends keyof Known>(name: Name, listener: (event: Known[Name]) => void): () => void
-  emit<Name extends keyof Known>(name: Name, event: Known[Name]): void
+export interface NodeEvents<EventMap> {
+  on<Name extends keyof EventMap>(name: Name, listener: (event: EventMap[Name]) => void): () => void
+  emit<Name extends keyof EventMap>(name: Name, event: EventMap[Name]): void
 }
 
-export function nodeEvents<Known>(observer: Observer, strict?: boolean): NodeEvents<Known> {
-  const listeners = new Map<keyof Known, Set<(event: never) => void>>()
+export function createNodeEvents<EventMap>(
+  observer: Observer,
+  strict?: boolean,
+): NodeEvents<EventMap> {
+  const listeners = new Map<keyof EventMap, Set<(event: never) => void>>()
   return {
     on(name, listener) {
       requireText('name of the event', name as string, 200)
       requireFunction(`listener of ${String(name)}`, listener)
       checkEventName({ observer, strict }, name as string)
-      const known = listeners.get(name) ?? new Set()
-      listeners.set(name, known)
+      const registered = listeners.get(name) ?? new Set()
+      listeners.set(name, registered)
       // The wrapper lets the same listener be added twice and removed separately.
-      const heard = (event: never): void => listener(event)
-      known.add(heard)
-      return () => known.delete(heard)
+      const wrapper = (event: never): void => listener(event)
+      registered.add(wrapper)
+      return () => registered.delete(wrapper)
     },
     emit(name, event) {
       for (const listener of listeners.get(name) ?? []) {
@@ -44,21 +47,21 @@ export function nodeEvents<Known>(observer: Observer, strict?: boolean): NodeEve
 }
 
 /** Names of job events, ours or those of other libraries, that users may pass to `node.on` by mistake. */
-const ofJobs =
+const jobEventPattern =
   /^(started|completed|attemptFailed|failed|active|stalled|progress|error|(job|workflow)[A-Z:]\w*)$/
 
 /** Applications emit events of their own, so only a name that resembles one of ours is a likely mistake. */
 function checkEventName({ observer, strict }: MisuseContext, name: string): void {
   if (Object.hasOwn(emitted, name)) return
-  const meant = nearest(name, Object.keys(emitted))
+  const suggestion = closestWord(name, Object.keys(emitted))
   const isLogged = describeEvent(name) !== undefined
-  const isMistake = isLogged || meant !== undefined
-  if (!isMistake && !ofJobs.test(name)) return
+  const isMistake = isLogged || suggestion !== undefined
+  if (!isMistake && !jobEventPattern.test(name)) return
   const advice = isLogged
     ? 'it goes only to observers, so pass one in holdfast({ observe })'
-    : meant === undefined
+    : suggestion === undefined
       ? 'for the events of a job, call on() of that job'
-      : `did you mean "${meant}"?`
+      : `did you mean "${suggestion}"?`
   const message = `Holdfast does not emit "${name}" to node.on(); ${advice}`
   const misuse = { event: 'listenerUnused', key: name, message, fields: { name } }
   reportMisuse({ observer, strict: strict === true && isMistake }, misuse)

@@ -18,17 +18,17 @@ import { isProduction } from '../runtime/nodejs/environment.ts'
 import { nodeRuntime } from '../runtime/nodejs/node-runtime.ts'
 import { diagnosticsChannels } from '../runtime/nodejs/observers/diagnostics-channels.ts'
 import { standardErrorEvents } from '../runtime/nodejs/observers/standard-error.ts'
-import { ask } from './ask.ts'
-import { backgroundTasks } from './background-tasks.ts'
-import { nodeEncryption } from './encryption/stores.ts'
-import { nodeEvents } from './events.ts'
+import { sendCommand } from './ask.ts'
+import { trackBackgroundTasks } from './background-tasks.ts'
+import { createNodeEncryption } from './encryption/stores.ts'
+import { createNodeEvents } from './events.ts'
 import { checkNames, checkOptions, type HoldfastOptions, stopNames } from './options.ts'
-import { nodeParts, type Parts } from './parts.ts'
-import { type PortOpener, portOpener } from './port-opener.ts'
-import { offerProfiles } from './profile-commands.ts'
+import { createPartRegistry, type PartRegistry } from './parts.ts'
+import { createPortOpener, type PortOpener } from './port-opener.ts'
+import { registerProfileCommands } from './profile-commands.ts'
 
 /** The node warns if its consumers have waited this long for `start()`. */
-const forgottenMs = 10_000
+const startReminderMs = 10_000
 const hourMs = 3_600_000
 
 /**
@@ -43,22 +43,22 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
   checkOptions(options)
   const { namespace, listen = '127.0.0.1:0', advertise, strict } = options
   const published: Publications = publications(() => runtime)
-  const observer = observerOf(options, published)
+  const observer = createObserver(options, published)
   checkNames({ observer, strict }, options)
-  const { runtime, production, closeRuntime } = runtimeOf(options, observer)
-  const tasks = backgroundTasks(runtime)
-  const { ports, encryption } = portsOf(
+  const { runtime, production, closeRuntime } = createRuntime(options, observer)
+  const tasks = trackBackgroundTasks(runtime)
+  const { ports, encryption } = createPorts(
     { runtime, namespace, observer, strict },
     { ...options, production },
     tasks.runtime,
   )
-  const events = nodeEvents<Events>(observer, strict)
-  const parts = nodeParts((part, error) => {
+  const events = createNodeEvents<Events>(observer, strict)
+  const parts = createPartRegistry((part, error) => {
     observer.event('partStartFailed', { part, ...errorFields(error) })
   }, ports.claims.beforeStart)
-  const alive = keepAlive(runtime)
-  const reminder = remindToStart(runtime, observer, parts)
-  const over = sharedAbortController()
+  const alive = createKeepAlive(runtime)
+  const reminder = createStartReminder(runtime, observer, parts)
+  const stopController = sharedAbortController()
   let stopping: Promise<void> | undefined
   let isStarted = false
 
@@ -66,13 +66,13 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     reminder.cancel()
     const endMs = runtime.clock.monotonicMs() + drainMs
     const failures = [...(await parts.stop(drainMs, runtime.clock.monotonicMs, isDefault))]
-    await tasks.ended(Math.max(0, endMs - runtime.clock.monotonicMs()))
+    await tasks.waitForIdle(Math.max(0, endMs - runtime.clock.monotonicMs()))
     for (const error of await ports.close()) failures.push({ part: 'port', error })
     for (const { part, error } of failures) {
       observer.event('partStopFailed', { part, ...errorFields(error) })
     }
     alive.release()
-    over.abort(new ClosedError('the node was stopped'))
+    stopController.abort(new ClosedError('the node was stopped'))
     await closeRuntime()
   }
 
@@ -83,10 +83,10 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     runtime: tasks.runtime,
     observer,
     publications: published,
-    ask: (...request) => ask(node, ...request),
+    ask: (...request) => sendCommand(node, ...request),
     encryption,
-    endpoint: { listen, advertise, tls: hidden(options.tls) },
-    signal: over.signal,
+    endpoint: { listen, advertise, tls: hideTls(options.tls) },
+    signal: stopController.signal,
     port: ports.port,
     hasEngine: ports.hasEngine,
     sharedPort: ports.sharedPort,
@@ -95,12 +95,12 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     on: events.on,
     emit: events.emit,
     findPart: parts.find,
-    part(kind, name, partOptions, make) {
-      const made = parts.part(kind, name, partOptions, make)
-      if (made.role === undefined || made.role === 'tool') return made
+    part(kind, name, partOptions, create) {
+      const part = parts.part(kind, name, partOptions, create)
+      if (part.role === undefined || part.role === 'tool') return part
       reminder.begin()
       if (isStarted) alive.hold()
-      return made
+      return part
     },
     async start() {
       if (stopping !== undefined) throw new ClosedError('the node was stopped; create a new one')
@@ -118,39 +118,40 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
     },
     [Symbol.asyncDispose]: () => node.stop(),
   }
-  if (options.runtime === undefined) offerProfiles(node)
+  if (options.runtime === undefined) registerProfileCommands(node)
   observer.attach?.(node)
   return node
 }
 
 /** @param trackedRuntime the runtime whose tasks the node waits for when it stops. */
-function portsOf(
+function createPorts(
   context: DriverContext,
   options: HoldfastOptions & { readonly production: boolean },
-  counted: Runtime,
+  trackedRuntime: Runtime,
 ): { readonly ports: PortOpener; readonly encryption: HoldfastNode['encryption'] } {
   const keys = keyring(context.runtime, context.namespace, options.secrets)
-  const later = {
+  const lazyPorts = {
     engineOf: (name: Port) => ports.engineOf(name),
     port: (name: Port) => ports.port(name),
   }
-  const secured = options.secrets && nodeEncryption(keys, later, counted, context.observer)
-  const ports: PortOpener = portOpener(context, { ...options, wrap: secured?.wrap })
+  const secured =
+    options.secrets && createNodeEncryption(keys, lazyPorts, trackedRuntime, context.observer)
+  const ports: PortOpener = createPortOpener(context, { ...options, wrap: secured?.wrap })
   return { ports, encryption: secured?.encryption ?? keys }
 }
 
 /** Wraps the options in a function, so that logging the node does not print the private key. */
-function hidden(tls: HoldfastOptions['tls']): HoldfastNode['endpoint']['tls'] {
+function hideTls(tls: HoldfastOptions['tls']): HoldfastNode['endpoint']['tls'] {
   return typeof tls === 'object' ? () => tls : tls || undefined
 }
 
 /** A simulated node does not write to standard error or to diagnostics channels, which belong to the real process. */
-function observerOf({ observe, runtime }: HoldfastOptions, published: Publications): Observer {
+function createObserver({ observe, runtime }: HoldfastOptions, published: Publications): Observer {
   if (runtime !== undefined) return tellAll([...(observe ?? []), published])
   return tellAll([...(observe ?? [standardErrorEvents()]), diagnosticsChannels(), published])
 }
 
-function runtimeOf(
+function createRuntime(
   options: HoldfastOptions,
   observer: Observer,
 ): {
@@ -167,35 +168,35 @@ function runtimeOf(
 }
 
 /** Keeps a process with a consumer, a service or a schedule alive until the node stops, even while it is idle. */
-function keepAlive({ timers }: Runtime): { hold(): void; release(): void } {
+function createKeepAlive({ timers }: Runtime): { hold(): void; release(): void } {
   let timer: Timer | undefined
-  const again = (): void => {
-    timer = timers.schedule(hourMs, again)
+  const reschedule = (): void => {
+    timer = timers.schedule(hourMs, reschedule)
   }
   return {
-    hold: () => (timer === undefined ? again() : undefined),
+    hold: () => (timer === undefined ? reschedule() : undefined),
     release: () => timer?.cancel(),
   }
 }
 
 /** Warns a user who forgets `start()`, and would otherwise wait for messages that never come. */
-function remindToStart(
+function createStartReminder(
   { timers }: Runtime,
   observer: Observer,
-  parts: Parts,
+  parts: PartRegistry,
 ): { begin(): void; cancel(): void } {
   let timer: Timer | undefined
-  let over = false
+  let isCancelled = false
   const remind = (): void => {
     const { names, waiting } = parts.running()
     if (waiting > 0) observer.event('nodeNotStarted', { waiting: names.slice(0, 10) })
   }
   return {
     begin() {
-      if (!over) timer ??= timers.schedule(forgottenMs, remind, { background: true })
+      if (!isCancelled) timer ??= timers.schedule(startReminderMs, remind, { background: true })
     },
     cancel() {
-      over = true
+      isCancelled = true
       timer?.cancel()
     },
   }

@@ -17,9 +17,14 @@ interface Entry {
   readonly start: OpenOnce<void>
 }
 
-export interface Parts {
+export interface PartRegistry {
   find(kind: string, name: string): Part | undefined
-  part<Made extends Part>(kind: string, name: string, options: object, make: () => Made): Made
+  part<Instance extends Part>(
+    kind: string,
+    name: string,
+    options: object,
+    create: () => Instance,
+  ): Instance
   /** Starts every part that has not started. Parts that are created later start at once. */
   start(): Promise<void>
   /** Returns the names of the sources and workers, and how many of them have not been started. */
@@ -44,39 +49,39 @@ const roles = ['source', 'worker', 'tool'] as const
 const roleOf = ({ part }: Entry): (typeof roles)[number] => part.role ?? 'tool'
 
 /** @param onStartFailed called when a part that was created after the node started fails to start. */
-export function nodeParts(
-  startFailed: (part: string, error: unknown) => void,
+export function createPartRegistry(
+  onStartFailed: (part: string, error: unknown) => void,
   beforeStart?: (kind: string, name: string) => Promise<void> | undefined,
-): Parts {
+): PartRegistry {
   const entries = new Map<string, Entry>()
   let starting = false
   let stopped = false
 
   function add(entry: Entry, key: string): void {
     entries.set(key, entry)
-    const forget = (): void => {
+    const unregister = (): void => {
       if (entries.get(key) === entry && !stopped) entries.delete(key)
     }
-    entry.part.signal.addEventListener('abort', forget, { once: true })
+    entry.part.signal.addEventListener('abort', unregister, { once: true })
     if (!starting) return
     entry.start().catch((error: unknown) => {
       // A start that shutdown interrupts is not a failure.
-      if (!stopped) startFailed(key, error)
+      if (!stopped) onStartFailed(key, error)
     })
   }
 
   return {
     find: (kind, name) => entries.get(`${kind} "${name}"`)?.part,
-    part(kind, name, options, make) {
+    part(kind, name, options, create) {
       requireText('kind of the part', kind, 100)
       requireText(`name of the ${kind}`, name, 200)
       requireOptions(`options of the ${kind} "${name}"`, options)
-      requireFunction(`make of the ${kind} "${name}"`, make)
+      requireFunction(`make of the ${kind} "${name}"`, create)
       const key = `${kind} "${name}"`
-      const known = entries.get(key)
-      if (known !== undefined) {
-        const difference = firstDifference(known.options, options)
-        if (difference === undefined) return known.part as ReturnType<typeof make>
+      const existing = entries.get(key)
+      if (existing !== undefined) {
+        const difference = firstDifference(existing.options, options)
+        if (difference === undefined) return existing.part as ReturnType<typeof create>
         throw new InvalidArgumentError(
           `${key} is defined already, with another ${difference}; define it once and import it`,
           { details: { kind, name, difference } },
@@ -90,7 +95,7 @@ export function nodeParts(
           `${key} exceeds the limit of ${namesMax} names for one kind of feature; use a fixed name, and put values from your data in the key`,
         )
       }
-      const part = make()
+      const part = create()
       const start = openOnce(async () => {
         const before = beforeStart?.(kind, name)
         if (before === undefined) return part.start?.()
@@ -106,9 +111,9 @@ export function nodeParts(
       for (const result of results) if (result.status === 'rejected') throw result.reason
     },
     running() {
-      const own = [...entries].filter(([, entry]) => roleOf(entry) !== 'tool')
-      const waiting = own.filter(([, { start }]) => start.attempt === undefined).length
-      return { names: own.map(([key]) => key), waiting }
+      const active = [...entries].filter(([, entry]) => roleOf(entry) !== 'tool')
+      const waiting = active.filter(([, { start }]) => start.attempt === undefined).length
+      return { names: active.map(([key]) => key), waiting }
     },
     async stop(drainMs, nowMs, isDefault) {
       stopped = true
@@ -116,11 +121,11 @@ export function nodeParts(
       const failures: StopFailure[] = []
       for (const role of roles) {
         const group = [...entries].filter(([, entry]) => roleOf(entry) === role)
-        const leftMs = Math.max(0, Math.round(endMs - nowMs()))
+        const remainingMs = Math.max(0, Math.round(endMs - nowMs()))
         await Promise.all(
           group.map(async ([key, { part }]) => {
             try {
-              await part.stop(isDefault && part.hasOwnDrainMs ? {} : { drainMs: leftMs })
+              await part.stop(isDefault && part.hasOwnDrainMs ? {} : { drainMs: remainingMs })
             } catch (error) {
               failures.push({ part: key, error })
             }

@@ -16,7 +16,7 @@ import type { Driver, DriverContext, Port, PortDrivers, Stores } from '../ports/
 import { reportMisuse } from '../ports/options/misuse.ts'
 import { openOnce } from '../runtime/lifecycle/open-once.ts'
 import type { WrapStore } from './encryption/stores.ts'
-import { type NameClaims, nameClaims } from './name-claims/name-claims.ts'
+import { createNameClaims, type NameClaims } from './name-claims/name-claims.ts'
 
 export interface PortOpener {
   port<Name extends Port>(name: Name): Promise<Stores[Name]>
@@ -38,49 +38,55 @@ export interface PortOpenerOptions extends PortDrivers {
   readonly wrap: WrapStore | undefined
 }
 
-interface Opened extends Partial<Stores> {
+interface OpenStores extends Partial<Stores> {
   readonly moveMark?: string | undefined
   close(): Promise<void>
 }
 
-export function portOpener(context: DriverContext, options: PortOpenerOptions): PortOpener {
-  const opened = new Map<Driver<never>, Promise<Opened>>()
-  const ownFile = openOnce(() => defaultFile(context))
-  const claims = nameClaims(context, { driverOf: namedFor, open })
+export function createPortOpener(context: DriverContext, options: PortOpenerOptions): PortOpener {
+  const opened = new Map<Driver<never>, Promise<OpenStores>>()
+  const getDefaultDriver = openOnce(() => createDefaultDriver(context))
+  const claims = createNameClaims(context, { driverOf: configuredDriver, open })
   let closed = false
-  let leftBehind: Promise<void> | undefined
+  let defaultFileCheck: Promise<void> | undefined
   /** The name of the driver behind each opened port. */
-  const served: Partial<Record<Port, string>> = {}
+  const engines: Partial<Record<Port, string>> = {}
   const capabilities: Partial<Record<Port, unknown>> = {}
-  let withdrawals: readonly (() => void)[] | undefined
+  let disposers: readonly (() => void)[] | undefined
 
-  function namedFor(name: Port): Driver<never> | undefined {
-    const own = Object.hasOwn(options, name) ? options[name] : undefined
+  function configuredDriver(name: Port): Driver<never> | undefined {
+    const explicit = Object.hasOwn(options, name) ? options[name] : undefined
     // Jobs default to the driver of the queues.
-    const follows = name === 'jobs' && Object.hasOwn(options.queues?.offers ?? {}, name)
-    return own ?? (follows ? options.queues : options.otherwise)
+    const followsQueues = name === 'jobs' && Object.hasOwn(options.queues?.offers ?? {}, name)
+    return explicit ?? (followsQueues ? options.queues : options.otherwise)
   }
 
-  async function driverOf(name: Port): Promise<Driver<never>> {
-    const named = namedFor(name)
-    if (named !== undefined) return named
+  async function resolveDriver(name: Port): Promise<Driver<never>> {
+    const configured = configuredDriver(name)
+    if (configured !== undefined) return configured
     checkFallback(context, options, name)
-    return ownFile()
+    return getDefaultDriver()
   }
 
   /** Returns the ports that the driver is configured for. The default file serves those without a driver. */
-  function portsOf(driver: Driver<never>): readonly Port[] {
+  function portsServedBy(driver: Driver<never>): readonly Port[] {
     const offered = Object.keys(driver.offers) as Port[]
-    const named = offered.filter((name) => namedFor(name) === driver)
-    return named.length > 0 ? named : offered.filter((name) => namedFor(name) === undefined)
+    const configured = offered.filter((name) => configuredDriver(name) === driver)
+    return configured.length > 0
+      ? configured
+      : offered.filter((name) => configuredDriver(name) === undefined)
   }
 
   /** If a driver fails to open, the next call tries again. */
-  function open(driver: Driver<never>): Promise<Opened> {
-    const known = opened.get(driver)
-    if (known !== undefined) return known
-    const own = { ...context, ports: portsOf(driver), records: () => opener.port('records') }
-    const opening = (async () => driver.open(own))().catch((error: unknown) => {
+  function open(driver: Driver<never>): Promise<OpenStores> {
+    const existing = opened.get(driver)
+    if (existing !== undefined) return existing
+    const openContext = {
+      ...context,
+      ports: portsServedBy(driver),
+      records: () => opener.port('records'),
+    }
+    const opening = (async () => driver.open(openContext))().catch((error: unknown) => {
       opened.delete(driver)
       if (outcomeOf(error) !== 'unknown') throw error
       // The caller's operation has not been sent, so its outcome is `not-applied`.
@@ -100,7 +106,7 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
     if (closed) throw new ClosedError(`the node was stopped; its ${name} are closed`)
   }
 
-  async function storeOf<Name extends Port>(
+  async function openStore<Name extends Port>(
     name: Name,
     driver: Driver<never>,
   ): Promise<Stores[Name]> {
@@ -110,17 +116,17 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
         { details: { driver: driver.name, port: name } },
       )
     }
-    if (isServer(driver)) leftBehind ??= warnOfDefaultFile(context, namedFor)
+    if (isServer(driver)) defaultFileCheck ??= warnOfDefaultFile(context, configuredDriver)
     const stores = await open(driver)
     let store = stores[name] as Stores[typeof name] | undefined
     if (store !== undefined && stores.moveMark !== undefined) {
-      const { movedStore } = await import('./moved/stores.ts')
-      store = movedStore(context, stores.moveMark, name, store)
+      const { wrapMovedStore } = await import('./moved/stores.ts')
+      store = wrapMovedStore(context, stores.moveMark, name, store)
     }
-    served[name] = driver.name
+    engines[name] = driver.name
     capabilities[name] = Object(store).capabilities
-    withdrawals ??= [
-      context.observer.snapshot('engines', () => served),
+    disposers ??= [
+      context.observer.snapshot('engines', () => engines),
       context.observer.command('engines/capabilities', { access: 'view' }, () => capabilities),
     ]
     if (store !== undefined) return options.wrap?.(name, store) ?? store
@@ -129,27 +135,27 @@ export function portOpener(context: DriverContext, options: PortOpenerOptions): 
 
   const opener: PortOpener = {
     claims,
-    hasEngine: (name) => Object.hasOwn(namedFor(name)?.offers ?? {}, name),
-    engineOf: (name) => (opener.hasEngine(name) ? namedFor(name)?.name : undefined),
+    hasEngine: (name) => Object.hasOwn(configuredDriver(name)?.offers ?? {}, name),
+    engineOf: (name) => (opener.hasEngine(name) ? configuredDriver(name)?.name : undefined),
     async port(name) {
       requireOpen(name)
-      return storeOf(name, await driverOf(name))
+      return openStore(name, await resolveDriver(name))
     },
     async sharedPort(name) {
       requireOpen(name)
-      const named = namedFor(name)
+      const configured = configuredDriver(name)
       // The default file counts only if the registry is in it, which reports the fallback by itself.
-      const isShared = named !== undefined && named.name !== 'sqlite'
-      if (!isShared && named !== namedFor('registry')) return undefined
-      const driver = named ?? (await driverOf('registry'))
-      return Object.hasOwn(driver.offers, name) ? storeOf(name, driver) : undefined
+      const isShared = configured !== undefined && configured.name !== 'sqlite'
+      if (!isShared && configured !== configuredDriver('registry')) return undefined
+      const driver = configured ?? (await resolveDriver('registry'))
+      return Object.hasOwn(driver.offers, name) ? openStore(name, driver) : undefined
     },
     async close() {
       closed = true
-      for (const withdraw of withdrawals ?? []) withdraw()
+      for (const dispose of disposers ?? []) dispose()
       const claiming = claims.close()
       if (claiming) await claiming
-      if (leftBehind) await leftBehind
+      if (defaultFileCheck) await defaultFileCheck
       const results = await Promise.allSettled(
         [...opened.values()].map(async (opening) => {
           const stores = await opening.catch(() => undefined)
@@ -205,12 +211,12 @@ const isServer = (driver: Driver<never> | undefined): boolean =>
 /** Warns if the default file holds unfinished work for ports that now use a server. Never rejects. */
 async function warnOfDefaultFile(
   context: DriverContext,
-  namedFor: (name: Port) => Driver<never> | undefined,
+  configuredDriver: (name: Port) => Driver<never> | undefined,
 ): Promise<void> {
   const { runtime, namespace, observer } = context
   const path = defaultPath(namespace)
   const ports = (['jobs', 'queues', 'logs', 'records'] as const).filter((name) =>
-    isServer(namedFor(name)),
+    isServer(configuredDriver(name)),
   )
   try {
     // An unreadable working directory counts as having no file.
@@ -223,7 +229,7 @@ async function warnOfDefaultFile(
   }
 }
 
-async function defaultFile({ runtime, namespace }: DriverContext): Promise<Driver<never>> {
+async function createDefaultDriver({ runtime, namespace }: DriverContext): Promise<Driver<never>> {
   const { sqlite } = await import('../drivers/sqlite/index.ts')
   await runtime.disk.makeDirectory('.holdfast')
   return sqlite(defaultPath(namespace))

@@ -3,14 +3,14 @@
  */
 import type { HoldfastNode } from '../ports/node.ts'
 
-export function offerProfiles(node: HoldfastNode): void {
-  const withdrawals = (['cpu', 'heap'] as const).map((kind) =>
+export function registerProfileCommands(node: HoldfastNode): void {
+  const disposers = (['cpu', 'heap'] as const).map((kind) =>
     node.observer.command(`profile/${kind}`, { access: 'act' }, async (input, { signal }) => {
       const { record } = await import('../observability/profiling/v8/recorder.ts')
       return record(node, kind, input, signal)
     }),
   )
   node.signal.addEventListener('abort', () => {
-    for (const withdraw of withdrawals) withdraw()
+    for (const dispose of disposers) dispose()
   })
 }

@@ -3,13 +3,13 @@
  */
 
 /** @returns the path of the first difference, `retry.attemptsMax`, or `undefined` if they are the same. */
-export function firstDifference(one: unknown, other: unknown, path = ''): string | undefined {
-  if (Object.is(one, other)) return undefined
-  if (!isPlain(one) || !isPlain(other)) return path === '' ? 'options' : path
-  const names = new Set([...Object.keys(one), ...Object.keys(other)])
+export function firstDifference(a: unknown, b: unknown, path = ''): string | undefined {
+  if (Object.is(a, b)) return undefined
+  if (!isPlain(a) || !isPlain(b)) return path === '' ? 'options' : path
+  const names = new Set([...Object.keys(a), ...Object.keys(b)])
   for (const name of names) {
-    const inside = path === '' ? name : `${path}.${name}`
-    const difference = firstDifference(one[name], other[name], inside)
+    const childPath = path === '' ? name : `${path}.${name}`
+    const difference = firstDifference(a[name], b[name], childPath)
     if (difference !== undefined) return difference
   }
   return undefined

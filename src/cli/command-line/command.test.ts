@@ -1,6 +1,6 @@
 /** The parser with hostile input: every answer names the option, the value and the expectation, in one line. */
 import { describe, expect, it } from 'vitest'
-import { editDistance, nearest } from '../../errors/suggestion.ts'
+import { closestWord, editDistance } from '../../errors/suggestion.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { command } from './command.ts'
 import { flag, optional, required, withDefault } from './option.ts'
@@ -128,7 +128,7 @@ describe('suggestions', () => {
   })
 
   it('names the closest, or nothing', () => {
-    expect(nearest('stauts', ['start', 'status'])).toBe('status')
-    expect(nearest('frobnicate', ['start', 'status'])).toBeUndefined()
+    expect(closestWord('stauts', ['start', 'status'])).toBe('status')
+    expect(closestWord('frobnicate', ['start', 'status'])).toBeUndefined()
   })
 })

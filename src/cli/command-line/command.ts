@@ -3,7 +3,7 @@
  * mean, and what to say when they mean nothing, is decided here.
  */
 import { parseArgs } from 'node:util'
-import { nearest } from '../../errors/suggestion.ts'
+import { closestWord } from '../../errors/suggestion.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
 import type { OptionTable, OptionValues } from './option.ts'
@@ -122,7 +122,7 @@ function textOf(
 
 function unknownOption({ name, options }: Shape, given: string): InvalidArgumentError {
   const shown = given.length > 60 ? `${given.slice(0, 60)}…` : given
-  const close = nearest(given.replace(/^-+/, ''), Object.keys(options))
+  const close = closestWord(given.replace(/^-+/, ''), Object.keys(options))
   const hint = close === undefined ? `see: holdfast ${name} --help` : `did you mean --${close}?`
   return new InvalidArgumentError(`"holdfast ${name}" has no option ${shown}; ${hint}`)
 }

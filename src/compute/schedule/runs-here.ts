@@ -3,7 +3,7 @@
  */
 
 import { errorFields } from '../../errors/describe-error.ts'
-import { unlessRefusal } from '../../errors/inner-outcome.ts'
+import { throwIfRefusal } from '../../errors/inner-outcome.ts'
 import { ClosedError, isHoldfastError, outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { HeldLease, LeaseHolder } from '../../primitives/lease/lease-holder.ts'
@@ -68,7 +68,7 @@ export function runsHere(
     const due = new Date(dueMs)
     const id = idOf(dueMs)
     const call = async (given: AbortSignal): Promise<unknown> =>
-      unlessRefusal(await run({ due, id, signal: given }))
+      throwIfRefusal(await run({ due, id, signal: given }))
     try {
       const attributes = { schedule: name, id }
       await observer.span(`run ${name}`, { kind: 'consumer', attributes }, () =>

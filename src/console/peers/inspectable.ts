@@ -7,7 +7,7 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { type CommandTransport, runHere } from '../../node/ask.ts'
+import { type CommandTransport, runLocalCommand } from '../../node/ask.ts'
 import { requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
@@ -165,7 +165,7 @@ async function servePeers(
   try {
     server.serve(peerService, {
       read: () => node.publications.read(),
-      run: (request, call) => runHere(node, request, call.signal),
+      run: (request, call) => runLocalCommand(node, request, call.signal),
     })
     const instance = runtime.identity.process
     const address = advertisedAddress(advertise, server.address)

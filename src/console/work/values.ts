@@ -4,8 +4,8 @@
 import {
   type ErrorDescription,
   errorMessage,
-  reportOf,
-  textOf,
+  formatErrorReport,
+  formatErrorText,
 } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import type { WorkAttempt, WorkValue } from './contract.ts'
@@ -93,7 +93,7 @@ const hexOf = (bytes: Uint8Array): string =>
 
 /** The one line and the stack of a stored error. */
 export function failureOf(error: ErrorDescription): Pick<WorkAttempt, 'error' | 'stack'> {
-  return { error: textOf(error), stack: reportOf(error) }
+  return { error: formatErrorText(error), stack: formatErrorReport(error) }
 }
 
 const units = [

@@ -4,7 +4,7 @@
  */
 
 import { errorFields } from '../../errors/describe-error.ts'
-import { unlessRefusal } from '../../errors/inner-outcome.ts'
+import { throwIfRefusal } from '../../errors/inner-outcome.ts'
 import { DeadlineExceededError, outcomeOf } from '../../errors.ts'
 import type { FillRight } from '../../ports/data/cache-store.ts'
 import { timeoutExecutor } from '../../resilience/timeout.ts'
@@ -68,7 +68,7 @@ export function loader<Value>(
         slots.run(key, attempt.signal, () => {
           counters.changing().loads += 1
           return observer.span('cache load', { attributes: { cache: name } }, async () =>
-            unlessRefusal(await load(key, { signal: attempt.signal })),
+            throwIfRefusal(await load(key, { signal: attempt.signal })),
           )
         }),
       { signal },

@@ -3,7 +3,7 @@
  */
 
 import { describeError, errorText } from '../../errors/describe-error.ts'
-import { unlessRefusal } from '../../errors/inner-outcome.ts'
+import { throwIfRefusal } from '../../errors/inner-outcome.ts'
 import {
   ConfigurationError,
   CorruptDataError,
@@ -231,8 +231,8 @@ function applied(apply: () => unknown): unknown {
     const result = isolated(apply)
     const isPending = typeof (result as PromiseLike<unknown> | undefined)?.then === 'function'
     return isPending
-      ? Promise.resolve(result).then(unlessRefusal, rolledBack)
-      : unlessRefusal(result)
+      ? Promise.resolve(result).then(throwIfRefusal, rolledBack)
+      : throwIfRefusal(result)
   } catch (cause) {
     return rolledBack(cause)
   }

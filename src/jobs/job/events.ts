@@ -2,7 +2,7 @@
  * The listeners of a job's `on`. They get inputs and results, which is why these events do not go through the node's observer.
  */
 import { errorFields, errorMessage } from '../../errors/describe-error.ts'
-import { nearest } from '../../errors/suggestion.ts'
+import { closestWord } from '../../errors/suggestion.ts'
 import { requireFunction, requireText } from '../../ports/arguments.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import type { Claim, JobCore } from '../core/core-contract.ts'
@@ -20,7 +20,7 @@ export function jobEmitter({ subject, options: { node } }: JobCore): JobEmitter 
   const listeners = new Map<string, Set<{ readonly listener: (event: never) => unknown }>>()
 
   function reportUnknown(name: string): void {
-    const meant = aliases.get(name) ?? nearest(name, names)
+    const meant = aliases.get(name) ?? closestWord(name, names)
     const advice = meant ? `did you mean "${meant}"?` : `its events are ${names.join(', ')}`
     const message = `${subject} has no event "${name}"; ${advice}`
     reportMisuse(node, { event: 'listenerUnused', key: message, message, fields: { name } })

@@ -5,7 +5,7 @@
  * postpones the first check while its work runs, and sends the message of work that returns, whatever a check has said.
  */
 import { errorFields, errorText } from '../../errors/describe-error.ts'
-import { afterPossibleEffect, escapedError, unlessRefusal } from '../../errors/inner-outcome.ts'
+import { afterPossibleEffect, escapedError, throwIfRefusal } from '../../errors/inner-outcome.ts'
 import {
   DeadlineExceededError,
   InvalidArgumentError,
@@ -91,7 +91,7 @@ async function send(
   void postponeChecks(context, key, id, finished.signal)
   try {
     try {
-      unlessRefusal(await work({ id, signal: overdue.signal }))
+      throwIfRefusal(await work({ id, signal: overdue.signal }))
     } finally {
       timer.cancel()
       finished.abort()

@@ -2,7 +2,7 @@
  * The sender of half messages whose evidence is a commit marker, written in the user's SQL transaction.
  */
 import { errorFields } from '../../errors/describe-error.ts'
-import { afterPossibleEffect, unlessRefusal } from '../../errors/inner-outcome.ts'
+import { afterPossibleEffect, throwIfRefusal } from '../../errors/inner-outcome.ts'
 import { DeadlineExceededError, InvalidArgumentError } from '../../errors.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
@@ -124,7 +124,7 @@ export async function markerSender(
         ),
     }
     try {
-      unlessRefusal(await work(message))
+      throwIfRefusal(await work(message))
     } catch (error) {
       const outcome = await concludeUnlessOpen(half, state)
       isOver = true

@@ -13,18 +13,18 @@ export function encryptedCache(
 ): CacheStore {
   const valueMaxBytes = plainBytesMax(inner.capabilities.valueMaxBytes)
 
-  function encrypted(space: string, key: string, value: string): string {
+  function encrypt(space: string, key: string, value: string): string {
     requireEncryptable('value', value, valueMaxBytes)
     return encryption.encrypt(value, ['cache', space, key])
   }
 
-  function decrypted(space: string, key: string, answer: CacheAnswer): CacheAnswer {
-    if (answer.value === undefined) return answer
+  function decrypt(space: string, key: string, result: CacheAnswer): CacheAnswer {
+    if (result.value === undefined) return result
     try {
-      return { ...answer, value: encryption.decrypt(answer.value, ['cache', space, key]) }
+      return { ...result, value: encryption.decrypt(result.value, ['cache', space, key]) }
     } catch (error) {
       observer.event('decryptionFailed', errorFields(error))
-      return { leftMs: 0, right: answer.right }
+      return { leftMs: 0, right: result.right }
     }
   }
 
@@ -32,19 +32,19 @@ export function encryptedCache(
     capabilities: { ...inner.capabilities, valueMaxBytes },
     async read(space, key, claim) {
       const stored = await inner.read(space, key, claim)
-      const answer = decrypted(space, key, stored)
-      const isUnreadable = stored.value !== undefined && answer.value === undefined
-      if (!isUnreadable || claim === undefined || answer.right !== undefined) return answer
+      const result = decrypt(space, key, stored)
+      const isUnreadable = stored.value !== undefined && result.value === undefined
+      if (!isUnreadable || claim === undefined || result.right !== undefined) return result
       // The store grants no fill lease while the unreadable entry exists.
       await inner.drop(space, [key])
-      return decrypted(space, key, await inner.read(space, key, claim))
+      return decrypt(space, key, await inner.read(space, key, claim))
     },
-    fill: async (right, value, retainMs) =>
-      inner.fill(right, encrypted(right.space, right.key, value), retainMs),
+    fill: async (lease, value, retainMs) =>
+      inner.fill(lease, encrypt(lease.space, lease.key, value), retainMs),
     put: async (space, key, value, retainMs) =>
-      inner.put(space, key, encrypted(space, key, value), retainMs),
-    release: (right) => inner.release(right),
+      inner.put(space, key, encrypt(space, key, value), retainMs),
+    release: (lease) => inner.release(lease),
     drop: (space, keys) => inner.drop(space, keys),
-    watch: (space, changed) => inner.watch(space, changed),
+    watch: (space, onChange) => inner.watch(space, onChange),
   }
 }

@@ -26,12 +26,12 @@ const isRouting = (name: string): boolean => name !== 'holdfast-version' && isRe
 /** This many three-byte characters, once encrypted, still fit the limit of 4_096 for a reason. */
 const reasonLengthMax = 980
 
-function headersOf({ headers = {} }: LogEntry, areRouting: boolean): Record<string, string> {
+function pickHeaders({ headers = {} }: LogEntry, areRouting: boolean): Record<string, string> {
   const chosen = Object.entries(headers).filter(([name]) => isRouting(name) === areRouting)
   return Object.fromEntries(chosen)
 }
 
-function changed<Message extends LogEntry>(
+function withContent<Message extends LogEntry>(
   { headers: _, ...message }: Message,
   body: string,
   headers: Record<string, string>,
@@ -54,9 +54,9 @@ function messageCipher(
       if (body.startsWith(forged)) return { ...message, body: body.slice(forged.length) }
       if (!encryption.isOn || isEncrypted(body)) return message
       requireEncryptable('body', body, encryptedBodyBytesMax)
-      const text = `${JSON.stringify(headersOf(message, false))}\n${body}`
+      const text = `${JSON.stringify(pickHeaders(message, false))}\n${body}`
       const stored = encryption.encrypt(text, placeOf(name, message))
-      return changed(message, stored, headersOf(message, true))
+      return withContent(message, stored, pickHeaders(message, true))
     },
     decrypt<Message extends LogEntry>(name: string, message: Message): Message {
       if (inner.isExisting?.(name)) return message
@@ -64,8 +64,8 @@ function messageCipher(
         const text = encryption.decrypt(message.body, placeOf(name, message))
         if (!isEncrypted(message.body)) return message
         const end = text.indexOf('\n')
-        const headers = { ...headersOf(message, true), ...JSON.parse(text.slice(0, end)) }
-        return changed(message, text.slice(end + 1), headers)
+        const headers = { ...pickHeaders(message, true), ...JSON.parse(text.slice(0, end)) }
+        return withContent(message, text.slice(end + 1), headers)
       } catch (error) {
         observer.event('decryptionFailed', errorFields(error))
         if (outcomeOf(error) !== 'invalid') return message
@@ -84,21 +84,21 @@ export function encryptedQueues(
 ): QueueStore {
   const cipher = messageCipher(inner, encryption, observer, 'queue')
   const { capabilities, inspection, admin } = inner
-  function reasonOf(queue: string, stored: string): string {
+  function decryptReason(queue: string, stored: string): string {
     try {
       return encryption.decrypt(stored, ['reason', homeOf(queue)])
     } catch {
       return stored // engines write plain reasons of their own
     }
   }
-  const listed = (queue: string, one: ListedMessage): ListedMessage => ({
-    ...one,
-    message: cipher.decrypt(homeOf(queue), one.message),
-    ...(one.reason !== undefined && { reason: reasonOf(queue, one.reason) }),
+  const decryptListed = (queue: string, entry: ListedMessage): ListedMessage => ({
+    ...entry,
+    message: cipher.decrypt(homeOf(queue), entry.message),
+    ...(entry.reason !== undefined && { reason: decryptReason(queue, entry.reason) }),
   })
   return {
     capabilities,
-    declare: (queue, wanted) => inner.declare(queue, wanted),
+    declare: (queue, settings) => inner.declare(queue, settings),
     isExisting: (queue) => inner.isExisting?.(queue) ?? false,
     stats: (queue) => inner.stats(queue),
     cancel: (queue, id) => inner.cancel(queue, id),
@@ -111,7 +111,7 @@ export function encryptedQueues(
           let message = cipher.decrypt(home, delivery.message)
           const reason = message.headers?.[deadLetterHeaders.reason]
           if (reason !== undefined) {
-            const plain = { [deadLetterHeaders.reason]: reasonOf(queue, reason) }
+            const plain = { [deadLetterHeaders.reason]: decryptReason(queue, reason) }
             message = { ...message, headers: { ...message.headers, ...plain } }
           }
           receiver.delivered({ ...delivery, message })
@@ -119,11 +119,14 @@ export function encryptedQueues(
         lost: (receipt) => receiver.lost(receipt),
       })
       return {
-        settle(receipt, how) {
+        settle(receipt, settlement) {
           const isPlain = !encryption.isOn || inner.isExisting?.(home)
-          if (how.outcome !== 'dead' || isPlain) return inflow.settle(receipt, how)
-          const reason = encryption.encrypt(how.reason.slice(0, reasonLengthMax), ['reason', home])
-          return inflow.settle(receipt, { ...how, reason })
+          if (settlement.outcome !== 'dead' || isPlain) return inflow.settle(receipt, settlement)
+          const reason = encryption.encrypt(settlement.reason.slice(0, reasonLengthMax), [
+            'reason',
+            home,
+          ])
+          return inflow.settle(receipt, { ...settlement, reason })
         },
         ...(inflow.limit && { limit: (count: number) => inflow.limit?.(count) }),
         stop: () => inflow.stop(),
@@ -134,9 +137,10 @@ export function encryptedQueues(
         ...admin,
         async list(queue, query) {
           const page = await admin.list(queue, query)
-          return { ...page, messages: page.messages.map((one) => listed(queue, one)) }
+          return { ...page, messages: page.messages.map((entry) => decryptListed(queue, entry)) }
         },
-        find: async (queue, id) => (await admin.find(queue, id)).map((one) => listed(queue, one)),
+        find: async (queue, id) =>
+          (await admin.find(queue, id)).map((entry) => decryptListed(queue, entry)),
       },
     }),
     ...(inspection && {
@@ -145,7 +149,7 @@ export function encryptedQueues(
           (await inspection.deadLetters(queue, page)).map((letter) => ({
             ...letter,
             message: cipher.decrypt(homeOf(queue), letter.message),
-            reason: reasonOf(queue, letter.reason),
+            reason: decryptReason(queue, letter.reason),
           })),
         redrive: (queue, ids) => inspection.redrive(queue, ids),
       },
@@ -159,26 +163,26 @@ export function encryptedLogs(
   observer: Observer,
 ): LogStore {
   const cipher = messageCipher(inner, encryption, observer, 'log')
-  const decrypted = (log: string, page: LogPage): LogPage => ({
+  const decryptPage = (log: string, page: LogPage): LogPage => ({
     ...page,
     entries: page.entries.map((entry) => cipher.decrypt(log, entry)),
   })
   return {
     capabilities: inner.capabilities,
-    declare: (log, wanted) => inner.declare(log, wanted),
+    declare: (log, settings) => inner.declare(log, settings),
     isExisting: (log) => inner.isExisting?.(log) ?? false,
     at: (log, partition, time) => inner.at(log, partition, time),
     stats: (log, group) => inner.stats(log, group),
     ...(inner.advancePositions && { advancePositions: inner.advancePositions }),
     ...(inner.translate && { translate: inner.translate }),
     append: async (log, entry) => inner.append(log, cipher.encrypt(log, entry)),
-    read: async (log, ...where) => decrypted(log, await inner.read(log, ...where)),
+    read: async (log, ...where) => decryptPage(log, await inner.read(log, ...where)),
     join: (log, group, options, work) =>
-      inner.join(log, group, options, (part) =>
+      inner.join(log, group, options, (partition) =>
         work({
-          ...{ number: part.number, revoked: part.revoked, lost: part.lost },
-          read: async (page) => decrypted(log, await part.read(page)),
-          commit: (position) => part.commit(position),
+          ...{ number: partition.number, revoked: partition.revoked, lost: partition.lost },
+          read: async (page) => decryptPage(log, await partition.read(page)),
+          commit: (position) => partition.commit(position),
         }),
       ),
   }

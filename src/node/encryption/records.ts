@@ -35,9 +35,9 @@ export function encryptedRecords(
   observer: Observer,
 ): EncryptedRecords {
   const valueMaxBytes = plainBytesMax(inner.capabilities.valueMaxBytes)
-  const index = spaceIndexer(inner)
+  const index = createSpaceIndexer(inner)
 
-  function decrypted(space: string, record: StoredRecord): StoredRecord {
+  function decrypt(space: string, record: StoredRecord): StoredRecord {
     if (isNumber(record.value)) return record
     // The record may be older than the index. If indexing fails, the next read tries again.
     if (!encryption.isCurrent(record.value)) index(space).catch(() => {})
@@ -48,7 +48,7 @@ export function encryptedRecords(
     capabilities: { ...inner.capabilities, valueMaxBytes },
     async get(space, key) {
       const record = await inner.get(space, key)
-      return record && decrypted(space, record)
+      return record && decrypt(space, record)
     },
     async put(write) {
       const { space, key, value } = write
@@ -62,7 +62,7 @@ export function encryptedRecords(
       const taken = await inner.take(space, options)
       const records = taken.records.flatMap((record) => {
         try {
-          return decrypted(space, record)
+          return decrypt(space, record)
         } catch (error) {
           // The record is due again after `holdMs`, and must not block the rest of the batch.
           observer.event('decryptionFailed', errorFields(error))
@@ -74,7 +74,7 @@ export function encryptedRecords(
     list: async (space, page: TolerantPage) =>
       (await inner.list(space, page)).map((record) => {
         try {
-          return decrypted(space, record)
+          return decrypt(space, record)
         } catch (error) {
           if (page.keepsUnreadable && isEncrypted(record.value)) return record
           throw error
@@ -87,7 +87,7 @@ export function encryptedRecords(
         for await (const listed of allRecords(inner, space)) {
           let record: StoredRecord | undefined = listed
           while (record && !isNumber(record.value) && !encryption.isCurrent(record.value)) {
-            const { key, value, version } = decrypted(space, record)
+            const { key, value, version } = decrypt(space, record)
             const isWritten =
               (await store.put({ space, key, value, expected: version })) !== undefined
             if (isWritten) count += 1
@@ -123,7 +123,7 @@ export async function* recordValues(inner: RecordStore): AsyncIterable<StoredVal
   }
 }
 
-function spaceIndexer(inner: RecordStore): (space: string) => Promise<unknown> {
+function createSpaceIndexer(inner: RecordStore): (space: string) => Promise<unknown> {
   const indexed = new Map<string, Promise<unknown>>()
   async function write(space: string): Promise<void> {
     // This read rejects an invalid space name before it gets into the index.
@@ -137,8 +137,8 @@ function spaceIndexer(inner: RecordStore): (space: string) => Promise<unknown> {
     })
   }
   return (space) => {
-    const known = indexed.get(space)
-    if (known !== undefined) return known
+    const pending = indexed.get(space)
+    if (pending !== undefined) return pending
     if (indexed.size >= indexedMax) indexed.clear()
     const writing = write(space)
     indexed.set(space, writing)

@@ -11,7 +11,7 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { encryptedCache } from './cache.ts'
 import { encryptedLogs, encryptedQueues } from './messages.ts'
 import { encryptedRecords } from './records.ts'
-import { type EncryptionAccess, type NodeKeyring, notingKeyring } from './rotation/usage.ts'
+import { type EncryptionAccess, type NodeKeyring, withUsageTracking } from './rotation/usage.ts'
 
 type SomeStores = { -readonly [Name in Port]?: Stores[Name] }
 type Wrapper<Store> = (inner: Store, encryption: NodeKeyring, observer: Observer) => Store
@@ -20,8 +20,8 @@ export type WrapStore = <Name extends Port>(name: Name, store: Stores[Name]) => 
 /** docs/guides/encryption.md says what stays readable in the other ports. */
 const wrappers: { readonly [Name in Port]?: Wrapper<Stores[Name]> } = {
   records: encryptedRecords,
-  queues: notingNames('queue', encryptedQueues),
-  logs: notingNames('log', encryptedLogs),
+  queues: withNameTracking('queue', encryptedQueues),
+  logs: withNameTracking('log', encryptedLogs),
   cache: encryptedCache,
 }
 
@@ -30,7 +30,7 @@ export interface NodeEncryption {
   readonly wrap: WrapStore
 }
 
-export function nodeEncryption(
+export function createNodeEncryption(
   keys: Keyring,
   ports: Pick<EncryptionAccess, 'engineOf'> & { port(name: Port): Promise<unknown> },
   runtime: Pick<Runtime, 'tasks' | 'timers'>,
@@ -42,29 +42,34 @@ export function nodeEncryption(
     await ports.port(name)
     return raw[name] as Stores[Name]
   }
-  const encryption = notingKeyring(keys, { engineOf: ports.engineOf, rawPort }, runtime, observer)
+  const encryption = withUsageTracking(
+    keys,
+    { engineOf: ports.engineOf, rawPort },
+    runtime,
+    observer,
+  )
   return {
     encryption,
     wrap(name, store) {
       raw[name] = store
-      const made = wrapped[name] ?? wrappers[name]?.(store, encryption, observer) ?? store
-      wrapped[name] = made
-      return made
+      const result = wrapped[name] ?? wrappers[name]?.(store, encryption, observer) ?? store
+      wrapped[name] = result
+      return result
     },
   }
 }
 
 /** Records each declared name for key rotation, because a broker cannot list its queues or logs. */
-function notingNames<Store extends QueueStore | LogStore>(
+function withNameTracking<Store extends QueueStore | LogStore>(
   kind: string,
   wrapper: Wrapper<Store>,
 ): Wrapper<Store> {
   return (inner, encryption, observer) => {
     const store = wrapper(inner, encryption, observer)
     if (inner.storedValues !== undefined) return store
-    async function declare(name: string, wanted: object): Promise<unknown> {
-      const settings = await store.declare(name, wanted)
-      encryption.note(kind, name)
+    async function declare(name: string, requested: object): Promise<unknown> {
+      const settings = await store.declare(name, requested)
+      encryption.recordUsage(kind, name)
       return settings
     }
     return { ...store, declare }

@@ -15,22 +15,22 @@ import {
 } from '../../ports/transfer/move-mark.ts'
 
 /** @throws {ConfigurationError} the port was moved away, or its move is unfinished. */
-export function movedStore<Name extends Port>(
+export function wrapMovedStore<Name extends Port>(
   context: DriverContext,
   mark: string,
   name: Name,
   store: Stores[Name],
 ): Stores[Name] {
-  const own = parseMark(mark).ports[name as MovablePort]
-  if (own === undefined) return store
-  const refusal = movedError(context.namespace, name, own)
+  const portMark = parseMark(mark).ports[name as MovablePort]
+  if (portMark === undefined) return store
+  const refusal = movedError(context.namespace, name, portMark)
   if (refusal) throw refusal
   let result: Stores[Port] = store
-  if (own.additionsUntilMs !== undefined) {
-    result = withAdditions(context, result as RecordStore, own.additionsUntilMs)
+  if (portMark.additionsUntilMs !== undefined) {
+    result = withAdditions(context, result as RecordStore, portMark.additionsUntilMs)
   }
-  if (own.offset !== undefined) {
-    const offset = BigInt(own.offset)
+  if (portMark.offset !== undefined) {
+    const offset = BigInt(portMark.offset)
     if (name === 'records') result = offsetRecords(result as RecordStore, offset)
     if (name === 'leases') result = offsetLeases(result as LeaseStore, offset)
     if (name === 'registry') result = offsetRegistry(result as Registry, offset)
@@ -57,7 +57,7 @@ function withAdditions(
 }
 
 function offsetRecords(inner: RecordStore, offset: bigint): RecordStore {
-  const raised = (record: StoredRecord): StoredRecord => ({
+  const addOffset = (record: StoredRecord): StoredRecord => ({
     ...record,
     version: record.version + offset,
   })
@@ -65,7 +65,7 @@ function offsetRecords(inner: RecordStore, offset: bigint): RecordStore {
     ...inner,
     async get(space, key) {
       const record = await inner.get(space, key)
-      return record && raised(record)
+      return record && addOffset(record)
     },
     async put(write) {
       const { expected } = write
@@ -77,39 +77,39 @@ function offsetRecords(inner: RecordStore, offset: bigint): RecordStore {
     },
     async take(space, options) {
       const taken = await inner.take(space, options)
-      return { ...taken, records: taken.records.map(raised) }
+      return { ...taken, records: taken.records.map(addOffset) }
     },
-    list: async (space, page) => (await inner.list(space, page)).map(raised),
+    list: async (space, page) => (await inner.list(space, page)).map(addOffset),
   }
 }
 
 function offsetLeases(inner: LeaseStore, offset: bigint): LeaseStore {
   /** Drivers may compare leases by identity, so they get their original objects back. */
   const originals = new WeakMap<Lease, Lease>()
-  const shifted = <Held extends { readonly token?: bigint }>(held: Held, by: bigint): Held =>
+  const shiftToken = <Held extends { readonly token?: bigint }>(held: Held, by: bigint): Held =>
     held.token === undefined ? held : { ...held, token: held.token + by }
-  function raised(lease: Lease): Lease {
-    const copy = shifted(lease, offset)
+  function addOffset(lease: Lease): Lease {
+    const copy = shiftToken(lease, offset)
     originals.set(copy, lease)
     return copy
   }
-  const lowered = (lease: Lease): Lease => originals.get(lease) ?? shifted(lease, -offset)
-  const answerOf = (answer: LeaseAnswer): LeaseAnswer =>
-    answer.lease === undefined ? answer : { lease: raised(answer.lease) }
+  const removeOffset = (lease: Lease): Lease => originals.get(lease) ?? shiftToken(lease, -offset)
+  const offsetResult = (result: LeaseAnswer): LeaseAnswer =>
+    result.lease === undefined ? result : { lease: addOffset(result.lease) }
   return {
     ...inner,
-    acquire: async (request) => answerOf(await inner.acquire(request)),
-    renew: async (lease, ttlMs) => raised(await inner.renew(lowered(lease), ttlMs)),
+    acquire: async (request) => offsetResult(await inner.acquire(request)),
+    renew: async (lease, ttlMs) => addOffset(await inner.renew(removeOffset(lease), ttlMs)),
     async release(lease, next) {
-      const released = await inner.release(lowered(lease), next)
-      return released.next ? { ...released, next: answerOf(released.next) } : released
+      const released = await inner.release(removeOffset(lease), next)
+      return released.next ? { ...released, next: offsetResult(released.next) } : released
     },
-    read: async (name) => (await inner.read(name)).map((held) => shifted(held, offset)),
+    read: async (name) => (await inner.read(name)).map((held) => shiftToken(held, offset)),
   }
 }
 
 function offsetRegistry(inner: Registry, offset: bigint): Registry {
-  const raised = (entries: readonly RegistryEntry[]): readonly RegistryEntry[] =>
+  const addOffset = (entries: readonly RegistryEntry[]): readonly RegistryEntry[] =>
     entries.map((entry) => ({ ...entry, incarnation: entry.incarnation + offset }))
   return {
     ...inner,
@@ -117,11 +117,11 @@ function offsetRegistry(inner: Registry, offset: bigint): Registry {
       const session = await inner.openSession(options)
       return { ...session, incarnation: session.incarnation + offset }
     },
-    list: async (prefix) => raised(await inner.list(prefix)),
+    list: async (prefix) => addOffset(await inner.list(prefix)),
     async *watch(prefix, signal) {
-      for await (const news of inner.watch(prefix, signal)) {
-        if (news.kind === 'snapshot') yield { ...news, entries: raised(news.entries) }
-        else yield news.kind === 'changes' ? { ...news, put: raised(news.put) } : news
+      for await (const update of inner.watch(prefix, signal)) {
+        if (update.kind === 'snapshot') yield { ...update, entries: addOffset(update.entries) }
+        else yield update.kind === 'changes' ? { ...update, put: addOffset(update.put) } : update
       }
     },
   }

@@ -32,25 +32,25 @@ interface Claim {
   readonly joined: JoinedName
 }
 
-type Opened = Partial<Stores> & { close(): Promise<void> }
+type OpenStores = Partial<Stores> & { close(): Promise<void> }
 
 const claimedByFeature: readonly string[] = ['queue', 'topic', 'participant']
 
-export function nameClaims(context: DriverContext, options: NameClaimsOptions): NameClaims {
+export function createNameClaims(context: DriverContext, options: NameClaimsOptions): NameClaims {
   const { runtime, namespace, observer } = context
   const root = namespace.replace(/(?<=.)[:/].*/s, '')
   const claims = new Map<string, Promise<void>>()
   const refusals = new Map<string, Error>()
   /** An owner never changes, so it can be cached. */
   const knownOwners = new Map<string, number>()
-  const borrowed = new Map<Driver<never>, { readonly stores: Promise<Opened>; users: number }>()
+  const borrowed = new Map<Driver<never>, { readonly stores: Promise<OpenStores>; users: number }>()
   let isClosed = false
 
   /** The default file has no driver here, and belongs to one namespace. */
-  function claimOf(kind: string, name: string, own?: Driver<never>): Claim | undefined {
+  function toClaim(kind: string, name: string, explicitDriver?: Driver<never>): Claim | undefined {
     if (root === namespace && !/[:/]/.test(name)) return undefined
     const port = claimPorts.get(kind)
-    const driver = own ?? (port && options.driverOf(port))
+    const driver = explicitDriver ?? (port && options.driverOf(port))
     const joined = driver && joinedName(driver.name, namespace, kind, name)
     return driver && joined && { key: `${joined.kind}/${joined.text}`, driver, joined }
   }
@@ -70,7 +70,7 @@ export function nameClaims(context: DriverContext, options: NameClaimsOptions): 
         namespace: root,
         observer: silentObserver,
         ports: [port],
-      }) as Promise<Opened>,
+      }) as Promise<OpenStores>,
       users: 0,
     }
     borrowed.set(driver, shared)
@@ -84,7 +84,7 @@ export function nameClaims(context: DriverContext, options: NameClaimsOptions): 
   }
 
   /** @returns the other namespace that owns the name. */
-  async function rivalOf(
+  async function findOtherOwner(
     { key, driver, joined }: Claim,
     method: 'find' | 'claim',
   ): Promise<string | undefined> {
@@ -108,7 +108,7 @@ export function nameClaims(context: DriverContext, options: NameClaimsOptions): 
     }
   }
 
-  function refuse(
+  function throwCollision(
     { key, joined }: Claim,
     kind: string,
     name: string,
@@ -127,18 +127,18 @@ export function nameClaims(context: DriverContext, options: NameClaimsOptions): 
   }
 
   const claim: NameClaims['claim'] = (kind, name, driver) => {
-    const wanted = claimOf(kind, name, driver)
-    if (wanted === undefined) return undefined
+    const request = toClaim(kind, name, driver)
+    if (request === undefined) return undefined
     const claiming =
-      claims.get(wanted.key) ??
-      rivalOf(wanted, 'claim').then(
-        (rival) => (rival === undefined ? undefined : refuse(wanted, kind, name, rival)),
+      claims.get(request.key) ??
+      findOtherOwner(request, 'claim').then(
+        (owner) => (owner === undefined ? undefined : throwCollision(request, kind, name, owner)),
         (error: unknown) => {
-          claims.delete(wanted.key)
+          claims.delete(request.key)
           throw error
         },
       )
-    claims.set(wanted.key, claiming)
+    claims.set(request.key, claiming)
     return claiming
   }
 
@@ -146,7 +146,7 @@ export function nameClaims(context: DriverContext, options: NameClaimsOptions): 
     claim,
     beforeStart: (kind, name) => (claimedByFeature.includes(kind) ? undefined : claim(kind, name)),
     assert(kind, name, driver) {
-      const key = claimOf(kind, name, driver)?.key
+      const key = toClaim(kind, name, driver)?.key
       if (key === undefined) return
       if (refusals.has(key)) throw refusals.get(key)
       if (claims.has(key)) return
@@ -156,8 +156,8 @@ export function nameClaims(context: DriverContext, options: NameClaimsOptions): 
       })
     },
     async isForeign(kind, name) {
-      const wanted = claimOf(kind, name)
-      return wanted !== undefined && (await rivalOf(wanted, 'find')) !== undefined
+      const request = toClaim(kind, name)
+      return request !== undefined && (await findOtherOwner(request, 'find')) !== undefined
     },
     close() {
       isClosed = true
@@ -195,7 +195,7 @@ const claimPorts: ReadonlyMap<string, Port> = new Map([
   ['shards', 'records'],
 ])
 
-function ambiguous(kind: string, text: string, separator: RegExp): JoinedName | undefined {
+function ifAmbiguous(kind: string, text: string, separator: RegExp): JoinedName | undefined {
   const splits = Array.from(text.matchAll(separator), ({ index }) => index).filter((at) => at > 0)
   return splits.length > 1 ? { kind, text, splits } : undefined
 }
@@ -208,48 +208,52 @@ function joinedName(
   name: string,
 ): JoinedName | undefined {
   const home = kind === 'queue' || kind === 'outbox' ? homeOf(name) : name
-  if (kind !== 'queue' && kind !== 'topic') return ambiguous(kind, `${namespace}/${home}`, /\//g)
+  if (kind !== 'queue' && kind !== 'topic') return ifAmbiguous(kind, `${namespace}/${home}`, /\//g)
   if (engine === 'redis') {
     const text = `${namespace}:${kind === 'queue' ? 'queue' : 'log'}:${home}`
-    return ambiguous('key', text, /:(?=queue:|log:)/g)
+    return ifAmbiguous('key', text, /:(?=queue:|log:)/g)
   }
   if (!['postgres', 'mysql', 'mariadb'].includes(engine)) return undefined
-  return ambiguous(kind, `${namespace}:${home}`, /:/g)
+  return ifAmbiguous(kind, `${namespace}:${home}`, /:/g)
 }
 
 /**
  * Stores the owner of each ambiguous name, as the length of its namespace. Nothing here is encrypted, because the namespaces
  * may have different secrets.
  */
-interface Owners {
-  find(name: JoinedName, own: number): Promise<number | undefined>
+interface OwnerStore {
+  find(name: JoinedName, namespaceLength: number): Promise<number | undefined>
   /** @returns the owner, which is the caller if there was none. */
-  claim(name: JoinedName, own: number): Promise<number | undefined>
+  claim(name: JoinedName, namespaceLength: number): Promise<number | undefined>
 }
 
 const keyOf = ({ kind, text }: JoinedName, part: number | 'owner'): string =>
   `${kind}/${part}/${text}`
 
 /** Release 0.3 writes only a record for each user of a name, which expires after 90 days. */
-function ownersInRecords(records: RecordStore): Owners {
-  async function recorded(name: JoinedName): Promise<number | undefined> {
-    const found = await records.get(space, keyOf(name, 'owner'))
-    return found && Number(found.value)
+function ownersInRecords(records: RecordStore): OwnerStore {
+  async function readOwner(name: JoinedName): Promise<number | undefined> {
+    const record = await records.get(space, keyOf(name, 'owner'))
+    return record && Number(record.value)
   }
-  async function earlierUser(name: JoinedName, own: number): Promise<number | undefined> {
-    for (const split of new Set([own, ...name.splits]))
+  async function findEarlierUser(
+    name: JoinedName,
+    namespaceLength: number,
+  ): Promise<number | undefined> {
+    for (const split of new Set([namespaceLength, ...name.splits]))
       if (await records.get(space, keyOf(name, split))) return split
     return undefined
   }
   const create = (key: string, value: string) =>
     records.put({ space, key, expected: 'absent', value })
   return {
-    find: async (name, own) => (await recorded(name)) ?? earlierUser(name, own),
-    async claim(name, own) {
-      const known = await recorded(name)
-      if (known !== undefined) return known
-      const owner = (await earlierUser(name, own)) ?? own
-      if ((await create(keyOf(name, 'owner'), String(owner))) === undefined) return recorded(name)
+    find: async (name, namespaceLength) =>
+      (await readOwner(name)) ?? findEarlierUser(name, namespaceLength),
+    async claim(name, namespaceLength) {
+      const existing = await readOwner(name)
+      if (existing !== undefined) return existing
+      const owner = (await findEarlierUser(name, namespaceLength)) ?? namespaceLength
+      if ((await create(keyOf(name, 'owner'), String(owner))) === undefined) return readOwner(name)
       await create(keyOf(name, owner), 'true')
       return owner
     },
@@ -257,7 +261,7 @@ function ownersInRecords(records: RecordStore): Owners {
 }
 
 /** For a SQLite connection of the user's, which has no records. */
-function ownersInTable(database: DatabaseStore): Owners {
+function ownersInTable(database: DatabaseStore): OwnerStore {
   async function find(name: JoinedName): Promise<number | undefined> {
     const text = 'SELECT owner FROM holdfast_name_owner WHERE name = ?'
     try {
@@ -270,16 +274,16 @@ function ownersInTable(database: DatabaseStore): Owners {
   }
   return {
     find,
-    async claim(name, own) {
-      const known = await find(name)
-      if (known !== undefined) return known
+    async claim(name, namespaceLength) {
+      const existing = await find(name)
+      if (existing !== undefined) return existing
       if (database.migrate !== false) {
         const text =
           'CREATE TABLE IF NOT EXISTS holdfast_name_owner (name TEXT PRIMARY KEY, owner INTEGER NOT NULL)'
         await database.run({ text, values: [] })
       }
       const text = 'INSERT OR IGNORE INTO holdfast_name_owner (name, owner) VALUES (?, ?)'
-      await database.run({ text, values: [keyOf(name, 'owner'), own] })
+      await database.run({ text, values: [keyOf(name, 'owner'), namespaceLength] })
       return find(name)
     },
   }

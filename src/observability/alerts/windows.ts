@@ -3,7 +3,7 @@
  * has 60 slots, so its memory is constant and its length is right to a sixtieth.
  */
 
-import { nearest } from '../../errors/suggestion.ts'
+import { closestWord } from '../../errors/suggestion.ts'
 import {
   requireFunction,
   requireGiven,
@@ -66,7 +66,7 @@ export function eventCount(
   }
   node.on(event as keyof Events, count)
   // Applications emit events of their own, so only a name that resembles one of ours is a likely mistake.
-  const meant = Object.hasOwn(emitted, event) ? undefined : nearest(event, known)
+  const meant = Object.hasOwn(emitted, event) ? undefined : closestWord(event, known)
   if (meant !== undefined) {
     const message = `Holdfast has no event "${event}" for eventCount(); did you mean "${meant}"?`
     reportMisuse(node, { event: 'listenerUnused', key: event, message, fields: { name: event } })

@@ -2,7 +2,7 @@
  * Unknown options. JavaScript callers get no compiler error for `{ delay: 5000 }`, so every function that takes options
  * compares their names with a list that the compiler keeps complete.
  */
-import { nearest } from '../../errors/suggestion.ts'
+import { closestWord } from '../../errors/suggestion.ts'
 import { type Misuse, type MisuseContext, reportMisuse } from './misuse.ts'
 
 export interface OptionNames {
@@ -76,7 +76,7 @@ function unknownOption(subject: string, name: string, names: OptionNames): Misus
 function suggestionFor(given: string, { known, aliases }: OptionNames): string | undefined {
   if (Object.hasOwn(aliases, given)) return aliases[given]
   const words = wordsOf(given)
-  return [...known].find((name) => wordsOf(name) === words) ?? nearest(given, [...known])
+  return [...known].find((name) => wordsOf(name) === words) ?? closestWord(given, [...known])
 }
 
 /** `maxAttempts`, `max_attempts` and `attemptsMax` have the same words. Units do not count. */

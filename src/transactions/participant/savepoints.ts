@@ -3,7 +3,7 @@
  */
 
 import { isTransactionGone } from '../../errors/client-error.ts'
-import { endedByWork } from '../../errors/ended-transaction.ts'
+import { endedByWorkError } from '../../errors/ended-transaction.ts'
 import { isRefusal } from '../../errors.ts'
 import type { Savepoint, StatementRunner } from '../../primitives/join/contract.ts'
 import { openSavepoint } from '../../primitives/join/savepoint.ts'
@@ -43,7 +43,7 @@ function* close(savepoint: Savepoint, answer: unknown): Steps {
   try {
     return yield isRefusal(answer) ? savepoint.rollBack() : savepoint.release()
   } catch (error) {
-    throw isTransactionGone(error) ? endedByWork(error) : error
+    throw isTransactionGone(error) ? endedByWorkError(error) : error
   }
 }
 

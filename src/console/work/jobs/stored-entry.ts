@@ -1,7 +1,7 @@
 /**
  * What jobs and workflow runs show alike: the row of a list, facts and values.
  */
-import { errorMessage, textOf } from '../../../errors/describe-error.ts'
+import { errorMessage, formatErrorText } from '../../../errors/describe-error.ts'
 import type { JobError } from '../../../jobs/core/contract.ts'
 import { type JobValues, metaOf, versionOf } from '../../../jobs/core/values.ts'
 import { attemptOf } from '../../../jobs/core/worker/attempt-count.ts'
@@ -40,7 +40,7 @@ export function entryOf({ kind, name, values, nowMs }: Reading, job: StoredJob):
   }
   try {
     const error = finalError(values, job)
-    return { ...entry, error: error && textOf(error), ...expiryOf(job, nowMs) }
+    return { ...entry, error: error && formatErrorText(error), ...expiryOf(job, nowMs) }
   } catch (error) {
     return { ...entry, error: unreadable(error) }
   }
@@ -58,7 +58,8 @@ export async function entryWithError(reading: Reading, job: StoredJob): Promise<
     for (const stored of tail.toReversed()) {
       const read = values.readEntry(id, stored) as JobEntry | Entry
       if (read.type === 'parked') return { ...entry, error: read.reason }
-      if (read.type === 'failed' && isRetrying) return { ...entry, error: textOf(read.error) }
+      if (read.type === 'failed' && isRetrying)
+        return { ...entry, error: formatErrorText(read.error) }
     }
     return entry
   } catch (error) {

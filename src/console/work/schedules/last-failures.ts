@@ -1,7 +1,7 @@
 /**
  * Which schedules of a set are failing: those whose latest job that has ended failed, or whose run is parked.
  */
-import { textOf } from '../../../errors/describe-error.ts'
+import { formatErrorText } from '../../../errors/describe-error.ts'
 import { jobValues } from '../../../jobs/core/values.ts'
 import { failedJobIds } from '../../../jobs/schedules/failures.ts'
 import type { StoredSchedule, StoredSet } from '../../../jobs/schedules/stored-schedule.ts'
@@ -29,7 +29,7 @@ export function lastFailures(
     if (job.status === 'parked') return 'Its last run is parked.'
     try {
       const error = finalError(values, job)
-      return error && textOf(error)
+      return error && formatErrorText(error)
     } catch (error) {
       return unreadable(error)
     }

@@ -5,7 +5,7 @@
 
 import { isMysqlRollback } from '../../../errors/client-error.ts'
 import { errorMessage } from '../../../errors/describe-error.ts'
-import { endedByWork } from '../../../errors/ended-transaction.ts'
+import { endedByWorkError } from '../../../errors/ended-transaction.ts'
 import {
   CancelledError,
   type HoldfastError,
@@ -107,7 +107,7 @@ async function transact<Tx extends object, Result>(
     await release('ROLLBACK')
     // If the server cannot be reached, it rolls back when the statement ends.
     if (signal?.aborted && !isReused) interrupt?.().catch(() => {})
-    if (isGone || guard.hasEnded()) throw endedByWork(cause)
+    if (isGone || guard.hasEnded()) throw endedByWorkError(cause)
     if (isRefusal(cause)) await keepNotes()
   }
   const refusals = watchRefusals(tx)

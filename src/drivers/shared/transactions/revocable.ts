@@ -5,7 +5,7 @@
  */
 
 import { isMysqlRollback } from '../../../errors/client-error.ts'
-import { endedByWork } from '../../../errors/ended-transaction.ts'
+import { endedByWorkError } from '../../../errors/ended-transaction.ts'
 import { ClosedError } from '../../../errors.ts'
 import type { SqlDialect } from '../../../ports/transaction.ts'
 import { type CommitWatch, watchCommits } from '../../../runtime/lifecycle/commit-watch.ts'
@@ -59,7 +59,7 @@ export function revocable<Tx extends object>(connection: Tx, dialect: SqlDialect
   function query([statement, ...rest]: unknown[], member: unknown): unknown {
     let own: unknown
     try {
-      if (hasEnded()) throw endedByWork()
+      if (hasEnded()) throw endedByWorkError()
       own = rewritten(control, statement)
     } catch (error) {
       return Promise.reject(error)
@@ -96,7 +96,7 @@ export function revocable<Tx extends object>(connection: Tx, dialect: SqlDialect
       isRevoked = true
     },
     requireCommittable() {
-      if (hasEnded()) throw endedByWork()
+      if (hasEnded()) throw endedByWorkError()
       if (control.isRolledBack) throw rolledBackByWork()
     },
   }

@@ -4,7 +4,7 @@
  */
 
 import { isTransactionGone } from '../../../errors/client-error.ts'
-import { endedByWork } from '../../../errors/ended-transaction.ts'
+import { endedByWorkError } from '../../../errors/ended-transaction.ts'
 import { ClosedError, InvalidArgumentError } from '../../../errors.ts'
 import { isInTransaction, type SyncSqlite } from '../../../runtime/sqlite/sqlite.ts'
 import {
@@ -54,7 +54,7 @@ export function guardedConnection(connection: SyncSqlite): GuardedConnection {
 
   function run(call: () => unknown): unknown {
     if (lost !== undefined) throw lost
-    if (hasEnded()) throw endedByWork()
+    if (hasEnded()) throw endedByWorkError()
     try {
       return call()
     } catch (cause) {
@@ -95,12 +95,12 @@ export function guardedConnection(connection: SyncSqlite): GuardedConnection {
   return {
     tx,
     requireCommittable() {
-      if (!isSameTransaction()) throw endedByWork()
+      if (!isSameTransaction()) throw endedByWorkError()
       if (lost !== undefined) throw lost
       if (control.isRolledBack) throw rolledBackByWork()
     },
     isSameTransaction,
-    failure: (error) => (isSameTransaction() ? error : endedByWork(error)),
+    failure: (error) => (isSameTransaction() ? error : endedByWorkError(error)),
     end(isCommitted) {
       if (state !== 'open') return
       state = isCommitted ? 'committed' : 'rolled-back'

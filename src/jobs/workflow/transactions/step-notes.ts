@@ -3,7 +3,7 @@
  * so a second attempt waits for the first, and then finds its result.
  */
 
-import { endedByWork } from '../../../errors/ended-transaction.ts'
+import { endedByWorkError } from '../../../errors/ended-transaction.ts'
 import type { SqlDialect, TransactionPart } from '../../../ports/transaction.ts'
 import { textOf } from '../../../primitives/join/contract.ts'
 import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
@@ -87,7 +87,7 @@ export function* lockNote(
   const note = { closed: Number(rows[0]?.closed), result: String(rows[0]?.result) }
   // Holdfast never commits a blank note, so an older one was committed by the work of an attempt.
   if (note.closed === 0 && note.result === '' && Number(rows[0]?.at_ms) !== nowMs)
-    throw endedByWork()
+    throw endedByWorkError()
   return note
 }
 

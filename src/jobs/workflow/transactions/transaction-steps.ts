@@ -3,7 +3,7 @@
  * journal has the result, the next attempt finds it in the note and does not call the work.
  */
 import { errorFields } from '../../../errors/describe-error.ts'
-import { unlessRefusal } from '../../../errors/inner-outcome.ts'
+import { throwIfRefusal } from '../../../errors/inner-outcome.ts'
 import { LeaseLostError } from '../../../errors.ts'
 import type {
   Database,
@@ -112,7 +112,7 @@ export function transactionSteps(core: JobCore): TransactionSteps {
     }
     const answer = planOf(call).work(tx, context)
     if (statementRunner(tx).sync && catchRejection(answer, () => {})) throw notSynchronous()
-    const result = unlessRefusal(yield answer)
+    const result = throwIfRefusal(yield answer)
     const text = encodeValue(`result of step "${call.name}"`, result)
     const committed = { ...note, result: encryption.encrypt(text, placeOf(key)) }
     yield join(tx, () => changeNote(key, committed), schema)

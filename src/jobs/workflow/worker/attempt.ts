@@ -3,7 +3,7 @@
  * stopped, so an attempt that has timed out may go on, and its outcome is unknown.
  */
 import { errorFields, errorMessage } from '../../../errors/describe-error.ts'
-import { innerOutcomeOf, unlessRefusal } from '../../../errors/inner-outcome.ts'
+import { innerOutcomeOf, throwIfRefusal } from '../../../errors/inner-outcome.ts'
 import { retryAfterMsOf } from '../../../errors/retry-after.ts'
 import {
   DeadlineExceededError,
@@ -167,7 +167,7 @@ export class Attempt {
     let failure: { readonly thrown: unknown } | undefined
     this.note('started')
     try {
-      result = unlessRefusal(await this.#withinTimeout(this.#work()))
+      result = throwIfRefusal(await this.#withinTimeout(this.#work()))
     } catch (thrown) {
       failure = { thrown }
     }
@@ -213,7 +213,7 @@ export class Attempt {
       if (committed === undefined) return
       result = committed.result
     }
-    unlessRefusal(await call.plan.compensate?.(result, this.#stepContext))
+    throwIfRefusal(await call.plan.compensate?.(result, this.#stepContext))
   }
 
   #closeTransaction(attempt: number): Promise<{ readonly result: unknown } | undefined> {

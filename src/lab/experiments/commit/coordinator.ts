@@ -3,7 +3,7 @@
  * Every call of the log or of a database is a message.
  */
 import { UnavailableError } from '../../../errors.ts'
-import { nodeParts } from '../../../node/parts.ts'
+import { createPartRegistry } from '../../../node/parts.ts'
 import { type Observer, silentObserver } from '../../../observability/observer.ts'
 import type { BranchDatabase } from '../../../ports/database-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -25,7 +25,7 @@ export class CoordinatorMember extends VirtualProcess implements Member<CommitVi
 
   constructor(context: MemberContext<unknown>, define: Define) {
     super(context)
-    const parts = nodeParts(() => {})
+    const parts = createPartRegistry(() => {})
     const records = remoteRecords(this)
     // `holdfast()` needs Node. These are all the members of a node that the coordinator uses.
     const node = {

@@ -5,7 +5,7 @@ import { outcomeOf } from '../../../errors.ts'
 import { type Keyring, keyIdOf } from '../../../primitives/encryption/keyring.ts'
 
 /** @returns `undefined` if its secret is missing or it is damaged. The report then counts it as remaining. */
-export function decrypted(
+export function tryDecrypt(
   keys: Keyring,
   stored: string,
   place: readonly string[],

@@ -13,14 +13,14 @@ export function featureColumns(
   namespace: string,
 ): Readonly<Record<string, readonly ValueColumn[]>> {
   /** For a table whose first name is `NAMESPACE/NAME`. */
-  const within =
+  const inNamespace =
     (place: (path: string, name: string, ...rest: string[]) => readonly string[]) =>
     (path: string, ...rest: string[]) => {
       const name = behind(`${namespace}/`, path)
       return name === undefined ? undefined : place(path, name, ...rest)
     }
-  const byPath = (kind: string) => within((path, _, ...rest) => [kind, path, ...rest])
-  const byName = (kind: string) => within((_, name, ...rest) => [kind, name, ...rest])
+  const byPath = (kind: string) => inNamespace((path, _, ...rest) => [kind, path, ...rest])
+  const byName = (kind: string) => inNamespace((_, name, ...rest) => [kind, name, ...rest])
   const answerPlace: ValueColumn['placeOf'] = (id, request) =>
     isAnswerKey(behind(`${namespace}/`, id) ?? '') ? ['answer', id, request] : undefined
   const column = (
@@ -28,10 +28,10 @@ export function featureColumns(
     name: string,
     keys: string[],
     placeOf: ValueColumn['placeOf'],
-    more: string[] = [],
+    extraNames: string[] = [],
   ): ValueColumn => ({
     ...{ table, column: name, keys, placeOf },
-    names: [...keys, ...more].map((one) => `t.${one}`),
+    names: [...keys, ...extraNames].map((key) => `t.${key}`),
   })
   const outbox = { table: 'holdfast_outbox', keys: ['outbox', 'seq'] }
   const withoutDead = (path: string): string => path.slice(0, -'.dead'.length)
@@ -63,7 +63,7 @@ export function featureColumns(
           't.target',
           't.id',
         ],
-        placeOf: within((_, name, state, ...rest) => [
+        placeOf: inNamespace((_, name, state, ...rest) => [
           'outbox',
           state ? withoutDead(name) : name,
           ...rest,
@@ -73,7 +73,7 @@ export function featureColumns(
         ...outbox,
         column: 'reason',
         names: ['t.outbox'],
-        placeOf: within((path) => ['reason', withoutDead(path)]),
+        placeOf: inNamespace((path) => ['reason', withoutDead(path)]),
       },
     ],
   }

@@ -21,11 +21,11 @@ const byPath: Readonly<Record<string, string>> = {
   'workflow-step': 'transactional workflow',
 }
 
-export function foreignValueTest(
+export function createForeignValueCheck(
   node: HoldfastNode,
 ): (value: StoredValue) => Promise<boolean> | undefined {
   const prefix = `${node.namespace}/`
-  const known = new Map<string, Promise<boolean> | undefined>()
+  const cache = new Map<string, Promise<boolean> | undefined>()
   return ({ place: [kind = '', text = ''] }) => {
     const isPath = Object.hasOwn(byPath, kind) && text.startsWith(prefix)
     const [feature, name] = isPath
@@ -33,7 +33,7 @@ export function foreignValueTest(
       : [byName[kind], text]
     if (feature === undefined) return undefined
     const key = `${feature}/${name}`
-    if (!known.has(key)) known.set(key, node.nameClaims?.isForeign(feature, name))
-    return known.get(key)
+    if (!cache.has(key)) cache.set(key, node.nameClaims?.isForeign(feature, name))
+    return cache.get(key)
   }
 }

@@ -2,7 +2,7 @@
  * Every kind of value that Holdfast encrypts, by the first part of its place, and what a key rotation does with it. A test
  * fails if a file encrypts and is not listed here, or if the encryption guide lacks a kind.
  */
-export interface Kind {
+export interface ValueKind {
   readonly about: string
   /** The files below `src` that encrypt it. */
   readonly writers: readonly string[]
@@ -21,18 +21,18 @@ const raft = {
   rotation: 'local',
   until: 'every member has replaced its older log entries and snapshots',
 } as const
-const copies = {
+const replicas = {
   writers: ['data/keyspace/copy-file.ts'],
   rotation: 'local',
   until: 'every member has started with the new secret first',
 } as const
-const rewritten = (about: string, ...writers: string[]): Kind => ({
+const rewritten = (about: string, ...writers: string[]): ValueKind => ({
   about,
   writers,
   rotation: 'rewritten',
 })
 
-export const kinds: Readonly<Record<string, Kind>> = {
+export const kinds: Readonly<Record<string, ValueKind>> = {
   record: rewritten('records', 'node/encryption/records.ts'),
   queue: {
     ...rewritten('messages and dead letters of queues', ...messages),
@@ -74,8 +74,8 @@ export const kinds: Readonly<Record<string, Kind>> = {
   },
   consensus: { about: 'consensus logs', ...raft },
   'state-machine': { about: 'state machines', ...raft },
-  keyspace: { about: 'keyspaces', ...copies },
-  sessions: { about: 'replicated sessions', ...copies },
+  keyspace: { about: 'keyspaces', ...replicas },
+  sessions: { about: 'replicated sessions', ...replicas },
   shuffle: {
     about: 'intermediate data of MapReduce',
     writers: ['compute/map-reduce/block-store.ts'],
@@ -94,5 +94,5 @@ export const kinds: Readonly<Record<string, Kind>> = {
   },
 }
 
-export const kindOf = (name: string): Kind | undefined =>
+export const kindOf = (name: string): ValueKind | undefined =>
   Object.hasOwn(kinds, name) ? kinds[name] : undefined

@@ -5,7 +5,7 @@
 import { inputPlace } from '../../../drivers/shared/stored-values/job-places.ts'
 import type { StoredValue } from '../../../ports/data/stored-values.ts'
 import type { NewJob } from '../../../ports/jobs/job-store.ts'
-import { decrypted } from './decrypted.ts'
+import { tryDecrypt } from './decrypted.ts'
 import type { NodeKeyring } from './usage.ts'
 
 /** As `src/jobs/core/outbox/inlet.ts` stores them. */
@@ -18,7 +18,7 @@ interface Message {
 export function withJobInput(keys: NodeKeyring, value: StoredValue): readonly StoredValue[] {
   const { place, stored = '' } = value
   if (place[0] !== 'outbox' || place[1] !== outboxName) return [value]
-  const message = parsed(decrypted(keys, stored, place))
+  const message = parseMessage(tryDecrypt(keys, stored, place))
   if (message === undefined) return [value]
   const { name, job } = message.payload
   const input = { place: inputPlace(name, job.id, job.meta), stored: job.input }
@@ -26,18 +26,18 @@ export function withJobInput(keys: NodeKeyring, value: StoredValue): readonly St
 
   /** One write rotates both, because the second of two would find the row changed. */
   async function rewriteBoth(): Promise<unknown> {
-    const plain = decrypted(keys, input.stored, input.place)
+    const plain = tryDecrypt(keys, input.stored, input.place)
     const rotated = plain === undefined ? input.stored : keys.encrypt(plain, input.place)
     const payload = { ...message?.payload, job: { ...job, input: rotated } }
     return value.replace?.(keys.encrypt(JSON.stringify({ ...message, payload }), place))
   }
 
   const replace = (): Promise<unknown> => (written ??= rewriteBoth())
-  return [value, input].map((one) => ({ ...one, replace }))
+  return [value, input].map((entry) => ({ ...entry, replace }))
 }
 
 /** @returns `undefined` for a row that Holdfast has not written. The relay parks it. */
-function parsed(text: string | undefined): Message | undefined {
+function parseMessage(text: string | undefined): Message | undefined {
   try {
     const message: Message = JSON.parse(text ?? '')
     return typeof message.payload.job.input === 'string' ? message : undefined

@@ -8,9 +8,9 @@ import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { keyIdOf, unencrypted } from '../../../primitives/encryption/keyring.ts'
 import type { ReencryptOptions, RotatedKind, RotationReport } from './contract.ts'
-import { decrypted } from './decrypted.ts'
+import { tryDecrypt } from './decrypted.ts'
 import { kindOf } from './kinds.ts'
-import { allValues, type Scan, type Unchecked } from './sources.ts'
+import { allValues, type Scan, type UncheckedKind } from './sources.ts'
 import type { NodeKeyring } from './usage.ts'
 
 /** Writes in flight. Each is one statement, and a pool has few connections. */
@@ -32,21 +32,21 @@ export async function rotate(
       options,
     )
   } finally {
-    await Promise.all(opened.map((one) => one.close()))
+    await Promise.all(opened.map((stores) => stores.close()))
   }
 }
 
 async function rotateIn(
-  where: Pick<Scan, 'node' | 'keys' | 'databases'>,
+  scan: Pick<Scan, 'node' | 'keys' | 'databases'>,
   { check, ignore = [], signal }: ReencryptOptions,
 ): Promise<RotationReport> {
-  const { keys } = where
+  const { keys } = scan
   const current = keys.isOn ? `${encryptedPrefix}${keys.keyIds[0]}` : undefined
   const tallies = new Map<string, { checked: number; rewritten: number; remaining: number }>()
-  const unchecked = new Map<string, Unchecked>()
+  const unchecked = new Map<string, UncheckedKind>()
   const byKey = new Map(keys.keyIds.slice(1).map((keyId) => [keyId, 0]))
 
-  function tallyOf({ place: [kind = ''] }: StoredValue) {
+  function getTally({ place: [kind = ''] }: StoredValue) {
     if (signal?.aborted)
       throw new CancelledError('reencrypt() was aborted', { cause: signal.reason })
     const tally = tallies.get(kind) ?? { checked: 0, rewritten: 0, remaining: 0 }
@@ -57,8 +57,8 @@ async function rotateIn(
   if (!check) {
     const writes: (() => Promise<unknown>)[] = []
     const flush = () => Promise.all(writes.splice(0).map((write) => write()))
-    for await (const value of allValues({ ...where, current, unchecked() {} })) {
-      const tally = tallyOf(value)
+    for await (const value of allValues({ ...scan, current, unchecked() {} })) {
+      const tally = getTally(value)
       const write = async () => {
         if (await rewrite(keys, value)) tally.rewritten += 1
       }
@@ -67,11 +67,11 @@ async function rotateIn(
     await flush()
   }
 
-  const noteUnchecked: Scan['unchecked'] = (kind, reason) => {
+  const recordUnchecked: Scan['unchecked'] = (kind, reason) => {
     if (!ignore.includes(kind)) unchecked.set(`${kind} ${reason}`, { kind, reason })
   }
-  for await (const value of allValues({ ...where, current, unchecked: noteUnchecked })) {
-    const tally = tallyOf(value)
+  for await (const value of allValues({ ...scan, current, unchecked: recordUnchecked })) {
+    const tally = getTally(value)
     tally.checked += 1
     if (!isOutdated(keys, value)) continue
     const keyId = keyIdOf(value.stored ?? '')
@@ -79,18 +79,18 @@ async function rotateIn(
     byKey.set(keyId, (byKey.get(keyId) ?? 0) + 1)
   }
 
-  const found = [...tallies].map(([kind, tally]): RotatedKind => {
+  const rotatedKinds = [...tallies].map(([kind, tally]): RotatedKind => {
     const { about = kind, until } = kindOf(kind) ?? {}
     return { kind, about, ...tally, ...(tally.remaining > 0 && until !== undefined && { until }) }
   })
-  const isNeeded = found.some(({ remaining }) => remaining > 0)
+  const isNeeded = rotatedKinds.some(({ remaining }) => remaining > 0)
   return {
     oldSecrets: isNeeded ? 'needed' : unchecked.size > 0 ? 'unknown' : 'unused',
     secrets: [...byKey].map(([keyId, values]) => {
       const index = keys.keyIds.indexOf(keyId)
       return { keyId, values, ...(index >= 0 && { index }) }
     }),
-    kinds: found,
+    kinds: rotatedKinds,
     unchecked: [...unchecked.values()],
   }
 }
@@ -123,10 +123,10 @@ async function rewrite(
   if (replace === undefined || kindOf(kind)?.rotation !== 'rewritten') return false
   // An encrypted body includes the headers, which a plain message stores separately. A plain branch row may belong to another
   // namespace.
-  const isAtPlain = keyIdOf(stored) === unencrypted || !keys.isOn
-  if (isAtPlain && (kind === 'queue' || kind === 'log' || (kind === 'branch' && keys.isOn)))
+  const involvesPlaintext = keyIdOf(stored) === unencrypted || !keys.isOn
+  if (involvesPlaintext && (kind === 'queue' || kind === 'log' || (kind === 'branch' && keys.isOn)))
     return false
-  const plain = decrypted(keys, stored, place)
+  const plain = tryDecrypt(keys, stored, place)
   if (plain === undefined) return false
   await replace(keys.encrypt(plain, place))
   return true

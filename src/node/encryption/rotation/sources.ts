@@ -13,12 +13,12 @@ import type { QueueStore } from '../../../ports/queue-store.ts'
 import { isMissingTable } from '../../../primitives/join/join.ts'
 import { allRecords, recordValues } from '../records.ts'
 import { featureColumns } from './feature-columns.ts'
-import { foreignValueTest } from './foreign-values.ts'
+import { createForeignValueCheck } from './foreign-values.ts'
 import { kindOf } from './kinds.ts'
 import { withJobInput } from './relayed-jobs.ts'
-import { type NodeKeyring, portOfKind, type Use, usageSpace, useOf } from './usage.ts'
+import { type NodeKeyring, parseUsageKey, portOfKind, type Usage, usageSpace } from './usage.ts'
 
-export interface Unchecked {
+export interface UncheckedKind {
   readonly kind: string
   readonly reason: string
 }
@@ -33,9 +33,9 @@ export interface Scan {
 }
 
 export async function* allValues(scan: Scan): AsyncIterable<StoredValue> {
-  const uses: Use[] = []
+  const uses: Usage[] = []
   let isEmpty = true
-  const isForeign = foreignValueTest(scan.node)
+  const isForeign = createForeignValueCheck(scan.node)
   for await (const value of storedValues(scan, uses)) {
     if (await isForeign(value)) continue
     // Branch rows may belong to another namespace.
@@ -50,30 +50,37 @@ export async function* allValues(scan: Scan): AsyncIterable<StoredValue> {
 }
 
 /** @param uses receives the usage records of the namespace. */
-async function* storedValues(scan: Scan, uses: Use[]): AsyncIterable<StoredValue> {
+async function* storedValues(scan: Scan, uses: Usage[]): AsyncIterable<StoredValue> {
   const { node, keys, current } = scan
-  async function store<Name extends Port>(port: Name): Promise<Stores[Name] | undefined> {
+  async function openStore<Name extends Port>(port: Name): Promise<Stores[Name] | undefined> {
     // If records have an engine, any default file belongs to another process.
-    const isThere =
+    const isAvailable =
       node.hasEngine(port) ||
       (!node.hasEngine('records') && (await node.sharedPort?.(port)) !== undefined)
-    return isThere ? keys.rawPort(port) : undefined
+    return isAvailable ? keys.rawPort(port) : undefined
   }
-  const records = await store('records')
+  const records = await openStore('records')
   if (records) {
-    for await (const { key } of allRecords(records, usageSpace)) uses.push(useOf(key))
+    for await (const { key } of allRecords(records, usageSpace)) uses.push(parseUsageKey(key))
     yield* recordValues(records)
   } else scan.unchecked('record', 'no engine for records was given')
 
   // Outboxes come before their destinations, so that a job that is relayed during the scan is met again.
-  const own = await store('database')
-  const found = yield* tableValues(scan, [...(own ? [own] : []), ...scan.databases])
+  const nodeDatabase = await openStore('database')
+  const tableKinds = yield* tableValues(scan, [
+    ...(nodeDatabase ? [nodeDatabase] : []),
+    ...scan.databases,
+  ])
 
   const namesOf = (kind: string) =>
     uses.flatMap((use) =>
-      use.kind === kind && use.name !== '' && !isElsewhere(keys, use) ? use.name : [],
+      use.kind === kind && use.name !== '' && !isOnOtherEngine(keys, use) ? use.name : [],
     )
-  const [queues, logs, jobs] = [await store('queues'), await store('logs'), await store('jobs')]
+  const [queues, logs, jobs] = [
+    await openStore('queues'),
+    await openStore('logs'),
+    await openStore('jobs'),
+  ]
   if (queues) yield* queues.storedValues?.(current) ?? queuedValues(scan, queues, namesOf('queue'))
   if (logs) yield* logs.storedValues?.(current) ?? loggedValues(logs, namesOf('log'))
   if (jobs && (await jobs.names()).length > 0) {
@@ -88,12 +95,12 @@ async function* storedValues(scan: Scan, uses: Use[]): AsyncIterable<StoredValue
     )
   }
   for (const use of uses) {
-    const reason = whyUnchecked(scan, use, found)
+    const reason = whyUnchecked(scan, use, tableKinds)
     if (reason !== undefined) scan.unchecked(use.kind, reason)
   }
 }
 
-function isElsewhere(keys: NodeKeyring, { kind, engine }: Use): boolean {
+function isOnOtherEngine(keys: NodeKeyring, { kind, engine }: Usage): boolean {
   const port = portOfKind.get(kind)
   return port !== undefined && familyOf(engine) !== familyOf(keys.engineOf(port))
 }
@@ -104,19 +111,19 @@ const familyOf = (engine: string | undefined) => (engine === 'mariadb' ? 'mysql'
 /** @param tableKinds maps each kind whose table exists to whether it has values. */
 function whyUnchecked(
   { node, keys }: Scan,
-  use: Use,
-  found: ReadonlyMap<string, boolean>,
+  use: Usage,
+  tableKinds: ReadonlyMap<string, boolean>,
 ): string | undefined {
   const kind = kindOf(use.kind)
   if (kind === undefined) return 'a feature outside Holdfast stores them'
   if (kind.rotation === 'local')
     return `they are in the files of other processes, and need the old secret until ${kind.until}`
-  if (isElsewhere(keys, use))
+  if (isOnOtherEngine(keys, use))
     return `they were stored on ${use.engine || 'the default file'}, which was not given`
   if (!Object.hasOwn(featureColumns(node.namespace), use.kind)) return undefined
   // These are never deleted, so an empty table is that of another database.
   const isPermanent = use.kind === 'event' || use.kind === 'audit'
-  const isFound = isPermanent ? found.get(use.kind) : found.has(use.kind)
+  const isFound = isPermanent ? tableKinds.get(use.kind) : tableKinds.has(use.kind)
   return isFound ? undefined : 'they are in a database that was not given'
 }
 
@@ -124,7 +131,7 @@ async function* tableValues(
   { node, keys, current }: Scan,
   databases: readonly DatabaseStore[],
 ): AsyncGenerator<StoredValue, ReadonlyMap<string, boolean>> {
-  const found = new Map<string, boolean>()
+  const tableKinds = new Map<string, boolean>()
   for (const database of databases) {
     for (const [kind, columns] of Object.entries(featureColumns(node.namespace))) {
       // Aggregates do not run there, and their column `key` is a reserved word.
@@ -133,16 +140,16 @@ async function* tableValues(
         // An outbox message under the current secret may hold a job input under an older one.
         const values = columnValues(database, columns)(kind === 'outbox' ? undefined : current)
         for await (const value of values) {
-          found.set(kind, true)
+          tableKinds.set(kind, true)
           yield* withJobInput(keys, value)
         }
-        found.set(kind, found.get(kind) ?? false)
+        tableKinds.set(kind, tableKinds.get(kind) ?? false)
       } catch (error) {
         if (!isMissingTable(errorMessage(error))) throw error
       }
     }
   }
-  return found
+  return tableKinds
 }
 
 /** In the order in which messages move, so that one that advances during the scan is met again. */
@@ -151,10 +158,10 @@ const states = ['blocked', 'delayed', 'ready', 'in-flight', 'dead'] as const
 async function* queuedValues(
   scan: Scan,
   queues: QueueStore,
-  noted: readonly string[],
+  recordedNames: readonly string[],
 ): ReturnType<StoredValues> {
   const { admin } = queues
-  for (const queue of new Set([...noted, ...((await admin?.names()) ?? [])])) {
+  for (const queue of new Set([...recordedNames, ...((await admin?.names()) ?? [])])) {
     if (admin === undefined) {
       await queues.declare(queue, {})
       const { ready, delayed, inFlight, blocked, dead } = await queues.stats(queue)

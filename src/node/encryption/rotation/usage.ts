@@ -9,7 +9,7 @@ import type { Port, Stores } from '../../../ports/driver.ts'
 import type { Keyring } from '../../../primitives/encryption/keyring.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 
-export interface Use {
+export interface Usage {
   readonly kind: string
   /** The name of the driver, for kinds that a port stores. */
   readonly engine: string
@@ -25,7 +25,7 @@ export interface EncryptionAccess {
 }
 
 export interface NodeKeyring extends Keyring, EncryptionAccess {
-  note(kind: string, name?: string): void
+  recordUsage(kind: string, name?: string): void
 }
 
 export const usageSpace = 'encrypted-uses'
@@ -35,32 +35,32 @@ export const portOfKind: ReadonlyMap<string, Port> = new Map([
   ['job', 'jobs'],
 ])
 
-export function useOf(key: string): Use {
+export function parseUsageKey(key: string): Usage {
   const [kind = '', engine = '', ...name] = key.split('\n')
   return { kind, engine, name: name.join('\n') }
 }
 
 /** A rotation finds these kinds without a usage record, or can ignore them. */
-const unnoted = ['record', 'reason', 'cache', 'peer']
+const untrackedKinds = ['record', 'reason', 'cache', 'peer']
 /** At this size the cache is cleared, and usage is recorded again. */
-const notedMax = 10_000
+const recordedMax = 10_000
 const retryMs = 60_000
 
-export function notingKeyring(
+export function withUsageTracking(
   keys: Keyring,
   access: EncryptionAccess,
   { tasks, timers }: Pick<Runtime, 'tasks' | 'timers'>,
   observer: Observer,
 ): NodeKeyring {
-  const noted = new Set<string>()
+  const recorded = new Set<string>()
 
-  function note(kind = '', name?: string): void {
+  function recordUsage(kind = '', name?: string): void {
     const id = name === undefined ? kind : `${kind}\n${name}`
-    if (noted.has(id)) return
-    if (noted.size >= notedMax) noted.clear()
-    noted.add(id)
+    if (recorded.has(id)) return
+    if (recorded.size >= recordedMax) recorded.clear()
+    recorded.add(id)
     // A usage record alone must not create the default file.
-    if (access.engineOf('records') === undefined || unnoted.includes(kind)) return
+    if (access.engineOf('records') === undefined || untrackedKinds.includes(kind)) return
     const port = portOfKind.get(kind)
     const key = [kind.slice(0, 100), (port && access.engineOf(port)) ?? '', name ?? ''].join('\n')
     tasks.spawn('encryption-use', async () => {
@@ -79,19 +79,19 @@ export function notingKeyring(
           task: `noting the encryption of "${kind}"`,
           ...errorFields(error),
         })
-        timers.schedule(retryMs, () => noted.delete(id), { background: true })
+        timers.schedule(retryMs, () => recorded.delete(id), { background: true })
       }
     })
   }
 
   return {
-    ...{ ...keys, ...access, note },
+    ...{ ...keys, ...access, recordUsage },
     encrypt(text, place) {
-      note(place[0])
+      recordUsage(place[0])
       return keys.encrypt(text, place)
     },
     decrypt(stored, place) {
-      note(place[0])
+      recordUsage(place[0])
       return keys.decrypt(stored, place)
     },
   }

@@ -5,7 +5,7 @@
 
 import { hasErrorCode, isMysqlRollback, isTransactionGone } from '../../../errors/client-error.ts'
 import { errorMessage } from '../../../errors/describe-error.ts'
-import { endedByWork, isEndedByWork } from '../../../errors/ended-transaction.ts'
+import { endedByWorkError, isEndedByWork } from '../../../errors/ended-transaction.ts'
 import {
   CancelledError,
   CapabilityMissingError,
@@ -162,12 +162,12 @@ async function transact<Result>(
       throw new UnavailableError(`the transaction did not begin: ${errorMessage(cause)}`, { cause })
     }
     // Knex resolves as soon as the work calls `trx.commit()`.
-    if (progress.phase === 'work') throw endedByWork()
+    if (progress.phase === 'work') throw endedByWorkError()
   }
   await unlessAborted(signal, running, () => {
     if (progress.phase === 'commit')
       return new OutcomeUnknownError('aborted during its commit, which may have happened')
-    return progress.commits?.hasEnded() ? endedByWork(signal?.reason) : cancelled(signal)
+    return progress.commits?.hasEnded() ? endedByWorkError(signal?.reason) : cancelled(signal)
   })
   const { end = { error: cancelled(signal) }, notes } = progress
   if (notes.length > 0) {
@@ -205,7 +205,7 @@ async function inside<Result>(
         await runner.unitOfWork?.flush()
         checked = check()
         await checked
-        if (progress.commits?.hasEnded()) throw endedByWork()
+        if (progress.commits?.hasEnded()) throw endedByWorkError()
         if (signal?.aborted) throw cancelled(signal)
         progress.phase = 'commit'
         return
@@ -217,7 +217,7 @@ async function inside<Result>(
     // After an abort, the check would wait for the running statement.
     const canAsk = !signal?.aborted && !isMysqlRollback(failure)
     const isGone = canAsk && (await (checked ?? check()).then(() => false, isEndedByWork))
-    if (isGone || progress.commits?.hasEnded()) progress.end = { error: endedByWork(failure) }
+    if (isGone || progress.commits?.hasEnded()) progress.end = { error: endedByWorkError(failure) }
     else if (isRefusal(failure)) {
       await refusals.claim(tx)
       progress.notes = refusals.notes
@@ -245,7 +245,7 @@ async function beginChecks(
         { cause },
       )
     }
-    if (isTransactionGone(cause)) throw endedByWork(cause)
+    if (isTransactionGone(cause)) throw endedByWorkError(cause)
     throw new UnavailableError(`nothing was committed: ${errorMessage(cause)}`, { cause })
   }
   if (dialect === 'postgres') {

@@ -5,7 +5,7 @@
 
 import { isApplicationError } from '../../../errors/application-errors.ts'
 import { errorFields } from '../../../errors/describe-error.ts'
-import { escapedError, unlessRefusal } from '../../../errors/inner-outcome.ts'
+import { escapedError, throwIfRefusal } from '../../../errors/inner-outcome.ts'
 import { CancelledError, isRefusal, OutcomeUnknownError } from '../../../errors.ts'
 import type { Observer } from '../../../observability/observer.ts'
 import { rpcAttributes } from '../../../observability/tracing/conventions.ts'
@@ -123,7 +123,7 @@ async function intercepted(
   try {
     return await intercept<RpcCall>(target.interceptors, whole, async (last) => {
       try {
-        return unlessRefusal(await handle(context, call, target, last.input, last))
+        return throwIfRefusal(await handle(context, call, target, last.input, last))
       } catch (error) {
         innermostError = error
         throw error
@@ -164,7 +164,7 @@ function handle(
     fingerprintOf(request.route, call.payload),
     async () =>
       codec
-        .encode(unlessRefusal(await runHandler(call, target, input, view)), target.outputDamaged)
+        .encode(throwIfRefusal(await runHandler(call, target, input, view)), target.outputDamaged)
         .slice(),
   )
   call.begun = true
