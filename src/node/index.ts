@@ -1,9 +1,9 @@
 export type { Tls } from '../runtime/tls/credentials.ts'
+export { reencrypt } from './encryption/rotation/reencrypt.ts'
 export type {
   ReencryptOptions,
   RotatedKind,
   RotationReport,
-} from './encryption/rotation/contract.ts'
-export { reencrypt } from './encryption/rotation/reencrypt.ts'
+} from './encryption/rotation/types.ts'
 export { holdfast } from './holdfast.ts'
 export type { HoldfastOptions } from './options.ts'

@@ -7,7 +7,7 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { type CommandTransport, runLocalCommand } from '../../node/ask.ts'
+import { type CommandTransport, runLocalCommand } from '../../node/commands.ts'
 import { requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'

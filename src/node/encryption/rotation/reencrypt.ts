@@ -11,7 +11,7 @@ import {
 } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
-import type { ReencryptOptions, RotationReport } from './contract.ts'
+import type { ReencryptOptions, RotationReport } from './types.ts'
 import type { NodeKeyring } from './usage.ts'
 
 const names = optionNames<ReencryptOptions>(

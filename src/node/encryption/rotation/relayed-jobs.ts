@@ -5,7 +5,7 @@
 import { inputPlace } from '../../../drivers/shared/stored-values/job-places.ts'
 import type { StoredValue } from '../../../ports/data/stored-values.ts'
 import type { NewJob } from '../../../ports/jobs/job-store.ts'
-import { tryDecrypt } from './decrypted.ts'
+import { tryDecrypt } from './try-decrypt.ts'
 import type { NodeKeyring } from './usage.ts'
 
 /** As `src/jobs/core/outbox/inlet.ts` stores them. */

@@ -3,8 +3,8 @@ import { expect, it } from 'vitest'
 import { queue } from '../../../messaging/index.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { withNode } from '../../../testing/with-node.ts'
-import type { ReencryptOptions } from './contract.ts'
 import { rotate } from './rotation.ts'
+import type { ReencryptOptions } from './types.ts'
 import type { NodeKeyring } from './usage.ts'
 
 const [older, newer] = ['o'.repeat(32), 'n'.repeat(32)]

@@ -7,10 +7,10 @@ import type { StoredValue } from '../../../ports/data/stored-values.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { keyIdOf, unencrypted } from '../../../primitives/encryption/keyring.ts'
-import type { ReencryptOptions, RotatedKind, RotationReport } from './contract.ts'
-import { tryDecrypt } from './decrypted.ts'
 import { kindOf } from './kinds.ts'
 import { allValues, type Scan, type UncheckedKind } from './sources.ts'
+import { tryDecrypt } from './try-decrypt.ts'
+import type { ReencryptOptions, RotatedKind, RotationReport } from './types.ts'
 import type { NodeKeyring } from './usage.ts'
 
 /** Writes in flight. Each is one statement, and a pool has few connections. */
