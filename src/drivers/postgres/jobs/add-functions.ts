@@ -1,6 +1,9 @@
 /**
- * The functions that add jobs of any names. They return those that were not added, as `[place, id of the debounced job]`,
- * `[place, id of the joined job]`, `[place, null, input, meta]` if the id exists, or `[place]` if another transaction holds the row.
+ * The SQL functions that add jobs, which may have different names. They return a tuple for each job that was not added,
+ * starting with its position in the batch:
+ * - `[position, id]` if it was debounced into, or joined, the job with that id;
+ * - `[position, null, input, meta]` if its id exists;
+ * - `[position]` if another transaction has locked the row.
  */
 import { lockTimeouts, nowMs, planned } from './tables.ts'
 
@@ -12,7 +15,7 @@ const givenJobs = `json_to_recordset(p_jobs) as (
 const stateOf = (job: string): string =>
   `case when ${job}.due = v_now then 'waiting' else 'delayed' end`
 
-/** In this order, so that no scan position moves past a job that is still being added. */
+/** The lock comes first, so that no scan position moves past a job that is still being added. */
 const lockThenReadClock = `lock table holdfast_job in row exclusive mode; v_now := ${nowMs};`
 
 const canJoin = `
@@ -20,9 +23,9 @@ const canJoin = `
   from holdfast_job where key = p_scope || v_id and unique_key = p_key`
 
 /**
- * Returns the id of the job that a repeat of this unique key joins, or null. With `p_holds` that job stays locked, so no worker
- * takes it. Any other lock is given back by the rollback of a block, because it would stop the job's heartbeats. Above
- * `read committed`, the lock turns a state that has changed since the snapshot into a serialization failure.
+ * Returns the id of the job that a duplicate with this unique key joins, or null. With `p_holds`, that job stays locked so
+ * that no worker takes it. Otherwise a rollback of the inner block releases the lock, which would block the job's heartbeats.
+ * Above `read committed`, the lock causes a serialization failure if the job has changed since the snapshot.
  */
 const findHolderFunction = `
 create or replace function holdfast_job_find_holder(p_scope text, p_key text, p_until text, p_holds boolean) returns text
@@ -49,8 +52,8 @@ const upsertKey = `insert into holdfast_job_unique as u (key, id) values (j.scop
           on conflict (key) do update set id = excluded.id`
 
 /**
- * Plain jobs are inserted in one statement, the others one by one. Rows are locked in the order of debounce key, unique key or id.
- * A job that finds none to join locks its unique key, and then looks again.
+ * Inserts plain jobs in one statement, and the others one by one. Rows are locked in the order of debounce key, unique key or
+ * id. If a unique job finds no job to join, the function locks its unique key and checks again.
  */
 const insertFunction = `
 create or replace function holdfast_job_insert(p_jobs json) returns json[]
@@ -133,7 +136,7 @@ begin
 end $insert$;
 `
 
-/** An insert cannot skip a locked row. So if the batch meets one, it is rolled back, and each job is tried by itself. */
+/** An insert cannot skip a locked row. If the batch hits one, it is rolled back and each job is tried separately. */
 const addBatchFunction = `
 create or replace function holdfast_job_add_batch(p_jobs json, p_waits boolean) returns text
 language plpgsql set lock_timeout = ${lockTimeouts.table} as $add$
@@ -161,7 +164,10 @@ begin
 end $add$;
 `
 
-/** For jobs without a key or an entry. It expects their ids to be new, which saves the search for conflicts, and starts over if not. */
+/**
+ * A fast path for jobs without a debounce key, unique key or journal entry. It assumes that their ids are new, which saves the
+ * conflict check, and falls back to `holdfast_job_add_batch` if one is not.
+ */
 const addNewFunction = `
 create or replace function holdfast_job_add_new(p_jobs json) returns text
 language plpgsql set lock_timeout = ${lockTimeouts.row} set plan_cache_mode = force_generic_plan as $add_new$

@@ -1,5 +1,5 @@
 /**
- * The announcements of workers, and the retention of ended jobs.
+ * `JobAdmin` on Postgres: worker announcements, current leases, the retention of ended jobs, and history.
  */
 import { type JobAdmin, lingerMs } from '../../../ports/jobs/job-admin.ts'
 import { tendedMax } from '../../../ports/jobs/job-exchange.ts'
@@ -15,7 +15,7 @@ import { nowMs, planned } from './tables.ts'
 const leasesMax = 10_000
 const ofStatus = 'holdfast_job where scope = p_scope and status = p_status'
 
-/** It only ends the retention. Maintenance deletes the jobs, with its limits on one call. */
+/** Trimming only marks jobs as expired. Maintenance deletes them later, within its limits for one call. */
 const trimFunction = `
 create or replace function holdfast_job_trim(p_scope text, p_status text, p_keep bigint) returns boolean
 language plpgsql ${planned} set enable_sort = off as $trim$

@@ -1,5 +1,5 @@
 /**
- * All functions of the first schema. Only release 0.3 calls those that are written here; released SQL never changes.
+ * The functions of the baseline schema. Only release 0.3 calls the ones defined in this file. Released SQL never changes.
  */
 import { reportWithinMs, tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import { jobColumns } from '../../shared/jobs/job-rows.ts'
@@ -100,7 +100,7 @@ begin
 end $advance$;
 `
 
-/** Returns `[unreported jobs, next due time]`. A state is changed only if its earliest job is due. */
+/** Returns `[unreported jobs, next due time]`. It skips a state whose earliest job is not yet due. */
 const maintenanceFunction = `
 create or replace function holdfast_job_tend(p_scope text, p_now bigint) returns json
 language plpgsql as $tend$

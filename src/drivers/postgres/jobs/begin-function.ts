@@ -1,6 +1,6 @@
 /**
- * `holdfast_begin_job`, the public function for triggers and programs in other languages. Its arguments are an API, and it stores
- * what `begin` would: `src/jobs/core` has the limits, and the meaning of `meta`.
+ * `holdfast_begin_job`, the public SQL function with which triggers and programs in other languages enqueue a job. Its
+ * arguments are an API, and it stores the same row as `begin`. `src/jobs/core` defines the limits and the format of `meta`.
  */
 import { encryptedPrefix } from '../../../ports/data/encryption.ts'
 import { hintChannel } from './tables.ts'
@@ -10,7 +10,7 @@ const refuse = (condition: string, message: string, ...values: readonly string[]
     raise invalid_parameter_value using message = format('${[`${message}'`, ...values].join(', ')});
   end if;`
 
-/** As JavaScript counts: a character of four bytes has two units. */
+/** The length as JavaScript counts it: a four-byte UTF-8 character is two code units. */
 const lengthOf = (text: string): string =>
   `(length(${text}) + (select count(*) from regexp_matches(encode(convert_to(${text}, 'UTF8'), 'escape'), E'[\\\\\\\\](36[0-4]|[\\\\\\\\])', 'g') as found (parts)
     where parts[1] like '3%'))`
@@ -70,8 +70,8 @@ const checks = [
 ].join('')
 
 /**
- * As `movedError`: no worker would run a job that is stored after `holdfast move` has locked the port. A store that has only jobs
- * may lack the table of the mark.
+ * The SQL counterpart of `movedError`. No worker would run a job that is stored after `holdfast move` has locked the port. A
+ * database that holds only jobs may lack the table for the move marker.
  */
 const requireUnmoved = `
   if has_table_privilege(to_regclass('holdfast_record'), 'select') then
@@ -83,12 +83,12 @@ const requireUnmoved = `
       v_move ->> 'peer');
   end if;`
 
-/** The key that marks a value of the lossless codec, with each character as it is or escaped. */
+/** Matches the key that marks a value of the lossless codec. Each character may be literal or a JSON escape. */
 const codecMark = [...'$devalue']
   .map((letter) => `([${letter}]|[\\\\\\\\]u00${letter.charCodeAt(0).toString(16)})`)
   .join('')
 
-/** `digest` of `connection/statements.ts`, in halves of 32 bits. */
+/** Computes the `digest` of `connection/statements.ts` in two 32-bit halves. */
 const digestOfScope = `
     v_bytes := convert_to(v_scope, 'UTF8');
     for place in 0..length(v_bytes) - 1 loop
@@ -98,8 +98,8 @@ const digestOfScope = `
     end loop;`
 
 /**
- * With `anycompatible` the input may be `json`, `jsonb`, a row, or text that holds JSON. Release 0.3 knows neither `attemptsMax` in
- * `meta` nor the codec's type `Json`, and leaves a job with a negative version alone.
+ * `anycompatible` lets the input be `json`, `jsonb`, a row, or text that holds JSON. Release 0.3 understands neither
+ * `attemptsMax` in `meta` nor the codec's type `Json`. Such jobs get a negative version, which that release does not run.
  */
 export const beginFunction: string = `
 create or replace function holdfast_begin_job(

@@ -1,5 +1,5 @@
 /**
- * The arguments and results of the functions for jobs, which travel as JSON.
+ * Encodes the JSON arguments of the SQL functions for jobs, and parses their results.
  */
 import {
   type JobWrite,
@@ -65,7 +65,10 @@ export function addResultsOf(jobs: readonly NamedJob[], text: unknown): (AddResu
 
 type Route = 'probe' | 'bulk' | 'single' | 'extended'
 
-/** @param isOneOfSeveral the call has other writes of this job. */
+/**
+ * Chooses the path that a write takes through `holdfast_job_write_batch`.
+ * @param hasOtherWrites whether the same call has other writes for this job.
+ */
 function routeOf(write: JobWrite, isOneOfSeveral: boolean): Route {
   const { lease, from, clears, status, move } = write
   if (write.output?.length || write.tags || keepsLaterEntries(write) || move?.to === 'reschedule')
@@ -178,9 +181,9 @@ export interface PostgresExchangeResult extends BatchExchangeResult {
   hasMoreDue: boolean
   isTruncated: boolean
   surveyed: SurveyResult | undefined
-  /** The name's row is gone, so there is no survey. */
+  /** The name's row in `holdfast_job_name` is missing, so the result has no group counts. */
   isUndeclared: boolean
-  /** A take without limits has filled all slots, and its last job had waited for `backlogMs`. */
+  /** A take without limits filled all free slots, and its last job had waited for at least `backlogMs`. */
   hasBacklog: boolean
 }
 
@@ -214,7 +217,7 @@ export function exchangeCall(
       result: emptyResult(exchange.writes.length),
     }),
   )
-  // All calls lock rows in this order. It is stable, so the writes of one job keep theirs.
+  // All calls lock rows in this order. The sort is stable, so the writes of one job stay in order.
   const writes: { readonly part: Part; readonly write: JobWrite; readonly index: number }[] = []
   for (const part of parts)
     for (const [index, write] of part.exchange.writes.entries()) writes.push({ part, write, index })

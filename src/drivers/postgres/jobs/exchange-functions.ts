@@ -1,6 +1,6 @@
 /**
- * The exchanges of many names as one call: writes, maintenance, takes and surveys. What most calls need is one statement for all
- * names, so a further name costs a few index lookups.
+ * The SQL functions that run the exchanges of many job names in one call. They apply writes, do maintenance, lease jobs and
+ * count the jobs of each group. The common cases use one statement for all names, so an extra name costs a few index lookups.
  */
 import { reportWithinMs } from '../../../ports/jobs/job-exchange.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
@@ -14,7 +14,7 @@ const isEnd = "w.move = 'end'"
 const givenWrites = (columns: string): string =>
   `rows from (json_to_recordset(p_writes) as (route text, scope text, id text, lease text${columns})) with ordinality as w`
 
-/** The route `extended`: a write with output or tags, one that clears only the entries that it has seen, or a `reschedule`. */
+/** Handles the route `extended`: a write with output or tags, one that clears only the entries it has seen, or a `reschedule`. */
 const writeExtendedFunction = `
 create or replace function holdfast_job_write_extended(p_write json, p_now bigint) returns json
 language plpgsql as $extended$
@@ -65,7 +65,10 @@ begin
 end $extended$;
 `
 
-/** One write of any kind. A job that goes to the back of its group gets a new `seq`, which is also the key of its journal. */
+/**
+ * Applies one write of any kind. A job that is requeued at the back of its group gets a new `seq`, which is also the key of
+ * its journal.
+ */
 const writeOneFunction = `
 create or replace function holdfast_job_write_one(p_write json, p_place bigint, p_now bigint) returns json
 language plpgsql as $one$
@@ -87,9 +90,9 @@ end $one$;
 `
 
 /**
- * Returns `[place, outcome, state, status, entries]` for each write. The routes `probe` and `bulk` have a statement for all their
- * writes: steps, renewals and results under a lease that holds. The rest go one by one. If the batch meets a locked row, it is
- * rolled back, and each write is tried by itself.
+ * Returns `[position, outcome, state, status, entries]` for each write. The routes `probe` and `bulk` (steps, renewals and
+ * results under a valid lease) each use one statement for all their writes. Other writes are applied one by one. If the batch
+ * hits a locked row, it is rolled back and each write is tried separately.
  */
 const writeBatchFunction = `
 create or replace function holdfast_job_write_batch(

@@ -1,11 +1,11 @@
 /**
- * The functions of the first schema that work on one name, and that an exchange still uses: writes of any kind,
- * the search for groups, and the survey.
+ * The single-name functions of the baseline schema that current exchanges still call. They apply writes of any kind, find
+ * groups with waiting jobs, and count the jobs of each group.
  */
 import { reportWithinMs, tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 
-/** Returns `[outcome, state, status, entries]` for each write. `states` are those in which it is possible. */
+/** Returns `[outcome, state, status, entries]` for each write. `states` lists the states in which the write is allowed. */
 export const writeFunction: string = `
 create or replace function holdfast_job_write(p_scope text, p_writes json, p_now bigint) returns json
 language plpgsql as $write$
@@ -94,7 +94,7 @@ export const waiting = "holdfast_job where state = 'waiting' and scope || grp"
 const firstGroup = (from: string, to: string): string =>
   `select grp into v_group from ${waiting} ${from} and scope || grp ${to} order by scope || grp limit 1;`
 
-/** Skips through the index of waiting jobs. A scope ends with ":", which ";" follows. */
+/** A skip scan over the index of waiting jobs. A scope ends with ":", so the next character, ";", is its upper bound. */
 export const groupsFunction: string = `
 create or replace function holdfast_job_groups(p_scope text, p_after text, p_count int) returns text[]
 language plpgsql as $groups$

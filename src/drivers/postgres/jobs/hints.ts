@@ -1,5 +1,5 @@
 /**
- * Hints for jobs over `NOTIFY`. A payload is the hint and a digest of the scope.
+ * Sends and receives job notifications over `NOTIFY`. A payload is the kind of notification and a digest of the scope.
  */
 import type { JobHint } from '../../../ports/jobs/job-store.ts'
 import { postgresMigrationLock } from '../../../runtime/migrations/sql-statements.ts'
@@ -15,31 +15,35 @@ export type ScopedHint = readonly [scope: string, hint: JobHint]
 export interface Hints {
   readonly sender: Pick<NotificationSender, 'isBusy' | 'count' | 'ensure' | 'ensureAfter'>
   payloadOf(scope: string, hint: JobHint): string
-  /** In the background. */
+  /** Sends the notifications in the background. */
   give(scope: string, hints: Iterable<JobHint>): void
-  /** Once the result has settled, they arrive even if this process stops. */
+  /** Once the result has settled, the notifications arrive even if this process stops. */
   ensure(hints: readonly ScopedHint[]): Promise<void> | undefined
   /**
-   * Counts a begin of these scopes, and says whether all of them are begun often. Only then is it cheaper to notify in the
-   * background, for which the workers must poll.
+   * Records an add for these scopes, and returns whether all of them get jobs frequently. Only then is it cheaper to notify in
+   * the background, which requires the workers to poll.
    */
   areFrequent(scopes: readonly string[]): boolean
-  /** Jobs of this scope wait long for a worker. If hints are frequent, its `ready` and `changed` are sent less often for a moment. */
+  /**
+   * Reports that jobs of this scope wait long for a worker. If notifications are frequent, the scope's `ready` and `changed`
+   * notifications are briefly postponed.
+   */
   onBacklog(scope: string): void
   watch(scope: string, hint: JobHint, wake: () => void): () => void
   close(): Promise<void>
 }
 
 /**
- * A column that gives hints at the commit of its own transaction, and is null if it does not. That saves a statement, but such
- * commits run one at a time. So of each kind only one transaction of a database may do it, and the others notify afterwards.
+ * A column that sends notifications when its transaction commits, and is null if it does not. That saves a statement, but
+ * Postgres serializes such commits. An advisory lock therefore admits one transaction of each kind per database, and the
+ * others notify after their commit.
  */
 export const notifyAtCommit = (payloads: string, kind: 'own' | 'joined'): string => `
   case when ${kind === 'joined' ? "current_setting('max_prepared_transactions') = '0' and " : ''}
     pg_try_advisory_xact_lock(${postgresMigrationLock + 1}, ${Number(kind === 'joined')})
   then (select count(pg_notify('${hintChannel}', hint))::text from unnest(${payloads}) as hint) end as notified`
 
-/** With a backlog, no worker is idle and results are late anyway, but the processor is short. */
+/** During a backlog no worker is idle and results are late anyway, while CPU time is scarce. */
 const backlogPauseMs = 25
 const frequentWithinMs = 50
 

@@ -1,6 +1,6 @@
 /**
- * The history of names on Postgres. Every call locks its rows in one order, and deletes only rows that nobody holds, so calls
- * cannot deadlock.
+ * Job counts per name and time bucket on Postgres. Every call locks rows in the same order and deletes only unlocked rows, so
+ * calls cannot deadlock.
  */
 import { tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import {
@@ -36,6 +36,6 @@ begin
 end $history$;
 `
 
-/** It also moves the watermarks of the stored counts, so that a reader that comes rarely has few jobs to count. */
+/** This statement also advances the watermarks of the stored counts, so that an infrequent reader has few jobs to count. */
 export const ADD_HISTORY =
   'select holdfast_job_add_history($1::text, $2::text), holdfast_job_advance_counts($3::text::text[], 20000)'

@@ -49,7 +49,7 @@ const DECLARE = `
 const PAUSE = `
   insert into holdfast_job_name (scope, namespace, name, kind, paused) values ($1::text, $2::text, $3::text, $4::text, $5::boolean)
   on conflict (scope) do update set paused = excluded.paused`
-/** Sequences are not replicated. The margin covers what processes that started meanwhile have added. */
+/** Logical replication does not copy sequences. The margin covers jobs added by processes that have started in the meantime. */
 const ADVANCE_SEQUENCE = `
   select setval('holdfast_job_seq', max(seq) + 1000000) from holdfast_job having max(seq) >= nextval('holdfast_job_seq')`
 const NAMES =
@@ -83,7 +83,7 @@ const LIST_TAGGED = `
 const isDropped = (error: unknown): boolean => ['42P01', '42883'].includes(sqlStateOf(error) ?? '')
 
 const isPlain = ({ job }: NamedJob): boolean => !job.debounce && !job.unique && !job.entry
-/** A repeated id doubles the cost of a call that expects new ones, so this many calls after it expect repeats. */
+/** A duplicate id doubles the cost of `ADD_NEW`, so this many calls after one use `ADD` instead. */
 const addsAfterConflict = 50
 
 const wakesWorkers = (hints: ReadonlySet<JobHint>): boolean =>
@@ -137,7 +137,7 @@ export function postgresJobs(
     return scope(name)
   }
 
-  /** A database that was emptied gets its tables again. */
+  /** Runs a statement. If the database was emptied, it recreates the tables and tries again. */
   async function ask(
     text: string,
     values: readonly PostgresArgument[],
@@ -161,7 +161,7 @@ export function postgresJobs(
   const beginScan = scanPositions(watchHorizon(connection, clock, 'holdfast_job'), clock)
   const counts = postgresCounts(ask, clock)
   const kindOf = (name: string): JobKind => kinds.get(name) ?? 'job'
-  /** Together, so that a node with many names does not open its whole pool at the start. */
+  /** Declarations are batched, so that a node with many names does not open its whole pool at startup. */
   const declare = turnBatch<string, JobKind>({
     defer: context.runtime.timers.defer,
     sizeMax: 1_000,
@@ -219,7 +219,7 @@ export function postgresJobs(
         if (wakesWorkers(caused) && exchange.writes.some(({ lease }) => lease === undefined))
           for (const hint of caused) ofClients.push([scope(name), hint])
         else if (caused.size > 0) hints.give(scope(name), caused)
-        // The results must not be lost over it, and the next survey tries again.
+        // A failure here must not lose the results of the exchange. The next request for group counts tries again.
         if (isUndeclared)
           await swept(connection.outages(`declaring "${name}" again`), declare(name))
       }

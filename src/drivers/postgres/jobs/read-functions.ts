@@ -1,6 +1,6 @@
 /**
- * Lookups as functions, because only those can forbid a sequential scan. A prepared statement keeps the scan that was right for
- * a table of one page until the next `ANALYZE`.
+ * Reads are SQL functions, because a function can disable sequential scans. A prepared statement would keep the plan that
+ * suited a one-page table until the next `ANALYZE`.
  */
 import { jobColumns } from '../../shared/jobs/job-rows.ts'
 import { nowMs, planned } from './tables.ts'
@@ -8,7 +8,7 @@ import { tagKey } from './tags-and-output.ts'
 
 export const readJobColumns: string = `${jobColumns}, tags, receipt`
 
-/** The callers name the columns. With the table's row type as their result, the table could not be dropped. */
+/** Callers list the result columns. If the functions returned the table's row type, the table could not be dropped. */
 export const typedJobColumns = `id text, state text, status text, input text, meta text, grp text, priority int, attempt int,
   lease text, entries int, progress text, result text, created bigint, started bigint, changed bigint, due bigint,
   tags text, receipt text`

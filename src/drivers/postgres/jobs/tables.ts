@@ -1,8 +1,8 @@
 /**
- * Tables of jobs and workflows in Postgres. They are created when the first name is declared.
+ * The tables of jobs and workflows in Postgres. They are created when the first name is declared.
  *
- * A plan that was made while the table was empty is kept when it is full. So each way of finding jobs has an index on an
- * expression of its own, and no query can use a wrong one. `scope` is the prefix of no other scope.
+ * Postgres keeps a plan that it made for an empty table after the table has grown. Each access path therefore has an index on
+ * its own expression, so that no query can pick the wrong index. No `scope` is a prefix of another.
  */
 import { scopeOf } from '../../shared/names.ts'
 import { vacuumed } from '../queue/tables.ts'
@@ -48,8 +48,9 @@ create index if not exists holdfast_job_rate_expires on holdfast_job_rate (scope
 `
 
 /**
- * A shared statement waits for the table as long as a statement may take, because no name can go on without it. It waits for a
- * row only as long as Holdfast's own statements hold one, which is also too short for a deadlock to be detected and fail it.
+ * A batched statement waits for the table for as long as a statement may take, because no name can proceed without it. It
+ * waits for a row only as long as Holdfast's own statements lock one. That is also too short for the deadlock detector to
+ * abort it.
  */
 export const lockTimeouts = {
   table: "'4s'",

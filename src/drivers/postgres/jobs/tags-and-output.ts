@@ -1,10 +1,10 @@
 /**
- * The tables for the tags, the output and the unique keys of jobs. Triggers keep them right, also when release 0.3 moves or
- * deletes a job. A job that has none of these fires no trigger.
+ * The tables for the tags, output and unique keys of jobs. Triggers keep them consistent, even when release 0.3 changes or
+ * deletes a job. A job that uses none of these fires no trigger.
  */
 import { vacuumed } from '../queue/tables.ts'
 
-/** A digest, because an index entry could not hold the longest scope, tag and id. */
+/** The key is a digest, because the longest scope, tag and id would not fit in an index entry. */
 export const tagKey = (scope: string, name: string, value: string): string =>
   `substr(sha256(convert_to(${scope} || length(${name}) || ':' || ${name} || ${value}, 'UTF8')), 1, 16)`
 
@@ -16,7 +16,7 @@ drop trigger if exists ${name} on holdfast_job;
 create trigger ${name} after ${event} on holdfast_job
   for each row when (${condition}) execute function holdfast_job_sync();`
 
-/** It locks `holdfast_job` until the commit, so it comes at the end of its migration. It reads no row. */
+/** This SQL reads no rows, but locks `holdfast_job` until the commit, so it comes at the end of its migration. */
 export const tagsAndOutput: string = `
 create table if not exists holdfast_job_tag (
   changed bigint not null, tag bytea not null, status text collate "C" not null, id text collate "C" not null,

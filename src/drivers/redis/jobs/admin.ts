@@ -1,8 +1,8 @@
 /**
- * `JobAdmin` in Redis. Workers call it, and `trim` frees memory, so all of it runs on a full server.
+ * `JobAdmin` on Redis. Workers call it and `trim` frees memory, so all its scripts run even when Redis is out of memory.
  *
- * Announcements belong to the namespace: the hash `announcements` has the time when each was stored, a colon and its text, and the
- * sorted set `announcement-ends` says when it expires.
+ * Announcements belong to the namespace. The hash `announcements` holds each as `STORED_AT:TEXT`, and the sorted set
+ * `announcement-ends` holds their expiry times.
  */
 import { type JobAdmin, lingerMs } from '../../../ports/jobs/job-admin.ts'
 import { tendedMax } from '../../../ports/jobs/job-exchange.ts'
@@ -12,9 +12,9 @@ import { redisJobHistory } from './history.ts'
 import { expiry, prelude } from './prelude.ts'
 
 const leasesMax = 10_000
-/** One `trim` looks no further for jobs behind those that are `reporting`. */
+/** The most jobs that one `trim` scans while it skips those in the state `reporting`. */
 const trimScannedMax = 5 * tendedMax
-/** The members of each `expired:STATUS` that one `keepExpired` checks. */
+/** How many members of each `expired:STATUS` one `keepExpired` call checks. */
 const sweptMax = 500
 
 /** ARGV: id, text and time to live. */
@@ -35,7 +35,7 @@ for _, id in ipairs(call('ZRANGEBYSCORE', base .. 'announcement-ends', '(' .. no
 end
 return { nowText, values }`
 
-/** ARGV: 1 for the progress. Returns the id, lease, attempt and progress of each job. */
+/** ARGV: 1 to include the progress. Returns the id, lease, attempt and progress of each job. */
 const leasesScript = `${prelude}
 local leases = {}
 for _, id in ipairs(call('ZRANGEBYSCORE', base .. 'due:running', '(' .. nowText, '+inf', 'LIMIT', '0', '${leasesMax}')) do

@@ -1,5 +1,5 @@
 /**
- * The arguments and results of the scripts for jobs.
+ * Encodes the arguments of the Lua scripts for jobs, and parses their replies.
  */
 import type {
   Exchange,
@@ -19,10 +19,13 @@ import {
 import { repeatKeyOf, stateListFor } from '../../shared/jobs/write-rules.ts'
 import { isPlainCompletion, isPlainJob } from './plain-jobs.ts'
 
-/** Makes a large text an argument of its own. @returns its index in ARGV. */
+/**
+ * Passes a large string as a separate argument.
+ * @returns its index in ARGV.
+ */
 export type AddArgument = (text: string) => number
 
-/** An absent value of Lua, by client and protocol. */
+/** How a missing Lua value arrives, which depends on the client and the protocol version. */
 type Absent = null | false | undefined
 
 export type JobReply = readonly [
@@ -185,7 +188,7 @@ function writeResultOf(text: string): WriteResult {
   ) as WriteResult
 }
 
-/** A job's `r`, in the order of `rowFields` in `prelude.ts`. */
+/** The field `r` of a job's hash, in the order of `rowFields` in `prelude.ts`. */
 export type Row = readonly [
   state: JobState,
   status: StoredStatus,
@@ -238,7 +241,7 @@ export function jobOf(
   }
 }
 
-/** Leaves out the jobs whose retention is over at the server's time `now`, unless they are asked for. */
+/** Omits the jobs that have expired at the server time `now`, unless `includesExpired` is set. */
 export const visibleJobs = (
   now: string,
   jobs: readonly JobReply[],

@@ -1,6 +1,6 @@
 /**
- * The exchanges of many names as one script. ARGV: the requests as JSON, and the large texts, which a request names by their
- * index. It runs on a full Redis, because it is what drains a backlog.
+ * The script that runs the exchanges of many job names. ARGV holds the requests as JSON, followed by the large strings, which
+ * requests refer to by index. The script runs even when Redis is out of memory, because it is what drains a backlog.
  */
 import { reportWithinMs, takeLengthMax, tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
@@ -8,7 +8,7 @@ import { whenFull } from '../server/when-full.ts'
 import { completePlain, leasePlain } from './plain-jobs.ts'
 import { expiry, forEachName, inlineFields, prelude, sequenceLimit } from './prelude.ts'
 
-/** Reads the hash `name` at most once in a name's turn. */
+/** Reads the hash `name` at most once for each request. */
 const nameFields = `
 local cachedName
 local function nameFields()
@@ -105,9 +105,9 @@ local function write(writes, channel)
 end
 `
 
-/** Once a script has changed so many due jobs, the names that have not had their turn are left for the next. */
+/** Once a script has changed this many due jobs, the remaining names are left for the next call. */
 const maintainedMax = 2 * tendedMax
-/** The members of `tags` that one sweep checks. */
+/** How many members of `tags` one sweep checks. */
 const sweptTagsMax = 500
 
 const maintain = `

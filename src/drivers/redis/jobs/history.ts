@@ -1,5 +1,6 @@
 /**
- * The history of names in Redis. It belongs to the namespace, so that one script covers all names, also on Redis Cluster.
+ * Job counts per name and time bucket on Redis. The keys belong to the namespace, so that one script covers all names, even on
+ * Redis Cluster.
  *
  * The hash `history:WIDTH:START` has a field for each name, with its counts separated by spaces. The hash expires as a whole.
  */
@@ -10,7 +11,7 @@ import { whenFull } from '../server/when-full.ts'
 
 const counts = [...summedCounts, 'waitMaxMs'] as const
 
-/** ARGV: a JSON array with the end of the key, its expiry, the name and the counts of each bucket. */
+/** ARGV: a JSON array with the key suffix, expiry time, name and counts of each bucket. */
 const addScript = whenFull(`
 for _, bucket in ipairs(cjson.decode(ARGV[1])) do
   local key, name, added = KEYS[1] .. bucket[1], bucket[3], bucket[4]
@@ -24,7 +25,7 @@ for _, bucket in ipairs(cjson.decode(ARGV[1])) do
   redis.call('PEXPIREAT', key, bucket[2])
 end`)
 
-/** ARGV: the width, the first and last start, and perhaps a name. Returns the start, name and counts of each bucket. */
+/** ARGV: the width, the first and last start time, and optionally a name. Returns the start, name and counts of each bucket. */
 const readScript = `
 local found = {}
 for start = tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[1]) do
@@ -36,7 +37,7 @@ for start = tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[1]) do
 end
 return found`
 
-/** @param tag the start of the namespace's keys. */
+/** @param keyPrefix the prefix of the namespace's keys. */
 export function redisJobHistory(
   connection: RedisConnection,
   tag: string,

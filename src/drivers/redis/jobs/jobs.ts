@@ -1,6 +1,6 @@
 /**
- * Jobs and workflow runs in Redis: one script a call. All keys of a name share a hash tag, so in a cluster each name lives
- * on one primary, and different names spread over all.
+ * Jobs and workflow runs in Redis. Each call is one script. All keys of a name share a hash tag, so in a cluster each name
+ * lives on one primary, and different names spread across the primaries.
  */
 
 import type { ExchangeResult } from '../../../ports/jobs/job-exchange.ts'
@@ -39,7 +39,7 @@ import {
 } from './scripts.ts'
 import { redisJobValues } from './stored-values.ts'
 
-/** One name's part of a script. */
+/** The request of one job name within a batched script call. */
 interface ScriptPart<Reply, Result> {
   readonly name: string
   request(argument: AddArgument): unknown
@@ -57,7 +57,7 @@ export const statuses: readonly StoredStatus[] = [
   'cancelled',
 ]
 
-/** How often a worker checks a part of a name's index of tags, unless the last check found stale members. */
+/** How often a worker checks a part of a name's tag index. If it finds stale members, the next check is due at once. */
 const sweepEveryMs = 60_000
 
 interface RedisJobsOptions {
@@ -66,11 +66,11 @@ interface RedisJobsOptions {
   readonly runtime: { readonly clock: Clock }
 }
 
-/** Gives the start of all keys of a name. The empty name has those of the namespace. */
+/** Returns a function that gives the prefix of all keys of a job name. The empty name gives the namespace's own prefix. */
 export function keyTags(namespace: string): (name: string) => string {
   const tags = new Map<string, string>()
   return (name) => {
-    // Escaped, so that no brace in a name ends the tag, and no name and id together give the key of another.
+    // Escaping keeps a brace in a name from ending the hash tag, and keeps the keys of different names and ids distinct.
     if (!tags.has(name)) tags.set(name, `{holdfast:jobs:${scopeOf(namespace, escapedName(name))}}:`)
     return tags.get(name) as string
   }
@@ -105,7 +105,7 @@ export function redisJobs(
     },
     pause: (name, isPaused) => run<void>(pauseScript, name, [tag(name), Number(isPaused)]),
     ...withSingleName(batch),
-    // Each name has a slot of its own there, and must not wait for the primary of another.
+    // In a cluster each name has its own slot, and must not wait for another name's primary.
     batch: connection.isCluster ? undefined : batch,
     async get(name, ids, includesExpired) {
       const [now, jobs] = await run<[string, JobReply[]]>(getScript, name, ids)
@@ -147,7 +147,7 @@ function redisBatch(
   let sharesScripts = true
   const sweepsAtMs = new Map<string, number>()
 
-  /** @returns whether a sweep is due. Then it plans the next. */
+  /** Returns whether a tag sweep is due, and if so schedules the next one. */
   function claimSweep(name: string): boolean {
     const nowMs = clock.monotonicMs()
     if (nowMs < (sweepsAtMs.get(name) ?? nowMs)) return false
@@ -173,7 +173,7 @@ function redisBatch(
     })
   }
 
-  /** A proxy can make several servers look like one. Then each name has a script of its own, as in a cluster. */
+  /** A proxy can make several servers look like one. After a cross-slot error, each name gets its own call, as in a cluster. */
   async function run<Reply, Result>(
     script: string,
     parts: readonly ScriptPart<Reply, Result>[],
@@ -204,7 +204,7 @@ function redisBatch(
       return inOrder(await run(areChildren ? addChildrenScript : addScript, parts))
     },
     exchange(requests) {
-      // One name at most, which keeps the script short.
+      // Sweeping at most one name keeps the script short.
       const swept = requests.find(({ name, exchange }) => exchange.tends && claimSweep(name))?.name
       return run(
         exchangeScript,

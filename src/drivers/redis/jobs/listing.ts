@@ -1,9 +1,10 @@
 /**
- * `list` in Redis. Without tags, a page is a range of the status's sorted set.
+ * `JobStore.list` on Redis. Without tags, a page is a range of the status's sorted set.
  *
- * The index of tags has no order (see `prelude.ts`). A page with tags therefore comes from the cheaper of two scans: that of the
- * status, which checks each job, or that of the rarest tag, which looks up each job's time and keeps the first. Either way a
- * page costs at most about as much as that tag has jobs, and no script reads more than `scannedMax` of them.
+ * The tag index is not ordered by time (see `prelude.ts`), so a page with tags comes from the cheaper of two scans. A status
+ * scan checks the tags of each job. A scan of the rarest tag looks up each job's time and keeps the jobs that sort first.
+ * Either way, the cost of a page is roughly bounded by the number of jobs with that tag, and no script reads more than
+ * `scannedMax` jobs.
  */
 import type { JobListing, JobPage, JobPosition } from '../../../ports/jobs/job-store.ts'
 import { utf8Order } from '../../../runtime/text/utf8-order.ts'
@@ -32,9 +33,8 @@ end
 `
 
 /**
- * ARGV: status, 1 for newest first, the time and id before the page, the last time, limit, the filter, 1 to merge in
- * the expired jobs that are kept.
- * Returns the time, the jobs, and the time and id at which to go on.
+ * ARGV: status, 1 for newest first, the time and id before the page, the last time, limit, the filter, 1 to include expired
+ * jobs that are still stored. Returns the server time, the jobs, and the time and id of the next cursor.
  */
 const statusPageScript = `${prelude}${filter}
 local isBackwards, limit, filter = ARGV[2] == '1', tonumber(ARGV[6]), decode(ARGV[7])
@@ -95,8 +95,8 @@ end
 return { nowText, call('ZCOUNT', base .. 'at:' .. ARGV[1], ARGV[2], ARGV[3]), rarest, fewest }`
 
 /**
- * ARGV: status, the first and last time, the filter, the name of one of its tags, the id after which to go on.
- * Returns the time and id of each matching job, and the id at which it stopped.
+ * ARGV: status, the first and last time, the filter, the name of one of its tags, the id after which to continue. Returns the
+ * time and id of each matching job, and the id at which the scan stopped.
  */
 const tagScanScript = `${prelude}${filter}
 local first, last, filter, ids, found = tonumber(ARGV[2]), tonumber(ARGV[3]), decode(ARGV[4]), {}, {}
@@ -112,7 +112,7 @@ for place, score in ipairs(call('ZMSCORE', base .. 'at:' .. ARGV[1], unpack(ids)
 end
 return { found, ids[${scannedMax}] }`
 
-/** ARGV: status, the filter, and the time and id of each job. Returns the time, and the jobs that are still there. */
+/** ARGV: status, the filter, and the time and id of each job. Returns the server time and the jobs that still match. */
 const unchangedJobsScript = `${prelude}${filter}
 local filter, jobs = decode(ARGV[2]), {}
 for at = 3, #ARGV, 2 do
@@ -142,7 +142,8 @@ export async function listJobs(run: RunScript, page: JobPage): Promise<JobListin
   const sample = await scanStatus(run, page)
   const fillsPageSooner = sample.jobs.length * tagged >= limit * scannedMax
   if (fillsPageSooner || sample.next === undefined) return sample
-  // Several scripts would see only some of the jobs that arrive meanwhile, and `next` would skip the others.
+  // The scan ends at the current time. It takes several scripts, which would see only some of the jobs that arrive meanwhile,
+  // and `next` would skip the others.
   return scanTag(run, page, { name: rarest, fromMs, toMs: Math.min(toMs, Number(now)) })
 }
 
@@ -188,7 +189,7 @@ async function scanTag(run: RunScript, page: JobPage, scan: TagScan): Promise<Jo
     first.push(...positions.filter((position) => compare(start, position) < 0))
     first = first.sort(compare).slice(0, limit)
     last = first[limit - 1]
-    // Jobs behind a full page need not be read.
+    // Jobs that sort after a full page need not be read.
     if (last && isNewestFirst) fromMs = last.changedAtMs
     else if (last) toMs = last.changedAtMs
     after = stop

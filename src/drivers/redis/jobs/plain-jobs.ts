@@ -21,13 +21,16 @@ export const isPlainCompletion = (write: JobWrite): boolean =>
   (write.from ?? write.seen ?? write.clears ?? write.entries ?? write.output) === undefined &&
   (write.tags ?? write.progress ?? write.attempt ?? write.status) === undefined
 
-/** The fields from `pinned` on, none of which is used. */
+/** The fields from `pinned` onwards, which a plain job does not use. */
 const unused = 'false,false,"","","",""'
 
-/** Captures both fields, and the group if JSON escapes none of its characters. They need no more work in a take or a completion. */
+/**
+ * A Lua pattern that captures both fields together, and the group alone. It matches only groups without JSON escapes. Groups
+ * and priorities need no extra work in a take or a completion.
+ */
 const groupAndPriority = '("([^"\\\\]*)",%d+)'
 
-/** Adds all jobs, unless one of the ids is taken. Their inputs and metas alternate in ARGV from `first` on. */
+/** Adds all jobs, or none if one of the ids exists. Their inputs and metadata alternate in ARGV from index `first`. */
 export const addPlain: string = `
 local waitingRow = '["waiting","waiting","",0,0,"",0,"' .. nowText .. '","","' .. nowText .. '","' .. nowText .. '","'
 local function addPlain(nameKey, channel, ids, first)
@@ -50,7 +53,7 @@ local function addPlain(nameKey, channel, ids, first)
 end
 `
 
-/** Returns the new row and since when the job was ready, or nothing if the job is not plain. */
+/** Returns the new row and the time when the job became ready, or nothing if the job is not plain. */
 export const leasePlain: string = `
 local function leasePlain(id, row, leaseJson, due)
   local place, group, created, readyAt, rest = row:match('^%["waiting","waiting",${groupAndPriority},0,"",0,"(%d+)","","%d+","(%d+)"(,"%d+",${unused}%])$')

@@ -27,7 +27,7 @@
  */
 import { lingerMs } from '../../../ports/jobs/job-admin.ts'
 
-/** The fields of `r`. Large numbers are strings, because `cjson` keeps only 14 digits. An absent text is `''`. */
+/** The fields of `r`. Large numbers are strings, because `cjson` keeps only 14 digits. An absent string is `''`. */
 const rowFields = [
   ...[
     'state',
@@ -43,19 +43,22 @@ const rowFields = [
     'due',
   ],
   ...['order', 'pinned', 'child', 'receipt', 'retain', 'debounce', 'latest'],
-  // Absent until a job uses them: an object, the length of the output, the unique key, and whether it is in `expired:STATUS`.
-  // One that is absent before another is `false`.
+  // These fields are absent until a job uses them: the tags object, the length of the output, the unique key, and whether the
+  // job is in `expired:STATUS`. An unused field before a used one is `false`.
   ...['tags', 'output', 'unique', 'kept'],
 ] as const
 
-/** The numbers of a name's jobs are below this. */
+/** The exclusive upper bound of job sequence numbers. */
 export const sequenceLimit: number = 2 ** 43
 
 const places = rowFields
   .map((field, index) => `local ${field.toUpperCase()} = ${index + 1}`)
   .join('\n')
 
-/** Replaces the names of fields by numbers. Redis creates a script's functions at each call, and each name that one uses adds to that. */
+/**
+ * Replaces field constants with their numbers. Redis recreates a script's closures on each call, and every captured variable
+ * adds to that cost.
+ */
 export const inlineFields = (script: string): string =>
   rowFields.reduce(
     (text, field, index) => text.replaceAll(`[${field.toUpperCase()}]`, `[${index + 1}]`),
@@ -226,8 +229,9 @@ end
 `
 
 /**
- * Ends a script for many names: calls `forName(request, key)` with each element of the JSON array in ARGV[1]. An error in one name
- * is its result, as text. One with which the server refuses all writes comes before the first, and is the script's.
+ * The main loop of a script for many names. It calls `forName(request, key)` for each element of the JSON array in ARGV[1]. An
+ * error in one name becomes that name's result, as a string. If the server refuses all writes, it does so before the first
+ * one, and the whole script fails.
  */
 export const forEachName = `
 local results = {}

@@ -1,5 +1,5 @@
 /**
- * The scripts that declare, add and read jobs. Large texts are arguments of their own; all else is one JSON argument.
+ * The scripts that declare, add and read jobs. Large strings are separate arguments, and the rest is one JSON argument.
  */
 import { whenFull } from '../server/when-full.ts'
 import { addPlain } from './plain-jobs.ts'
@@ -18,10 +18,12 @@ redis.call('HSET', KEYS[1], 'paused', ARGV[2])
 redis.pcall('PUBLISH', ARGV[1] .. 'ready', '')`)
 
 /**
- * The request of a name is its channel and its jobs, each `[id, group, priority, delayMs, child, debounce, delayMaxMs, has an
- * entry, its key, the index in ARGV of its input, tags, dueAtMs, unique key, until]`. The last four are absent or `false` unless
- * they are used. Its meta and entry follow the input. If all jobs are plain, the request has only their ids, and then the index of the
- * first input. The result has those that were not added.
+ * The request for a name holds its channel and its jobs. Each job is `[id, group, priority, delayMs, child, debounce,
+ * delayMaxMs, hasEntry, entryKey, inputIndex, tags, dueAtMs, uniqueKey, until]`, where the last four are absent or `false` if
+ * unused. In ARGV, a job's meta and entry follow its input.
+ *
+ * If all jobs are plain, the request holds only their ids and the index of the first input. The result lists the jobs that
+ * were not added.
  */
 export const addScript: string = inlineFields(`${prelude}${addPlain}
 -- Returns the id under which the key is indexed, and whether a repeat joins that job.
@@ -88,7 +90,7 @@ local function forName(request, nameKey)
 end
 ${forEachName}`)
 
-/** Old work needs its children in order to end. */
+/** Child jobs are accepted even when Redis is out of memory, because their parents need them to finish. */
 export const addChildrenScript: string = whenFull(addScript)
 
 /** ARGV: ids. Returns the time, and the jobs. */

@@ -1,5 +1,6 @@
 /**
- * The values of jobs in Redis, for key rotation. `SCAN` finds every job that exists throughout, whatever its status does.
+ * Iterates over the stored values of jobs, for key rotation. `SCAN` finds every job that exists for the whole scan, even if
+ * its status changes.
  */
 import type { StoredValue, StoredValues } from '../../../ports/data/stored-values.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'

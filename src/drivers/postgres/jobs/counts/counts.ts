@@ -11,8 +11,10 @@ const now = `(select ${nowMs})`
 const dueIn = (state: string): string =>
   `holdfast_job where scope || state = $1::text || '${state}' and due <= ${now}`
 /**
- * A row for each status, or one without, each with the totals. Waiting jobs are counted by their status, which reads only an
- * index; a count by state would read every row. Pinned ones have another status. Jobs that `keepExpired` keeps are subtracted.
+ * Returns a row for each status, or one row with a null status if there are no jobs. Every row carries the totals.
+ *
+ * Waiting jobs are counted by status, which reads only an index, whereas a count by state would read every row. Pinned jobs
+ * have another status and are added separately. Expired jobs that `keepExpired` retains are subtracted.
  */
 const COUNTS = `
   with statuses as (
@@ -32,7 +34,7 @@ const COUNTS = `
   select * from load left join statuses on true`
 const ADVANCE = 'select holdfast_job_advance_counts(array[$1::text], null)'
 
-/** How often a process moves the watermarks of a name that it counts. */
+/** How often a process advances the watermarks of a name whose jobs it counts. */
 const advanceEveryMs = 30_000
 
 export function postgresCounts(ask: Ask, clock: Clock): (scope: string) => Promise<JobCounts> {

@@ -15,12 +15,12 @@ const ended = arrayOf(endStatuses)
 /** Watermarks are whole seconds, so the jobs of one second share a correction. */
 const secondOf = (ms: string): string => `(${ms}) / 1000 * 1000`
 
-/** The share of deletions that also merge the corrections, which bounds their number if nobody else does. */
+/** The fraction of deletions that also merge the corrections. This bounds their number when nothing else merges them. */
 const mergingShare = 0.01
 
 /**
- * A job that is committed behind the watermark is missed, as after the clock was set back, or after a long commit of a role whose
- * transactions the reader may not see. So all jobs are counted again after this time.
+ * All jobs are recounted after this time, because a job that commits behind the watermark is missed. That can happen after the
+ * clock was set back, or after a slow commit by a role whose transactions the reader may not see.
  */
 const recountMs = 6 * 3_600_000
 
@@ -36,7 +36,7 @@ create table if not exists holdfast_job_correction (
   scope text collate "C" not null, status text collate "C" not null, primary key (scope, status, id)
 ) with (${vacuumed});`
 
-/** The triggers run with the rights of whoever changes a job, which may be a role that release 0.3 was given. */
+/** The triggers run with the privileges of the role that changes a job, which may have only the grants for release 0.3. */
 const grants = `
 do $grants$
 declare
@@ -55,8 +55,8 @@ end $grants$;`
 const ofStatus = 'where scope = p_scope and status = v_status'
 
 /**
- * Merges the corrections, and moves each watermark towards `p_until`, past about `p_most` jobs if that is given. It waits for
- * nobody, and does nothing for a reader that may not write.
+ * Merges the corrections and advances each watermark towards `p_until`, by about `p_most` jobs if that is set. It does nothing
+ * if another call is merging, or if the caller may not write.
  */
 const mergeFunction = `
 create or replace function holdfast_job_merge_counts(p_scope text, p_until bigint, p_most int) returns void
@@ -114,7 +114,7 @@ begin
 exception when insufficient_privilege then null;
 end $advance$;`
 
-/** It is stable, and so shares the snapshot of its caller. */
+/** The function is `stable`, so it shares its caller's snapshot. */
 const readFunction = `
 create or replace function holdfast_job_count_statuses(p_scope text) returns setof record
 language plpgsql stable ${planned} as $count$
@@ -131,7 +131,10 @@ begin
   end loop;
 end $count$;`
 
-/** Inserts of one transaction share a row. It merges without moving a watermark, because other triggers may be yet to fire. */
+/**
+ * The inserts of one transaction share a correction row. The trigger merges without advancing a watermark, because other
+ * triggers may still have to fire.
+ */
 const triggerFunction = `
 create or replace function holdfast_job_correct() returns trigger
 language plpgsql as $correct$
@@ -161,7 +164,10 @@ drop trigger if exists ${name} on holdfast_job;
 create trigger ${name} after ${event} on holdfast_job ${level} execute function holdfast_job_correct();`
 const ifEnded = (job: 'old' | 'new'): string => `for each row when (${job}.status = any(${ended}))`
 
-/** It locks `holdfast_job` until the commit, and reads no row of it. If that table was created anew, the counts are void. */
+/**
+ * This SQL locks `holdfast_job` until the commit, but reads none of its rows. It clears the counts, which would be wrong if
+ * that table was recreated.
+ */
 export const storedCounts: string = [
   ...[tables, mergeFunction, advanceFunction, readFunction, triggerFunction, grants],
   trigger('holdfast_job_count_insert', 'insert', ifEnded('new')),

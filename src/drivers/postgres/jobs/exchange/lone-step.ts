@@ -1,12 +1,12 @@
 /**
- * A fast path for the exchange of a workflow that runs alone: it appends one entry under a lease, and does nothing else. Setting
- * up the statement for a batch costs the server more than that write.
+ * A fast path for an exchange that only appends one journal entry under a lease, as when a single workflow is running. Setting
+ * up the batch statement would cost the server more than that write.
  */
 import type { NamedExchange } from '../../../../ports/jobs/job-store.ts'
 import type { PostgresArgument } from '../../client.ts'
 import { lockTimeouts } from '../tables.ts'
 
-/** Responds as an exchange does. With null it has changed nothing, and the exchange finds out why. */
+/** Returns a response in the format of an exchange, or null if it changed nothing. The caller then sends a full exchange. */
 export const loneStepFunction: string = `
 create or replace function holdfast_job_append(p_key text, p_lease text, p_receipt text, p_attempt int, p_value text) returns text
 language plpgsql set enable_seqscan = off set plan_cache_mode = force_generic_plan set lock_timeout = ${lockTimeouts.row} as $append$
@@ -25,7 +25,7 @@ end $append$;
 export const APPEND =
   'select holdfast_job_append($1::text, $2::text, $3::text, $4::int, $5::text) as result'
 
-/** @returns the values of `APPEND`, if that is all that the requests do. */
+/** @returns the parameters of `APPEND`, or `undefined` unless the requests consist of a single append. */
 export function loneStepValues(
   scopeOf: (name: string) => string,
   requests: readonly NamedExchange[],

@@ -1,5 +1,5 @@
 /**
- * The part of an exchange that does what is due: it promotes delayed jobs, ends expired leases, and deletes old jobs.
+ * The maintenance step of an exchange: it promotes due jobs, reclaims expired leases and deletes expired jobs.
  */
 import { lingerMs } from '../../../../ports/jobs/job-admin.ts'
 import { reportWithinMs, tendedMax } from '../../../../ports/jobs/job-exchange.ts'
@@ -12,8 +12,8 @@ import { dueFloor } from './position-functions.ts'
 const states = ['reporting', 'delayed', 'running', 'ended']
 
 /**
- * A lease that has ended leaves an index entry in the future. While those are kept, the search for the next due time of a busy name
- * stops early, and its worker asks again then.
+ * A finished lease leaves a dead index entry with a future due time. While Postgres must keep those entries, the search for a
+ * busy name's next due time stops early, and the worker polls again at that time.
  */
 const searchedUntil = `case when p_scans -> name.scope ->> 'isBusy' = 'true' then p_now + 250 else ${neverMs} end`
 
@@ -36,7 +36,7 @@ const firstDue = (state: string, range: string): string => `
 
 const isDue = `key = any(array(${dueJobs('key', 'p_now and due >= v_due')}))`
 
-/** No further job is deleted in a call after so many values of output, or the statement could time out on every try. */
+/** A call stops deleting jobs after this many output values. Otherwise the statement could time out on every attempt. */
 const deletedOutputsMax = 100_000
 
 const isDeleted = `key = any(array(select key from (
@@ -47,7 +47,7 @@ const isDeleted = `key = any(array(select key from (
 const lingerOf = (scope: string): string =>
   `coalesce((select ${lingerMs} from holdfast_job_linger l where l.scope = ${scope} and l.expires > p_now), 0)`
 
-/** Returns `[unreported jobs, next due time]`. A state is changed only if its earliest job is due. */
+/** Returns `[unreported jobs, next due time]`. It skips a state whose earliest job is not yet due. */
 const maintainOneFunction = `
 create or replace function holdfast_job_maintain_one(p_scope text, p_now bigint, p_dues bigint[], p_until bigint) returns json
 language plpgsql as $maintain_one$
@@ -84,7 +84,7 @@ begin
 end $maintain_one$;
 `
 
-/** After this time, the names that have not had their turn are left for the next call. */
+/** After this time, the remaining names are left for the next call. */
 const maintenanceMs = 100
 
 /** Returns `[next due time, unreported jobs, has more due]` for each name. Only names with something due are changed. */

@@ -5,7 +5,10 @@ import { locateFunction, openRange, rangesIn, rangesMax } from '../../positions/
 import { newestVersion } from '../../positions/newest-version.ts'
 import { waiting } from '../functions.ts'
 
-/** A waiting job that gets another priority keeps its due time, so no position would find it. */
+/**
+ * A new epoch invalidates the scan positions of a name. A waiting job whose priority changes keeps its due time, so no
+ * existing position would find it.
+ */
 const epochTable = `
 create table if not exists holdfast_job_epoch (scope text collate "C" primary key, epoch bigint not null);`
 
@@ -16,7 +19,7 @@ const nextHead = (condition: string): string =>
   `select grp, priority, seq into v_next from ${waiting} ${condition} order by scope || grp, priority desc, seq limit 1;`
 const inScope = "and scope || grp < left(p_scope, -1) || ';'"
 
-/** Skips through the index of waiting jobs. */
+/** Finds the range of each group and priority with a skip scan over the index of waiting jobs. */
 const allRangesFunction = `
 create or replace function holdfast_job_ranges(p_scope text) returns jsonb
 language plpgsql stable as $ranges$
@@ -62,11 +65,11 @@ const locateOneFunction = locateFunction({
   },
 })
 
-/** No job in this state is due earlier. Both arguments are expressions. */
+/** A lower bound for the due times of the jobs in this state. Both arguments are SQL expressions. */
 export const dueFloor = (position: string, state: string): string =>
   `coalesce((${position} ->> case when ${state} in ('delayed', 'running') then 'ready' else 'ended' end)::bigint, 0)`
 
-/** Both arguments and the result are by scope. `p_newer` has positions that this call has made already. */
+/** Both arguments and the result are keyed by scope. `p_newer` holds positions that this exchange has already computed. */
 const locateAllFunction = `
 create or replace function holdfast_job_locate_all(p_scans jsonb, p_newer jsonb) returns jsonb
 language plpgsql as $locate_all$
@@ -111,8 +114,9 @@ end $offer$;
 `
 
 /**
- * The gate is read after the position was made. A take that has committed in between may have leases below its floor, if it was one
- * of its writers, so the count of running jobs starts at the earliest of those.
+ * The limiter version (`gate`) is read after the position was computed. If one of the position's `writers` has committed a
+ * take in between, its leases may be below the position's floor. The count of running jobs therefore starts at the earliest of
+ * those writers.
  */
 const surveyFunction = `
 create or replace function holdfast_job_survey_from(p_scope text, p_survey json, p_now bigint, p_position jsonb) returns json

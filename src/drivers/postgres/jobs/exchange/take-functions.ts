@@ -11,8 +11,9 @@ const ofName = (column: string): string =>
   `(select n.${column} from holdfast_job_name n where ${newestVersion('n.scope', 't.scope')})`
 
 /**
- * Turns takes under limits into shares, for those whose gate has not moved. A gate that is locked is about to move, so no take
- * waits for it. Nor does one wait long for a rate that another call's maintenance deletes, which could deadlock.
+ * Admits the takes with limits whose limiter version (`gate`) is unchanged, and stores their rate state. A locked version is
+ * about to change, so no take waits for it. A take also waits only briefly for a rate row that another call's maintenance is
+ * deleting, because that could deadlock.
  */
 const admitFunction = `
 create or replace function holdfast_job_admit(p_takes json, p_now bigint) returns bigint[]
@@ -44,7 +45,7 @@ end $admit$;
 
 interface Search {
   readonly name: string
-  /** The groups of the take `t`, which has no limits. */
+  /** Selects the groups for the take `t`, if it has no limits. */
   readonly groups: string
   /** Selects and locks the jobs of a `share`. */
   readonly jobs: string
@@ -53,7 +54,7 @@ interface Search {
 const shareCount =
   'coalesce(t.counts[share.place], (t.most - share.place + cardinality(found_in.groups)) / cardinality(found_in.groups))'
 
-/** If the last group with waiting jobs is the empty one, it is the only one. */
+/** The empty group sorts first. If it is the last group with waiting jobs, it is the only one. */
 const fromFront: Search = {
   name: 'holdfast_job_lease',
   groups: `(
@@ -73,9 +74,9 @@ const fromPositions: Search = {
 }
 
 /**
- * Returns the leased jobs in their order, each as its take's place and its fields, how long all offered inputs are, and since
- * when it has waited. A take under limits has spent its rate, so it always gets
- * one job, by which its worker knows to correct that.
+ * Returns the leased jobs in order, each as a `LeasedRow`: the position of its take, its fields, the running total of input
+ * sizes, and the time when it became ready. A take with limits has already been charged to the rate limit. It therefore gets
+ * one job even above the size limit, so that its worker knows to correct the charge.
  */
 const leaseFunction = ({ name, groups, jobs }: Search): string => `
 create or replace function ${name}(p_takes json, p_admitted bigint[], p_now bigint, p_positions jsonb) returns json
