@@ -3,7 +3,7 @@ import { setTimeout as passMs } from 'node:timers/promises'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { postgres } from '../../src/drivers/postgres/index.ts'
-import { jobScopeOf } from '../../src/drivers/postgres/jobs/tables.ts'
+import { toJobScope } from '../../src/drivers/postgres/jobs/tables.ts'
 import { holdfast } from '../../src/index.ts'
 import { queue } from '../../src/messaging/index.ts'
 import { engineSuiteWith, postgresServer } from '../../src/testing/engines/index.ts'
@@ -70,7 +70,7 @@ async function jobsNamed(name) {
   }
   const addAsRelease03 = (client, id) =>
     client.query('select holdfast_job_add($1, $2)', [
-      jobScopeOf('shop', name),
+      toJobScope('shop', name),
       JSON.stringify([{ ...plain, id, grp: '', delay: 0, child: false }]),
     ])
   return { store, add, take, write, run, addAsRelease03 }

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { voidCountStatement } from '../../src/drivers/mysql-family/jobs/counts.ts'
 import { postgres } from '../../src/drivers/postgres/index.ts'
 import { postgresJobSchema } from '../../src/drivers/postgres/jobs/schema.ts'
-import { jobScopeOf } from '../../src/drivers/postgres/jobs/tables.ts'
+import { toJobScope } from '../../src/drivers/postgres/jobs/tables.ts'
 import { scopeOf } from '../../src/drivers/shared/names.ts'
 import { sqlite } from '../../src/drivers/sqlite/driver.ts'
 import { holdfast } from '../../src/index.ts'
@@ -162,7 +162,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'stored counts on Po
   async function open(columns = {}) {
     const [namespace, pool] = [`n${++count}`, new Pool({ connectionString: server.url })]
     onTestFinished(() => pool.end())
-    const scope = jobScopeOf(namespace, 'a')
+    const scope = toJobScope(namespace, 'a')
     const subject = {
       ...{ store: await opened(namespace, postgres(pool)), scope },
       query: async (sql: string) => (await pool.query(sql)).rows,
@@ -251,7 +251,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'stored counts on Po
     const query = async (sql: string) => (await pool.query(inSchema(sql, 'own'))).rows
     await query(`create schema own; ${baseline}; create role old; grant usage on schema own to old;
       grant select, insert, update, delete on holdfast_job to old`)
-    const scope = jobScopeOf('n', 'a')
+    const scope = toJobScope('n', 'a')
     const columns = { key: `'${scope}' || n`, seq: 'n' }
     await fill({ scope, query, columns }, 0, 1_000)
     for (const statement of migrations) await query(statement)

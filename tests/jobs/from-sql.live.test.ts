@@ -3,7 +3,7 @@ import { Client } from 'pg'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { digest } from '../../src/drivers/postgres/client.ts'
 import { postgres } from '../../src/drivers/postgres/index.ts'
-import { jobScopeOf } from '../../src/drivers/postgres/jobs/tables.ts'
+import { toJobScope } from '../../src/drivers/postgres/jobs/tables.ts'
 import { holdfast } from '../../src/index.ts'
 import { job, workflow } from '../../src/jobs/index.ts'
 import { engineSuiteWith, postgresServer } from '../../src/testing/engines/index.ts'
@@ -66,7 +66,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'a job from SQL', ()
       create trigger welcome after insert on public.customer for each row execute function public.welcome();
       commit; begin; insert into public.customer values ('never'); rollback`)
     await sql.query("insert into public.customer values ('ann')")
-    await eventually(() => heard).toEqual([`ready ${digest(jobScopeOf(namespace, 'mail'))}`])
+    await eventually(() => heard).toEqual([`ready ${digest(toJobScope(namespace, 'mail'))}`])
     expect(await store.get('mail', ['never', 'ann'])).toMatchObject([{ input: '{"email":"ann"}' }])
   })
 

@@ -5,14 +5,14 @@
  * - `[position, null, input, meta]` if its id exists;
  * - `[position]` if another transaction has locked the row.
  */
-import { lockTimeouts, nowMs, planned } from './tables.ts'
+import { lockTimeouts, nowMs, plannerSettings } from './tables.ts'
 
 const plainColumns =
   'scope text, id text, input text, meta text, grp text, priority int, delay bigint, child boolean, tags text, at bigint'
-const givenJobs = `json_to_recordset(p_jobs) as (
+const jobRecordset = `json_to_recordset(p_jobs) as (
   ${plainColumns},
   debounce text, latest bigint, value text, name text, unique_key text, until text, holds boolean)`
-const stateOf = (job: string): string =>
+const initialState = (job: string): string =>
   `case when ${job}.due = v_now then 'waiting' else 'delayed' end`
 
 /** The lock comes first, so that no scan position moves past a job that is still being added. */
@@ -57,7 +57,7 @@ const upsertKey = `insert into holdfast_job_unique as u (key, id) values (j.scop
  */
 const insertFunction = `
 create or replace function holdfast_job_insert(p_jobs json) returns json[]
-language plpgsql ${planned} set plan_cache_mode = force_generic_plan as $insert$
+language plpgsql ${plannerSettings} set plan_cache_mode = force_generic_plan as $insert$
 declare
   v_now bigint;
   v_results json[] := '{}';
@@ -70,10 +70,10 @@ begin
   for j in
     with given as materialized (
       select *, nextval('holdfast_job_seq') as seq, greatest(v_now, coalesce(at, v_now + delay)) as due
-      from rows from (${givenJobs}) with ordinality),
+      from rows from (${jobRecordset}) with ordinality),
     inserted as (
       insert into holdfast_job (seq, created, changed, due, priority, child, key, scope, id, grp, state, status, meta, input, tags)
-      select seq, v_now, v_now, due, priority, child, scope || id, scope, id, grp, ${stateOf('given')}, ${stateOf('given')}, meta, input, tags
+      select seq, v_now, v_now, due, priority, child, scope || id, scope, id, grp, ${initialState('given')}, ${initialState('given')}, meta, input, tags
       from given where debounce is null and value is null and unique_key is null order by (scope || id) collate "C"
       on conflict do nothing returning seq)
     select * from given where seq not in (select seq from inserted)
@@ -112,7 +112,7 @@ begin
           (seq, created, changed, due, latest, priority, entries, child, key, scope, id, grp, state, status, debounce, meta, input, tags,
             unique_key)
         values (j.seq, v_now, v_now, j.due, v_now + j.latest, j.priority, (j.value is not null)::int, j.child,
-          j.scope || j.id, j.scope, j.id, j.grp, ${stateOf('j')}, ${stateOf('j')}, j.debounce, j.meta, j.input, j.tags, j.unique_key)
+          j.scope || j.id, j.scope, j.id, j.grp, ${initialState('j')}, ${initialState('j')}, j.debounce, j.meta, j.input, j.tags, j.unique_key)
         on conflict do nothing;
         if found and j.value is not null then
           insert into holdfast_job_entry (job, position, name, value) values (j.seq, 1, j.seq || ':' || j.name, j.value);
@@ -177,7 +177,7 @@ begin
   ${lockThenReadClock}
   insert into holdfast_job (seq, created, changed, due, priority, child, key, scope, id, grp, state, status, meta, input, tags)
   select nextval('holdfast_job_seq'), v_now, v_now, due, priority, child, scope || id, scope, id, grp,
-    ${stateOf('given')}, ${stateOf('given')}, meta, input, tags
+    ${initialState('given')}, ${initialState('given')}, meta, input, tags
   from (select *, greatest(v_now, coalesce(at, v_now + delay)) as due from json_to_recordset(p_jobs) as (${plainColumns})) given;
   return '[]';
 exception when unique_violation or lock_not_available or deadlock_detected then

@@ -9,32 +9,32 @@ import type { PostgresArgument } from '../client.ts'
 import { vacuumed } from '../queue/tables.ts'
 import type { ScopeOf } from './calls.ts'
 import { ADD_HISTORY, historyTable } from './history.ts'
-import { isRetained, reader } from './read-functions.ts'
-import { nowMs, planned } from './tables.ts'
+import { defineReadFunction, isRetained } from './read-functions.ts'
+import { nowMs, plannerSettings } from './tables.ts'
 
 const leasesMax = 10_000
-const ofStatus = 'holdfast_job where scope = p_scope and status = p_status'
+const jobsWithStatus = 'holdfast_job where scope = p_scope and status = p_status'
 
 /** Trimming only marks jobs as expired. Maintenance deletes them later, within its limits for one call. */
 const trimFunction = `
 create or replace function holdfast_job_trim(p_scope text, p_status text, p_keep bigint) returns boolean
-language plpgsql ${planned} set enable_sort = off as $trim$
+language plpgsql ${plannerSettings} set enable_sort = off as $trim$
 declare
   v_now bigint := ${nowMs};
   v_count int;
   newest record;
 begin
-  select changed, id into newest from ${ofStatus} and ${isRetained} order by changed desc, id desc offset p_keep limit 1;
+  select changed, id into newest from ${jobsWithStatus} and ${isRetained} order by changed desc, id desc offset p_keep limit 1;
   if not found then return false; end if;
   update holdfast_job set due = v_now where key = any(array(
-    select key from ${ofStatus} and (changed, id) <= (newest.changed, newest.id) and state = 'ended' and due > v_now
+    select key from ${jobsWithStatus} and (changed, id) <= (newest.changed, newest.id) and state = 'ended' and due > v_now
     order by changed, id limit ${tendedMax} for no key update skip locked));
   get diagnostics v_count = row_count;
   return v_count = ${tendedMax};
 end $trim$;
 `
 
-const leasesFunction = reader(
+const leasesFunction = defineReadFunction(
   'holdfast_job_leases(p_scope text, p_progress boolean)',
   `return query select id, lease, attempt, case when p_progress then progress end from holdfast_job
     where scope || state = p_scope || 'running' and due > v_now limit ${leasesMax};`,
@@ -71,23 +71,23 @@ const KEEP_EXPIRED = `
   insert into holdfast_job_linger (scope, expires) values ($1::text, ${nowMs} + ${2 * lingerMs})
   on conflict (scope) do update set expires = excluded.expires`
 
-export type Ask = (
+export type Query = (
   text: string,
   values: readonly PostgresArgument[],
 ) => Promise<readonly Readonly<Record<string, unknown>>[]>
 
-export function postgresJobAdmin(namespace: string, scopeOf: ScopeOf, ask: Ask): JobAdmin {
+export function postgresJobAdmin(namespace: string, scopeOf: ScopeOf, query: Query): JobAdmin {
   return {
     async announce(id, value, ttlMs) {
-      if (ttlMs === 0) await ask(WITHDRAW, [namespace, id])
-      else await ask(ANNOUNCE, [namespace, id, value, ttlMs])
+      if (ttlMs === 0) await query(WITHDRAW, [namespace, id])
+      else await query(ANNOUNCE, [namespace, id, value, ttlMs])
     },
     async announcements() {
-      const rows = await ask(ANNOUNCEMENTS, [namespace])
+      const rows = await query(ANNOUNCEMENTS, [namespace])
       return rows.map(({ value, age }) => ({ value: String(value), ageMs: Number(age) }))
     },
     async leases(name, withProgress) {
-      const rows = await ask(LEASES, [scopeOf(name), withProgress])
+      const rows = await query(LEASES, [scopeOf(name), withProgress])
       return rows.map(({ id, lease, attempt, progress }) => ({
         id: String(id),
         lease: String(lease),
@@ -96,19 +96,19 @@ export function postgresJobAdmin(namespace: string, scopeOf: ScopeOf, ask: Ask):
       }))
     },
     async trim(name, status, keep) {
-      const [row] = await ask(TRIM, [scopeOf(name), status, keep])
+      const [row] = await query(TRIM, [scopeOf(name), status, keep])
       return row?.has_more === true
     },
     async keepExpired(name) {
-      await ask(KEEP_EXPIRED, [scopeOf(name)])
+      await query(KEEP_EXPIRED, [scopeOf(name)])
     },
     async addHistory(buckets) {
       const scopes = [...new Set(buckets.map(({ name }) => name))].map(scopeOf)
-      await ask(ADD_HISTORY, [namespace, bucketsJson(buckets), scopes])
+      await query(ADD_HISTORY, [namespace, bucketsJson(buckets), scopes])
     },
     async history(range) {
-      const sql = rangeSql(range, (at) => `$${at}`)
-      return (await ask(sql, rangeValues(namespace, range))).map(bucketOf)
+      const sql = rangeSql(range, (index) => `$${index}`)
+      return (await query(sql, rangeValues(namespace, range))).map(bucketOf)
     },
   }
 }

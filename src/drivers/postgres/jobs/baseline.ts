@@ -3,18 +3,24 @@
  */
 import { reportWithinMs, tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import { jobColumns } from '../../shared/jobs/job-rows.ts'
-import { groupsFunction, isDue, surveyFunction, waiting, writeFunction } from './functions.ts'
-import { nowMs, planned } from './tables.ts'
+import {
+  groupsFunction,
+  isDue,
+  surveyFunction,
+  waitingJobsByGroup,
+  writeFunction,
+} from './functions.ts'
+import { nowMs, plannerSettings } from './tables.ts'
 
-const given = `json_to_recordset(p_jobs) as (
+const jobRecordset = `json_to_recordset(p_jobs) as (
   id text, input text, meta text, grp text, priority int, delay bigint, child boolean, debounce text, latest bigint,
   value text, name text)`
-const state = (job: string): string =>
+const initialState = (job: string): string =>
   `case when ${job}.delay = 0 then 'waiting' else 'delayed' end`
 
 const addFunction = `
 create or replace function holdfast_job_add(p_scope text, p_jobs json) returns text
-language plpgsql ${planned} as $add$
+language plpgsql ${plannerSettings} as $add$
 declare
   v_now bigint := ${nowMs};
   v_answers json[] := '{}';
@@ -23,10 +29,10 @@ declare
 begin
   for j in
     with asked as materialized (
-      select *, nextval('holdfast_job_seq') as seq from rows from (${given}) with ordinality),
+      select *, nextval('holdfast_job_seq') as seq from rows from (${jobRecordset}) with ordinality),
     inserted as (
       insert into holdfast_job (seq, created, changed, due, priority, child, key, scope, id, grp, state, status, meta, input)
-      select seq, v_now, v_now, v_now + delay, priority, child, p_scope || id, p_scope, id, grp, ${state('asked')}, ${state('asked')}, meta, input
+      select seq, v_now, v_now, v_now + delay, priority, child, p_scope || id, p_scope, id, grp, ${initialState('asked')}, ${initialState('asked')}, meta, input
       from asked where debounce is null and value is null order by id collate "C"
       on conflict do nothing returning seq)
     select * from asked where seq not in (select seq from inserted) order by id collate "C"
@@ -49,7 +55,7 @@ begin
         insert into holdfast_job
           (seq, created, changed, due, latest, priority, entries, child, key, scope, id, grp, state, status, debounce, meta, input)
         values (j.seq, v_now, v_now, v_now + j.delay, v_now + j.latest, j.priority, (j.value is not null)::int, j.child,
-          p_scope || j.id, p_scope, j.id, j.grp, ${state('j')}, ${state('j')}, j.debounce, j.meta, j.input)
+          p_scope || j.id, p_scope, j.id, j.grp, ${initialState('j')}, ${initialState('j')}, j.debounce, j.meta, j.input)
         on conflict do nothing;
         if found then
           insert into holdfast_job_entry (job, position, name, value)
@@ -171,7 +177,7 @@ begin
   select array_agg(key order by turn, place) into v_keys from (
     select key, place, row_number() over (partition by place order by priority desc, seq) as turn
     from unnest(v_groups, v_counts) with ordinality as share (name, count, place), lateral (
-      select key, seq, priority from ${waiting} = p_scope || share.name
+      select key, seq, priority from ${waitingJobsByGroup} = p_scope || share.name
       order by priority desc, seq limit share.count for no key update skip locked) job) offered;
   if v_keys is null then return null; end if;
   with leased as (
@@ -187,7 +193,7 @@ end $take$;
 export const baselineFunctions: string = `${addFunction}${writeFunction}${advanceFunction}${maintenanceFunction}${groupsFunction}${takeFunction}${surveyFunction}
 create or replace function holdfast_job_exchange(
   p_scope text, p_writes json, p_ordinary int, p_tends boolean, p_take json, p_survey json) returns text
-language plpgsql ${planned} set plan_cache_mode = force_generic_plan as $exchange$
+language plpgsql ${plannerSettings} set plan_cache_mode = force_generic_plan as $exchange$
 declare
   v_now bigint := ${nowMs};
   v_advanced json;

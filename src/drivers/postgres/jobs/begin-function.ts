@@ -3,30 +3,30 @@
  * arguments are an API, and it stores the same row as `begin`. `src/jobs/core` defines the limits and the format of `meta`.
  */
 import { encryptedPrefix } from '../../../ports/data/encryption.ts'
-import { hintChannel } from './tables.ts'
+import { jobChannel } from './tables.ts'
 
-const refuse = (condition: string, message: string, ...values: readonly string[]): string => `
+const raiseIf = (condition: string, message: string, ...values: readonly string[]): string => `
   if ${condition} then
     raise invalid_parameter_value using message = format('${[`${message}'`, ...values].join(', ')});
   end if;`
 
 /** The length as JavaScript counts it: a four-byte UTF-8 character is two code units. */
-const lengthOf = (text: string): string =>
+const utf16Length = (text: string): string =>
   `(length(${text}) + (select count(*) from regexp_matches(encode(convert_to(${text}, 'UTF8'), 'escape'), E'[\\\\\\\\](36[0-4]|[\\\\\\\\])', 'g') as found (parts)
     where parts[1] like '3%'))`
 
-const isBadText = (text: string, lengthMax: number): string =>
-  `(${text} !~ '[^[:space:]]' or (octet_length(${text}) > ${lengthMax} and ${lengthOf(text)} > ${lengthMax}))`
+const isInvalidText = (text: string, lengthMax: number): string =>
+  `(${text} !~ '[^[:space:]]' or (octet_length(${text}) > ${lengthMax} and ${utf16Length(text)} > ${lengthMax}))`
 
 const requireText = (name: string, lengthMax: number, isOptional = true): string =>
-  refuse(
-    `${isBadText(name, lengthMax)}${isOptional ? '' : ' is not false'}`,
+  raiseIf(
+    `${isInvalidText(name, lengthMax)}${isOptional ? '' : ' is not false'}`,
     `${name} is %L; expected 1 to ${lengthMax} characters, not only white space`,
     `left(${name}, 50)`,
   )
 
 const requireRange = (name: string, min: number, max: number): string =>
-  refuse(`${name} not between ${min} and ${max}`, `${name} is %s; expected ${min} to ${max}`, name)
+  raiseIf(`${name} not between ${min} and ${max}`, `${name} is %s; expected ${min} to ${max}`, name)
 
 const checks = [
   requireText('namespace', 100, false),
@@ -35,35 +35,35 @@ const checks = [
   requireRange('priority', 0, 1_000),
   requireRange('attempts_max', 1, 1_000_000),
   requireRange('version', 1, 2 ** 31 - 1),
-  refuse('v_input is null', 'input is NULL; expected JSON, such as %L', "'null'"),
-  refuse(
+  raiseIf('v_input is null', 'input is NULL; expected JSON, such as %L', "'null'"),
+  raiseIf(
     'length(v_input) > 1048576',
     'input has %s characters; expected at most 1048576',
     'length(v_input)',
   ),
-  refuse(
+  raiseIf(
     'delay is not null and due_at is not null',
     'got both delay and due_at; expected only one',
   ),
-  refuse("delay not between '0' and '100 years'", 'delay is %s; expected 0 to 100 years', 'delay'),
-  refuse(
+  raiseIf("delay not between '0' and '100 years'", 'delay is %s; expected 0 to 100 years', 'delay'),
+  raiseIf(
     "due_at >= '10000-01-01Z'",
     'due_at is %s; expected a time before the year 10000',
     'due_at',
   ),
-  refuse(
+  raiseIf(
     "unique_until not in ('ended', 'started')",
     'unique_until is %L; expected ended or started',
     'left(unique_until, 50)',
   ),
-  refuse(
+  raiseIf(
     "jsonb_typeof(tags) <> 'object'",
     'tags is a JSON %s; expected an object',
     'jsonb_typeof(tags)',
   ),
-  refuse(
-    `tags is not null and (select count(*) > 8 or bool_or(jsonb_typeof(value) <> 'string' or ${isBadText('key', 50)}
-      or ${isBadText("(value #>> '{}')", 200)}) from jsonb_each(tags))`,
+  raiseIf(
+    `tags is not null and (select count(*) > 8 or bool_or(jsonb_typeof(value) <> 'string' or ${isInvalidText('key', 50)}
+      or ${isInvalidText("(value #>> '{}')", 200)}) from jsonb_each(tags))`,
     'tags is %s; expected at most 8 pairs of strings, with 1 to 50 characters in a name and 1 to 200 in a value',
     'left(tags::text, 200)',
   ),
@@ -84,12 +84,12 @@ const requireUnmoved = `
   end if;`
 
 /** Matches the key that marks a value of the lossless codec. Each character may be literal or a JSON escape. */
-const codecMark = [...'$devalue']
+const codecMarkerPattern = [...'$devalue']
   .map((letter) => `([${letter}]|[\\\\\\\\]u00${letter.charCodeAt(0).toString(16)})`)
   .join('')
 
 /** Computes the `digest` of `connection/statements.ts` in two 32-bit halves. */
-const digestOfScope = `
+const computeScopeDigest = `
     v_bytes := convert_to(v_scope, 'UTF8');
     for place in 0..length(v_bytes) - 1 loop
       v_low := v_low # get_byte(v_bytes, place);
@@ -119,15 +119,15 @@ declare
   v_high bigint := ${0xcbf29ce4};
   v_low bigint := ${0x84222325};
 begin${checks}
-  v_scope := ${lengthOf('namespace')} || ':' || namespace || ':';${requireUnmoved}
+  v_scope := ${utf16Length('namespace')} || ':' || namespace || ':';${requireUnmoved}
   v_scope := v_scope || name;
-  v_scope := ${lengthOf('v_scope')} || ':' || v_scope || ':';
+  v_scope := ${utf16Length('v_scope')} || ':' || v_scope || ':';
   select n.kind into v_kind from holdfast_job_name n where n.scope = v_scope;
   if not found then
     insert into holdfast_job_name (scope, namespace, name, kind) values (v_scope, namespace, name, 'job') on conflict do nothing;
     select n.kind into v_kind from holdfast_job_name n where n.scope = v_scope;
-  end if;${refuse("v_kind <> 'job'", '%L is the name of a workflow; expected that of a job', 'name')}
-  if v_input ~ E'"${codecMark}"[[:space:]]*:' then
+  end if;${raiseIf("v_kind <> 'job'", '%L is the name of a workflow; expected that of a job', 'name')}
+  if v_input ~ E'"${codecMarkerPattern}"[[:space:]]*:' then
     v_input := json_build_object('$devalue', json_build_array(json_build_array('Json', 1), v_input)::text);
     v_version := -v_version;
   elsif attempts_max is not null then v_version := -v_version;
@@ -146,8 +146,8 @@ begin${checks}
       raise unique_violation using message = format('job %L already has the id %L with another input', name, v_id);
     end if;
   end if;
-  if notify is not false then${digestOfScope}
-    perform pg_notify('${hintChannel}', 'ready ' || to_hex((v_high << 32) | v_low));
+  if notify is not false then${computeScopeDigest}
+    perform pg_notify('${jobChannel}', 'ready ' || to_hex((v_high << 32) | v_low));
   end if;
   return coalesce(v_result ->> 1, v_id);
 end $begin_job$;

@@ -23,7 +23,7 @@ import type { BeginScan } from '../positions/scan-positions.ts'
 
 export type ScopeOf = (name: string) => string
 
-export function jobsArgument(
+export function encodeJobs(
   scopeOf: ScopeOf,
   jobs: readonly NamedJob[],
   isInTransaction = false,
@@ -51,30 +51,34 @@ export function jobsArgument(
   )
 }
 
-export function addResultsOf(jobs: readonly NamedJob[], text: unknown): (AddResult | Locked)[] {
+export function parseAddResults(jobs: readonly NamedJob[], text: unknown): (AddResult | Locked)[] {
   const results: (AddResult | Locked)[] = Array(jobs.length).fill({ outcome: 'added' })
-  const others: [place: number, id: string | null | undefined, input: string, meta: string][] =
+  const notAdded: [place: number, id: string | null | undefined, input: string, meta: string][] =
     JSON.parse(String(text))
-  for (const [place, id, input, meta] of others) {
-    if (id === undefined) results[place - 1] = { outcome: 'locked' }
-    else if (id === null) results[place - 1] = { outcome: 'exists', input, meta }
-    else results[place - 1] = { outcome: jobs[place - 1]?.job.unique ? 'joined' : 'debounced', id }
+  for (const [position, id, input, meta] of notAdded) {
+    if (id === undefined) results[position - 1] = { outcome: 'locked' }
+    else if (id === null) results[position - 1] = { outcome: 'exists', input, meta }
+    else
+      results[position - 1] = {
+        outcome: jobs[position - 1]?.job.unique ? 'joined' : 'debounced',
+        id,
+      }
   }
   return results
 }
 
-type Route = 'probe' | 'bulk' | 'single' | 'extended'
+type WriteRoute = 'probe' | 'bulk' | 'single' | 'extended'
 
 /**
  * Chooses the path that a write takes through `holdfast_job_write_batch`.
  * @param hasOtherWrites whether the same call has other writes for this job.
  */
-function routeOf(write: JobWrite, isOneOfSeveral: boolean): Route {
+function chooseRoute(write: JobWrite, hasOtherWrites: boolean): WriteRoute {
   const { lease, from, clears, status, move } = write
   if (write.output?.length || write.tags || keepsLaterEntries(write) || move?.to === 'reschedule')
     return 'extended'
   if (
-    isOneOfSeveral ||
+    hasOtherWrites ||
     lease === undefined ||
     from ||
     clears ||
@@ -86,7 +90,7 @@ function routeOf(write: JobWrite, isOneOfSeveral: boolean): Route {
   return move === undefined || move.to === 'end' ? 'bulk' : 'single'
 }
 
-function writeRow(scope: string, write: JobWrite, route: Route): object {
+function encodeWrite(scope: string, write: JobWrite, route: WriteRoute): object {
   const { id, lease, receipt, seen, clears, entries, progress, attempt, move } = write
   const end = move?.to === 'end' ? move : undefined
   const changes = move?.to === 'reschedule' ? move : undefined
@@ -121,7 +125,7 @@ function writeRow(scope: string, write: JobWrite, route: Route): object {
   }
 }
 
-function takeRow(scope: string, take: Take): object {
+function encodeTake(scope: string, take: Take): object {
   const { lease, ttlMs: ttl, pins, countedAttemptsMax: counted } = take
   if ('limit' in take)
     return { scope, lease, ttl, pins, counted, most: take.limit, after: take.after }
@@ -158,18 +162,18 @@ type LeasedRow = [
   tags: string | null,
   receipt: string | null,
 ]
-type StoredSurvey = Pick<SurveyResult, 'gate' | 'nowMs' | 'running'> & {
+type SurveyRow = Pick<SurveyResult, 'gate' | 'nowMs' | 'running'> & {
   readonly rate: string | null
   readonly groups: [group: string, waiting: number, running: number, rate: string | null][]
 }
-type Response = [
+type ExchangeResponse = [
   nowMs: number,
   written:
     | [place: number, outcome: string, state: string, status: string, entries: number][]
     | null,
   maintained: [nextMs: number | null, unreported: Row[] | null, hasMoreDue: boolean][] | null,
   leased: LeasedRow[] | null,
-  surveyed: (StoredSurvey | 'undeclared' | null)[] | null,
+  surveyed: (SurveyRow | 'undeclared' | null)[] | null,
   positions: Row | null,
 ]
 
@@ -187,7 +191,7 @@ export interface PostgresExchangeResult extends BatchExchangeResult {
   hasBacklog: boolean
 }
 
-interface Part {
+interface BatchItem {
   readonly scope: string
   readonly exchange: NamedExchange['exchange']
   readonly result: PostgresExchangeResult
@@ -195,97 +199,100 @@ interface Part {
 
 export interface ExchangeCall {
   readonly values: readonly PostgresArgument[]
-  resultsOf(text: unknown): readonly PostgresExchangeResult[]
+  parseResults(text: unknown): readonly PostgresExchangeResult[]
 }
 
 const backlogMs = 50
 
-const compare = (one: string, other: string): number => (one < other ? -1 : Number(one > other))
-const jsonOf = (rows: readonly object[]): string | null =>
+const compare = (a: string, b: string): number => (a < b ? -1 : Number(a > b))
+const toJsonOrNull = (rows: readonly object[]): string | null =>
   rows.length === 0 ? null : JSON.stringify(rows)
 
-export function exchangeCall(
+export function buildExchangeCall(
   scopeOf: ScopeOf,
   requests: readonly NamedExchange[],
   waitsForLocks: boolean,
   beginScan: BeginScan,
 ): ExchangeCall {
-  const parts = requests.map(
-    ({ name, exchange }): Part => ({
+  const items = requests.map(
+    ({ name, exchange }): BatchItem => ({
       scope: scopeOf(name),
       exchange,
       result: emptyResult(exchange.writes.length),
     }),
   )
   // All calls lock rows in this order. The sort is stable, so the writes of one job stay in order.
-  const writes: { readonly part: Part; readonly write: JobWrite; readonly index: number }[] = []
-  for (const part of parts)
-    for (const [index, write] of part.exchange.writes.entries()) writes.push({ part, write, index })
-  writes.sort((a, b) => compare(a.part.scope, b.part.scope) || compare(a.write.id, b.write.id))
-  const routes = new Set<Route>()
-  const isRepeat = (at: number): boolean =>
-    at > 0 &&
-    at < writes.length &&
-    writes[at]?.part === writes[at - 1]?.part &&
-    writes[at]?.write.id === writes[at - 1]?.write.id
-  const writeRows = writes.map(({ part, write }, at) => {
-    const route = routeOf(write, isRepeat(at) || isRepeat(at + 1))
+  const writes: { readonly item: BatchItem; readonly write: JobWrite; readonly index: number }[] =
+    []
+  for (const item of items)
+    for (const [index, write] of item.exchange.writes.entries()) writes.push({ item, write, index })
+  writes.sort((a, b) => compare(a.item.scope, b.item.scope) || compare(a.write.id, b.write.id))
+  const routes = new Set<WriteRoute>()
+  const isSameJobAsPrevious = (index: number): boolean =>
+    index > 0 &&
+    index < writes.length &&
+    writes[index]?.item === writes[index - 1]?.item &&
+    writes[index]?.write.id === writes[index - 1]?.write.id
+  const writeRows = writes.map(({ item, write }, index) => {
+    const route = chooseRoute(write, isSameJobAsPrevious(index) || isSameJobAsPrevious(index + 1))
     routes.add(route)
-    return writeRow(part.scope, write, route)
+    return encodeWrite(item.scope, write, route)
   })
-  const maintained = parts.filter(({ exchange }) => exchange.tends)
-  const taking = parts.filter(({ exchange }) => exchange.take !== undefined)
-  const surveying = parts.filter(({ exchange }) => exchange.survey !== undefined)
-  const scanning = parts.filter(
+  const maintained = items.filter(({ exchange }) => exchange.tends)
+  const taking = items.filter(({ exchange }) => exchange.take !== undefined)
+  const surveying = items.filter(({ exchange }) => exchange.survey !== undefined)
+  const scanning = items.filter(
     ({ exchange }) => exchange.tends || exchange.take || exchange.survey,
   )
   const scan = scanning.length === 0 ? undefined : beginScan()
   const scans = scan && scanning.map(({ scope }) => [scope, scan.argumentFor(scope)])
   return {
     values: [
-      ...[jsonOf(writeRows), writes.length, [...routes].join(), waitsForLocks],
+      ...[toJsonOrNull(writeRows), writes.length, [...routes].join(), waitsForLocks],
       maintained.length === 0 ? null : maintained.map(({ scope }) => scope),
-      jsonOf(taking.map(({ scope, exchange }) => takeRow(scope, exchange.take as Take))),
+      toJsonOrNull(taking.map(({ scope, exchange }) => encodeTake(scope, exchange.take as Take))),
       taking.some(({ exchange }) => 'gate' in (exchange.take as Take)),
-      jsonOf(surveying.map(({ scope, exchange }) => ({ scope, ...exchange.survey }))),
+      toJsonOrNull(surveying.map(({ scope, exchange }) => ({ scope, ...exchange.survey }))),
       scans ? JSON.stringify(Object.fromEntries(scans)) : null,
     ],
-    resultsOf(text) {
-      const [nowMs, written, due, leased, surveys, positions]: Response = JSON.parse(String(text))
+    parseResults(text) {
+      const [nowMs, written, due, leased, surveys, positions]: ExchangeResponse = JSON.parse(
+        String(text),
+      )
       for (const scope in positions) scan?.remember(scope, positions[scope])
-      for (const [place, outcome, state, status, entries] of written ?? []) {
-        const { part, index } = writes[place - 1] as (typeof writes)[number]
-        const isBare = outcome === 'absent' || outcome === 'locked'
-        part.result.written[index] = (
-          isBare ? { outcome } : { outcome, state, status, entries }
+      for (const [position, outcome, state, status, entries] of written ?? []) {
+        const { item, index } = writes[position - 1] as (typeof writes)[number]
+        const hasOnlyOutcome = outcome === 'absent' || outcome === 'locked'
+        item.result.written[index] = (
+          hasOnlyOutcome ? { outcome } : { outcome, state, status, entries }
         ) as WriteResult
       }
-      for (const [at, [nextMs, unreported, hasMoreDue]] of due?.entries() ?? []) {
-        const { result } = maintained[at] as Part
+      for (const [index, [nextMs, unreported, hasMoreDue]] of due?.entries() ?? []) {
+        const { result } = maintained[index] as BatchItem
         if (nextMs !== null && nextMs < neverMs) result.nextInMs = Math.max(0, nextMs - nowMs)
         if (unreported !== null) result.unreported = unreported.map(storedJobOf)
         result.hasMoreDue = hasMoreDue
       }
       for (const row of leased ?? []) {
-        const { result, exchange } = taking[row[0] - 1] as Part
+        const { result, exchange } = taking[row[0] - 1] as BatchItem
         const take = exchange.take as Take
-        const count = result.taken.push(leasedJobOf(row, take.lease))
+        const count = result.taken.push(parseLeasedJob(row, take.lease))
         result.hasBacklog = 'limit' in take && count === take.limit && nowMs - row[15] >= backlogMs
       }
       if ((leased?.at(-1)?.[14] ?? 0) >= takeLengthMax)
         for (const { result } of taking) result.isTruncated = true
-      for (const [at, survey] of surveys?.entries() ?? []) {
-        const { result } = surveying[at] as Part
+      for (const [index, survey] of surveys?.entries() ?? []) {
+        const { result } = surveying[index] as BatchItem
         if (survey === 'undeclared') result.isUndeclared = true
-        else if (survey !== null) result.surveyed = surveyOf(survey)
+        else if (survey !== null) result.surveyed = parseSurvey(survey)
       }
-      return parts.map(({ result }) => result)
+      return items.map(({ result }) => result)
     },
   }
 }
 
-const emptyResult = (writes: number): PostgresExchangeResult => ({
-  written: Array(writes),
+const emptyResult = (writeCount: number): PostgresExchangeResult => ({
+  written: Array(writeCount),
   taken: [],
   unreported: [],
   nextInMs: undefined,
@@ -296,7 +303,7 @@ const emptyResult = (writes: number): PostgresExchangeResult => ({
   hasBacklog: false,
 })
 
-function leasedJobOf(row: LeasedRow, lease: string): StoredJob {
+function parseLeasedJob(row: LeasedRow, lease: string): StoredJob {
   const [, id, status, input, meta, group, priority, attempt, entries, progress] = row
   return {
     id,
@@ -321,15 +328,15 @@ function leasedJobOf(row: LeasedRow, lease: string): StoredJob {
   }
 }
 
-function surveyOf({ rate, groups, ...whole }: StoredSurvey): SurveyResult {
+function parseSurvey({ rate, groups, ...totals }: SurveyRow): SurveyResult {
   return {
-    ...whole,
+    ...totals,
     rate: rate ?? undefined,
-    groups: groups.map(([group, waiting, running, own]) => ({
+    groups: groups.map(([group, waiting, running, groupRate]) => ({
       group,
       waiting,
       running,
-      rate: own ?? undefined,
+      rate: groupRate ?? undefined,
     })),
   }
 }

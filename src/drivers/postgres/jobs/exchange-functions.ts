@@ -4,14 +4,14 @@
  */
 import { reportWithinMs } from '../../../ports/jobs/job-exchange.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
-import { loneStepFunction } from './exchange/lone-step.ts'
+import { appendStepFunction } from './exchange/lone-step.ts'
 import { maintenanceFunctions } from './exchange/maintenance-functions.ts'
-import { positionFunctions, voidPositions } from './exchange/position-functions.ts'
+import { invalidatePositions, positionFunctions } from './exchange/position-functions.ts'
 import { takeFunctions } from './exchange/take-functions.ts'
-import { lockTimeouts, nowMs, planned } from './tables.ts'
+import { lockTimeouts, nowMs, plannerSettings } from './tables.ts'
 
 const isEnd = "w.move = 'end'"
-const givenWrites = (columns: string): string =>
+const writeRecordset = (columns: string): string =>
   `rows from (json_to_recordset(p_writes) as (route text, scope text, id text, lease text${columns})) with ordinality as w`
 
 /** Handles the route `extended`: a write with output or tags, one that clears only the entries it has seen, or a `reschedule`. */
@@ -57,7 +57,7 @@ begin
       priority = coalesce(w.priority, priority), input = coalesce(w.input, input), meta = coalesce(w.meta, meta)
     where key = w.key;
     if v_due is null and v_state = 'waiting' and w.priority is not null then
-      ${voidPositions('w.scope')};
+      ${invalidatePositions('w.scope')};
     end if;
     return json_build_array('applied', v_state, v_state, v_result -> 3);
   end if;
@@ -115,7 +115,7 @@ begin
           retain = case when ${isEnd} then w.ms end, lease = case when ${isEnd} then null else j.lease end,
           entries = j.entries + coalesce(json_array_length(w.entries), 0), attempt = coalesce(w.attempt, j.attempt),
           receipt = coalesce(w.receipt, j.receipt), progress = coalesce(w.progress, j.progress), result = w.result
-        from ${givenWrites(', receipt text, seen int, entries json, progress text, attempt int, move text, ms bigint, ending text, result text')}
+        from ${writeRecordset(', receipt text, seen int, entries json, progress text, attempt int, move text, ms bigint, ending text, result text')}
         where w.route = 'bulk' and j.key = w.scope || w.id and j.lease = w.lease
           and (w.receipt = j.receipt) is not true and (w.seen <> j.entries) is not true
         returning w.ordinality as place, j.seq, j.state, j.status, j.entries, w.entries as appended),
@@ -129,7 +129,7 @@ begin
     if strpos(p_routes, 'probe') > 0 then
       select v_results || array_agg(json_build_array(w.ordinality, 'applied', state, status, entries)), v_places || array_agg(w.ordinality)
       into v_results, v_places
-      from ${givenWrites('')}, lateral (
+      from ${writeRecordset('')}, lateral (
         select state, status, entries from holdfast_job j where j.key = w.scope || w.id and j.lease = w.lease limit 1) job
       where w.route = 'probe';
     end if;
@@ -162,7 +162,7 @@ const exchangeBatchFunction = `
 create or replace function holdfast_job_exchange_batch(
   p_writes json, p_count int, p_routes text, p_waits boolean, p_maintained text[], p_takes json, p_gated boolean, p_surveys json,
   p_scans jsonb)
-returns text language plpgsql ${planned} set plan_cache_mode = force_generic_plan set lock_timeout = ${lockTimeouts.table} as $exchange$
+returns text language plpgsql ${plannerSettings} set plan_cache_mode = force_generic_plan set lock_timeout = ${lockTimeouts.table} as $exchange$
 declare
   v_now bigint;
   v_written json;
@@ -201,7 +201,7 @@ export const exchangeFunctions: string = [
   positionFunctions,
   writeExtendedFunction,
   writeOneFunction,
-  loneStepFunction,
+  appendStepFunction,
   writeBatchFunction,
   maintenanceFunctions,
   takeFunctions,

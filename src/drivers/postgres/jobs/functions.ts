@@ -90,9 +90,9 @@ export const dueJobs = (columns: string, dueBy = 'p_now'): string => `
   order by due limit ${tendedMax} for no key update skip locked`
 export const isDue: string = `key = any(array(${dueJobs('key')}))`
 
-export const waiting = "holdfast_job where state = 'waiting' and scope || grp"
+export const waitingJobsByGroup = "holdfast_job where state = 'waiting' and scope || grp"
 const firstGroup = (from: string, to: string): string =>
-  `select grp into v_group from ${waiting} ${from} and scope || grp ${to} order by scope || grp limit 1;`
+  `select grp into v_group from ${waitingJobsByGroup} ${from} and scope || grp ${to} order by scope || grp limit 1;`
 
 /** A skip scan over the index of waiting jobs. A scope ends with ":", so the next character, ";", is its upper bound. */
 export const groupsFunction: string = `
@@ -135,7 +135,7 @@ begin
       select grp, count(*) as running from holdfast_job where scope || state = p_scope || 'running' group by grp)
     select json_build_object('gate', n.gate, 'nowMs', p_now, 'rate', n.rate, 'running', (select coalesce(sum(running), 0) from busy),
       'groups', coalesce(json_agg(json_build_array(
-        one.name, (select count(*) from (select from ${waiting} = p_scope || one.name limit v_most) some_of),
+        one.name, (select count(*) from (select from ${waitingJobsByGroup} = p_scope || one.name limit v_most) some_of),
         coalesce(busy.running, 0), (select rate from holdfast_job_rate r where r.name = p_scope || one.name)) order by place), '[]'))
     from unnest(v_groups) with ordinality as one (name, place) left join busy on busy.grp = one.name);
 end $survey$;

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { digest } from '../client.ts'
-import { postgresHints } from './hints.ts'
+import { createJobNotifier } from './hints.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -10,7 +10,7 @@ function recordedHints() {
   const sent: string[][] = []
   const named = (text) => text.replace(digest('a'), 'a').replace(digest('b'), 'b')
   const query = async (_, [, texts]) => void sent.push(texts.map(named))
-  const hints = postgresHints(
+  const hints = createJobNotifier(
     { query },
     { timers: { schedule: (ms, callback) => setTimeout(callback, ms) } },
   )
@@ -19,30 +19,30 @@ function recordedHints() {
 
 it('postpones the hints of a busy name with a backlog, but no interruption and no other name', async () => {
   const { hints, sent } = recordedHints()
-  hints.give('a', ['ready'])
+  hints.send('a', ['ready'])
   hints.onBacklog('a')
-  hints.give('a', ['ready', 'changed', 'interrupted'])
-  hints.give('b', ['ready'])
+  hints.send('a', ['ready', 'changed', 'interrupted'])
+  hints.send('b', ['ready'])
   await vi.advanceTimersByTimeAsync(24)
   expect(sent.splice(0)).toEqual([['ready a'], ['interrupted a', 'ready b']])
   await vi.advanceTimersByTimeAsync(10)
   expect(sent.splice(0)).toEqual([['ready a', 'changed a']])
-  hints.give('a', ['ready'])
+  hints.send('a', ['ready'])
   expect(sent).toEqual([['ready a']])
 })
 
 it('sends a rare hint at once, also with a backlog', () => {
   const { hints, sent } = recordedHints()
   hints.onBacklog('a')
-  hints.give('a', ['changed'])
+  hints.send('a', ['changed'])
   expect(sent).toEqual([['changed a']])
 })
 
 it('sends postponed hints when it closes', async () => {
   const { hints, sent } = recordedHints()
-  hints.give('a', ['ready'])
+  hints.send('a', ['ready'])
   hints.onBacklog('a')
-  hints.give('a', ['changed'])
+  hints.send('a', ['changed'])
   await hints.close()
   expect(sent).toEqual([['ready a'], ['changed a']])
 })

@@ -8,17 +8,17 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import { keptSubscription } from '../../shared/kept-subscription.ts'
 import { digest, type PostgresConnection } from '../client.ts'
 import { type NotificationSender, notificationSender } from '../connection/notification-sender.ts'
-import { hintChannel } from './tables.ts'
+import { jobChannel } from './tables.ts'
 
-export type ScopedHint = readonly [scope: string, hint: JobHint]
+export type ScopedNotification = readonly [scope: string, hint: JobHint]
 
-export interface Hints {
+export interface JobNotifier {
   readonly sender: Pick<NotificationSender, 'isBusy' | 'count' | 'ensure' | 'ensureAfter'>
-  payloadOf(scope: string, hint: JobHint): string
+  toPayload(scope: string, kind: JobHint): string
   /** Sends the notifications in the background. */
-  give(scope: string, hints: Iterable<JobHint>): void
+  send(scope: string, notifications: Iterable<JobHint>): void
   /** Once the result has settled, the notifications arrive even if this process stops. */
-  ensure(hints: readonly ScopedHint[]): Promise<void> | undefined
+  ensure(notifications: readonly ScopedNotification[]): Promise<void> | undefined
   /**
    * Records an add for these scopes, and returns whether all of them get jobs frequently. Only then is it cheaper to notify in
    * the background, which requires the workers to poll.
@@ -29,7 +29,7 @@ export interface Hints {
    * notifications are briefly postponed.
    */
   onBacklog(scope: string): void
-  watch(scope: string, hint: JobHint, wake: () => void): () => void
+  watch(scope: string, kind: JobHint, wake: () => void): () => void
   close(): Promise<void>
 }
 
@@ -41,20 +41,20 @@ export interface Hints {
 export const notifyAtCommit = (payloads: string, kind: 'own' | 'joined'): string => `
   case when ${kind === 'joined' ? "current_setting('max_prepared_transactions') = '0' and " : ''}
     pg_try_advisory_xact_lock(${postgresMigrationLock + 1}, ${Number(kind === 'joined')})
-  then (select count(pg_notify('${hintChannel}', hint))::text from unnest(${payloads}) as hint) end as notified`
+  then (select count(pg_notify('${jobChannel}', hint))::text from unnest(${payloads}) as hint) end as notified`
 
 /** During a backlog no worker is idle and results are late anyway, while CPU time is scarce. */
 const backlogPauseMs = 25
 const frequentWithinMs = 50
 
-export function postgresHints(
+export function createJobNotifier(
   connection: PostgresConnection,
   runtime: Pick<Runtime, 'clock' | 'timers'>,
-): Hints {
+): JobNotifier {
   const { timers } = runtime
-  const sender = notificationSender(connection, runtime, hintChannel)
+  const sender = notificationSender(connection, runtime, jobChannel)
   const digests = new Map<string, string>()
-  const begunAtMs = new Map<string, number>()
+  const lastAddAtMs = new Map<string, number>()
   const backlogged = new Set<string>()
   const postponed = new Set<string>()
   let unsubscribe: (() => void) | undefined
@@ -64,20 +64,20 @@ export function postgresHints(
   })
   const subscribe = (): (() => void) =>
     keptSubscription(timers, watchers.notifyAll, (missed) =>
-      connection.listen(hintChannel, { message: watchers.notify, wants: watchers.has, missed }),
+      connection.listen(jobChannel, { message: watchers.notify, wants: watchers.has, missed }),
     )
 
-  function payloadOf(scope: string, hint: JobHint): string {
-    const known = digests.get(scope) ?? digest(scope)
-    digests.set(scope, known)
-    return `${hint} ${known}`
+  function toPayload(scope: string, kind: JobHint): string {
+    const scopeDigest = digests.get(scope) ?? digest(scope)
+    digests.set(scope, scopeDigest)
+    return `${kind} ${scopeDigest}`
   }
 
-  function giveAll(hints: readonly ScopedHint[]): void {
+  function sendAll(notifications: readonly ScopedNotification[]): void {
     const urgent: string[] = []
-    for (const [scope, hint] of hints) {
-      if (hint !== 'interrupted' && backlogged.has(scope)) postponed.add(payloadOf(scope, hint))
-      else urgent.push(payloadOf(scope, hint))
+    for (const [scope, kind] of notifications) {
+      if (kind !== 'interrupted' && backlogged.has(scope)) postponed.add(toPayload(scope, kind))
+      else urgent.push(toPayload(scope, kind))
     }
     sender.send(urgent)
   }
@@ -90,16 +90,16 @@ export function postgresHints(
 
   return {
     sender,
-    payloadOf,
-    give: (scope, hints) => giveAll(Array.from(hints, (hint) => [scope, hint])),
-    ensure(hints) {
-      const payloads = hints.map(([scope, hint]) => payloadOf(scope, hint))
-      return sender.ensure(payloads, () => giveAll(hints))
+    toPayload,
+    send: (scope, notifications) => sendAll(Array.from(notifications, (kind) => [scope, kind])),
+    ensure(notifications) {
+      const payloads = notifications.map(([scope, kind]) => toPayload(scope, kind))
+      return sender.ensure(payloads, () => sendAll(notifications))
     },
     areFrequent(scopes) {
       const nowMs = runtime.clock.monotonicMs()
-      const oldestMs = Math.min(...scopes.map((scope) => begunAtMs.get(scope) ?? -Infinity))
-      for (const scope of scopes) begunAtMs.set(scope, nowMs)
+      const oldestMs = Math.min(...scopes.map((scope) => lastAddAtMs.get(scope) ?? -Infinity))
+      for (const scope of scopes) lastAddAtMs.set(scope, nowMs)
       return sender.isBusy && nowMs - oldestMs < frequentWithinMs
     },
     onBacklog(scope) {
@@ -109,7 +109,7 @@ export function postgresHints(
       }
       backlogged.add(scope)
     },
-    watch: (scope, hint, wake) => watchers.add(payloadOf(scope, hint), wake),
+    watch: (scope, kind, wake) => watchers.add(toPayload(scope, kind), wake),
     close() {
       endBacklogPause()
       return sender.close()

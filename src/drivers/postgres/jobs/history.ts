@@ -10,7 +10,7 @@ import {
 } from '../../../ports/jobs/job-history.ts'
 import { addingCounts, bucketColumns, countColumns } from '../../shared/jobs/history-rows.ts'
 import { vacuumed } from '../queue/tables.ts'
-import { nowMs, planned } from './tables.ts'
+import { nowMs, plannerSettings } from './tables.ts'
 
 const columns = bucketColumns.join(', ')
 
@@ -26,7 +26,7 @@ create table if not exists holdfast_job_history (
 ) with (${vacuumed});
 create index if not exists holdfast_job_history_name on holdfast_job_history (namespace, name, width, start_ms);
 create or replace function holdfast_job_add_history(p_namespace text, p_buckets text) returns void
-language plpgsql ${planned} as $history$
+language plpgsql ${plannerSettings} as $history$
 declare
   v_now bigint := ${nowMs};
 begin

@@ -27,14 +27,19 @@ import { watchHorizon } from '../positions/horizon.ts'
 import { scanPositions } from '../positions/scan-positions.ts'
 import { sqlStateOf } from '../server/errors.ts'
 import type { StoredState } from '../server/stored-state.ts'
-import { type Ask, postgresJobAdmin } from './admin.ts'
-import { addResultsOf, exchangeCall, jobsArgument, type PostgresExchangeResult } from './calls.ts'
-import { postgresCounts } from './counts/counts.ts'
-import { APPEND, loneStepValues } from './exchange/lone-step.ts'
-import { notifyAtCommit, postgresHints, type ScopedHint } from './hints.ts'
+import { postgresJobAdmin, type Query } from './admin.ts'
+import {
+  buildExchangeCall,
+  encodeJobs,
+  type PostgresExchangeResult,
+  parseAddResults,
+} from './calls.ts'
+import { createJobCounter } from './counts/counts.ts'
+import { APPEND, toAppendValues } from './exchange/lone-step.ts'
+import { createJobNotifier, notifyAtCommit, type ScopedNotification } from './hints.ts'
 import { typedJobColumns } from './read-functions.ts'
 import { postgresJobSchema } from './schema.ts'
-import { jobScopeOf } from './tables.ts'
+import { toJobScope } from './tables.ts'
 
 type Row = Readonly<Record<string, unknown>>
 
@@ -80,16 +85,17 @@ const LIST_TAGGED = `
   select * from holdfast_job_list_tagged(${tagRange}, $9::text, $10::text, $11::text::jsonb, $12::int) as job (${typedJobColumns})`
 
 /** A table or a function is missing. */
-const isDropped = (error: unknown): boolean => ['42P01', '42883'].includes(sqlStateOf(error) ?? '')
+const isSchemaMissing = (error: unknown): boolean =>
+  ['42P01', '42883'].includes(sqlStateOf(error) ?? '')
 
-const isPlain = ({ job }: NamedJob): boolean => !job.debounce && !job.unique && !job.entry
+const isPlainJob = ({ job }: NamedJob): boolean => !job.debounce && !job.unique && !job.entry
 /** A duplicate id doubles the cost of `ADD_NEW`, so this many calls after one use `ADD` instead. */
 const addsAfterConflict = 50
 
-const wakesWorkers = (hints: ReadonlySet<JobHint>): boolean =>
-  hints.has('ready') || hints.has('interrupted')
+const wakesWorkers = (kinds: ReadonlySet<JobHint>): boolean =>
+  kinds.has('ready') || kinds.has('interrupted')
 
-async function listJobs(ask: Ask, scope: string, page: JobPage): Promise<JobListing> {
+async function listJobs(query: Query, scope: string, page: JobPage): Promise<JobListing> {
   const { status, group = null, tags, isNewestFirst, fromMs, toMs, limit } = page
   const [start, lastMs] = [pageStart(page), isNewestFirst ? fromMs : toMs]
   if (tags === undefined) {
@@ -103,14 +109,14 @@ async function listJobs(ask: Ask, scope: string, page: JobPage): Promise<JobList
       isNewestFirst,
       page.includesExpired === true,
     ]
-    return listingOf(await ask(LIST, values), page)
+    return listingOf(await query(LIST, values), page)
   }
   const range = [status, isNewestFirst, ...start]
   const filter = [group, JSON.stringify(tags), limit]
   const index: TagIndex = {
-    entryAfter: (tag, skipped) => ask(TAG_ENTRY, [scope, ...tag, ...range, lastMs, skipped]),
+    entryAfter: (tag, skipped) => query(TAG_ENTRY, [scope, ...tag, ...range, lastMs, skipped]),
     jobs: (tag, last) =>
-      ask(LIST_TAGGED, [scope, ...tag, ...range, last.changedAtMs, last.id, ...filter]),
+      query(LIST_TAGGED, [scope, ...tag, ...range, last.changedAtMs, last.id, ...filter]),
   }
   return listByTags(index, page, tags)
 }
@@ -122,44 +128,44 @@ export function postgresJobs(
   state: StoredState,
 ): JobStore & { close(): Promise<void> } {
   const { namespace, observer } = context
-  const hints = postgresHints(connection, context.runtime)
+  const notifier = createJobNotifier(connection, context.runtime)
   const kinds = new Map<string, JobKind>()
   let isUpToDate = state.wasUpToDate(postgresJobSchema)
-  const tables = openOnce(async () => {
+  const ensureTables = openOnce(async () => {
     if (!isUpToDate) await ensureSchema(context, database, postgresJobSchema)
   })
   const scopes = new Map<string, string>()
 
-  function scope(name: string): string {
-    const known = scopes.get(name)
-    if (known !== undefined) return known
-    scopes.set(name, jobScopeOf(namespace, name))
-    return scope(name)
+  function getScope(name: string): string {
+    const cached = scopes.get(name)
+    if (cached !== undefined) return cached
+    scopes.set(name, toJobScope(namespace, name))
+    return getScope(name)
   }
 
   /** Runs a statement. If the database was emptied, it recreates the tables and tries again. */
-  async function ask(
+  async function query(
     text: string,
     values: readonly PostgresArgument[],
-    on = connection as PostgresConnection['urgent'],
+    target = connection as PostgresConnection['urgent'],
   ): Promise<readonly Row[]> {
-    const known = tables.attempt
+    const schemaAttempt = ensureTables.attempt
     try {
-      return await on.query<Row>(text, values)
+      return await target.query<Row>(text, values)
     } catch (error) {
-      if (!isDropped(error)) throw error
-      if (known === tables.attempt)
+      if (!isSchemaMissing(error)) throw error
+      if (schemaAttempt === ensureTables.attempt)
         observer.event('storeEmptied', { driver: 'postgres', namespace })
       isUpToDate = false
-      tables.forget(known)
-      await tables()
-      return on.query<Row>(text, values)
+      ensureTables.forget(schemaAttempt)
+      await ensureTables()
+      return target.query<Row>(text, values)
     }
   }
 
   const { clock } = context.runtime
   const beginScan = scanPositions(watchHorizon(connection, clock, 'holdfast_job'), clock)
-  const counts = postgresCounts(ask, clock)
+  const countJobs = createJobCounter(query, clock)
   const kindOf = (name: string): JobKind => kinds.get(name) ?? 'job'
   /** Declarations are batched, so that a node with many names does not open its whole pool at startup. */
   const declare = turnBatch<string, JobKind>({
@@ -168,7 +174,7 @@ export function postgresJobs(
     inFlightMax: 2,
     keyOf: (name) => name,
     ask: splitOnRefusal(async (names) => {
-      const rows = await ask(DECLARE, [namespace, names.map(scope), names, names.map(kindOf)])
+      const rows = await query(DECLARE, [namespace, names.map(getScope), names, names.map(kindOf)])
       if (rows[0]?.is_behind === true) await advanceSequence()
       const stored = new Map(rows.map(({ name, kind }) => [name, kind as JobKind]))
       return names.map((name) => stored.get(name) as JobKind)
@@ -186,44 +192,51 @@ export function postgresJobs(
     observer.event('jobSequenceAdvanced', { namespace })
   }
 
-  let cautiousAdds = 0
+  let slowAddsLeft = 0
   const batch: JobBatchStore = {
     async add(jobs, { waitsForLocks = false } = {}) {
-      const expectsNew = --cautiousAdds < 0 && !waitsForLocks && jobs.every(isPlain)
-      const values = [jobsArgument(scope, jobs), ...(expectsNew ? [] : [waitsForLocks])]
-      const [silent, notifying] = expectsNew ? [ADD_NEW, ADD_NEW_AND_NOTIFY] : [ADD, ADD_AND_NOTIFY]
-      const scopes = [...new Set(jobs.map(({ name }) => name))].map(scope)
-      const payloads = scopes.map((one) => hints.payloadOf(one, 'ready'))
-      const areFrequent = hints.areFrequent(scopes)
+      const expectsNew = --slowAddsLeft < 0 && !waitsForLocks && jobs.every(isPlainJob)
+      const values = [encodeJobs(getScope, jobs), ...(expectsNew ? [] : [waitsForLocks])]
+      const [plainSql, notifyingSql] = expectsNew
+        ? [ADD_NEW, ADD_NEW_AND_NOTIFY]
+        : [ADD, ADD_AND_NOTIFY]
+      const scopes = [...new Set(jobs.map(({ name }) => name))].map(getScope)
+      const payloads = scopes.map((scope) => notifier.toPayload(scope, 'ready'))
+      const areFrequent = notifier.areFrequent(scopes)
       const [row] = await (areFrequent
-        ? ask(silent, values)
-        : ask(notifying, [...values, payloads]))
-      if (expectsNew && row?.result !== '[]') cautiousAdds = addsAfterConflict
-      if (areFrequent) await hints.ensure(scopes.map((one) => [one, 'ready']))
-      else if (row?.notified == null) await hints.sender.ensure(payloads)
-      else hints.sender.count()
-      return addResultsOf(jobs, row?.result)
+        ? query(plainSql, values)
+        : query(notifyingSql, [...values, payloads]))
+      if (expectsNew && row?.result !== '[]') slowAddsLeft = addsAfterConflict
+      if (areFrequent) await notifier.ensure(scopes.map((scope) => [scope, 'ready']))
+      else if (row?.notified == null) await notifier.sender.ensure(payloads)
+      else notifier.sender.count()
+      return parseAddResults(jobs, row?.result)
     },
     async exchange(requests, { waitsForLocks = false, isHeartbeat } = {}) {
-      const { values, resultsOf } = exchangeCall(scope, requests, waitsForLocks, beginScan)
-      const step = loneStepValues(scope, requests)
-      const appended = step && (await ask(APPEND, step))[0]?.result
-      if (appended != null) return resultsOf(appended)
-      const [row] = await ask(EXCHANGE, values, isHeartbeat ? connection.urgent : connection)
-      const results = resultsOf(row?.result)
-      const ofClients: ScopedHint[] = []
+      const { values, parseResults } = buildExchangeCall(
+        getScope,
+        requests,
+        waitsForLocks,
+        beginScan,
+      )
+      const appendValues = toAppendValues(getScope, requests)
+      const appended = appendValues && (await query(APPEND, appendValues))[0]?.result
+      if (appended != null) return parseResults(appended)
+      const [row] = await query(EXCHANGE, values, isHeartbeat ? connection.urgent : connection)
+      const results = parseResults(row?.result)
+      const clientNotifications: ScopedNotification[] = []
       for (const [index, { name, exchange }] of requests.entries()) {
         const { written, isUndeclared, hasBacklog } = results[index] as PostgresExchangeResult
-        if (hasBacklog) hints.onBacklog(scope(name))
-        const caused = possibleHints(exchange.writes, written)
-        if (wakesWorkers(caused) && exchange.writes.some(({ lease }) => lease === undefined))
-          for (const hint of caused) ofClients.push([scope(name), hint])
-        else if (caused.size > 0) hints.give(scope(name), caused)
+        if (hasBacklog) notifier.onBacklog(getScope(name))
+        const notifications = possibleHints(exchange.writes, written)
+        if (wakesWorkers(notifications) && exchange.writes.some(({ lease }) => lease === undefined))
+          for (const kind of notifications) clientNotifications.push([getScope(name), kind])
+        else if (notifications.size > 0) notifier.send(getScope(name), notifications)
         // A failure here must not lose the results of the exchange. The next request for group counts tries again.
         if (isUndeclared)
           await swept(connection.outages(`declaring "${name}" again`), declare(name))
       }
-      if (ofClients.length > 0) await hints.ensure(ofClients)
+      if (clientNotifications.length > 0) await notifier.ensure(clientNotifications)
       return results
     },
   }
@@ -232,14 +245,14 @@ export function postgresJobs(
     pollMs: 5_000,
     database,
     async declare(name, kind) {
-      await tables()
+      await ensureTables()
       kinds.set(name, kind)
       return declare(name)
     },
     async names() {
-      if (!tables.attempt && !(await hasTable(database, 'holdfast_job_name'))) return []
-      await tables()
-      const rows = await ask(NAMES, [namespace])
+      if (!ensureTables.attempt && !(await hasTable(database, 'holdfast_job_name'))) return []
+      await ensureTables()
+      const rows = await query(NAMES, [namespace])
       return rows.map(({ name, kind, paused }) => ({
         name: String(name),
         kind: kind as JobKind,
@@ -247,35 +260,38 @@ export function postgresJobs(
       }))
     },
     async pause(name, isPaused) {
-      await ask(PAUSE, [scope(name), namespace, name, kindOf(name), isPaused])
-      await hints.ensure([[scope(name), 'ready']])
+      await query(PAUSE, [getScope(name), namespace, name, kindOf(name), isPaused])
+      await notifier.ensure([[getScope(name), 'ready']])
     },
     ...withSingleName(batch),
     *addIn(name, job, waitFor) {
       const jobs = [{ name, job }]
-      const [given, hint] = [jobsArgument(scope, jobs, true), hints.payloadOf(scope(name), 'ready')]
-      const { rows } = yield hints.sender.isBusy
-        ? { text: ADD_IN, values: [given] }
-        : { text: ADD_IN_AND_NOTIFY, values: [given, hint] }
-      if (rows[0]?.notified != null) hints.sender.count()
+      const [jobsJson, payload] = [
+        encodeJobs(getScope, jobs, true),
+        notifier.toPayload(getScope(name), 'ready'),
+      ]
+      const { rows } = yield notifier.sender.isBusy
+        ? { text: ADD_IN, values: [jobsJson] }
+        : { text: ADD_IN_AND_NOTIFY, values: [jobsJson, payload] }
+      if (rows[0]?.notified != null) notifier.sender.count()
       else {
-        const sending = hints.sender.ensureAfter(String(rows[0]?.transaction), hint)
+        const sending = notifier.sender.ensureAfter(String(rows[0]?.transaction), payload)
         if (sending !== undefined) waitFor?.(sending)
       }
-      return addResultsOf(jobs, rows[0]?.result)[0] as AddResult
+      return parseAddResults(jobs, rows[0]?.result)[0] as AddResult
     },
     get: async (name, ids, includesExpired = false) =>
-      (await ask(GET, [scope(name), ids, includesExpired])).map(storedJobOf),
+      (await query(GET, [getScope(name), ids, includesExpired])).map(storedJobOf),
     journal: async (name, id, after, limit) =>
-      (await ask(JOURNAL, [scope(name), id, after, limit])).map(entryOf),
+      (await query(JOURNAL, [getScope(name), id, after, limit])).map(entryOf),
     output: async (name, id, after, limit) =>
-      (await ask(OUTPUT, [scope(name), id, after, limit])).map(({ value }) => String(value)),
-    list: (name, page) => listJobs(ask, scope(name), page),
-    counts: (name) => counts(scope(name)),
-    admin: postgresJobAdmin(namespace, scope, (text, values) =>
-      tables().then(() => ask(text, values)),
+      (await query(OUTPUT, [getScope(name), id, after, limit])).map(({ value }) => String(value)),
+    list: (name, page) => listJobs(query, getScope(name), page),
+    counts: (name) => countJobs(getScope(name)),
+    admin: postgresJobAdmin(namespace, getScope, (text, values) =>
+      ensureTables().then(() => query(text, values)),
     ),
-    watch: (name, hint, wake) => hints.watch(scope(name), hint, wake),
-    close: hints.close,
+    watch: (name, hint, wake) => notifier.watch(getScope(name), hint, wake),
+    close: notifier.close,
   }
 }

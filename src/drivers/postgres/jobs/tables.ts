@@ -7,14 +7,14 @@
 import { scopeOf } from '../../shared/names.ts'
 import { vacuumed } from '../queue/tables.ts'
 
-export function jobScopeOf(namespace: string, name: string): string {
-  const whole = scopeOf(namespace, name)
-  return `${whole.length}:${whole}:`
+export function toJobScope(namespace: string, name: string): string {
+  const scope = scopeOf(namespace, name)
+  return `${scope.length}:${scope}:`
 }
 
-export const hintChannel = 'holdfast_job'
+export const jobChannel = 'holdfast_job'
 
-export const planned =
+export const plannerSettings =
   'set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off set jit = off'
 export const nowMs = 'floor(extract(epoch from clock_timestamp()) * 1000)::bigint'
 

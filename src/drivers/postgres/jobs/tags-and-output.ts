@@ -8,10 +8,10 @@ import { vacuumed } from '../queue/tables.ts'
 export const tagKey = (scope: string, name: string, value: string): string =>
   `substr(sha256(convert_to(${scope} || length(${name}) || ':' || ${name} || ${value}, 'UTF8')), 1, 16)`
 
-const tagKeysOf = (job: 'old' | 'new'): string =>
+const selectTagKeys = (job: 'old' | 'new'): string =>
   `select ${tagKey(`${job}.scope`, 'key', 'value')} as tag from json_each_text(${job}.tags::json)`
 
-const trigger = (name: string, event: string, condition: string): string => `
+const createTrigger = (name: string, event: string, condition: string): string => `
 drop trigger if exists ${name} on holdfast_job;
 create trigger ${name} after ${event} on holdfast_job
   for each row when (${condition}) execute function holdfast_job_sync();`
@@ -34,11 +34,11 @@ begin
   if old.tags = new.tags and old.status = new.status and old.changed = new.changed then return null; end if;
   if old.tags is not null then
     delete from holdfast_job_tag
-    where tag = any(array(${tagKeysOf('old')})) and status = old.status and changed = old.changed and id = old.id;
+    where tag = any(array(${selectTagKeys('old')})) and status = old.status and changed = old.changed and id = old.id;
   end if;
   if new.tags is not null then
     insert into holdfast_job_tag (tag, status, changed, id)
-    select tag, new.status, new.changed, new.id from (${tagKeysOf('new')}) keys on conflict do nothing;
+    select tag, new.status, new.changed, new.id from (${selectTagKeys('new')}) keys on conflict do nothing;
   end if;
   if tg_op = 'DELETE' and old.outputs is not null then delete from holdfast_job_output where job = old.key; end if;
   if tg_op = 'DELETE' and old.unique_key is not null then
@@ -51,9 +51,9 @@ end $sync$;
 -- tags: a JSON object; outputs: the number of its values
 alter table holdfast_job add column if not exists tags text, add column if not exists outputs int,
   add column if not exists unique_key text collate "C";${[
-    trigger('holdfast_job_added', 'insert', 'new.tags is not null'),
-    trigger('holdfast_job_moved', 'update', 'old.tags is not null or new.tags is not null'),
-    trigger(
+    createTrigger('holdfast_job_added', 'insert', 'new.tags is not null'),
+    createTrigger('holdfast_job_moved', 'update', 'old.tags is not null or new.tags is not null'),
+    createTrigger(
       'holdfast_job_removed',
       'delete',
       'old.tags is not null or old.outputs is not null or old.unique_key is not null',

@@ -14,7 +14,7 @@ import {
   pageBytesMax,
   pageItemsMax,
 } from '../../shared/jobs/job-transfer.ts'
-import { jobScopeOf, nowMs } from '../jobs/tables.ts'
+import { nowMs, toJobScope } from '../jobs/tables.ts'
 import type { PostgresTransferContext } from './context.ts'
 
 type Row = Readonly<Record<string, unknown>>
@@ -113,7 +113,7 @@ const WRITE_OUTPUT = `
 
 export function postgresJobCollection(context: PostgresTransferContext): Collection<JobItem> {
   const { connection, database, namespace } = context
-  const scope = (name: string): string => jobScopeOf(namespace, name)
+  const scope = (name: string): string => toJobScope(namespace, name)
 
   return jobCollection({
     async names() {

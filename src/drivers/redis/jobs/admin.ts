@@ -9,13 +9,13 @@ import { tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import type { RedisConnection } from '../client.ts'
 import { whenFull } from '../server/when-full.ts'
 import { redisJobHistory } from './history.ts'
-import { expiry, prelude } from './prelude.ts'
+import { expiryFunctions, prelude } from './prelude.ts'
 
 const leasesMax = 10_000
 /** The most jobs that one `trim` scans while it skips those in the state `reporting`. */
 const trimScannedMax = 5 * tendedMax
 /** How many members of each `expired:STATUS` one `keepExpired` call checks. */
-const sweptMax = 500
+const sweepSizeMax = 500
 
 /** ARGV: id, text and time to live. */
 const announceScript = whenFull(`${prelude}
@@ -46,7 +46,7 @@ end
 return leases`
 
 /** ARGV: the status, and how many jobs to keep. Returns 1 if more may be left. */
-const trimScript = whenFull(`${prelude}${expiry}
+const trimScript = whenFull(`${prelude}${expiryFunctions}
 local key, keep = base .. 'at:' .. ARGV[1], tonumber(ARGV[2])
 if call('ZCARD', key) <= keep then return 0 end
 local linger = call('HGET', KEYS[1], 'linger')
@@ -76,7 +76,7 @@ return trimmed == ${tendedMax} and 1 or 0`)
 const keepExpiredScript = whenFull(`${prelude}
 call('HSET', KEYS[1], 'linger', whole(now + ${2 * lingerMs}))
 for _, status in ipairs({ 'completed', 'failed', 'cancelled' }) do
-  local members = call('ZRANGE', base .. 'expired:' .. status, '0', '${sweptMax - 1}', 'WITHSCORES')
+  local members = call('ZRANGE', base .. 'expired:' .. status, '0', '${sweepSizeMax - 1}', 'WITHSCORES')
   for at = 1, #members, 2 do
     if not isKeptAs(members[at], status, tonumber(members[at + 1])) then put('expired:' .. status, members[at], false) end
   end
@@ -87,18 +87,18 @@ type LeaseReply = readonly [id: string, lease: string, attempt: number, progress
 
 export function redisJobAdmin(
   connection: RedisConnection,
-  tag: (name: string) => string,
+  keyPrefix: (name: string) => string,
 ): JobAdmin {
-  const run = <Reply>(script: string, name: string, ...values: (string | number)[]) =>
-    connection.script(script, [`${tag(name)}name`], values) as Promise<Reply>
+  const runScript = <Reply>(script: string, name: string, ...values: (string | number)[]) =>
+    connection.script(script, [`${keyPrefix(name)}name`], values) as Promise<Reply>
 
   return {
-    ...redisJobHistory(connection, tag('')),
+    ...redisJobHistory(connection, keyPrefix('')),
     async announce(id, value, ttlMs) {
-      await run(announceScript, '', id, value, ttlMs)
+      await runScript(announceScript, '', id, value, ttlMs)
     },
     async announcements() {
-      const [now, values] = await run<[string, string[]]>(announcementsScript, '')
+      const [now, values] = await runScript<[string, string[]]>(announcementsScript, '')
       return values.map((stored) => {
         const colon = stored.indexOf(':')
         const ageMs = Math.max(0, Number(now) - Number(stored.slice(0, colon)))
@@ -106,12 +106,12 @@ export function redisJobAdmin(
       })
     },
     async leases(name, withProgress) {
-      const leases = await run<LeaseReply[]>(leasesScript, name, Number(withProgress))
+      const leases = await runScript<LeaseReply[]>(leasesScript, name, Number(withProgress))
       return leases.map(([id, lease, attempt, progress]) => ({ id, lease, attempt, progress }))
     },
-    trim: async (name, status, keep) => (await run(trimScript, name, status, keep)) === 1,
+    trim: async (name, status, keep) => (await runScript(trimScript, name, status, keep)) === 1,
     async keepExpired(name) {
-      await run(keepExpiredScript, name)
+      await runScript(keepExpiredScript, name)
     },
   }
 }

@@ -26,37 +26,37 @@ import { isPlainCompletion, isPlainJob } from './plain-jobs.ts'
 export type AddArgument = (text: string) => number
 
 /** How a missing Lua value arrives, which depends on the client and the protocol version. */
-type Absent = null | false | undefined
+type LuaNil = null | false | undefined
 
 export type JobReply = readonly [
   id: string,
   row: string,
   input: string,
   meta: string,
-  progress?: string | Absent,
-  result?: string | Absent,
+  progress?: string | LuaNil,
+  result?: string | LuaNil,
   readyAt?: string,
   uncountedAttempt?: number,
 ]
 
-export function addRequestOf(
+export function encodeAddRequest(
   channel: string,
   jobs: readonly NewJob[],
-  argument: AddArgument,
+  addArgument: AddArgument,
 ): unknown {
   if (jobs.every(isPlainJob)) {
-    let last = 0
+    let lastIndex = 0
     for (const { input, meta } of jobs) {
-      argument(input)
-      last = argument(meta)
+      addArgument(input)
+      lastIndex = addArgument(meta)
     }
-    return [channel, jobs.map(({ id }) => id), last - 2 * jobs.length + 1]
+    return [channel, jobs.map(({ id }) => id), lastIndex - 2 * jobs.length + 1]
   }
   const tuples = jobs.map((job) => {
     const { debounce, entry, tags, dueAtMs, unique } = job
-    const index = argument(job.input)
-    argument(job.meta)
-    if (entry !== undefined) argument(entry.value)
+    const index = addArgument(job.input)
+    addArgument(job.meta)
+    if (entry !== undefined) addArgument(entry.value)
     const tuple = [
       job.id,
       job.group,
@@ -80,32 +80,33 @@ export type AddReply = readonly (
   | readonly [place: number, outcome: 'exists', input: string, meta: string]
 )[]
 
-export function addResultsOf(count: number, others: AddReply): AddResult[] {
+export function parseAddResults(count: number, notAdded: AddReply): AddResult[] {
   const results: AddResult[] = Array(count).fill({ outcome: 'added' })
-  for (const other of others) {
-    results[other[0] - 1] =
-      other[1] === 'exists'
-        ? { outcome: other[1], input: other[2], meta: other[3] }
-        : { outcome: other[1], id: other[2] }
+  for (const reply of notAdded) {
+    results[reply[0] - 1] =
+      reply[1] === 'exists'
+        ? { outcome: reply[1], input: reply[2], meta: reply[3] }
+        : { outcome: reply[1], id: reply[2] }
   }
   return results
 }
 
-export function exchangeRequestOf(
+export function encodeExchangeRequest(
   channel: string,
   { writes, tends, take, survey }: Exchange,
-  argument: AddArgument,
+  addArgument: AddArgument,
   sweepsTags: true | undefined,
 ): unknown {
   if (writes.length === 0) return { tends, take, survey, sweepsTags }
-  const encoded = writes.map((write) => writeOf(write, argument))
+  const encoded = writes.map((write) => encodeWrite(write, addArgument))
   return { channel, writes: encoded, tends, take, survey, sweepsTags }
 }
 
-function writeOf(write: JobWrite, argument: AddArgument): object {
+function encodeWrite(write: JobWrite, addArgument: AddArgument): object {
   const { id, lease, receipt, seen, clears, attempt, entries, output, tags, progress, move } = write
   const end = move?.to === 'end' ? move : undefined
-  if (end && isPlainCompletion(write)) return [id, lease, receipt, end.inMs, argument(end.result)]
+  if (end && isPlainCompletion(write))
+    return [id, lease, receipt, end.inMs, addArgument(end.result)]
   const change = move?.to === 'reschedule' ? move : undefined
   return {
     id,
@@ -120,20 +121,22 @@ function writeOf(write: JobWrite, argument: AddArgument): object {
     from: write.from?.join(),
     states: stateListFor(write),
     key: repeatKeyOf(write),
-    progress: progress === undefined ? undefined : argument(progress),
+    progress: progress === undefined ? undefined : addArgument(progress),
     entries: entries?.length
-      ? entries.map(({ value, key = '' }) => [argument(value), key])
+      ? entries.map(({ value, key = '' }) => [addArgument(value), key])
       : undefined,
-    output: output?.length ? [output.map((value) => argument(value))[0], output.length] : undefined,
+    output: output?.length
+      ? [output.map((value) => addArgument(value))[0], output.length]
+      : undefined,
     move: move?.to,
     ms: move && 'inMs' in move ? move.inMs : undefined,
     probe: move?.to === 'renew' ? move.isProbe : undefined,
     requeue: move?.to === 'release' ? move.requeue : undefined,
     ending: end?.status,
-    result: end && argument(end.result),
+    result: end && addArgument(end.result),
     at: change?.atMs,
     priority: change?.priority,
-    input: change?.input === undefined ? undefined : argument(change.input),
+    input: change?.input === undefined ? undefined : addArgument(change.input),
     meta: change?.meta,
   }
 }
@@ -149,38 +152,40 @@ export type ExchangeReply = readonly [
         hasMoreDue: number,
         hasStaleTags: number,
       ]
-    | Absent,
-  survey: string | Absent,
+    | LuaNil,
+  survey: string | LuaNil,
 ]
 
-export function exchangeResultOf(reply: ExchangeReply, nowMs: number): ExchangeResult {
+export function parseExchangeResult(reply: ExchangeReply, nowMs: number): ExchangeResult {
   const [written, taken, isTruncated, maintenance, survey] = reply
   const nextMs = maintenance ? Number(maintenance[1]) : neverMs
   return {
-    written: written === '' ? [] : written.split(',').map(writeResultOf),
-    taken: taken.map((job) => jobOf(job)),
+    written: written === '' ? [] : written.split(',').map(parseWriteResult),
+    taken: taken.map((job) => parseJob(job)),
     isTruncated: isTruncated === 1,
-    unreported: maintenance ? maintenance[0].map((job) => jobOf(job)) : [],
+    unreported: maintenance ? maintenance[0].map((job) => parseJob(job)) : [],
     nextInMs: nextMs >= neverMs ? undefined : Math.max(0, nextMs - nowMs),
     hasMoreDue: maintenance ? maintenance[2] === 1 : false,
-    surveyed: survey ? surveyResultOf(survey, nowMs) : undefined,
+    surveyed: survey ? parseSurvey(survey, nowMs) : undefined,
   }
 }
 
-function surveyResultOf(text: string, nowMs: number): SurveyResult {
+function parseSurvey(text: string, nowMs: number): SurveyResult {
   type Group = readonly [group: string, waiting: number, running: number, rate: string]
-  const [gate, running, rate, found]: [string, number, string, Group[] | object] = JSON.parse(text)
+  const [gate, running, rate, rows]: [string, number, string, Group[] | object] = JSON.parse(text)
   // cjson writes an empty array as an object.
-  const groups = (Array.isArray(found) ? found : []).map(([group, waiting, busy, own]: Group) => ({
-    group,
-    waiting,
-    running: busy,
-    rate: own || undefined,
-  }))
+  const groups = (Array.isArray(rows) ? rows : []).map(
+    ([group, waiting, groupRunning, groupRate]: Group) => ({
+      group,
+      waiting,
+      running: groupRunning,
+      rate: groupRate || undefined,
+    }),
+  )
   return { gate: Number(gate), nowMs, running, rate: rate || undefined, groups }
 }
 
-function writeResultOf(text: string): WriteResult {
+function parseWriteResult(text: string): WriteResult {
   if (text === 'completed') return { outcome: 'applied', state: 'ended', status: text, entries: 0 }
   const [outcome, state, status, entries] = text.split(' ')
   return (
@@ -189,7 +194,7 @@ function writeResultOf(text: string): WriteResult {
 }
 
 /** The field `r` of a job's hash, in the order of `rowFields` in `prelude.ts`. */
-export type Row = readonly [
+export type JobRow = readonly [
   state: JobState,
   status: StoredStatus,
   group: string,
@@ -214,9 +219,9 @@ export type Row = readonly [
   kept?: boolean,
 ]
 
-export function jobOf(
+export function parseJob(
   [id, text, input, meta, progress, result, readyAt, attempt]: JobReply,
-  row: Row = JSON.parse(text),
+  row: JobRow = JSON.parse(text),
 ): StoredJob {
   return {
     id,
@@ -242,11 +247,11 @@ export function jobOf(
 }
 
 /** Omits the jobs that have expired at the server time `now`, unless `includesExpired` is set. */
-export const visibleJobs = (
+export const parseVisibleJobs = (
   now: string,
   jobs: readonly JobReply[],
   includesExpired = false,
 ): readonly StoredJob[] =>
   jobs
-    .map((job) => jobOf(job))
+    .map((job) => parseJob(job))
     .filter(({ state, dueAtMs }) => includesExpired || state !== 'ended' || dueAtMs > Number(now))

@@ -6,7 +6,7 @@ import { reportWithinMs, takeLengthMax, tendedMax } from '../../../ports/jobs/jo
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import { whenFull } from '../server/when-full.ts'
 import { completePlain, leasePlain } from './plain-jobs.ts'
-import { expiry, forEachName, inlineFields, prelude, sequenceLimit } from './prelude.ts'
+import { expiryFunctions, forEachName, inlineFields, prelude, sequenceLimit } from './prelude.ts'
 
 /** Reads the hash `name` at most once for each request. */
 const nameFields = `
@@ -20,7 +20,7 @@ local function nameFields()
 end
 `
 
-const write = `
+const writeFunctions = `
 local function outcomeOf(w, job)
   if w.receipt and w.receipt == job[RECEIPT] then return 'repeated' end
   if w.key and call('HGET', base .. 'keys:' .. w.id, w.key) then return 'repeated' end
@@ -108,9 +108,9 @@ end
 /** Once a script has changed this many due jobs, the remaining names are left for the next call. */
 const maintainedMax = 2 * tendedMax
 /** How many members of `tags` one sweep checks. */
-const sweptTagsMax = 500
+const tagSweepSizeMax = 500
 
-const maintain = `
+const maintenanceFunctions = `
 local states, maintained = { 'reporting', 'delayed', 'running', 'ended' }, 0
 local function firstDue(state)
   return tonumber(call('ZRANGE', base .. 'due:' .. state, '0', '0', 'WITHSCORES')[2]) or ${neverMs}
@@ -137,7 +137,7 @@ end
 local function sweepTags(nameKey)
   if call('EXISTS', base .. 'tags') == 0 then return false end
   local from, stale = call('HGET', nameKey, 'swept') or '-', {}
-  local members = call('ZRANGEBYLEX', base .. 'tags', from, '+', 'LIMIT', '0', '${sweptTagsMax}')
+  local members = call('ZRANGEBYLEX', base .. 'tags', from, '+', 'LIMIT', '0', '${tagSweepSizeMax}')
   for _, member in ipairs(members) do
     local name, value, id = string.match(member, '^(%Z*)%z(%Z*)%z(.*)$')
     local job = read(id)
@@ -145,7 +145,7 @@ local function sweepTags(nameKey)
     if current ~= value then stale[#stale + 1] = member end
   end
   send('ZREM', base .. 'tags', stale)
-  local last = members[${sweptTagsMax}]
+  local last = members[${tagSweepSizeMax}]
   if last then call('HSET', nameKey, 'swept', '(' .. last) else call('HDEL', nameKey, 'swept') end
   return last and #stale > 0
 end
@@ -168,7 +168,7 @@ local function maintain(sweepsTags, nameKey)
 end
 `
 
-const take = `
+const takeFunctions = `
 local takenLength = 0
 local function groupsAfter(after, count)
   if after == '' then
@@ -246,7 +246,7 @@ local function lease(take, nameKey)
 end
 `
 
-const survey = `
+const surveyFunction = `
 local function survey(asked)
   local name, found = nameFields(), {}
   if name.isPaused then return false end
@@ -263,7 +263,7 @@ end
 `
 
 export const exchangeScript: string = whenFull(
-  inlineFields(`${prelude}${expiry}${nameFields}${completePlain}${leasePlain}${write}${maintain}${take}${survey}
+  inlineFields(`${prelude}${expiryFunctions}${nameFields}${completePlain}${leasePlain}${writeFunctions}${maintenanceFunctions}${takeFunctions}${surveyFunction}
 local function forName(request, nameKey)
   cachedName = nil
   local written = request.writes and write(request.writes, request.channel) or ''

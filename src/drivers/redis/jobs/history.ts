@@ -9,7 +9,7 @@ import { bucketKeptMs, type HistoryBucket, summedCounts } from '../../../ports/j
 import type { RedisConnection } from '../client.ts'
 import { whenFull } from '../server/when-full.ts'
 
-const counts = [...summedCounts, 'waitMaxMs'] as const
+const countFields = [...summedCounts, 'waitMaxMs'] as const
 
 /** ARGV: a JSON array with the key suffix, expiry time, name and counts of each bucket. */
 const addScript = whenFull(`
@@ -18,7 +18,7 @@ for _, bucket in ipairs(cjson.decode(ARGV[1])) do
   local at = 0
   for stored in string.gmatch(redis.call('HGET', key, name) or '', '%d+') do
     at = at + 1
-    added[at] = at == ${counts.length} and math.max(added[at], tonumber(stored)) or (added[at] or 0) + stored
+    added[at] = at == ${countFields.length} and math.max(added[at], tonumber(stored)) or (added[at] or 0) + stored
   end
   for index, count in ipairs(added) do added[index] = string.format('%.0f', count) end
   redis.call('HSET', key, name, table.concat(added, ' '))
@@ -40,25 +40,25 @@ return found`
 /** @param keyPrefix the prefix of the namespace's keys. */
 export function redisJobHistory(
   connection: RedisConnection,
-  tag: string,
+  keyPrefix: string,
 ): Pick<JobAdmin, 'addHistory' | 'history'> {
-  const keys = [`${tag}history:`]
+  const keys = [`${keyPrefix}history:`]
   return {
     async addHistory(buckets) {
       const request = buckets.map((bucket) => [
         `${bucket.widthMs}:${bucket.startMs}`,
         String(bucket.startMs + bucketKeptMs(bucket.widthMs)),
         bucket.name,
-        counts.map((count) => bucket[count]),
+        countFields.map((field) => bucket[field]),
       ])
       await connection.script(addScript, keys, [JSON.stringify(request)])
     },
     async history({ name, widthMs, fromMs, toMs }) {
       const values = [widthMs, fromMs, toMs, ...(name === undefined ? [] : [name])]
-      const found = await connection.script(readScript, keys, values)
-      return (found as [number, string, string][]).map(([start, name, text]) => {
+      const rows = await connection.script(readScript, keys, values)
+      return (rows as [number, string, string][]).map(([start, name, text]) => {
         const stored = text.split(' ')
-        const entries = counts.map((count, at) => [count, Number(stored[at])])
+        const entries = countFields.map((field, index) => [field, Number(stored[index])])
         const bucket = { name, widthMs, startMs: Number(start), ...Object.fromEntries(entries) }
         return bucket as HistoryBucket
       })

@@ -16,13 +16,13 @@ import { redisJobAdmin } from './admin.ts'
 import {
   type AddArgument,
   type AddReply,
-  addRequestOf,
-  addResultsOf,
   type ExchangeReply,
-  exchangeRequestOf,
-  exchangeResultOf,
+  encodeAddRequest,
+  encodeExchangeRequest,
   type JobReply,
-  visibleJobs,
+  parseAddResults,
+  parseExchangeResult,
+  parseVisibleJobs,
 } from './calls.ts'
 import { exchangeScript } from './exchange-script.ts'
 import { listJobs } from './listing.ts'
@@ -30,20 +30,20 @@ import {
   addChildrenScript,
   addScript,
   countsScript,
-  fieldsScript,
   getScript,
   journalScript,
-  keepFirstScript,
   outputScript,
   pauseScript,
+  readHashScript,
+  setIfAbsentScript,
 } from './scripts.ts'
 import { redisJobValues } from './stored-values.ts'
 
 /** The request of one job name within a batched script call. */
-interface ScriptPart<Reply, Result> {
+interface BatchItem<Reply, Result> {
   readonly name: string
-  request(argument: AddArgument): unknown
-  result(reply: Reply, nowMs: number): Result
+  encode(addArgument: AddArgument): unknown
+  parse(reply: Reply, nowMs: number): Result
 }
 
 export const statuses: readonly StoredStatus[] = [
@@ -67,12 +67,13 @@ interface RedisJobsOptions {
 }
 
 /** Returns a function that gives the prefix of all keys of a job name. The empty name gives the namespace's own prefix. */
-export function keyTags(namespace: string): (name: string) => string {
-  const tags = new Map<string, string>()
+export function createKeyPrefixes(namespace: string): (name: string) => string {
+  const prefixes = new Map<string, string>()
   return (name) => {
     // Escaping keeps a brace in a name from ending the hash tag, and keeps the keys of different names and ids distinct.
-    if (!tags.has(name)) tags.set(name, `{holdfast:jobs:${scopeOf(namespace, escapedName(name))}}:`)
-    return tags.get(name) as string
+    if (!prefixes.has(name))
+      prefixes.set(name, `{holdfast:jobs:${scopeOf(namespace, escapedName(name))}}:`)
+    return prefixes.get(name) as string
   }
 }
 
@@ -80,143 +81,157 @@ export function redisJobs(
   connection: RedisConnection,
   { namespace, timers, runtime }: RedisJobsOptions,
 ): JobStore {
-  const tag = keyTags(namespace)
-  const batch = redisBatch(connection, tag, runtime.clock)
-  const namesKey = [`${tag('')}names`]
-  const run = <Answer>(
+  const keyPrefix = createKeyPrefixes(namespace)
+  const batch = createBatchStore(connection, keyPrefix, runtime.clock)
+  const namesKey = [`${keyPrefix('')}names`]
+  const runScript = <Reply>(
     script: string,
     name: string,
     values: readonly (string | number)[],
-  ): Promise<Answer> => connection.script(script, [`${tag(name)}name`], values) as Promise<Answer>
+  ): Promise<Reply> =>
+    connection.script(script, [`${keyPrefix(name)}name`], values) as Promise<Reply>
 
   const store: JobStore = {
     pollMs: 5_000,
     declare: (name, kind) =>
-      connection.script(keepFirstScript, namesKey, [name, kind]) as Promise<JobKind>,
+      connection.script(setIfAbsentScript, namesKey, [name, kind]) as Promise<JobKind>,
     async names() {
-      const fields = (await connection.script(fieldsScript, namesKey, [])) as string[]
-      const all = fields.flatMap((name, at) =>
-        at % 2 === 0 ? [{ name, kind: fields[at + 1] as JobKind }] : [],
+      const fields = (await connection.script(readHashScript, namesKey, [])) as string[]
+      const names = fields.flatMap((name, index) =>
+        index % 2 === 0 ? [{ name, kind: fields[index + 1] as JobKind }] : [],
       )
-      all.sort((one, other) => (one.name < other.name ? -1 : 1))
+      names.sort((entry, other) => (entry.name < other.name ? -1 : 1))
       return Promise.all(
-        all.map(async (one) => ({ ...one, isPaused: (await store.counts(one.name)).isPaused })),
+        names.map(async (entry) => ({
+          ...entry,
+          isPaused: (await store.counts(entry.name)).isPaused,
+        })),
       )
     },
-    pause: (name, isPaused) => run<void>(pauseScript, name, [tag(name), Number(isPaused)]),
+    pause: (name, isPaused) =>
+      runScript<void>(pauseScript, name, [keyPrefix(name), Number(isPaused)]),
     ...withSingleName(batch),
     // In a cluster each name has its own slot, and must not wait for another name's primary.
     batch: connection.isCluster ? undefined : batch,
     async get(name, ids, includesExpired) {
-      const [now, jobs] = await run<[string, JobReply[]]>(getScript, name, ids)
-      return visibleJobs(now, jobs, includesExpired)
+      const [now, jobs] = await runScript<[string, JobReply[]]>(getScript, name, ids)
+      return parseVisibleJobs(now, jobs, includesExpired)
     },
     async journal(name, id, after, limit) {
-      const entries = await run<[string, string][]>(journalScript, name, [
+      const entries = await runScript<[string, string][]>(journalScript, name, [
         id,
         after,
         after + limit - 1,
       ])
       return entries.map(([key, value]) => (key === '' ? { value } : { value, key }))
     },
-    output: (name, id, after, limit) => run(outputScript, name, [id, after, limit]),
-    list: (name, page) => listJobs((script, values) => run(script, name, values), page),
+    output: (name, id, after, limit) => runScript(outputScript, name, [id, after, limit]),
+    list: (name, page) => listJobs((script, values) => runScript(script, name, values), page),
     async counts(name) {
-      const [ready = 0, oldestMs = 0, leased = 0, paused, ...counts] = await run<number[]>(
+      const [ready = 0, oldestMs = 0, leased = 0, paused, ...counts] = await runScript<number[]>(
         countsScript,
         name,
         statuses,
       )
-      const byStatus = Object.fromEntries(statuses.map((status, at) => [status, counts[at]]))
+      const byStatus = Object.fromEntries(statuses.map((status, index) => [status, counts[index]]))
       return { statuses: byStatus, ready, oldestMs, leased, isPaused: paused === 1 }
     },
-    admin: redisJobAdmin(connection, tag),
-    watch: (name, hint, wake) =>
-      keptSubscription(timers, wake, (changed) =>
-        connection.subscribe(tag(name) + hint, { message: changed, missed: changed }),
+    admin: redisJobAdmin(connection, keyPrefix),
+    watch: (name, kind, wake) =>
+      keptSubscription(timers, wake, (onChange) =>
+        connection.subscribe(keyPrefix(name) + kind, { message: onChange, missed: onChange }),
       ),
   }
-  return { ...store, storedValues: redisJobValues(connection, store, tag) }
+  return { ...store, storedValues: redisJobValues(connection, store, keyPrefix) }
 }
 
-function redisBatch(
+function createBatchStore(
   connection: RedisConnection,
-  tag: (name: string) => string,
+  keyPrefix: (name: string) => string,
   clock: Clock,
 ): JobBatchStore {
-  let sharesScripts = true
-  const sweepsAtMs = new Map<string, number>()
+  let canBatchNames = true
+  const nextSweepAtMs = new Map<string, number>()
 
   /** Returns whether a tag sweep is due, and if so schedules the next one. */
   function claimSweep(name: string): boolean {
     const nowMs = clock.monotonicMs()
-    if (nowMs < (sweepsAtMs.get(name) ?? nowMs)) return false
-    sweepsAtMs.set(name, nowMs + sweepEveryMs)
+    if (nowMs < (nextSweepAtMs.get(name) ?? nowMs)) return false
+    nextSweepAtMs.set(name, nowMs + sweepEveryMs)
     return true
   }
 
-  async function runShared<Reply, Result>(
+  async function runInOneScript<Reply, Result>(
     script: string,
-    parts: readonly ScriptPart<Reply, Result>[],
+    items: readonly BatchItem<Reply, Result>[],
   ): Promise<readonly (Result | Error)[]> {
     const values = ['']
-    const argument = (text: string): number => values.push(text)
-    values[0] = JSON.stringify(parts.map(({ request }) => request(argument)))
-    const keys = parts.map(({ name }) => `${tag(name)}name`)
+    const addArgument = (text: string): number => values.push(text)
+    values[0] = JSON.stringify(items.map(({ encode }) => encode(addArgument)))
+    const keys = items.map(({ name }) => `${keyPrefix(name)}name`)
     const [now, replies] = (await connection.script(script, keys, values)) as [
       string,
       (Reply | string)[],
     ]
-    return parts.map(({ result }, index) => {
+    return items.map(({ parse }, index) => {
       const reply = replies[index] as Reply | string
-      return typeof reply === 'string' ? redisError(new Error(reply)) : result(reply, Number(now))
+      return typeof reply === 'string' ? redisError(new Error(reply)) : parse(reply, Number(now))
     })
   }
 
   /** A proxy can make several servers look like one. After a cross-slot error, each name gets its own call, as in a cluster. */
-  async function run<Reply, Result>(
+  async function runBatch<Reply, Result>(
     script: string,
-    parts: readonly ScriptPart<Reply, Result>[],
+    items: readonly BatchItem<Reply, Result>[],
   ): Promise<readonly (Result | Error)[]> {
     try {
-      if (sharesScripts || parts.length === 1) return await runShared(script, parts)
+      if (canBatchNames || items.length === 1) return await runInOneScript(script, items)
     } catch (error) {
-      if (parts.length === 1 || !isCrossSlot(error)) throw error
-      sharesScripts = false
+      if (items.length === 1 || !isCrossSlot(error)) throw error
+      canBatchNames = false
     }
-    const apart = parts.map((part) => runShared(script, [part]).catch((error: Error) => [error]))
-    return (await Promise.all(apart)).map(([result]) => result as Result | Error)
+    const separateCalls = items.map((item) =>
+      runInOneScript(script, [item]).catch((error: Error) => [error]),
+    )
+    return (await Promise.all(separateCalls)).map(([result]) => result as Result | Error)
   }
 
   return {
     isSerial: true,
     async add(jobs) {
       const { names, groups, inOrder } = byName(jobs)
-      const parts = groups.map((group, index): ScriptPart<AddReply, readonly AddResult[]> => {
+      const items = groups.map((group, index): BatchItem<AddReply, readonly AddResult[]> => {
         const name = names[index] as string
         return {
           name,
-          request: (argument) => addRequestOf(tag(name), group, argument),
-          result: (reply) => addResultsOf(group.length, reply),
+          encode: (addArgument) => encodeAddRequest(keyPrefix(name), group, addArgument),
+          parse: (reply) => parseAddResults(group.length, reply),
         }
       })
       const areChildren = jobs.every(({ job }) => job.hasParent)
-      return inOrder(await run(areChildren ? addChildrenScript : addScript, parts))
+      return inOrder(await runBatch(areChildren ? addChildrenScript : addScript, items))
     },
     exchange(requests) {
       // Sweeping at most one name keeps the script short.
-      const swept = requests.find(({ name, exchange }) => exchange.tends && claimSweep(name))?.name
-      return run(
+      const nameToSweep = requests.find(
+        ({ name, exchange }) => exchange.tends && claimSweep(name),
+      )?.name
+      return runBatch(
         exchangeScript,
         requests.map(
-          ({ name, exchange }): ScriptPart<ExchangeReply, ExchangeResult> => ({
+          ({ name, exchange }): BatchItem<ExchangeReply, ExchangeResult> => ({
             name,
-            request: (argument) =>
-              exchangeRequestOf(tag(name), exchange, argument, name === swept || undefined),
-            result(reply, nowMs) {
+            encode: (addArgument) =>
+              encodeExchangeRequest(
+                keyPrefix(name),
+                exchange,
+                addArgument,
+                name === nameToSweep || undefined,
+              ),
+            parse(reply, nowMs) {
               const [, , , maintenance] = reply
-              if (maintenance && maintenance[3] === 1) sweepsAtMs.delete(name)
-              return exchangeResultOf(reply, nowMs)
+              if (maintenance && maintenance[3] === 1) nextSweepAtMs.delete(name)
+              return parseExchangeResult(reply, nowMs)
             },
           }),
         ),

@@ -9,7 +9,7 @@
 import type { JobListing, JobPage, JobPosition } from '../../../ports/jobs/job-store.ts'
 import { utf8Order } from '../../../runtime/text/utf8-order.ts'
 import { pageStart } from '../../shared/jobs/job-rows.ts'
-import { type JobReply, visibleJobs } from './calls.ts'
+import { type JobReply, parseVisibleJobs } from './calls.ts'
 import { prelude } from './prelude.ts'
 
 /** Runs a script on the keys of one name. */
@@ -21,7 +21,7 @@ export type RunScript = <Reply>(
 const scannedMax = 1_000
 
 /** A filter is the JSON of a page's `group` and `tags`. */
-const filter = `
+const filterFunction = `
 local function matches(id, filter)
   local job = read(id)
   if not job or (filter.group and filter.group ~= job[GROUP]) then return false end
@@ -36,7 +36,7 @@ end
  * ARGV: status, 1 for newest first, the time and id before the page, the last time, limit, the filter, 1 to include expired
  * jobs that are still stored. Returns the server time, the jobs, and the time and id of the next cursor.
  */
-const statusPageScript = `${prelude}${filter}
+const statusPageScript = `${prelude}${filterFunction}
 local isBackwards, limit, filter = ARGV[2] == '1', tonumber(ARGV[6]), decode(ARGV[7])
 local reach = next(filter) and ${scannedMax} or limit
 local function isBefore(one, other)
@@ -98,7 +98,7 @@ return { nowText, call('ZCOUNT', base .. 'at:' .. ARGV[1], ARGV[2], ARGV[3]), ra
  * ARGV: status, the first and last time, the filter, the name of one of its tags, the id after which to continue. Returns the
  * time and id of each matching job, and the id at which the scan stopped.
  */
-const tagScanScript = `${prelude}${filter}
+const tagScanScript = `${prelude}${filterFunction}
 local first, last, filter, ids, found = tonumber(ARGV[2]), tonumber(ARGV[3]), decode(ARGV[4]), {}, {}
 local prefix = tagPrefix(ARGV[5], filter.tags[ARGV[5]])
 local members = call('ZRANGEBYLEX', base .. 'tags', '(' .. prefix .. ARGV[6], '(' .. prefix .. '\\255', 'LIMIT', '0', '${scannedMax}')
@@ -113,7 +113,7 @@ end
 return { found, ids[${scannedMax}] }`
 
 /** ARGV: status, the filter, and the time and id of each job. Returns the server time and the jobs that still match. */
-const unchangedJobsScript = `${prelude}${filter}
+const unchangedJobsScript = `${prelude}${filterFunction}
 local filter, jobs = decode(ARGV[2]), {}
 for at = 3, #ARGV, 2 do
   local id = ARGV[at + 1]
@@ -123,41 +123,40 @@ for at = 3, #ARGV, 2 do
 end
 return { nowText, jobs }`
 
-const filterOf = ({ group, tags }: JobPage): string => JSON.stringify({ group, tags })
+const encodeFilter = ({ group, tags }: JobPage): string => JSON.stringify({ group, tags })
 
-export async function listJobs(run: RunScript, page: JobPage): Promise<JobListing> {
+export async function listJobs(runScript: RunScript, page: JobPage): Promise<JobListing> {
   const { status, tags = {}, isNewestFirst, limit } = page
-  if (Object.keys(tags).length === 0) return scanStatus(run, page)
+  if (Object.keys(tags).length === 0) return scanStatus(runScript, page)
   const [startMs] = pageStart(page)
   const [fromMs, toMs] = isNewestFirst
     ? [page.fromMs, Math.min(startMs, page.toMs)]
     : [startMs, page.toMs]
-  const [now, inRange, rarest, tagged] = await run<[string, number, string, number]>(
-    estimateScript,
-    [status, fromMs, toMs, JSON.stringify(tags)],
-  )
-  if (inRange === 0 || tagged === 0) return { jobs: [] }
-  if (inRange <= tagged) return scanStatus(run, page)
-  if (tagged < scannedMax) return scanTag(run, page, { name: rarest, fromMs, toMs })
-  const sample = await scanStatus(run, page)
-  const fillsPageSooner = sample.jobs.length * tagged >= limit * scannedMax
+  const [now, statusCount, rarestTag, taggedCount] = await runScript<
+    [string, number, string, number]
+  >(estimateScript, [status, fromMs, toMs, JSON.stringify(tags)])
+  if (statusCount === 0 || taggedCount === 0) return { jobs: [] }
+  if (statusCount <= taggedCount) return scanStatus(runScript, page)
+  if (taggedCount < scannedMax) return scanTag(runScript, page, { name: rarestTag, fromMs, toMs })
+  const sample = await scanStatus(runScript, page)
+  const fillsPageSooner = sample.jobs.length * taggedCount >= limit * scannedMax
   if (fillsPageSooner || sample.next === undefined) return sample
   // The scan ends at the current time. It takes several scripts, which would see only some of the jobs that arrive meanwhile,
   // and `next` would skip the others.
-  return scanTag(run, page, { name: rarest, fromMs, toMs: Math.min(toMs, Number(now)) })
+  return scanTag(runScript, page, { name: rarestTag, fromMs, toMs: Math.min(toMs, Number(now)) })
 }
 
-async function scanStatus(run: RunScript, page: JobPage): Promise<JobListing> {
+async function scanStatus(runScript: RunScript, page: JobPage): Promise<JobListing> {
   const { status, isNewestFirst, fromMs, toMs, limit, includesExpired = false } = page
-  const [now, jobs, changed, id] = await run<[string, JobReply[], string?, string?]>(
+  const [now, jobs, changed, id] = await runScript<[string, JobReply[], string?, string?]>(
     statusPageScript,
     [
       ...[status, Number(isNewestFirst), ...pageStart(page)],
-      ...[isNewestFirst ? fromMs : toMs, limit, filterOf(page), Number(includesExpired)],
+      ...[isNewestFirst ? fromMs : toMs, limit, encodeFilter(page), Number(includesExpired)],
     ],
   )
   return {
-    jobs: visibleJobs(now, jobs, includesExpired),
+    jobs: parseVisibleJobs(now, jobs, includesExpired),
     next: id === undefined ? undefined : { changedAtMs: Number(changed), id },
   }
 }
@@ -168,40 +167,40 @@ interface TagScan {
   readonly toMs: number
 }
 
-function comparePositions(one: JobPosition, other: JobPosition): number {
-  if (one.changedAtMs !== other.changedAtMs) return one.changedAtMs - other.changedAtMs
-  return one.id === other.id ? 0 : utf8Order(one.id) < utf8Order(other.id) ? -1 : 1
+function comparePositions(a: JobPosition, b: JobPosition): number {
+  if (a.changedAtMs !== b.changedAtMs) return a.changedAtMs - b.changedAtMs
+  return a.id === b.id ? 0 : utf8Order(a.id) < utf8Order(b.id) ? -1 : 1
 }
 
-async function scanTag(run: RunScript, page: JobPage, scan: TagScan): Promise<JobListing> {
+async function scanTag(runScript: RunScript, page: JobPage, scan: TagScan): Promise<JobListing> {
   const { status, isNewestFirst, limit } = page
-  const compare = (one: JobPosition, other: JobPosition): number =>
-    (isNewestFirst ? -1 : 1) * comparePositions(one, other)
+  const compare = (a: JobPosition, b: JobPosition): number =>
+    (isNewestFirst ? -1 : 1) * comparePositions(a, b)
   const [startMs, startId] = pageStart(page)
   const start = { changedAtMs: startMs, id: startId }
   let { fromMs, toMs } = scan
-  let first: JobPosition[] = []
+  let pagePositions: JobPosition[] = []
   let last: JobPosition | undefined
   for (let after: string | undefined = ''; after !== undefined; ) {
-    const values: (string | number)[] = [status, fromMs, toMs, filterOf(page), scan.name, after]
-    const [found, stop]: [[number, string][], string?] = await run(tagScanScript, values)
-    const positions = found.map(([changedAtMs, id]) => ({ changedAtMs, id }))
-    first.push(...positions.filter((position) => compare(start, position) < 0))
-    first = first.sort(compare).slice(0, limit)
-    last = first[limit - 1]
+    const values: (string | number)[] = [status, fromMs, toMs, encodeFilter(page), scan.name, after]
+    const [matches, cursor]: [[number, string][], string?] = await runScript(tagScanScript, values)
+    const positions = matches.map(([changedAtMs, id]) => ({ changedAtMs, id }))
+    pagePositions.push(...positions.filter((position) => compare(start, position) < 0))
+    pagePositions = pagePositions.sort(compare).slice(0, limit)
+    last = pagePositions[limit - 1]
     // Jobs that sort after a full page need not be read.
     if (last && isNewestFirst) fromMs = last.changedAtMs
     else if (last) toMs = last.changedAtMs
-    after = stop
+    after = cursor
   }
-  if (first.length === 0) return { jobs: [] }
+  if (pagePositions.length === 0) return { jobs: [] }
   const values = [
     status,
-    filterOf(page),
-    ...first.flatMap(({ changedAtMs, id }) => [changedAtMs, id]),
+    encodeFilter(page),
+    ...pagePositions.flatMap(({ changedAtMs, id }) => [changedAtMs, id]),
   ]
   return {
-    jobs: visibleJobs(...(await run<[string, JobReply[]]>(unchangedJobsScript, values))),
+    jobs: parseVisibleJobs(...(await runScript<[string, JobReply[]]>(unchangedJobsScript, values))),
     next: last,
   }
 }

@@ -22,7 +22,7 @@ export const isPlainCompletion = (write: JobWrite): boolean =>
   (write.tags ?? write.progress ?? write.attempt ?? write.status) === undefined
 
 /** The fields from `pinned` onwards, which a plain job does not use. */
-const unused = 'false,false,"","","",""'
+const unusedFields = 'false,false,"","","",""'
 
 /**
  * A Lua pattern that captures both fields together, and the group alone. It matches only groups without JSON escapes. Groups
@@ -40,7 +40,7 @@ local function addPlain(nameKey, channel, ids, first)
   local seq = call('HINCRBY', nameKey, 'seq', whole(count)) - count
   for at = 1, count do
     local order, input = orderOf(0, seq + at), first + 2 * at - 2
-    call('HSET', keys[at], 'r', waitingRow .. order .. '",${unused}]', 'input', ARGV[input], 'meta', ARGV[input + 1])
+    call('HSET', keys[at], 'r', waitingRow .. order .. '",${unusedFields}]', 'input', ARGV[input], 'meta', ARGV[input + 1])
     scored[2 * at - 1] = order
     scored[2 * at] = ids[at]
   end
@@ -56,7 +56,7 @@ end
 /** Returns the new row and the time when the job became ready, or nothing if the job is not plain. */
 export const leasePlain: string = `
 local function leasePlain(id, row, leaseJson, due)
-  local place, group, created, readyAt, rest = row:match('^%["waiting","waiting",${groupAndPriority},0,"",0,"(%d+)","","%d+","(%d+)"(,"%d+",${unused}%])$')
+  local place, group, created, readyAt, rest = row:match('^%["waiting","waiting",${groupAndPriority},0,"",0,"(%d+)","","%d+","(%d+)"(,"%d+",${unusedFields}%])$')
   if not created then return end
   put('ready:' .. group, id, false) put('due:waiting', id, false) put('at:waiting', id, false)
   put('due:running', id, due) put('at:running', id, nowText)
@@ -69,7 +69,7 @@ end
 /** Returns false if the job is not plain, or not under this lease. */
 export const completePlain: string = `
 local function completePlain(key, row, id, lease, receipt, retainMs, result)
-  local place, group, holder, times, order = row:match('^%["running","running",${groupAndPriority},1,"([^"\\\\]+)",0,("%d+","%d+"),"%d+","%d+",("%d+"),${unused}%]$')
+  local place, group, holder, times, order = row:match('^%["running","running",${groupAndPriority},1,"([^"\\\\]+)",0,("%d+","%d+"),"%d+","%d+",("%d+"),${unusedFields}%]$')
   if holder ~= lease then return false end
   local due = whole(now + retainMs)
   call('HSET', key, 'r', '["ended","completed",' .. place .. ',1,"",0,' .. times .. ',"' .. nowText .. '","' .. due .. '",' .. order .. ',false,false,' ..

@@ -51,7 +51,7 @@ const rowFields = [
 /** The exclusive upper bound of job sequence numbers. */
 export const sequenceLimit: number = 2 ** 43
 
-const places = rowFields
+const fieldConstants = rowFields
   .map((field, index) => `local ${field.toUpperCase()} = ${index + 1}`)
   .join('\n')
 
@@ -68,7 +68,7 @@ export const inlineFields = (script: string): string =>
 export const prelude: string = `
 local call, decode, encode, format = redis.call, cjson.decode, cjson.encode, string.format
 local base = string.sub(KEYS[1], 1, -5)
-${places}
+${fieldConstants}
 local time = call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 local texts = {}
@@ -207,7 +207,7 @@ local function hint(channel, kind) redis.pcall('PUBLISH', channel .. kind, '') e
 `
 
 /** Follows the prelude in the scripts that end a job's retention. */
-export const expiry: string = `
+export const expiryFunctions: string = `
 local keptSets = {}
 -- Deletes a job whose retention is over, or keeps it until lingerMs after that. \`linger\` is that field of the name.
 local function expire(id, job, linger)

@@ -6,11 +6,11 @@ import { addPlain } from './plain-jobs.ts'
 import { forEachName, inlineFields, prelude } from './prelude.ts'
 
 /** KEYS[1] is any hash. ARGV: field and value. */
-export const keepFirstScript: string = whenFull(`
+export const setIfAbsentScript: string = whenFull(`
 redis.call('HSETNX', KEYS[1], ARGV[1], ARGV[2])
 return redis.call('HGET', KEYS[1], ARGV[1])`)
 
-export const fieldsScript = "return redis.call('HGETALL', KEYS[1])"
+export const readHashScript = "return redis.call('HGETALL', KEYS[1])"
 
 /** ARGV: the channel, and 1 or 0. */
 export const pauseScript: string = whenFull(`

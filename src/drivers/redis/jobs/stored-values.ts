@@ -11,10 +11,10 @@ import { whenFull } from '../server/when-full.ts'
 import { outputLengthsScript } from './scripts.ts'
 
 /** ARGV: the field, its old and its new value. */
-const replaceField = whenFull(`
+const replaceFieldScript = whenFull(`
 if redis.call('HGET', KEYS[1], ARGV[1]) == ARGV[2] then redis.call('HSET', KEYS[1], ARGV[1], ARGV[3]) end`)
 /** ARGV: the index, the old and the new entry. */
-const replaceEntry = whenFull(`
+const replaceEntryScript = whenFull(`
 if redis.call('LINDEX', KEYS[1], ARGV[1]) == ARGV[2] then redis.call('LSET', KEYS[1], ARGV[1], ARGV[3]) end`)
 
 const pageMax = 100
@@ -22,26 +22,30 @@ const pageMax = 100
 export function redisJobValues(
   connection: RedisConnection,
   store: JobStore,
-  tag: (name: string) => string,
+  keyPrefix: (name: string) => string,
 ): StoredValues {
-  async function* ofOutputs(name: string, ids: readonly string[]): AsyncIterable<StoredValue> {
-    const nameKey = [`${tag(name)}name`]
+  async function* outputValues(name: string, ids: readonly string[]): AsyncIterable<StoredValue> {
+    const nameKey = [`${keyPrefix(name)}name`]
     const lengths = (await connection.script(outputLengthsScript, nameKey, ids)) as number[]
-    for (const [place, id] of ids.entries()) {
-      for (let after = 0; after < (lengths[place] ?? 0); after += pageMax) {
+    for (const [jobIndex, id] of ids.entries()) {
+      for (let after = 0; after < (lengths[jobIndex] ?? 0); after += pageMax) {
         const values = (await store.output?.(name, id, after, pageMax)) ?? []
         for (const [index, stored] of values.entries()) {
           const field = `o${after + index}`
           const replace = (text: string) =>
-            connection.script(replaceField, [`${tag(name)}job:${id}`], [field, stored, text])
+            connection.script(
+              replaceFieldScript,
+              [`${keyPrefix(name)}job:${id}`],
+              [field, stored, text],
+            )
           yield { place: ['job', name, id, 'entry'], stored, replace }
         }
       }
     }
   }
 
-  async function* ofJobs(name: string, ids: readonly string[]): AsyncIterable<StoredValue> {
-    yield* ofOutputs(name, ids)
+  async function* jobValues(name: string, ids: readonly string[]): AsyncIterable<StoredValue> {
+    yield* outputValues(name, ids)
     for (const job of await store.get(name, ids)) {
       const { id } = job
       for (const field of ['input', 'progress', 'result'] as const) {
@@ -49,19 +53,23 @@ export function redisJobValues(
         if (!stored) continue
         const place = field === 'input' ? inputPlace(name, id, job.meta) : ['job', name, id, field]
         const replace = (text: string) =>
-          connection.script(replaceField, [`${tag(name)}job:${id}`], [field, stored, text])
+          connection.script(
+            replaceFieldScript,
+            [`${keyPrefix(name)}job:${id}`],
+            [field, stored, text],
+          )
         yield { place, stored, replace }
       }
       for (let after = 0; after < job.entries; after += pageMax) {
         for (const [index, { key = '', value }] of (
           await store.journal(name, id, after, pageMax)
         ).entries()) {
-          const head = `${new TextEncoder().encode(key).length}:${key}`
+          const prefix = `${new TextEncoder().encode(key).length}:${key}`
           const replace = (text: string) =>
             connection.script(
-              replaceEntry,
-              [`${tag(name)}log:${id}`],
-              [after + index, head + value, head + text],
+              replaceEntryScript,
+              [`${keyPrefix(name)}log:${id}`],
+              [after + index, prefix + value, prefix + text],
             )
           yield { place: ['job', name, id, 'entry'], stored: value, replace }
         }
@@ -71,23 +79,23 @@ export function redisJobValues(
 
   return async function* () {
     for (const { name } of await store.names()) {
-      const head = `${connection.keyPrefix}${tag(name)}job:`
+      const prefix = `${connection.keyPrefix}${keyPrefix(name)}job:`
       for (const server of await connection.primaries()) {
         let cursor = '0'
         do {
-          const answer = await server.command(
+          const reply = await server.command(
             'SCAN',
             cursor,
             'MATCH',
-            `${literal(head)}*`,
+            `${literal(prefix)}*`,
             'COUNT',
             2 * pageMax,
           )
-          const [next, keys] = answer as [string, string[]]
+          const [next, keys] = reply as [string, string[]]
           if (keys.length > 0)
-            yield* ofJobs(
+            yield* jobValues(
               name,
-              keys.map((key) => key.slice(head.length)),
+              keys.map((key) => key.slice(prefix.length)),
             )
           cursor = next
         } while (cursor !== '0')

@@ -7,10 +7,10 @@ import type { JobKind } from '../../../ports/jobs/job-store.ts'
 import type { Collection, TransferPage } from '../../../ports/transfer/collection.ts'
 import type { JobItem, NameItem, StoredJobItem } from '../../../ports/transfer/job-items.ts'
 import type { RedisConnection } from '../client.ts'
-import { type JobReply, jobOf, type Row } from '../jobs/calls.ts'
-import { keyTags, statuses } from '../jobs/jobs.ts'
+import { type JobReply, type JobRow, parseJob } from '../jobs/calls.ts'
+import { createKeyPrefixes, statuses } from '../jobs/jobs.ts'
 import { sequenceLimit } from '../jobs/prelude.ts'
-import { fieldsScript, keepFirstScript } from '../jobs/scripts.ts'
+import { readHashScript, setIfAbsentScript } from '../jobs/scripts.ts'
 import { readJobsScript, readNameScript, writeJobsScript, writeNameScript } from './job-scripts.ts'
 
 /** The last job that was read, and how many of its entries and output values. */
@@ -31,13 +31,13 @@ export function redisJobCollection(
   connection: RedisConnection,
   namespace: string,
 ): Collection<JobItem> {
-  const tag = keyTags(namespace)
+  const tag = createKeyPrefixes(namespace)
   const namesKey = [`${tag('')}names`]
   const run = <Reply>(script: string, name: string, values: readonly (string | number)[]) =>
     connection.script(script, [`${tag(name)}name`], values) as Promise<Reply>
 
   async function kinds(): Promise<ReadonlyMap<string, JobKind>> {
-    const fields = (await connection.script(fieldsScript, namesKey, [])) as string[]
+    const fields = (await connection.script(readHashScript, namesKey, [])) as string[]
     return new Map(
       fields.flatMap((name, at) => (at % 2 === 0 ? [[name, fields[at + 1] as JobKind]] : [])),
     )
@@ -74,7 +74,7 @@ export function redisJobCollection(
         `the jobs of "${name}" are numbered up to ${local.sequenceMax}; Redis takes numbers below ${sequenceLimit / 2}`,
       )
     }
-    await connection.script(keepFirstScript, namesKey, [name, kind])
+    await connection.script(setIfAbsentScript, namesKey, [name, kind])
     await run(writeNameScript, name, [Number(isPaused), local.sequenceMax])
   }
 
@@ -96,7 +96,7 @@ export function redisJobCollection(
 
 function itemsOf([job, holdsUniqueKey, entries, output]: FoundJob, after: Place): JobItem[] {
   const id = job[0]
-  const row: Row = JSON.parse(job[1])
+  const row: JobRow = JSON.parse(job[1])
   const expiresAtMs = row[0] === 'ended' ? Number(row[10]) : undefined
   const isContinued = job.length === 2
   const [, entriesBefore = 0, outputsBefore = 0] = isContinued ? after : []
@@ -110,8 +110,8 @@ function itemsOf([job, holdsUniqueKey, entries, output]: FoundJob, after: Place)
   return items
 }
 
-function jobItemOf(reply: JobReply, row: Row, holdsUniqueKey: boolean): StoredJobItem {
-  const { readyAtMs: _, ...job } = jobOf(reply, row)
+function jobItemOf(reply: JobReply, row: JobRow, holdsUniqueKey: boolean): StoredJobItem {
+  const { readyAtMs: _, ...job } = parseJob(reply, row)
   const { 11: order, 12: isPinned, 13: hasParent, 15: retain, 16: key, 17: latest } = row
   return {
     type: 'job',
@@ -126,7 +126,7 @@ function jobItemOf(reply: JobReply, row: Row, holdsUniqueKey: boolean): StoredJo
   }
 }
 
-function rowOf(job: StoredJobItem): Row {
+function rowOf(job: StoredJobItem): JobRow {
   const row = [
     job.state,
     job.status,

@@ -8,7 +8,7 @@ import { runMigrations } from '../../../runtime/migrations/migrator.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
 import { isClusterClient } from '../cluster/clients.ts'
-import { keyTags } from '../jobs/jobs.ts'
+import { createKeyPrefixes } from '../jobs/jobs.ts'
 import {
   markNamespace,
   moveMarkKey,
@@ -111,7 +111,7 @@ async function highestNumber(
 
 async function leftovers(connection: RedisConnection, namespace: string): Promise<Leftover[]> {
   const patterns = {
-    [historyLeftover.what]: `${literal(keyTags(namespace)(''))}history:*`,
+    [historyLeftover.what]: `${literal(createKeyPrefixes(namespace)(''))}history:*`,
     'cache entries': `holdfast:cache:{${literal(scopeOf(namespace, ''))}*`,
     'counts of rate limits': `{${literal(namespace)}:rates}:*`,
   }

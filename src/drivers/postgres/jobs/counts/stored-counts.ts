@@ -8,15 +8,15 @@
 import { endStatuses } from '../../../../ports/jobs/stored-job.ts'
 import { unendedStatuses, watermarkLagMs } from '../../../shared/jobs/counts.ts'
 import { vacuumed } from '../../queue/tables.ts'
-import { nowMs, planned } from '../tables.ts'
+import { nowMs, plannerSettings } from '../tables.ts'
 
-const arrayOf = (statuses: readonly string[]): string => `'{${statuses.join(',')}}'::text[]`
-const ended = arrayOf(endStatuses)
+const toSqlArray = (statuses: readonly string[]): string => `'{${statuses.join(',')}}'::text[]`
+const endStatusArray = toSqlArray(endStatuses)
 /** Watermarks are whole seconds, so the jobs of one second share a correction. */
-const secondOf = (ms: string): string => `(${ms}) / 1000 * 1000`
+const floorToSecond = (ms: string): string => `(${ms}) / 1000 * 1000`
 
 /** The fraction of deletions that also merge the corrections. This bounds their number when nothing else merges them. */
-const mergingShare = 0.01
+const mergeProbability = 0.01
 
 /**
  * All jobs are recounted after this time, because a job that commits behind the watermark is missed. That can happen after the
@@ -52,7 +52,7 @@ begin
   end loop;
 end $grants$;`
 
-const ofStatus = 'where scope = p_scope and status = v_status'
+const whereStatus = 'where scope = p_scope and status = v_status'
 
 /**
  * Merges the corrections and advances each watermark towards `p_until`, by about `p_most` jobs if that is set. It does nothing
@@ -60,7 +60,7 @@ const ofStatus = 'where scope = p_scope and status = v_status'
  */
 const mergeFunction = `
 create or replace function holdfast_job_merge_counts(p_scope text, p_until bigint, p_most int) returns void
-language plpgsql ${planned} set enable_sort = off as $merge$
+language plpgsql ${plannerSettings} set enable_sort = off as $merge$
 declare
   v_status text;
   v_from bigint;
@@ -71,22 +71,22 @@ declare
   v_is_old boolean;
 begin
   if not pg_try_advisory_xact_lock(hashtextextended('holdfast_job_count ' || p_scope, 0)) then return; end if;
-  foreach v_status in array ${ended} loop
+  foreach v_status in array ${endStatusArray} loop
     for round in 1..2 loop
       select coalesce(max(watermark), 0), bool_or(counted < ${nowMs} - ${recountMs}) into v_from, v_is_old
-      from holdfast_job_count ${ofStatus};
-      v_to := greatest(v_from, ${secondOf('p_until')});
+      from holdfast_job_count ${whereStatus};
+      v_to := greatest(v_from, ${floorToSecond('p_until')});
       if p_most is not null then
-        v_to := least(v_to, (select ${secondOf('changed')} + 1000 from holdfast_job ${ofStatus} and changed >= v_from and changed < v_to
+        v_to := least(v_to, (select ${floorToSecond('changed')} + 1000 from holdfast_job ${whereStatus} and changed >= v_from and changed < v_to
           order by changed offset p_most limit 1));
       end if;
-      with merged as (delete from holdfast_job_correction ${ofStatus} returning changed, removed)
+      with merged as (delete from holdfast_job_correction ${whereStatus} returning changed, removed)
       select bool_or(removed is null), coalesce(sum(removed) filter (where changed < v_from), 0),
-        (select count(*) from holdfast_job ${ofStatus} and changed >= v_from and changed < v_to)
+        (select count(*) from holdfast_job ${whereStatus} and changed >= v_from and changed < v_to)
       into v_is_void, v_removed, v_added from merged;
       -- A watermark in the future means that the clock was set back.
       if v_from > 0 and (v_is_void or (v_is_old and p_until > 0) or v_from > ${nowMs}) then
-        delete from holdfast_job_count ${ofStatus};
+        delete from holdfast_job_count ${whereStatus};
         continue;
       end if;
       if v_added > 0 or v_removed > 0 then
@@ -117,17 +117,17 @@ end $advance$;`
 /** The function is `stable`, so it shares its caller's snapshot. */
 const readFunction = `
 create or replace function holdfast_job_count_statuses(p_scope text) returns setof record
-language plpgsql stable ${planned} as $count$
+language plpgsql stable ${plannerSettings} as $count$
 declare
   v_status text;
   v_from bigint;
   v_jobs bigint;
 begin
-  foreach v_status in array ${arrayOf([...unendedStatuses, ...endStatuses])} loop
-    select watermark, jobs - (select coalesce(sum(removed), 0) from holdfast_job_correction ${ofStatus} and changed < watermark)
-    into v_from, v_jobs from holdfast_job_count ${ofStatus}
-      and not exists (select from holdfast_job_correction ${ofStatus} and removed is null);
-    return query select v_status, coalesce(v_jobs, 0) + count(*) from holdfast_job ${ofStatus} and changed >= coalesce(v_from, 0);
+  foreach v_status in array ${toSqlArray([...unendedStatuses, ...endStatuses])} loop
+    select watermark, jobs - (select coalesce(sum(removed), 0) from holdfast_job_correction ${whereStatus} and changed < watermark)
+    into v_from, v_jobs from holdfast_job_count ${whereStatus}
+      and not exists (select from holdfast_job_correction ${whereStatus} and removed is null);
+    return query select v_status, coalesce(v_jobs, 0) + count(*) from holdfast_job ${whereStatus} and changed >= coalesce(v_from, 0);
   end loop;
 end $count$;`
 
@@ -141,15 +141,15 @@ language plpgsql as $correct$
 begin
   if tg_op = 'DELETE' then
     insert into holdfast_job_correction (scope, status, changed, removed)
-    select scope, status, ${secondOf('changed')}, count(*) from deleted where status = any(${ended}) group by 1, 2, 3;
-    if found and random() < ${mergingShare} and current_setting('transaction_isolation') = 'read committed' then
+    select scope, status, ${floorToSecond('changed')}, count(*) from deleted where status = any(${endStatusArray}) group by 1, 2, 3;
+    if found and random() < ${mergeProbability} and current_setting('transaction_isolation') = 'read committed' then
       perform holdfast_job_merge_counts(scope, 0, null) from (select distinct scope from deleted) scopes;
     end if;
   elsif tg_op = 'UPDATE' then
     if old.status = new.status and old.changed = new.changed then return null; end if;
     insert into holdfast_job_correction (scope, status, changed, removed)
     select old.scope, old.status, old.changed, 1
-    union all select new.scope, new.status, new.changed, -1 where new.status = any(${ended});
+    union all select new.scope, new.status, new.changed, -1 where new.status = any(${endStatusArray});
   elsif tg_op = 'INSERT' then
     insert into holdfast_job_correction (scope, status, id)
     values (new.scope, new.status, md5(txid_current() || ' ' || now())::uuid) on conflict do nothing;
@@ -159,10 +159,11 @@ begin
   return null;
 end $correct$;`
 
-const trigger = (name: string, event: string, level: string): string => `
+const createTrigger = (name: string, event: string, level: string): string => `
 drop trigger if exists ${name} on holdfast_job;
 create trigger ${name} after ${event} on holdfast_job ${level} execute function holdfast_job_correct();`
-const ifEnded = (job: 'old' | 'new'): string => `for each row when (${job}.status = any(${ended}))`
+const ifEnded = (job: 'old' | 'new'): string =>
+  `for each row when (${job}.status = any(${endStatusArray}))`
 
 /**
  * This SQL locks `holdfast_job` until the commit, but reads none of its rows. It clears the counts, which would be wrong if
@@ -170,9 +171,9 @@ const ifEnded = (job: 'old' | 'new'): string => `for each row when (${job}.statu
  */
 export const storedCounts: string = [
   ...[tables, mergeFunction, advanceFunction, readFunction, triggerFunction, grants],
-  trigger('holdfast_job_count_insert', 'insert', ifEnded('new')),
-  trigger('holdfast_job_count_update', 'update of status, changed', ifEnded('old')),
-  trigger('holdfast_job_count_delete', 'delete', 'referencing old table as deleted'),
-  trigger('holdfast_job_count_truncate', 'truncate', ''),
+  createTrigger('holdfast_job_count_insert', 'insert', ifEnded('new')),
+  createTrigger('holdfast_job_count_update', 'update of status, changed', ifEnded('old')),
+  createTrigger('holdfast_job_count_delete', 'delete', 'referencing old table as deleted'),
+  createTrigger('holdfast_job_count_truncate', 'truncate', ''),
   '\ndelete from holdfast_job_count;\n',
 ].join('')

@@ -7,7 +7,7 @@ import type { PostgresArgument } from '../../client.ts'
 import { lockTimeouts } from '../tables.ts'
 
 /** Returns a response in the format of an exchange, or null if it changed nothing. The caller then sends a full exchange. */
-export const loneStepFunction: string = `
+export const appendStepFunction: string = `
 create or replace function holdfast_job_append(p_key text, p_lease text, p_receipt text, p_attempt int, p_value text) returns text
 language plpgsql set enable_seqscan = off set plan_cache_mode = force_generic_plan set lock_timeout = ${lockTimeouts.row} as $append$
 declare
@@ -26,14 +26,14 @@ export const APPEND =
   'select holdfast_job_append($1::text, $2::text, $3::text, $4::int, $5::text) as result'
 
 /** @returns the parameters of `APPEND`, or `undefined` unless the requests consist of a single append. */
-export function loneStepValues(
+export function toAppendValues(
   scopeOf: (name: string) => string,
   requests: readonly NamedExchange[],
 ): PostgresArgument[] | undefined {
   if (requests.length !== 1) return undefined
   const { name, exchange } = requests[0] as NamedExchange
-  const [write, other] = exchange.writes
-  if (!write || other || exchange.tends || exchange.take || exchange.survey) return undefined
+  const [write, secondWrite] = exchange.writes
+  if (!write || secondWrite || exchange.tends || exchange.take || exchange.survey) return undefined
   const { id, lease, receipt, attempt = null, entries, output, ...rest } = write
   const entry = entries?.length === 1 ? entries[0] : undefined
   if (!lease || !receipt || !entry || entry.key !== undefined || output?.length) return undefined

@@ -15,7 +15,7 @@ const states = ['reporting', 'delayed', 'running', 'ended']
  * A finished lease leaves a dead index entry with a future due time. While Postgres must keep those entries, the search for a
  * busy name's next due time stops early, and the worker polls again at that time.
  */
-const searchedUntil = `case when p_scans -> name.scope ->> 'isBusy' = 'true' then p_now + 250 else ${neverMs} end`
+const searchEnd = `case when p_scans -> name.scope ->> 'isBusy' = 'true' then p_now + 250 else ${neverMs} end`
 
 interface DueSearch {
   readonly name: string
@@ -23,12 +23,16 @@ interface DueSearch {
   range(state: string): string
 }
 
-const fromFront: DueSearch = { name: 'holdfast_job_maintain', until: `${neverMs}`, range: () => '' }
+const fromIndexStart: DueSearch = {
+  name: 'holdfast_job_maintain',
+  until: `${neverMs}`,
+  range: () => '',
+}
 const fromPositions: DueSearch = {
   name: 'holdfast_job_maintain_from',
-  until: searchedUntil,
+  until: searchEnd,
   range: (state) =>
-    `and due between ${dueFloor('p_positions -> name.scope', `'${state}'`)} and ${searchedUntil}`,
+    `and due between ${dueFloor('p_positions -> name.scope', `'${state}'`)} and ${searchEnd}`,
 }
 
 const firstDue = (state: string, range: string): string => `
@@ -39,12 +43,12 @@ const isDue = `key = any(array(${dueJobs('key', 'p_now and due >= v_due')}))`
 /** A call stops deleting jobs after this many output values. Otherwise the statement could time out on every attempt. */
 const deletedOutputsMax = 100_000
 
-const isDeleted = `key = any(array(select key from (
+const isDeletable = `key = any(array(select key from (
     select key, sum(outputs) over (rows between unbounded preceding and 1 preceding) as ahead
     from (${dueJobs('key, outputs', 'p_now - v_linger and due >= v_due')}) due_jobs
   ) counted where coalesce(ahead, 0) < ${deletedOutputsMax}))`
 
-const lingerOf = (scope: string): string =>
+const deletionDelay = (scope: string): string =>
   `coalesce((select ${lingerMs} from holdfast_job_linger l where l.scope = ${scope} and l.expires > p_now), 0)`
 
 /** Returns `[unreported jobs, next due time]`. It skips a state whose earliest job is not yet due. */
@@ -61,14 +65,14 @@ begin
   for place in 1..4 loop
     v_state := ('{${states.join()}}'::text[])[place];
     v_due := p_dues[place];
-    if v_state = 'ended' and v_due <= p_now then v_linger := ${lingerOf('p_scope')}; end if;
+    if v_state = 'ended' and v_due <= p_now then v_linger := ${deletionDelay('p_scope')}; end if;
     if v_due + v_linger <= p_now then
       if v_state = 'reporting' then
         with asked as (
           update holdfast_job set due = p_now + ${reportWithinMs} where ${isDue} returning ${readJobColumns})
         select json_agg(asked) into v_unreported from asked;
       elsif v_state = 'ended' then
-        with gone as (delete from holdfast_job where ${isDeleted} returning seq, entries)
+        with gone as (delete from holdfast_job where ${isDeletable} returning seq, entries)
         delete from holdfast_job_entry where job = any(array(select seq from gone where entries > 0));
       else
         update holdfast_job set state = 'waiting', receipt = coalesce(lease, receipt), lease = null, debounce = null,
@@ -85,7 +89,7 @@ end $maintain_one$;
 `
 
 /** After this time, the remaining names are left for the next call. */
-const maintenanceMs = 100
+const maintenanceBudgetMs = 100
 
 /** Returns `[next due time, unreported jobs, has more due]` for each name. Only names with something due are changed. */
 const maintainFunction = ({ name, until, range }: DueSearch): string => `
@@ -107,7 +111,7 @@ begin
     v_due := least(one.until, one.dues[1], one.dues[2], one.dues[3], one.dues[4]);
     v_more := false;
     if least(v_due, one.expires) <= p_now then
-      if ${nowMs} < p_now + ${maintenanceMs} or cardinality(v_results) = 0 then
+      if ${nowMs} < p_now + ${maintenanceBudgetMs} or cardinality(v_results) = 0 then
         begin
           if one.expires <= p_now then
             delete from holdfast_job_rate where name = any(array(
@@ -135,4 +139,4 @@ end $maintain$;
 `
 
 export const maintenanceFunctions: string =
-  maintainOneFunction + maintainFunction(fromFront) + maintainFunction(fromPositions)
+  maintainOneFunction + maintainFunction(fromIndexStart) + maintainFunction(fromPositions)

@@ -3,7 +3,7 @@
  */
 import { locateFunction, openRange, rangesIn, rangesMax } from '../../positions/locate-function.ts'
 import { newestVersion } from '../../positions/newest-version.ts'
-import { waiting } from '../functions.ts'
+import { waitingJobsByGroup } from '../functions.ts'
 
 /**
  * A new epoch invalidates the scan positions of a name. A waiting job whose priority changes keeps its due time, so no
@@ -12,11 +12,11 @@ import { waiting } from '../functions.ts'
 const epochTable = `
 create table if not exists holdfast_job_epoch (scope text collate "C" primary key, epoch bigint not null);`
 
-export const voidPositions = (scope: string): string =>
+export const invalidatePositions = (scope: string): string =>
   `insert into holdfast_job_epoch as e (scope, epoch) values (${scope}, 1) on conflict (scope) do update set epoch = e.epoch + 1`
 
 const nextHead = (condition: string): string =>
-  `select grp, priority, seq into v_next from ${waiting} ${condition} order by scope || grp, priority desc, seq limit 1;`
+  `select grp, priority, seq into v_next from ${waitingJobsByGroup} ${condition} order by scope || grp, priority desc, seq limit 1;`
 const inScope = "and scope || grp < left(p_scope, -1) || ';'"
 
 /** Finds the range of each group and priority with a skip scan over the index of waiting jobs. */
@@ -44,11 +44,11 @@ const inRange = (range: string): string =>
     and j.seq between ${range}.low and ${range}.high order by j.seq`
 
 function earliestDue(states: readonly string[], fromMs: string, toMs: string): string {
-  const each = states.map(
+  const subqueries = states.map(
     (state) => `
     (select due from holdfast_job where scope || state = p_scope || '${state}' and due >= ${fromMs} and due < ${toMs} order by due limit 1)`,
   )
-  return `least(${each.join(',')})`
+  return `least(${subqueries.join(',')})`
 }
 
 const locateOneFunction = locateFunction({
@@ -90,10 +90,10 @@ begin
 end $groups$;
 `
 
-export const offeredColumns = 'key, attempt, due, octet_length(input) as size'
+export const candidateColumns = 'key, attempt, due, octet_length(input) as size'
 
-/** Locks the first jobs of a group, and returns their `offeredColumns`. */
-const offerFunction = `
+/** Locks the first jobs of a group, and returns their `candidateColumns`. */
+const lockCandidatesFunction = `
 create or replace function holdfast_job_offer(p_scope text, p_group text, p_count bigint, p_ranges jsonb) returns setof record
 language plpgsql rows 10 as $offer$
 declare
@@ -101,11 +101,11 @@ declare
   v_count int;
 begin
   if p_ranges is null then
-    return query select ${offeredColumns} from ${waiting} = p_scope || p_group order by priority desc, seq
+    return query select ${candidateColumns} from ${waitingJobsByGroup} = p_scope || p_group order by priority desc, seq
       limit p_count for no key update skip locked;
   end if;
   for v_range in select * from ${rangesIn('p_ranges')} where grp = p_group order by priority desc loop
-    return query select ${offeredColumns} from ${inRange('v_range')} limit p_count for no key update skip locked;
+    return query select ${candidateColumns} from ${inRange('v_range')} limit p_count for no key update skip locked;
     get diagnostics v_count = row_count;
     p_count := p_count - v_count;
     exit when p_count = 0;
@@ -154,6 +154,6 @@ export const positionFunctions: string = [
   locateOneFunction,
   locateAllFunction,
   groupsFunction,
-  offerFunction,
+  lockCandidatesFunction,
   surveyFunction,
 ].join('')

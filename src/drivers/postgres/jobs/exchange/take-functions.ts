@@ -3,11 +3,11 @@
  */
 import { takeLengthMax } from '../../../../ports/jobs/job-exchange.ts'
 import { newestVersion } from '../../positions/newest-version.ts'
-import { waiting } from '../functions.ts'
+import { waitingJobsByGroup } from '../functions.ts'
 import { lockTimeouts } from '../tables.ts'
-import { offeredColumns } from './position-functions.ts'
+import { candidateColumns } from './position-functions.ts'
 
-const ofName = (column: string): string =>
+const selectNameColumn = (column: string): string =>
   `(select n.${column} from holdfast_job_name n where ${newestVersion('n.scope', 't.scope')})`
 
 /**
@@ -27,7 +27,7 @@ begin
   loop
     begin
       update holdfast_job_name set gate = gate + 1, rate = t.rate where ctid = (
-        select ctid from holdfast_job_name where ctid = ${ofName('ctid')}
+        select ctid from holdfast_job_name where ctid = ${selectNameColumn('ctid')}
           and gate = t.gate and not paused for no key update skip locked);
       continue when not found;
       if t.rates is not null then
@@ -43,7 +43,7 @@ begin
 end $admit$;
 `
 
-interface Search {
+interface JobSearch {
   readonly name: string
   /** Selects the groups for the take `t`, if it has no limits. */
   readonly groups: string
@@ -55,20 +55,20 @@ const shareCount =
   'coalesce(t.counts[share.place], (t.most - share.place + cardinality(found_in.groups)) / cardinality(found_in.groups))'
 
 /** The empty group sorts first. If it is the last group with waiting jobs, it is the only one. */
-const fromFront: Search = {
+const fromIndexStart: JobSearch = {
   name: 'holdfast_job_lease',
   groups: `(
-    select case when ${ofName('paused')} then null when grp = '' then array[''] else holdfast_job_groups(t.scope, t.after, t.most) end
-    from (select grp from ${waiting} >= t.scope and scope || grp < left(t.scope, -1) || ';' order by scope || grp desc limit 1) last)`,
+    select case when ${selectNameColumn('paused')} then null when grp = '' then array[''] else holdfast_job_groups(t.scope, t.after, t.most) end
+    from (select grp from ${waitingJobsByGroup} >= t.scope and scope || grp < left(t.scope, -1) || ';' order by scope || grp desc limit 1) last)`,
   jobs: `
-    select ${offeredColumns} from ${waiting} = t.scope || share.name order by priority desc, seq
+    select ${candidateColumns} from ${waitingJobsByGroup} = t.scope || share.name order by priority desc, seq
     limit ${shareCount} for no key update skip locked`,
 }
 
 const ranges = "p_positions -> t.scope -> 'ranges'"
-const fromPositions: Search = {
+const fromPositions: JobSearch = {
   name: 'holdfast_job_lease_from',
-  groups: `case when ${ofName('paused')} then null else holdfast_job_groups_in(t.scope, t.after, t.most, ${ranges}) end`,
+  groups: `case when ${selectNameColumn('paused')} then null else holdfast_job_groups_in(t.scope, t.after, t.most, ${ranges}) end`,
   jobs: `
     select * from holdfast_job_offer(t.scope, share.name, ${shareCount}, ${ranges}) as (key text, attempt int, due bigint, size int)`,
 }
@@ -78,7 +78,7 @@ const fromPositions: Search = {
  * sizes, and the time when it became ready. A take with limits has already been charged to the rate limit. It therefore gets
  * one job even above the size limit, so that its worker knows to correct the charge.
  */
-const leaseFunction = ({ name, groups, jobs }: Search): string => `
+const leaseFunction = ({ name, groups, jobs }: JobSearch): string => `
 create or replace function ${name}(p_takes json, p_admitted bigint[], p_now bigint, p_positions jsonb) returns json
 language plpgsql as $lease$
 declare
@@ -114,4 +114,4 @@ end $lease$;
 `
 
 export const takeFunctions: string =
-  admitFunction + leaseFunction(fromFront) + leaseFunction(fromPositions)
+  admitFunction + leaseFunction(fromIndexStart) + leaseFunction(fromPositions)
