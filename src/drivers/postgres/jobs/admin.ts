@@ -7,7 +7,7 @@ import { bucketOf, bucketsJson, rangeSql, rangeValues } from '../../shared/jobs/
 import { textOrAbsent } from '../../shared/jobs/job-rows.ts'
 import type { PostgresArgument } from '../client.ts'
 import { vacuumed } from '../queue/tables.ts'
-import type { ScopeOf } from './calls.ts'
+import type { ScopeOf } from './encoding.ts'
 import { ADD_HISTORY, historyTable } from './history.ts'
 import { defineReadFunction, isRetained } from './read-functions.ts'
 import { nowMs, plannerSettings } from './tables.ts'

@@ -9,7 +9,7 @@ import {
   surveyFunction,
   waitingJobsByGroup,
   writeFunction,
-} from './functions.ts'
+} from './shared-functions.ts'
 import { nowMs, plannerSettings } from './tables.ts'
 
 const jobRecordset = `json_to_recordset(p_jobs) as (

@@ -4,7 +4,7 @@
  */
 import { reportWithinMs } from '../../../ports/jobs/job-exchange.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
-import { appendStepFunction } from './exchange/lone-step.ts'
+import { appendStepFunction } from './exchange/append-step.ts'
 import { maintenanceFunctions } from './exchange/maintenance-functions.ts'
 import { invalidatePositions, positionFunctions } from './exchange/position-functions.ts'
 import { takeFunctions } from './exchange/take-functions.ts'

@@ -28,15 +28,15 @@ import { scanPositions } from '../positions/scan-positions.ts'
 import { sqlStateOf } from '../server/errors.ts'
 import type { StoredState } from '../server/stored-state.ts'
 import { postgresJobAdmin, type Query } from './admin.ts'
+import { createJobCounter } from './counts/counts.ts'
 import {
   buildExchangeCall,
   encodeJobs,
   type PostgresExchangeResult,
   parseAddResults,
-} from './calls.ts'
-import { createJobCounter } from './counts/counts.ts'
-import { APPEND, toAppendValues } from './exchange/lone-step.ts'
-import { createJobNotifier, notifyAtCommit, type ScopedNotification } from './hints.ts'
+} from './encoding.ts'
+import { APPEND, toAppendValues } from './exchange/append-step.ts'
+import { createJobNotifier, notifyAtCommit, type ScopedNotification } from './notifier.ts'
 import { typedJobColumns } from './read-functions.ts'
 import { postgresJobSchema } from './schema.ts'
 import { toJobScope } from './tables.ts'

@@ -23,7 +23,7 @@ import {
   parseAddResults,
   parseExchangeResult,
   parseVisibleJobs,
-} from './calls.ts'
+} from './encoding.ts'
 import { exchangeScript } from './exchange-script.ts'
 import { listJobs } from './listing.ts'
 import {

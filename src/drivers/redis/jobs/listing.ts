@@ -9,7 +9,7 @@
 import type { JobListing, JobPage, JobPosition } from '../../../ports/jobs/job-store.ts'
 import { utf8Order } from '../../../runtime/text/utf8-order.ts'
 import { pageStart } from '../../shared/jobs/job-rows.ts'
-import { type JobReply, parseVisibleJobs } from './calls.ts'
+import { type JobReply, parseVisibleJobs } from './encoding.ts'
 import { prelude } from './prelude.ts'
 
 /** Runs a script on the keys of one name. */

@@ -4,8 +4,8 @@
 import { lingerMs } from '../../../../ports/jobs/job-admin.ts'
 import { reportWithinMs, tendedMax } from '../../../../ports/jobs/job-exchange.ts'
 import { neverMs } from '../../../../ports/jobs/stored-job.ts'
-import { dueJobs } from '../functions.ts'
 import { readJobColumns } from '../read-functions.ts'
+import { dueJobs } from '../shared-functions.ts'
 import { lockTimeouts, nowMs } from '../tables.ts'
 import { dueFloor } from './position-functions.ts'
 

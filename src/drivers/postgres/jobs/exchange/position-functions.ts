@@ -3,7 +3,7 @@
  */
 import { locateFunction, openRange, rangesIn, rangesMax } from '../../positions/locate-function.ts'
 import { newestVersion } from '../../positions/newest-version.ts'
-import { waitingJobsByGroup } from '../functions.ts'
+import { waitingJobsByGroup } from '../shared-functions.ts'
 
 /**
  * A new epoch invalidates the scan positions of a name. A waiting job whose priority changes keeps its due time, so no

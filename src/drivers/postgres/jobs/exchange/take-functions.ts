@@ -3,7 +3,7 @@
  */
 import { takeLengthMax } from '../../../../ports/jobs/job-exchange.ts'
 import { newestVersion } from '../../positions/newest-version.ts'
-import { waitingJobsByGroup } from '../functions.ts'
+import { waitingJobsByGroup } from '../shared-functions.ts'
 import { lockTimeouts } from '../tables.ts'
 import { candidateColumns } from './position-functions.ts'
 

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { digest } from '../client.ts'
-import { createJobNotifier } from './hints.ts'
+import { createJobNotifier } from './notifier.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
