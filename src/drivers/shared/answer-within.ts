@@ -1,9 +1,9 @@
 /**
- * Timeout for the answer of an engine: a stopped server keeps its connections open, so silence is the only sign.
+ * A timeout for an engine's response. A frozen server keeps its connections open, so only a timeout detects it.
  */
 import type { Timer, Timers } from '../../runtime/clock.ts'
 
-/** @param silent gives the connection up: it is still busy with the question. */
+/** @param onTimeout should discard the connection, which is still busy with the request. */
 export async function answerWithin<Value>(
   timers: Timers,
   withinMs: number,

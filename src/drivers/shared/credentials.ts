@@ -33,7 +33,10 @@ const credentialNames = optionNames<Credentials>(
   { ssl: 'tls', username: 'user', auth: 'user' },
 )
 
-/** Also looks into `tls`, whose other fields are dropped. @throws {InvalidArgumentError} the node is strict. */
+/**
+ * Also checks the names in `tls`, whose unknown fields are dropped.
+ * @throws {InvalidArgumentError} a name is unknown and the node is strict.
+ */
 export function checkCredentialNames(
   context: MisuseContext,
   subject: string,
@@ -47,7 +50,7 @@ export function checkCredentialNames(
 const isPassword = (value: unknown): boolean =>
   typeof value === 'string' && value.trim() !== '' && value.length <= 1_000 && value.isWellFormed()
 
-/** An entry of a list of servers for an error message, without a login. */
+/** Formats a server address for an error message, without its credentials. */
 export const shownServer = (server: string): string => shownValue(server.replace(/^.*@/s, '…@'))
 
 /** @throws {InvalidArgumentError} */

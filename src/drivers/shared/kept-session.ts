@@ -1,7 +1,6 @@
 /**
- * Session keep-alive: a session is a promise to be back in time. Its owner says every third of its time to
- * live that it is there, and counts the time from before each request left; when that time is over it stops
- * believing in itself, a little before anybody else may.
+ * Keeps a registry session alive. The owner renews it after each third of its time to live, and measures its validity from
+ * before each request was sent. It therefore treats the session as lost slightly before the registry can expire it.
  */
 
 import { ClosedError, isHoldfastError, LeaseLostError } from '../../errors.ts'
@@ -15,26 +14,29 @@ export interface SessionStart {
   readonly id: string
   readonly incarnation: bigint
   readonly ttlMs: number
-  /** Read before the session was asked for. */
+  /** The monotonic time just before the session was requested. */
   readonly askedMs: number
   /** Names the background task that renews. */
   readonly task: string
-  /** A factor on each delay, so that sessions begun together do not all renew together. Default: 1. */
+  /** A jitter factor for each delay, so that sessions opened together do not renew together. Default: 1. */
   spread?(): number
-  /** Asks the registry for `ttlMs` from now. @returns `false` if it knows no such session. */
+  /**
+   * Extends the session to `ttlMs` from now.
+   * @returns `false` if the registry has no such session.
+   */
   keepAlive(): Promise<boolean>
-  /** The owner has closed it: removes it from the registry. */
+  /** Removes the session from the registry when its owner closes it. */
   close(): Promise<void>
-  /** Hears of renewals that fail. */
+  /** Reports failed renewals. */
   readonly outage?: Outage | undefined
-  /** It ended without the owner's wish. */
+  /** Called when the session is lost, as opposed to closed or abandoned by its owner. */
   lost?(why: string): void
-  /** It is over, for whatever reason; told once, before `lost` aborts. */
+  /** Called once when the session ends for any reason, before the `lost` signal aborts. */
   over(): void
 }
 
 export interface KeptSession extends Omit<Session, 'register' | 'deregister'> {
-  /** Ends it here without asking the registry. */
+  /** Ends the session locally, without contacting the registry. */
   abandon(reason: Error): void
 }
 
@@ -61,7 +63,7 @@ export function keptSession(runtime: Runtime, start: SessionStart): KeptSession 
     start.lost?.(why)
   }
 
-  /** A blocked event loop delays every timer, so whoever asks checks the clock too. */
+  /** A blocked event loop delays this timer, so the `lost` getter checks the clock too. */
   function checkDeadline(): void {
     if (over.signal.aborted) return
     const remainingMs = validUntilMs - clock.monotonicMs()
@@ -82,9 +84,9 @@ export function keptSession(runtime: Runtime, start: SessionStart): KeptSession 
     } catch (error) {
       if (isHoldfastError(error) && error.code === 'closed') return lose('the registry is closed')
       if (!over.signal.aborted) start.outage?.failed(error)
-      // Anything else may pass: try again soon, until the deadline says that it is too late.
+      // Other errors may be transient, so retry soon, until the deadline passes.
       renewIn(ttlMs / 12)
-      // A bug: the runtime tells whoever looks after this process, too.
+      // A foreign error is a bug. Rethrow it so that the runtime reports it.
       if (!isHoldfastError(error)) throw error
     }
   }

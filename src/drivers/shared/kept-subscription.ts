@@ -1,14 +1,14 @@
 /**
- * Change notifications of an engine that may be out of reach at first: subscribes again until it holds. From then on
- * the connection brings the subscription back by itself.
+ * Subscribes to the change notifications of an engine that may be unreachable at first. After the first success, the
+ * connection restores the subscription by itself.
  */
 import type { Timer, Timers } from '../../runtime/clock.ts'
 
 const retryMs = 500
 
 /**
- * `changed` is also called once the subscription holds: what happened before it was not heard.
- * @returns ends it; safe to repeat, and `changed` is not called afterwards.
+ * Also calls `onChange` once the subscription is active, because earlier changes were missed.
+ * @returns an idempotent function that unsubscribes. `onChange` is not called afterwards.
  */
 export function keptSubscription(
   timers: Timers,

@@ -1,4 +1,4 @@
-/** What an engine says about a lease, as the contract wants it: local deadlines, and errors of ours. */
+/** Converts an engine's replies about leases to local deadlines and Holdfast errors. */
 import { LeaseLostError, LimitExceededError } from '../../errors.ts'
 import {
   type Lease,
@@ -8,14 +8,14 @@ import {
 } from '../../ports/lease-store.ts'
 
 export interface EngineAnswer {
-  /** 0: refused. Below 0: refused, and the line is full. */
+  /** The fencing token. 0 means refused, and a negative value means that the wait queue is full. */
   readonly token: bigint
-  /** How long the lease lives, or when to ask again. */
+  /** The lease's time to live or, if it was refused, the delay before the next request. */
   readonly ms: number
 }
 
 /**
- * @param sentMs local monotonic time before the question left, so that the holder's deadline is never later than the
+ * @param sentMs the monotonic time before the request was sent, so that the holder's deadline is never later than the
  * engine's.
  * @throws {LimitExceededError}
  */
@@ -31,7 +31,10 @@ export function answerOf(
   return { lease: { name, token, attemptId, validUntilMs: deadline(sentMs, ms) } }
 }
 
-/** @param ms how long it lives now; 0: it is gone. @throws {LeaseLostError} */
+/**
+ * @param ms the new time to live, or 0 if the lease is lost.
+ * @throws {LeaseLostError}
+ */
 export function renewedLease(lease: Lease, sentMs: number, ms: number): Lease {
   const { name, token, validUntilMs } = lease
   if (ms <= 0) {

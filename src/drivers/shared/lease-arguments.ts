@@ -1,4 +1,4 @@
-/** Argument limits of every `LeaseStore`: refused here, in one wording, before an engine hears of it. */
+/** Validates the arguments of every `LeaseStore` before anything is sent to the engine. */
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireLength, shownValue } from '../../ports/arguments.ts'
 import type { Lease, LeaseCapabilities, LeaseRequest } from '../../ports/lease-store.ts'
@@ -39,7 +39,10 @@ export function requireLeaseName(name: string): void {
   requireName('name', name, 512)
 }
 
-/** Engines keep it between blanks. @throws {InvalidArgumentError} */
+/**
+ * Engines store the id in space-separated text.
+ * @throws {InvalidArgumentError}
+ */
 export function requireAttempt(attemptId: string): void {
   if (typeof attemptId === 'string' && /^[\w-]{1,64}$/.test(attemptId)) return
   const shown = shownValue(attemptId)
@@ -48,7 +51,7 @@ export function requireAttempt(attemptId: string): void {
   )
 }
 
-/** Does the request share the name with others, under `capacity` or as a reader or writer? */
+/** Whether the request is for a semaphore or a read-write lock. */
 export function isShared({ capacity = 1, shared }: LeaseRequest): boolean {
   return shared !== undefined || capacity > 1
 }

@@ -1,7 +1,6 @@
 /**
- * Wake-ups of those who stand in line for a lease: the engine sends the attempt whose turn it may be to the channel
- * of its process. A message is an attempt, a blank, and for how many milliseconds to wait: the second in line hears
- * when the turn of the first is over.
+ * Wakes the waiters for a lease. The engine publishes the id of the next attempt on the channel of its process, followed by a
+ * space and a delay in milliseconds. The delay wakes the second waiter when the first one's turn has expired.
  */
 
 import type { LeaseRequest } from '../../ports/lease-store.ts'
@@ -10,10 +9,13 @@ import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 
 export interface LeaseWakes {
   readonly channel: string
-  /** Makes ready for a wake, before the question leaves. @returns the mark of the place: fair, unfair or none. */
+  /**
+   * Prepares for a wake-up. Call it before sending the request.
+   * @returns the flag for the wait queue: fair, unfair, or empty if the request does not wait.
+   */
   placeFor(request: LeaseRequest): Promise<'f' | 'u' | ''>
   isWaiting(attemptId: string): boolean
-  /** It got its lease or went away: no wake comes afterwards. */
+  /** Stops wake-ups for an attempt that has acquired its lease or given up. */
   forget(attemptId: string): void
 }
 
@@ -46,8 +48,7 @@ export function leaseWakes(
     async placeFor({ line, attemptId, shared }) {
       if (!line) return ''
       wakes.set(attemptId, () => line.wake())
-      // Without a channel the place is worth taking all the same: who stands in it also asks by itself. The connection
-      // reports the failure.
+      // Join the queue even if the subscription fails, because waiters also poll. The connection reports the failure.
       await subscribed().catch(() => {})
       return line.fair || shared !== undefined ? 'f' : 'u'
     },

@@ -1,6 +1,6 @@
 /**
- * Names that are stored: SQLite ends a text at a NUL character, and Postgres refuses it, so a name with one
- * cannot come back as it was. It is refused before anything is sent.
+ * Validates and encodes stored names. A name must not contain NUL, because SQLite truncates text there and Postgres rejects
+ * it.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
@@ -17,12 +17,15 @@ export function requireNoNul(subject: string, value: string): void {
   throw new InvalidArgumentError(`${subject} has a NUL character; expected text without one`)
 }
 
-/** One text for a namespace and a name in it, which no other two give. */
+/** Joins a namespace and a name so that no other pair gives the same text. */
 export function scopeOf(namespace: string, name: string): string {
   return `${namespace.length}:${namespace}:${name}`
 }
 
-/** For brokers that take few characters in a name: each other byte becomes `_` and two digits. This is a format. */
+/**
+ * Escapes a name for brokers that allow few characters. Each other byte becomes `_` and two hexadecimal digits. This is a
+ * stored format.
+ */
 export function escapedName(name: string): string {
   const escaped = (byte: number): string => `_${byte.toString(16).padStart(2, '0')}`
   return name.replace(/[^A-Za-z0-9-]+/g, (text) =>

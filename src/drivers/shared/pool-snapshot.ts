@@ -6,7 +6,7 @@ import type { Observer } from '../../observability/observer.ts'
 /** Read from a client's fields, which another version may not have. */
 type PoolCounts = Readonly<Record<'open' | 'idle' | 'waiting' | 'connectionsMax', number>>
 
-/** @returns withdraws it. */
+/** @returns a function that removes the section. */
 export function publishPool(
   observer: Observer,
   engine: string,

@@ -1,6 +1,5 @@
 /**
- * Argument limits of `QueueStore`, for every driver: what the contract's comments say is refused here,
- * before anything is sent.
+ * Validates the arguments of every `QueueStore` before anything is sent.
  */
 import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireLength, requireOneOf, requireText } from '../../ports/arguments.ts'
@@ -28,7 +27,7 @@ export function requireId(id: string, subject = 'id'): void {
   requireStorable(subject, id, 200)
 }
 
-/** What messages and the entries of logs have in common. */
+/** Validates the fields that queue messages and log entries share. */
 export function requireEntry({
   id,
   body,

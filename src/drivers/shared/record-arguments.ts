@@ -11,7 +11,7 @@ import type {
 } from '../../ports/record-store.ts'
 import { requireName, requireNoNul } from './names.ts'
 
-/** A hundred years: what a timestamp of every engine can hold. */
+/** A hundred years, which the timestamps of every engine can hold. */
 const delayMsMax = 3_155_760_000_000
 const retainMsMax = 604_800_000
 export const retainMsDefault = 86_400_000
@@ -44,7 +44,7 @@ function requireValue(value: string, bytesMax: number): void {
   }
   requireWellFormed('value', value)
   requireNoNul('value', value)
-  // A character has at most three bytes for each of its units: most values need no counting.
+  // A UTF-16 unit takes at most three bytes in UTF-8, so most values need not be encoded.
   if (value.length * 3 <= bytesMax) return
   const bytes = new TextEncoder().encode(value).length
   if (bytes <= bytesMax) return

@@ -1,6 +1,5 @@
 /**
- * Registry out of the few calls that an engine answers: sessions that keep themselves alive, and watches that look when
- * something changed.
+ * Builds a `Registry` on a few engine calls. It adds session renewal and watches.
  */
 
 import { requireLength } from '../../ports/arguments.ts'
@@ -11,20 +10,26 @@ import { requireNoNul } from './names.ts'
 import { registrySession, requireSession } from './registry-session.ts'
 import { watchStates } from './watch-states.ts'
 
-/** Sessions are named by their incarnations. */
+/** A session is identified by its incarnation. */
 export interface RegistryCalls {
   open(ttlMs: number, owner: string): Promise<bigint>
-  /** Moves the end of the session to `ttlMs` from now. @returns `false` if it is over. */
+  /**
+   * Extends the session to `ttlMs` from now.
+   * @returns `false` if it has ended.
+   */
   keepAlive(session: bigint, ttlMs: number): Promise<boolean>
   register(session: bigint, key: string, value: string): Promise<'registered' | 'taken' | 'over'>
   deregister(session: bigint, key: string): Promise<boolean>
   close(session: bigint): Promise<void>
   list(prefix: string): Promise<readonly RegistryEntry[]>
-  /** Hints that can be lost. @returns stops. */
+  /**
+   * Notifications can be lost.
+   * @returns a function that unsubscribes.
+   */
   subscribe(changed: () => void): () => void
 }
 
-/** @param lookEveryMs how often a watch looks unasked: the ends of sessions need not be announced. */
+/** @param pollEveryMs how often a watch polls, since a session can expire without a notification. */
 export function registryOfCalls(
   runtime: Runtime,
   calls: RegistryCalls,

@@ -1,6 +1,6 @@
 /**
- * Registry session over an engine's own calls: checks arguments, keeps the session alive, and lets its calls take
- * effect in the order in which they were made, which pools of connections do not.
+ * Builds a registry session on an engine's calls. It validates arguments, keeps the session alive, and serializes its calls,
+ * which a connection pool could reorder.
  */
 
 import { LeaseLostError } from '../../errors.ts'
@@ -12,7 +12,10 @@ import { keptSession } from './kept-session.ts'
 import { requireName, requireNoNul } from './names.ts'
 
 export interface SessionCalls {
-  /** Moves the end of the session. @returns `false` if it is over. */
+  /**
+   * Extends the session.
+   * @returns `false` if it has ended.
+   */
   keepAlive(): Promise<boolean>
   register(key: string, value: string): Promise<'registered' | 'taken' | 'over'>
   deregister(key: string): Promise<boolean>
@@ -22,7 +25,7 @@ export interface SessionCalls {
 export interface OpenedSession {
   readonly incarnation: bigint
   readonly ttlMs: number
-  /** Read before the session was asked for. */
+  /** The monotonic time just before the session was requested. */
   readonly askedMs: number
   readonly outage?: Outage | undefined
 }
@@ -74,12 +77,12 @@ export function requireSession({ ttlMs, owner }: SessionOptions, ttlMinMs: numbe
   requireNoNul('owner', owner)
 }
 
-/** Each call starts when the one before has ended, in whatever way. */
+/** Each call starts when the previous one has settled. */
 function callsInOrder(): <Value>(call: () => Promise<Value>) => Promise<Value> {
   let last: Promise<unknown> = Promise.resolve()
   return (call) => {
     const next = last.then(call)
-    last = next.catch(() => {}) // its caller hears of it
+    last = next.catch(() => {}) // the caller gets the error through `next`
     return next
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Group commit for requests to an engine: those of one turn of the event loop are sent together, so that 64 callers pay for
+ * Group commit for requests to an engine. The requests of one event loop tick are sent together, so that many callers share
  * one round trip and one commit.
  */
 import { isHoldfastError } from '../../errors.ts'
@@ -7,19 +7,19 @@ import { isHoldfastError } from '../../errors.ts'
 export interface TurnBatchOptions<Request, Response> {
   /** The most requests in a batch. Smaller batches let client and server work at the same time. */
   readonly sizeMax: number
-  /** The most batches without a response. Meanwhile the next one grows. */
+  /** The most batches in flight. At this limit, new requests collect in the next batch. */
   readonly inFlightMax: number
-  /** Two requests with the same key are never in one batch. Absent: they may be. */
+  /** If set, two requests with the same key are never in one batch. */
   keyOf?(request: Request): string
-  /** A batch that weighs `max` takes no more. */
+  /** A batch is full once its total weight reaches `max`. */
   readonly weight?: { of(request: Request): number; readonly max: number }
-  /** Calls back at the end of this turn of the event loop. */
+  /** Calls `flush` at the end of this event loop tick. */
   defer(flush: () => void): void
   /** Responds in the order of the requests. A response that is a promise settles by itself, and does not hold up the next batch. */
   ask: SendBatch<Request, Response>
   /**
-   * For one caller who sends one request after another: while the last request was alone and has its response, the next one
-   * is sent at once by this function. It must reject, never throw.
+   * A fast path for one sequential caller. If the previous request was alone and has completed, the next one is sent at once
+   * through this function. It must reject, never throw.
    */
   askAlone?(request: Request): Promise<Response>
 }
@@ -41,7 +41,7 @@ export function turnBatch<Request, Response>(
   let pending: Pending<Request, Response>[] = []
   let inFlight = 0
   let isDeferred = false
-  /** The requests since nothing was pending or in flight. */
+  /** The number of requests since the batcher was last idle. */
   let burst = 0
 
   function nextBatch(): Pending<Request, Response>[] {
@@ -86,7 +86,7 @@ export function turnBatch<Request, Response>(
     if (pending.length > 0) flushSoon()
   }
 
-  /** A caller that has just got its response sends its next request in this turn, and that should be in the batch. */
+  /** Waits for the end of the tick, so that callers that have just got a response can add their next request to the batch. */
   function flushSoon(): void {
     if (isDeferred) return
     isDeferred = true
@@ -118,7 +118,10 @@ export function isRefusedValue(error: unknown): boolean {
   return typeof state !== 'string' || !statementErrors.test(state)
 }
 
-/** The SQLSTATE classes for a missing right, table, routine or feature. They say nothing about a value, and may pass. */
+/**
+ * The SQLSTATE classes for a missing privilege, table, routine or feature. They say nothing about a value, and may be
+ * temporary.
+ */
 const statementErrors = /^(0A|28|3D|42)...$/
 
 /**

@@ -1,6 +1,6 @@
 /**
- * Registry watch for engines that say only that something changed, or nothing: it looks when notified and now and then,
- * and tells the difference. What changes while the reader is busy becomes one change.
+ * A registry watch for engines that do not report what has changed. It lists the entries on each notification and
+ * periodically, and yields the difference. Changes made while the reader is busy are merged.
  */
 import { outcomeOf } from '../../errors.ts'
 import type { RegistryEntry, RegistryNews } from '../../ports/registry.ts'
@@ -9,11 +9,11 @@ import { notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
 export interface WatchedStates {
-  /** @throws if the engine is out of reach. */
+  /** @throws if the engine is unreachable. */
   look(): Promise<readonly RegistryEntry[]>
-  /** @returns ends it. */
+  /** @returns a function that unsubscribes. */
   subscribe(changed: () => void): () => void
-  /** How often to look unasked: the ends of sessions are not announced. */
+  /** The poll interval. It is needed because sessions expire without a notification. */
   readonly everyMs: number
   readonly signal: AbortSignal
 }
@@ -51,7 +51,7 @@ export async function* watchStates(
   }
 }
 
-/** An outage reaches the reader as `silence`, and the reader reports it. A mistake would come again each time. */
+/** The reader gets an outage as `silence` and reports it. A permanent error would recur on every poll. */
 function unlessInvalid(error: unknown): undefined {
   const { code } = Object(error) as { code?: string }
   if (outcomeOf(error) === 'invalid' || code === 'closed') throw error

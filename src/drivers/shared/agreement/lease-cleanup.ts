@@ -1,21 +1,21 @@
 /**
- * Cleanup of leases that live as long as the session of their process: a release or a withdrawal that failed is done later.
- * Elsewhere such a lease ends by itself; here it would keep others out for as long as this process lives.
+ * Retries failed releases and withdrawals on engines where a lease lives as long as the session of its process. Such a lease
+ * does not expire, so it would block others until this process exits.
  */
 import { isHoldfastError } from '../../../errors.ts'
 import type { LeaseStore } from '../../../ports/lease-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 
-/** Longer than callers go on asking by themselves: what they ask again is answered as if nobody had helped. */
+/** Longer than callers keep retrying, so that the cleanup does not change their results. */
 const retryMs = 10_000
-/** Beyond, the oldest are left to the end of the session. */
+/** Above this number, the oldest attempts are left to end with the session. */
 const attemptsMax = 10_000
 
 export function withCleanup(
   { tasks, timers }: Pick<Runtime, 'tasks' | 'timers'>,
   store: LeaseStore,
 ): LeaseStore {
-  /** The name for each attempt that nobody wants any more, though the engine has not confirmed its end. */
+  /** Lease names by attempt id, for attempts whose end the engine has not confirmed. */
   const unwanted = new Map<string, string>()
   let isScheduled = false
 
@@ -29,7 +29,7 @@ export function withCleanup(
     isScheduled = false
     for (const [attemptId, name] of [...unwanted]) {
       const isOver = await store.withdraw(name, attemptId).then(() => true, isFinal)
-      if (!isOver) break // out of reach for the others, too
+      if (!isOver) break // the remaining calls would fail too
       unwanted.delete(attemptId)
     }
     later()
@@ -63,7 +63,6 @@ export function withCleanup(
   }
 }
 
-/** Asking again would change nothing: a wrong argument, or the store is closed. */
 function isFinal(error: unknown): boolean {
   return isHoldfastError(error) && (error.outcome === 'invalid' || error.code === 'closed')
 }

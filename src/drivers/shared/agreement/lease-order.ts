@@ -1,18 +1,15 @@
 /**
- * Lock queue in order of arrival, for engines that number their entries: every attempt is an entry, the first ones hold
- * the name, and each of the others knows whom it waits for. So a release wakes one, not all.
+ * A FIFO lock queue for engines that number their entries. Each attempt is an entry. The first entries hold the lock, and
+ * every other entry watches only what blocks it, so a release wakes one waiter instead of all.
  */
 import type { LeaseRequest } from '../../../ports/lease-store.ts'
 
-/** How many may hold a name together with this entry; 0: a reader, who shares it with readers only. Stored. */
+/** The most holders that this entry allows. 0 means a reader, which shares only with other readers. This value is stored. */
 export type Share = number
 
 export const shareOf = ({ capacity = 1, shared }: LeaseRequest): Share => (shared ? 0 : capacity)
 
-/**
- * How many entries hold the name: always the first ones. A name that is used in two ways never has more holders than
- * the smallest capacity among them allows.
- */
+/** Counts the entries at the head of the queue that hold the lock. If their capacities differ, the smallest one applies. */
 export function holdersOf(line: readonly Share[]): number {
   const firstOther = line.findIndex((share) => share > 0)
   if (firstOther !== 0) return firstOther < 0 ? line.length : firstOther
@@ -25,12 +22,12 @@ export function holdersOf(line: readonly Share[]): number {
 }
 
 /**
- * When the entry should look again: after `entry` has left; or, where any of those before it may leave first, after
- * `departures` of them have.
+ * When a waiter should check again: after `entry` has left or, if any earlier entry may leave first, after `departures` of
+ * them have left.
  */
 export type WaitsFor = { readonly entry: number } | { readonly departures: number }
 
-/** @param me an entry that does not hold the name. */
+/** @param index the position of an entry that does not hold the lock. */
 export function waitsFor(line: readonly Share[], me: number): WaitsFor {
   const before = line.slice(0, me)
   const share = line[me] ?? 1

@@ -1,5 +1,5 @@
 /**
- * Additions to a record's number, for engines that cannot add by themselves: read, add here, write if nobody wrote since.
+ * Counters for engines without an atomic increment: read, add locally, then compare-and-set.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import { shownValue } from '../../../ports/arguments.ts'
@@ -8,9 +8,9 @@ import type { Addition } from '../../../ports/record-store.ts'
 const int64Max = 2n ** 63n - 1n
 
 /**
- * @param value of the record; absent: there is none.
+ * @param value the record's value, or `undefined` if there is no record.
  * @returns the new number, or `undefined` if it would leave the range.
- * @throws {InvalidArgumentError} the record holds something else.
+ * @throws {InvalidArgumentError} the record does not hold a number.
  */
 export function sumOf(
   key: string,
@@ -32,12 +32,12 @@ function numberIn(key: string, value: string): bigint {
   throw new InvalidArgumentError(`the record ${shownValue(key)} does not hold a number`)
 }
 
-/** One after the other for each key: callers of one process do not make each other try again. */
+/** Runs the calls for each key one at a time, so that callers in one process do not conflict. */
 export function turnsByKey(): <Value>(key: string, call: () => Promise<Value>) => Promise<Value> {
   const last = new Map<string, Promise<unknown>>()
   return (key, call) => {
     const next = (last.get(key) ?? Promise.resolve()).then(call)
-    const settled = next.catch(() => {}) // its caller hears of it
+    const settled = next.catch(() => {}) // the caller gets the error through `next`
     last.set(key, settled)
     void settled.then(() => last.get(key) === settled && last.delete(key))
     return next

@@ -11,7 +11,7 @@ import { isHoldfastError, OutcomeUnknownError, UnavailableError } from '../../..
 
 export const codeOf = (cause: unknown): unknown => (cause as { code?: unknown } | null)?.code
 
-/** An I/O error may have come half-way; every other refusal comes before anything is done. */
+/** An I/O error can occur midway, so its outcome is unknown. Other errors occur before any change. */
 export function fileError(cause: unknown): Error {
   if (isHoldfastError(cause)) return cause
   const Failure = codeOf(cause) === 'EIO' ? OutcomeUnknownError : UnavailableError
@@ -35,7 +35,7 @@ export async function inScratchFolder<Result>(
   try {
     for (const name of await readdir(within)) {
       const pid = name.startsWith(prefix) && /^(\d+)-\w+$/.exec(name.slice(prefix.length))?.[1]
-      if (pid && isDead(Number(pid))) await remove(join(within, name)).catch(() => {}) // another user's
+      if (pid && isDead(Number(pid))) await remove(join(within, name)).catch(() => {}) // it belongs to another user
     }
     const folder = await mkdtemp(join(within, `${prefix}${process.pid}-`))
     return await work(folder).finally(() => remove(folder))

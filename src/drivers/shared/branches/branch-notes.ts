@@ -1,6 +1,7 @@
 /**
- * Write-once notes of atomic commits, in the user's database. A branch inserts its note before it prepares, and a
- * rollback inserts the contrary. So the note tells how a branch ended, and refuses a prepare that comes late.
+ * Write-once outcome markers for two-phase commit, kept in the user's database. A branch inserts `committed` before it
+ * prepares, and a rollback inserts `rolled-back`. The marker therefore records how the branch ended, and makes a late prepare
+ * fail.
  */
 
 import { OutcomeUnknownError } from '../../../errors.ts'
@@ -11,7 +12,7 @@ import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
 import { ensureSchema, type MigratedDatabase } from '../../../runtime/migrations/sql-target.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 
-/** One statement, with `?` for each value. */
+/** Runs one statement, with `?` for each value. */
 export type Ask = (text: string, ...values: (string | number)[]) => Promise<PartAnswer['rows']>
 
 const standard = [
@@ -46,7 +47,7 @@ export const branchSchema: SqlSchema = {
 
 export const insertNote: string = 'INSERT INTO holdfast_branch (id, note, at_ms) VALUES'
 const forgottenMax = 500
-/** What is left waits for the next call. */
+/** The next call deletes any remaining rows. */
 const batchesMax = 100
 
 export function branchNotes(

@@ -13,7 +13,10 @@ const shares = processWide(
   () => new WeakMap<object, { free: number; readonly waiters: (() => void)[] }>(),
 )
 
-/** First come, first served. @returns gives the permit back; call it once. */
+/**
+ * Grants permits in FIFO order.
+ * @returns a function that releases the permit. Call it once.
+ */
 export async function poolPermit(pool: object, size: number): Promise<() => void> {
   const share = shares.get(pool) ?? { free: Math.max(1, size - spareConnections), waiters: [] }
   shares.set(pool, share)

@@ -19,23 +19,23 @@ import { poolPermit } from './pool-share.ts'
 
 export interface BranchEngine<Tx> {
   readonly dialect: SqlDialect
-  /** `false`: never create the table of notes. */
+  /** If `false`, the marker table is never created. */
   readonly migrate: boolean
-  /** Of the table of notes, on Postgres. */
+  /** The Postgres schema of the marker table. */
   readonly schema?: string | undefined
   readonly pool: object
   readonly poolSize: number
   connect(): Promise<DatabaseSession<Tx>>
   error(cause: unknown): HoldfastError
   check(ask: Ask): Promise<void>
-  /** Also marks the connection, for `evict`. */
+  /** Also labels the connection, so that `evict` can find it. */
   begin(ask: Ask, id: BranchId): Promise<unknown>
   prepare(ask: Ask, id: BranchId, lastStatement: string): Promise<unknown>
-  /** Of a branch that is not prepared. */
+  /** Rolls back a branch that is not prepared. */
   rollback(ask: Ask, id: BranchId): Promise<unknown>
-  /** Of a branch that is prepared. */
+  /** Commits or rolls back a prepared branch. */
   finish(ask: Ask, id: BranchId, outcome: BranchOutcome): Promise<unknown>
-  /** Does this error of the client say "no such prepared transaction"? */
+  /** Whether this client error means "no such prepared transaction". */
   isAbsent(cause: unknown): boolean
   /** Closes the connection that has this branch open. @returns whether there was one. */
   evict(ask: Ask, id: BranchId): Promise<boolean>
@@ -90,7 +90,7 @@ export function sqlBranches<Tx>(runtime: Runtime, engine: BranchEngine<Tx>): Bra
       await engine.finish(ask, id, outcome).catch((error: Error) => {
         if (!engine.isAbsent(error.cause)) throw error
       })
-      // A branch that committed has left its note. One that prepares at this moment makes this wait, and fail.
+      // A committed branch has left its marker. If the branch is preparing right now, this insert waits and then fails.
       return (await notes.note(id.key, 'rolled-back')) as BranchOutcome
     },
     async prepared() {
@@ -137,7 +137,7 @@ function branchOn<Tx>(
   }
 }
 
-/** A connection whose statements end in bounded time, with our errors. Only its first release counts. */
+/** Opens a connection whose statements time out and throw Holdfast errors. Its `release` is idempotent. */
 async function connect<Tx>(
   { timers }: Runtime,
   engine: BranchEngine<Tx>,
@@ -176,7 +176,7 @@ async function connect<Tx>(
   }
 }
 
-/** Ids stand in the text of statements, since neither server takes them as values. */
+/** Ids are interpolated into SQL, because neither server accepts them as parameters. */
 function requireId({ key, label }: BranchId): void {
   if (/^[\w.-]{1,63}$/.test(key) && /^[\w.-]{0,64}$/.test(label)) return
   throw new InvalidArgumentError(

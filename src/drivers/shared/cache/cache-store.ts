@@ -1,6 +1,6 @@
 /**
- * CacheStore over an engine: checks arguments, gathers the looks of one turn of the event loop, and follows the engine's
- * log of changed keys.
+ * Builds a `CacheStore` on an engine. It validates arguments, batches the reads of one event loop tick, and follows the
+ * engine's log of changed keys.
  */
 
 import { InvalidArgumentError } from '../../../errors.ts'
@@ -23,14 +23,14 @@ export interface CacheKey {
 }
 
 export interface CacheEngine extends Omit<CacheStore, 'read' | 'watch'>, ChangeLog {
-  /** Answers in the order of the keys. */
+  /** Returns the results in the order of the keys. */
   look(keys: readonly CacheKey[]): Promise<readonly CacheAnswer[]>
-  /** For an engine on which a look at one key costs less. It must reject, never throw. */
+  /** For an engine on which reading a single key is cheaper. It must reject, never throw. */
   lookAlone?(key: CacheKey): Promise<CacheAnswer>
   claim(key: CacheKey, claim: CacheClaim): Promise<CacheAnswer>
 }
 
-/** The same on all engines: in base64 it fits an item of memcached. */
+/** The same on all engines. A value of this size fits into a memcached item as base64. */
 export const valueMaxBytes = 524_288
 const retainMaxMs = 2_592_000_000
 

@@ -1,6 +1,6 @@
 /**
- * Cache invalidation by a short log of changed keys. A reader that knows its position can tell that it has missed
- * something, which a subscriber cannot; change notifications only make it look sooner.
+ * Cache invalidation through a short log of changed keys. Unlike a pub/sub subscriber, a reader that tracks its position can
+ * detect missed changes. Notifications only make it poll sooner.
  */
 
 import { isHoldfastError } from '../../../errors.ts'
@@ -16,19 +16,19 @@ export interface Changes {
 }
 
 export interface ChangeLog {
-  /** `all` and the end of the log, if there is no `after` or the log does not reach back to it. */
+  /** Returns `all` and the end of the log if `after` is absent or no longer in the log. */
   changes(space: string, after: string | undefined): Promise<Changes>
-  /** @returns stops. */
+  /** @returns a function that stops listening. */
   listen?(space: string, wake: () => void): () => void
 }
 
-/** Changes that an engine keeps for each space. */
+/** The number of changes that an engine keeps for each space. */
 export const changesMax = 1_000
 const answerMs = 2_000
-/** Between two looks, so that a busy writer does not cost each watcher a round trip for each key. */
+/** The pause between polls, so that a busy writer does not cost each watcher a round trip per key. */
 const restMs = 5
 
-/** @returns stops. */
+/** @returns a function that stops listening. */
 export function followChangeLog(
   log: ChangeLog,
   options: {

@@ -14,9 +14,9 @@ export interface BlockedRequestsOptions<Request, Response> {
   keyOf(request: Request): string
 }
 
-/** The first is longer than the driver's own transactions hold a row, and shorter than Postgres's `deadlock_timeout`. */
+/** `batch` is longer than the driver's own transactions hold a row, and shorter than Postgres's `deadlock_timeout`. */
 export const lockTimeoutsMs = { batch: 250, part: 25, retry: 200 } as const
-/** Then a blocked request fails with its lock timeout, which is `not-applied`. */
+/** After this time a blocked request fails with its lock timeout, which is `not-applied`. */
 const blockedMsMax = 5_000
 const connectionsMax = 2
 const retrySizeMax = 100
@@ -63,7 +63,7 @@ export function isolateBlocked<Request, Response>(
       turns.push(key)
       if (connections < connectionsMax) void retryInTurns()
     })
-    response.catch(() => {}) // as in `failure`
+    response.catch(() => {}) // as in `handledRejection`
     return response
   }
 

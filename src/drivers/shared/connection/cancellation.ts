@@ -55,7 +55,7 @@ export function statementsInFlight(timers: Timers): StatementsInFlight {
       onEmpty = resolve
     })
     await settledWithin(timers, finishWithinMs, empty)
-    // Newest first, so that none of those that wait for a connection gets one.
+    // Cancel the newest first, so that no waiting statement gets a freed connection.
     for (const expire of [...statements].reverse()) expire()
     await settledWithin(timers, confirmWithinMs, empty)
   }

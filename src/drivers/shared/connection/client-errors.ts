@@ -19,7 +19,7 @@ const guarded = processWide('client-errors.guarded', () => new WeakMap<object, S
 
 /**
  * Errors are reported only if the user has no listener of their own.
- * @param recoveredBy the event that shows a working connection.
+ * @param recoveryEvent the event that shows a working connection.
  */
 export function guardClient(client: object, recoveredBy: string): ReportErrors {
   const outages = guarded.get(client) ?? new Set<Outage>()

@@ -5,7 +5,7 @@
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { ConfigurationError } from '../../../errors.ts'
 
-/** @param driver `postgres()` */
+/** @param driver the name for the message, such as `postgres()`. */
 export function missingPackage(driver: string, name: string, cause: unknown): ConfigurationError {
   const [reason] = errorMessage(cause).split('\n')
   // esbuild's ES module output cannot load Node's own modules from a bundled CommonJS package.

@@ -5,13 +5,13 @@
 import type { Timer, Timers } from '../../../runtime/clock.ts'
 
 const everyMs = 2_500
-/** More than one, so that a blocked event loop reads the answer before the connection is given up. */
+/** More than one, so that an event loop that was blocked reads the response before the connection is discarded. */
 const missesMax = 2
 
 /**
- * @param ping any answer counts, also an error.
- * @param silent is called once, which ends the check.
- * @returns ends the check.
+ * @param ping any response counts, even an error.
+ * @param onTimeout is called at most once, and the check then stops.
+ * @returns a function that stops the check.
  */
 export function checkLiveness(
   timers: Timers,

@@ -16,7 +16,7 @@ const columns = [
   ['holdfast_log', 'name', 'joined'],
 ] as const
 
-/** @returns the namespace in what `scopeOf` gave. */
+/** Extracts the namespace from a result of `scopeOf`. */
 export function namespaceOfScope(scope: string): string | undefined {
   const [prefix, length] = /^(\d{1,3}):/.exec(scope) ?? []
   return prefix && scope.slice(prefix.length, prefix.length + Number(length))

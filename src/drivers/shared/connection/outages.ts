@@ -4,14 +4,14 @@
 import { type Outage, type OutageContext, outage } from '../../../runtime/lifecycle/outage.ts'
 
 /**
- * Gives the outage of a task, the same one for the same name: `the sweep of expired records in Postgres`. After the driver
- * has closed, it gives one that never fails.
+ * Returns the outage tracker of a task, such as `the sweep of expired records in Postgres`. Each name has one tracker. After
+ * the driver has closed, it returns one that reports nothing.
  */
 export type Outages = (task: string) => Outage
 
 export interface DriverOutages {
   readonly outages: Outages
-  /** Call it first when the driver closes: calls that are cut off then are no outage. */
+  /** Call this first when the driver closes, so that interrupted calls are not reported as an outage. */
   close(): void
 }
 
@@ -40,7 +40,10 @@ const ignored: Outage = {
 /** For a connection outside a node, whose caller sees every failure. */
 export const unreported: Outages = () => ignored
 
-/** For a sweep, which nobody awaits. @returns `undefined` if it failed. */
+/**
+ * Reports the outcome of a background sweep.
+ * @returns `undefined` if it failed.
+ */
 export async function swept<Result>(
   outage: Outage,
   sweep: Promise<Result>,

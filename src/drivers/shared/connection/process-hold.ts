@@ -6,9 +6,9 @@ import type { Timer, Timers } from '../../../runtime/clock.ts'
 
 export interface ProcessHold {
   begin(): void
-  /** Once for each `begin`. */
+  /** Call this once for each `begin`. */
   end(): void
-  /** Holds until `call` settles. */
+  /** Keeps the process alive until `call` settles. */
   during<Result>(call: Promise<Result>): Promise<Result>
 }
 

@@ -1,6 +1,6 @@
 /**
- * The servers of a driver that takes a list and credentials, from one string: a URL with one or more hosts, or
- * `host:port,host:port` as in an environment variable.
+ * Parses the servers and credentials of a driver from one string: a URL with one or more hosts, or `host:port,host:port` as in
+ * an environment variable.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import { requireOptions } from '../../../ports/arguments.ts'

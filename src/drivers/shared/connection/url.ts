@@ -5,7 +5,7 @@
 import { InvalidArgumentError } from '../../../errors.ts'
 
 export interface UrlRules {
-  /** `postgres()` */
+  /** The name for error messages, such as `postgres()`. */
   readonly driver: string
   readonly schemes: readonly string[]
   /** For errors: `postgres://user:password@host:5432/database`. */
@@ -63,7 +63,7 @@ export function connectionUrl(given: string, rules: UrlRules): ConnectionUrl {
   const scheme = name.toLowerCase()
   if (!rules.schemes.includes(scheme)) refuse(`has the scheme "${scheme}"`)
   const isPathAmbiguous = path.includes('@') && !(rules.isAtInPath && /@|^[^:]*$/.test(authority))
-  // An "@" is at home in the value of a parameter. Elsewhere behind the host, it ends a password.
+  // An "@" is valid in the value of a parameter. Anywhere else after the host, it marks the end of an unencoded password.
   if (fragment !== undefined || isPathAmbiguous || /(^|&)[^=&]*@/.test(search ?? '')) {
     refuse('has a "#", or an "@" after its host', encodingAdvice)
   }
@@ -124,7 +124,10 @@ export function addressesOf({ hosts }: ConnectionUrl, portDefault: number): read
   return hosts.map(({ host, port = portDefault }) => `${host}:${port}`)
 }
 
-/** For an argument that is neither a URL nor a client. It shows no value: an object of options holds a password, too. */
+/**
+ * The error for an argument that is neither a URL nor a client. It omits the value, because an options object can hold a
+ * password too.
+ */
 export function noClientError(subject: string, given: unknown, expected: string): Error {
   const isAbsent = given === undefined || given === null
   const kind = Array.isArray(given)

@@ -9,7 +9,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 export interface Handover {
   /** Whether the consumer must take nothing now. */
   isPaused(): boolean
-  /** @returns the settlement to send in place of `how`. */
+  /** @returns the settlement to send instead. */
   settlementFor(messageId: string, how: Settlement): Settlement
 }
 

@@ -1,9 +1,8 @@
 /**
- * Pull consumer: makes the `Inflow` of a queue out of one request to the engine, `exchange`, which settles,
- * shows a sign of life and takes the next messages in the same round trip; and out of `rest`, which
- * waits for one wake-up. For engines without a push protocol.
+ * A pull consumer, for engines without a push protocol. It builds the `Inflow` of a queue from two calls. `exchange` settles
+ * messages, sends a heartbeat and takes the next messages in one round trip. `waitForWork` waits for a wake-up.
  *
- * One exchange travels at a time. What happens meanwhile joins the next one.
+ * Only one exchange is in flight at a time. Settlements made meanwhile go into the next one.
  */
 import { errorText } from '../../../errors/describe-error.ts'
 import { outcomeOf } from '../../../errors.ts'
@@ -26,9 +25,9 @@ import { handover } from './handover.ts'
 
 export interface ExchangeRequest {
   readonly settlements: readonly SettledDelivery[]
-  /** How many messages there is room for. */
+  /** The most messages to take. */
   readonly take: number
-  /** What the engine must still have for this consumer, these settlements included. */
+  /** How many messages the engine should have assigned to this consumer, including these settlements. */
   readonly inFlight: number
 }
 
@@ -38,10 +37,10 @@ export interface SettledDelivery {
 }
 
 export interface ExchangeAnswer {
-  /** `false`: the engine took the consumer for dead and gave away all it had. Nothing was settled or taken. */
+  /** `false` if the consumer has expired and lost all its messages. Nothing was settled or taken. */
   readonly isAlive: boolean
   readonly deliveries: readonly Delivery[]
-  /** This consumer should ask again then, for a delayed message or a silent neighbour. */
+  /** When to poll again, because a delayed message becomes due or another consumer may expire. */
   readonly lookInMs?: number | undefined
   /** Settlements that were left out, because another transaction holds their rows. They are sent again later. */
   readonly postponed?: readonly SettledDelivery[]
@@ -50,13 +49,13 @@ export interface ExchangeAnswer {
 }
 
 export interface InflowSource {
-  /** If it throws, it is asked again: it must be safe to repeat, and bring what a lost answer brought. */
+  /** A failed call is retried, so it must be idempotent and must recover the deliveries of a lost response. */
   exchange(request: ExchangeRequest): Promise<ExchangeAnswer>
   /** Resolves when this consumer was woken, after `maxMs`, or on abort. */
   rest(maxMs: number, signal: AbortSignal): Promise<void>
-  /** Goes on as a new consumer. What the engine still has for the old one, others get when its time is over. */
+  /** Continues as a new consumer. The old consumer's messages are redelivered when its lease expires. */
   abandon(): void
-  /** The consumer ends; what the engine still has for it waits again. */
+  /** Ends the consumer and requeues the messages that are still assigned to it. */
   leave(): Promise<void>
 }
 
@@ -64,13 +63,13 @@ export interface InflowOptions extends ReceiveOptions {
   readonly runtime: Runtime
   readonly capabilities: QueueCapabilities
   readonly receiver: Receiver
-  /** Ends it without asking the engine: the store was closed. */
+  /** Aborts when the store is closed, which ends the consumer without another exchange. */
   readonly closed: AbortSignal
 }
 
 interface InFlight {
   readonly delivery: Delivery
-  /** `lost`: others may have it. `gone`: they do, so there is nothing left to settle. */
+  /** `lost`: another consumer may have it. `gone`: it is no longer ours, so it cannot be settled. */
   state: 'held' | 'lost' | 'gone'
   isSettling: boolean
 }
@@ -79,19 +78,19 @@ interface Pending extends SettledDelivery {
   resolve(answer: 'settled' | 'lost' | Promise<never>): void
 }
 
-/** Settlements and messages in one exchange. */
+/** The most settlements, and the most messages, in one exchange. */
 const exchangeMax = 1_000
 /** How long a lost wake-up can go unnoticed. */
 const restMsMax = 5_000
-/** The longest time without an exchange: a `rest` on a dead connection must not hide an outage. */
+/** The longest time without an exchange. A wait on a dead connection must not hide an outage. */
 const silentMsMax = restMsMax + 500
-/** The consumer gives up this share of its time earlier than others may have its messages. */
+/** The consumer treats its lease as expired this fraction of `ttlMs` before the engine does. */
 const marginShare = 0.05
 /** The pause before a settlement that met a locked row is sent again. */
 const postponeMs = 250
 const backoff = { baseMs: 20, capMs: 1_000, jitter: 'equal' } as const
 
-/** Callers within one turn of the event loop share the promise of its end. */
+/** Callers in the same event loop tick share one promise, which resolves at the end of that tick. */
 function turnEnds(defer: Runtime['timers']['defer']): () => Promise<void> {
   let turn: Promise<void> | undefined
   return () => {
@@ -133,7 +132,7 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
     }
   }
 
-  /** Our own certainty ends by our own clock, whether or not the engine can be reached. */
+  /** The lease expires by the local clock, whether or not the engine is reachable. */
   function watchDeadline(): void {
     if (deadline !== undefined || inFlight.size === 0) return
     const look = (): void => {
@@ -145,12 +144,12 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
   }
 
   function accept(deliveries: readonly Delivery[]): void {
-    // A process that stood still may read an answer whose messages others have finished since.
+    // A process that was paused may read a response whose messages others have finished since.
     const isLate = isStopping || clock.monotonicMs() >= sureUntilMs
     for (const delivery of deliveries) {
       inFlight.set(delivery.receipt, { delivery, state: 'held', isSettling: isLate })
       if (!isLate) continue
-      // Nobody began to work on it.
+      // No handler has started, so the attempt does not count.
       const how = { outcome: 'retry', delayMs: 0, counts: false } as const
       pending.push({
         delivery,
@@ -163,7 +162,7 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
     for (const delivery of deliveries) receiver.delivered(delivery)
   }
 
-  /** @returns whether there is reason to ask again at once. */
+  /** @returns whether another exchange should follow at once. */
   async function exchange(): Promise<boolean> {
     const settlements = pending.slice(0, exchangeMax)
     const room = inFlightMax - inFlight.size + settlements.length
@@ -208,7 +207,7 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
     postponed = []
   }
 
-  /** The engine cannot be reached, and our time is over: who waits for a settlement need not wait for ever. */
+  /** If the lease expires during an outage, pending settlements resolve as `lost` instead of waiting for ever. */
   function giveUpIfLate(): void {
     if (inFlight.size === 0 || clock.monotonicMs() < sureUntilMs) return
     source.abandon()
@@ -255,7 +254,7 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
       const pulseAtMs = inFlight.size > 0 ? clock.monotonicMs() + ttlMs / 4 : lookAtMs
       const dueInMs = Math.max(0, Math.min(pulseAtMs, lookAtMs) - clock.monotonicMs())
       const timeoutMs = Math.min(dueInMs, silentMsMax)
-      // Handlers start at the end of this turn. Those that finish at once are settled right behind them, not a turn later.
+      // Handlers start at the end of this tick. Those that finish at once are then settled in the same tick.
       if (inFlight.size > 0) void endOfTurn()
       await changed.wait({ timeoutMs, signal: closed, background: dueInMs === Infinity })
       await endOfTurn()
@@ -267,7 +266,7 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
     resting.abort()
     deadline?.cancel()
     if (closed.aborted) giveUp()
-    await source.leave().catch(() => {}) // its lease ends by itself
+    await source.leave().catch(() => {}) // otherwise the lease expires
   }
 
   const ended = new Promise<void>((resolve) => defer(() => void run().then(resolve)))

@@ -15,14 +15,14 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import { type InflowSource, inflow } from './inflow.ts'
 
 export interface ClosableQueueStore extends QueueStore {
-  /** Ends all inflows at once: what they have in flight is lost to them and waits again. The client stays open. */
+  /** Ends all inflows at once. Their in-flight messages are reported as lost and requeued. The client stays open. */
   close(): Promise<void>
 }
 
 export interface Inflows {
   /** @throws {ClosedError} after `close`. */
   open(source: InflowSource, options: ReceiveOptions, receiver: Receiver): Inflow
-  /** Resolves when all have left. */
+  /** Resolves when all consumers have left. */
   close(): Promise<void>
 }
 

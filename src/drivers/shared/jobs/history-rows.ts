@@ -1,5 +1,5 @@
 /**
- * What the SQL engines share about the table `holdfast_job_history`.
+ * SQL fragments and row conversions for the table `holdfast_job_history`.
  */
 import {
   type HistoryBucket,
@@ -9,7 +9,7 @@ import {
 
 const summedColumns = ['started', 'completed', 'failed', 'cancelled', 'failed_attempts', 'wait_sum']
 export const countColumns: readonly string[] = [...summedColumns, 'wait_max']
-/** All but `namespace`. */
+/** Every column except `namespace`. */
 export const bucketColumns: readonly string[] = ['width', 'start_ms', 'name', ...countColumns]
 
 /** The assignments of an upsert. @param added gives a column of the row that was to be inserted. */

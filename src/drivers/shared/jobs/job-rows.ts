@@ -12,7 +12,7 @@ import type {
 
 type Row = Readonly<Record<string, unknown>>
 
-/** Part of released SQL. `storedJobOf` also reads `tags`, a JSON text or null, `receipt` and `ready`. */
+/** Part of released SQL. `toStoredJob` also reads `tags` (JSON text or null), `receipt` and `ready`. */
 export const jobColumns =
   'id, state, status, input, meta, grp, priority, attempt, lease, entries, progress, result, created, started, changed, due'
 
@@ -57,7 +57,7 @@ export function listingOf(rows: readonly Row[], { limit }: JobPage): JobListing 
     : { jobs, next: { changedAtMs: last.changedAtMs, id: last.id } }
 }
 
-/** Where a page begins, exclusively. Ids are never empty, so the empty one lies before all of its time. */
+/** The exclusive start of a page. Ids are never empty, so the empty id sorts before every job with the same timestamp. */
 export function pageStart(page: JobPage): readonly [changedAtMs: number, id: string] {
   const { after, fromMs, toMs, isNewestFirst } = page
   const isInside = isNewestFirst

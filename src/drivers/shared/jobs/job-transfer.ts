@@ -30,13 +30,13 @@ export interface JobTransferTables {
   /** @returns `kind`, `paused`, and the lowest and highest `seq` of its jobs as `low` and `high`. */
   readName(name: string): Promise<Row | undefined>
   /**
-   * The jobs after this place, also expired ones. A row has the columns of `JobRow`, `expired`, `outputs` (their number), and the
-   * running totals `items` and `bytes`, which include entries and output.
+   * The jobs after this sort key, including expired ones. A row has the columns of `JobRow`, `expired`, `outputs` (their
+   * number), and the running totals `items` and `bytes`, which include entries and output.
    */
   readJobs(name: string, after: JobPlace): Promise<readonly Row[]>
   /** All entries or all output of these jobs, each job's in order, with the columns of `PartRow`. */
   readParts(name: string, type: PartType, ids: readonly string[]): Promise<readonly Row[]>
-  /** Those of one job after a position, up to the limits of a page. */
+  /** The entries or output of one job after a position, up to the limits of a page. */
   readPartsAfter(name: string, type: PartType, id: string, after: number): Promise<readonly Row[]>
   /** @returns the first of `sequenceMax + 1` values of `seq` that no other job gets, and that lie below those of later jobs. */
   writeName(name: string, item: NameItem): Promise<number>
@@ -50,7 +50,7 @@ export interface PageRows {
   readonly outputs: readonly PartRow[]
 }
 
-/** By column. `tags` is a JSON object as text. */
+/** Values by column name. `tags` is a JSON object as text. */
 export type JobRow = Readonly<Record<string, string | number | boolean | undefined>>
 
 export interface PartRow {
@@ -65,7 +65,7 @@ interface Cursor {
   /** The `seq` that is sequence 0. */
   readonly low: number
   readonly job: JobPlace
-  /** While that job has parts left. */
+  /** Set while that job has entries or output left to read. */
   readonly parts?: {
     readonly type: PartType
     readonly position: number

@@ -1,5 +1,5 @@
 /**
- * Between the calls for one name and those for many.
+ * Adapts between the store calls for one job name and the batch calls for many.
  */
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type {
@@ -46,7 +46,7 @@ export interface JobsByName {
   readonly names: readonly string[]
   /** The jobs of each name. */
   readonly groups: readonly (readonly NewJob[])[]
-  /** From the results of each name to those of the jobs as they were given. */
+  /** Puts the results of each name back into the original order of the jobs. */
   inOrder<Result>(results: readonly (readonly Result[] | Error)[]): readonly (Result | Error)[]
 }
 

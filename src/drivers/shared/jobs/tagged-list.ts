@@ -16,7 +16,7 @@ export interface TagIndex {
   jobs(tag: Tag, last: JobPosition): Promise<readonly Row[]>
 }
 
-/** A filtered page reads at most so many entries of each tag. */
+/** A filtered page reads at most this many index entries of each tag. */
 const entriesMax = 1_000
 
 export async function listByTags(
@@ -29,13 +29,16 @@ export async function listByTags(
   const { tag, last } = isFiltered
     ? await sparsest(index, page, all)
     : { tag: all[0] as Tag, last: undefined }
-  // Ids are never empty, so the empty one lies before all of its time.
+  // Ids are never empty, so the empty id sorts before every job with the same timestamp.
   const end = { changedAtMs: page.isNewestFirst ? page.fromMs : page.toMs + 1, id: '' }
   const listing = listingOf(await index.jobs(tag, last ?? end), page)
   return listing.next === undefined && last !== undefined ? { ...listing, next: last } : listing
 }
 
-/** The tag whose first entries reach furthest, and the last of those unless they are all. */
+/**
+ * Finds the tag whose first `entriesMax` entries span the longest time. `last` is the last of them, or `undefined` if the tag
+ * has fewer.
+ */
 async function sparsest(
   index: TagIndex,
   { isNewestFirst }: JobPage,

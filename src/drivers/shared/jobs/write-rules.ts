@@ -1,11 +1,11 @@
 /**
- * The rules of `JobWrite` that do not depend on an engine: whether a write applies, and which hints follow from it.
+ * The rules of `JobWrite` that do not depend on an engine: whether a write applies, and which notifications it causes.
  */
 import type { JobMove, JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import type { JobHint, Locked } from '../../../ports/jobs/job-store.ts'
 import { type JobState, neverMs, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 
-/** What the conditions of a write look at. */
+/** The fields of a job that the conditions of a write test. */
 export interface WriteTarget {
   readonly state: JobState
   readonly status: StoredStatus
@@ -37,7 +37,7 @@ export const statesFor = ({ move }: JobWrite): readonly JobState[] =>
 const stateLists = new Map(
   [...Object.values(statesBefore)].map((states) => [states, states.join()]),
 )
-/** `statesFor`, separated by commas. */
+/** `allowedStates`, separated by commas. */
 export const stateListFor = (write: JobWrite): string => stateLists.get(statesFor(write)) as string
 
 /** The key that makes a write a repeat if the journal has it. */
@@ -60,7 +60,7 @@ export function outcomeOf(
   return unseen === 0 || (unseen > 0 && keepsLaterEntries(write)) ? 'applied' : 'behind'
 }
 
-/** The hints that these writes can cause. With their answers, fewer of them are spurious. */
+/** The notifications that these writes can cause. Passing their results rules out some spurious ones. */
 export function possibleHints(
   writes: readonly JobWrite[],
   written?: readonly (WriteResult | Locked)[],

@@ -1,6 +1,6 @@
 /**
- * One partition in the hands of one member, as its work sees it: pages after the group's checkpoint, and commits that
- * count only while the partition is this member's.
+ * The `Partition` that a group member's handler gets. It reads pages after the group's checkpoint, and its commits apply only
+ * while the member holds the partition.
  */
 import type { JoinOptions, Partition, Position } from '../../../ports/log-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
@@ -15,12 +15,12 @@ export interface GroupPartitions {
   readonly log: string
   readonly begin: JoinOptions['begin']
   readonly read: ReadPartition
-  /** `false`: its epoch is over. */
+  /** @returns `false` if the epoch is stale. */
   commit(checkpoint: Holding & { readonly position: Position }): Promise<boolean>
   lose(one: HeldPartition): void
 }
 
-/** Commits of one turn travel together, but never two of the same partition. */
+/** Batches the commits of one tick. A batch has at most one commit for each partition. */
 export function groupCommits(
   engine: LogEngine,
   timers: Timers,
@@ -34,7 +34,7 @@ export function groupCommits(
   })
 }
 
-/** @param position of the last commit; absent: there was none. */
+/** @param position the last committed position, if there is one. */
 export async function groupPartition(
   partitions: GroupPartitions,
   one: HeldPartition,
@@ -46,7 +46,7 @@ export async function groupPartition(
   let after = startsAtTime
     ? await engine.at(log, number, begin.getTime())
     : (position ?? oldestPosition)
-  /** Who reads what there is has missed nothing. */
+  /** A reader without a checkpoint starts at what is retained, so it has missed nothing. */
   let isFirst = position === undefined
   return {
     number,

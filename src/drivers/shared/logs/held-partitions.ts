@@ -1,6 +1,5 @@
 /**
- * The partitions that one member of a group holds (leases with a local deadline): each ends when it is revoked, and at
- * the latest when others may have it.
+ * The partitions that one group member holds. Each is a lease that ends when it is revoked or its local deadline passes.
  */
 import { LeaseLostError } from '../../../errors.ts'
 import type { Timer } from '../../../runtime/clock.ts'
@@ -10,7 +9,7 @@ import type { Holding } from './log-engine.ts'
 export interface HeldPartition extends Holding {
   readonly revoked: AbortController
   readonly lost: AbortController
-  /** Local monotonic time until which it is surely ours. */
+  /** The monotonic time until which the lease is certain to be valid. */
   untilMs: number
   /** Resolves when the work on it has ended. */
   done: Promise<void>
@@ -20,9 +19,9 @@ export interface HeldPartitions {
   all(): readonly HeldPartition[]
   /** @param work is called at once, and never rejects. */
   add(holding: Holding, untilMs: number, work: (one: HeldPartition) => Promise<void>): void
-  /** Others may have it. */
+  /** Aborts both signals, because another member may hold the partition now. */
   lose(one: HeldPartition): void
-  /** After times were set. */
+  /** Call this after changing `untilMs`. */
   watchEnds(): void
   stopWatching(): void
 }
@@ -45,7 +44,7 @@ export function heldPartitions(
     lost.abort(why)
   }
 
-  /** The store may not answer, so the end of a lease has a timer of its own. */
+  /** Leases expire by a local timer, because the store may be unreachable. */
   function watchEnds(): void {
     deadline?.cancel()
     const nowMs = clock.monotonicMs()

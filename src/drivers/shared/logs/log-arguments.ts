@@ -1,6 +1,5 @@
 /**
- * Argument limits of `LogStore`, for every driver: what the contract's comments say is refused here, before anything
- * is sent. Also where an entry goes: its partition.
+ * Validates the arguments of every `LogStore` before anything is sent, and maps entries to partitions.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import { requireFunction, requireInteger, shownValue } from '../../../ports/arguments.ts'
@@ -54,7 +53,7 @@ export function requirePosition(subject: string, position: string, pattern: RegE
   )
 }
 
-/** @returns it in milliseconds since 1970. */
+/** @returns the time in milliseconds since 1970. */
 export function requireTime(subject: string, time: Date): number {
   const timeMs = time instanceof Date ? time.getTime() : Number.NaN
   if (Number.isFinite(timeMs)) return Math.max(0, timeMs)

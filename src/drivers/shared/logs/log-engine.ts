@@ -1,6 +1,6 @@
 /**
- * Log engine: what a driver writes to offer `LogStore`. Each function is one round trip for all that one turn of the
- * event loop asks; waiting, sharing out and arguments are the same for every engine, and stand beside this file.
+ * The interface that a driver implements to offer `LogStore`. Each method is one round trip for a batch of requests. Waiting,
+ * rebalancing and validation are the same for every engine, and are in the other files of this folder.
  */
 import type {
   GroupStats,
@@ -16,56 +16,65 @@ export interface LogEngine extends LogEntries, LogGroups {
   readonly capabilities: LogCapabilities
 }
 
-/** What lies in the log. */
+/** Stores and reads the entries. */
 export interface LogEntries {
-  /** What a position of this engine looks like. `oldestPosition` is one on every engine. */
+  /** Matches this engine's positions. `oldestPosition` is valid on every engine. */
   readonly positionPattern: RegExp
   /** Whether `holdfast move` can have brought its entries from another engine. */
   readonly isMoveTarget?: boolean
   declare(log: string, wanted: Partial<LogShape>): Promise<LogShape>
-  /** Asks the engine. Only where operators can add partitions to a log that is in use. */
+  /** Reads the current count from the engine. It is needed only where operators can add partitions to a log in use. */
   countPartitions?(log: string): Promise<number>
-  /** Absent or `undefined`: Holdfast's own mapping. */
+  /** If this is absent or returns `undefined`, Holdfast's own mapping applies. */
   partitionOf?(log: string, entry: LogEntry, partitions: number): number | undefined
   isExisting?(log: string): boolean
-  /** How many calls of `append` may be under way and still take effect in their order. */
+  /** How many calls of `append` can be in flight and still be applied in order. */
   readonly appendsInFlight: number
   /** An `append` that throws `invalid-argument` has stored nothing, so its batch can be split. Default `false`. */
   readonly isAppendAtomic?: boolean
-  /** Stores them in this order. @returns their positions, in the same order; promises, where partitions fail separately. */
+  /**
+   * Stores the entries in order.
+   * @returns their positions in the same order, as promises if partitions can fail separately.
+   */
   append(
     log: string,
     entries: readonly PlacedEntry[],
   ): Promise<readonly (Position | Promise<Position>)[]>
-  /** Answers in the order of the questions. */
+  /** Responds in the order of the requests. */
   read(log: string, questions: readonly PageQuestion[]): Promise<readonly PageAnswer[]>
-  /** @returns the position of the last entry: what comes later lies after it. */
+  /** @returns the position of the last entry. Later appends come after it. */
   newest(log: string, partition: number): Promise<Position>
   at(log: string, partition: number, timeMs: number): Promise<Position>
-  /** Removes what has outlived the shape; a part of it, if there is much. */
+  /** Deletes entries beyond the retention limits, or some of them if there are many. */
   sweep(log: string): Promise<void>
-  /** Change notifications are hints: they can be lost, late or spurious. @returns ends it. */
+  /**
+   * Notifications can be lost, late or spurious.
+   * @returns a function that stops listening.
+   */
   listen(log: string, listener: LogListener): () => void
 }
 
-/** Who reads it. */
+/** Coordinates consumer groups. */
 export interface LogGroups {
-  /** A sign of life of one member, in which it gets the partitions that it may have. */
+  /** Renews a member and its partitions, and assigns it free partitions up to its share. */
   attend(log: string, group: string, request: Attendance): Promise<Attended>
-  /** `false`: its epoch is over. Each partition stands here once. */
+  /**
+   * Each partition appears at most once.
+   * @returns `false` for each checkpoint whose epoch is stale.
+   */
   commit(
     log: string,
     group: string,
     checkpoints: readonly (Holding & { readonly position: Position })[],
   ): Promise<readonly boolean[]>
-  /** Gives back those whose epoch is not over, which ends it, and notifies the members. */
+  /** Releases the partitions whose epoch is current, ends that epoch, and notifies the members. */
   release(log: string, group: string, holdings: readonly Holding[]): Promise<void>
-  /** It counts no longer. What it still has is released by itself. Notifies the members. */
+  /** Removes the member and notifies the others. The member releases its partitions separately. */
   leave(log: string, group: string, member: string): Promise<void>
   stats(log: string, group: string): Promise<GroupStats>
 }
 
-/** Where a history begins, on every engine. */
+/** The position before the first entry, on every engine. */
 export const oldestPosition: Position = '0'
 
 export interface PlacedEntry {
@@ -80,13 +89,13 @@ export interface PageQuestion {
 }
 
 export interface PageAnswer extends LogPage {
-  /** There are entries that cannot be shown yet, because an older transaction is open. Nobody notifies of its end. */
+  /** Some entries are not visible yet, because an older transaction is open. Its end causes no notification. */
   readonly isHeldBack?: boolean
   /** Nothing follows this page yet, so a reader can wait for a notification without reading an empty one. */
   readonly isLast?: boolean
 }
 
-/** One partition in the hands of one member. The epoch grows with every holder. */
+/** A member's hold on one partition. The epoch is a fencing token that grows with each new holder. */
 export interface Holding {
   readonly number: number
   readonly epoch: number
@@ -96,29 +105,29 @@ export interface Attendance {
   readonly member: string
   readonly ttlMs: number
   readonly begin: 'oldest' | 'newest'
-  /** These it goes on with. */
+  /** The partitions to renew. */
   readonly keeps: readonly Holding[]
-  /** These it still works on, but will give back: their time is not prolonged. */
+  /** The partitions that the member is still working on but will release. They are not renewed. */
   readonly ends: readonly Holding[]
 }
 
 export interface Attended {
-  /** How many partitions are due to this member. */
+  /** How many partitions this member should hold. */
   readonly share: number
-  /** Numbers of those that it keeps. */
+  /** The numbers of the partitions that were renewed. */
   readonly kept: readonly number[]
-  /** New ones, with the group's checkpoint, or where the group begins. */
+  /** Newly assigned partitions, each with the group's checkpoint or start position. */
   readonly taken: readonly (Holding & { readonly position: Position | undefined })[]
 }
 
 export interface LogListener {
-  /** Absent: any partition may have new entries. */
+  /** Without `partitions`, any partition may have new entries. */
   entries(partitions?: readonly number[]): void
-  /** Absent: any group may have changed. */
+  /** Without `group`, any group may have changed. */
   members(group?: string): void
 }
 
 export interface ClosableLogStore extends LogStore {
-  /** Takes all partitions from their members at once, and lets other processes have them. The client stays open. */
+  /** Revokes all partitions at once and releases them to other processes. The client stays open. */
   close(): Promise<void>
 }

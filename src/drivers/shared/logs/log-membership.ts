@@ -1,7 +1,6 @@
 /**
- * Membership in a group of log readers (partition assignment with fencing). Each sign of life says what the member has
- * and brings what it may have: nobody decides for the others. A member that has too many gives some back; the
- * engine lets the rest take them.
+ * Membership in a consumer group: partition assignment with fencing and without a leader. Each heartbeat reports the member's
+ * partitions and returns its share. A member with too many releases some, and the others take them in their next heartbeat.
  */
 import { ClosedError } from '../../../errors.ts'
 import { leaseDriftMargin } from '../../../ports/lease-store.ts'
@@ -33,20 +32,19 @@ export interface ClosableMembership extends Membership {
   abandon(): Promise<void>
 }
 
-/** What one member has, and what becomes of it. */
+/** The partitions of one member, and the work that runs on them. */
 interface Assignment {
-  /** A sign of life. */
   attend(isOver: () => boolean): Promise<void>
   revokeAll(why: Error): void
   /** Resolves when all work has ended. */
   ended(): Promise<void>
-  /** Others may have it all at once. */
+  /** Releases all partitions without waiting for their work. */
   abandon(): Promise<void>
 }
 
-/** After work that ended by itself: others may do better, and it should not come back at once. */
+/** The pause before releasing a partition whose work ended by itself, so that the work is not restarted in a tight loop. */
 const pauseMs = 1_000
-/** Also with a long lease, so that an outage is noticed soon. */
+/** Applies even with a long lease, so that an outage is noticed soon. */
 const attendEveryMsMax = 5_000
 const attendBackoff = { baseMs: 50, capMs: 2_000, jitter: 'equal' } as const
 
@@ -70,11 +68,11 @@ function assignment(options: GroupOptions, member: string): Assignment {
     try {
       await options.work(await groupPartition(partitions, one, position))
     } catch {
-      // Whoever wrote the work tells of its errors; here it only means that the partition is free again.
+      // The work reports its own errors. Here a failure only frees the partition.
     }
     if (!signal.aborted) await sleep(timers, pauseMs, { signal }).catch(() => {})
     one.revoked.abort(new ClosedError('the work on the partition has ended'))
-    // Without an answer it is free when its time is over.
+    // If the release fails, the lease expires.
     await release(holdingOf(one)).catch(() => {})
   }
 
@@ -146,7 +144,7 @@ export function joinGroup(options: GroupOptions): ClosableMembership {
         hasJoined()
         failures = 0
       } catch {
-        failures += 1 // `track` has reported it, and the ends of the leases are watched meanwhile
+        failures += 1 // `track` has reported it, and a timer watches the leases
       }
       const timeoutMs =
         failures === 0
@@ -158,14 +156,14 @@ export function joinGroup(options: GroupOptions): ClosableMembership {
   notifications.listen()
   const running = run()
 
-  /** From then on the others count one less, and share out what it gives back. */
+  /** After this, the other members divide the released partitions among themselves. */
   async function leaveGroup(why: Error): Promise<void> {
     over.abort(why)
     own.revokeAll(why)
     await running
     stopListening()
     hasJoined()
-    await engine.leave(log, group, member).catch(() => {}) // or its time ends
+    await engine.leave(log, group, member).catch(() => {}) // otherwise the member expires
   }
   let left: Promise<void> | undefined
   return {

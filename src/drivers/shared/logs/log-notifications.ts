@@ -1,6 +1,6 @@
 /**
- * Change notifications of one log, shared by all who wait for entries or for their share of partitions. The engine is
- * asked to notify from the first who waits on, until the store is closed.
+ * The change notifications of one log, shared by its readers and group members. The subscription starts with the first waiter
+ * and lasts until the store is closed.
  */
 import { type TopicSubscribers, topicSubscribers } from '../../../runtime/notifier.ts'
 import type { LogEngine, LogListener } from './log-engine.ts'
@@ -49,12 +49,12 @@ export function logNotifications(engine: LogEngine, log: string): LogNotificatio
 }
 
 /**
- * For engines that announce by text, on one channel for each log: `e 0,7` after entries of these partitions, `e` of any,
- * `m billing` after a change in this group.
+ * For engines that send text on one channel for each log. `e 0,7` means new entries in these partitions, `e` new entries in
+ * any partition, and `m billing` a change in this group.
  */
 export function announcements(listener: LogListener): {
   message(text: string): void
-  /** Some may have been missed. */
+  /** Call this when notifications may have been missed. */
   anything(): void
 } {
   return {

@@ -1,6 +1,6 @@
 /**
- * Reads the partitions of one log: what is asked in one turn of the event loop travels together, and who waits is
- * woken by change notifications. All who wait in vain look again together, once in five seconds.
+ * Reads the partitions of one log. The reads of one event loop tick are batched. Waiting readers are woken by notifications,
+ * and also poll together every five seconds.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { isHoldfastError, outcomeOf, UnavailableError } from '../../../errors.ts'
@@ -11,9 +11,9 @@ import { turnBatch } from '../turn-batch.ts'
 import type { LogEngine, PageAnswer, PageQuestion } from './log-engine.ts'
 import type { LogNotifications } from './log-notifications.ts'
 
-/** Behind notifications, which can be lost. */
+/** The fallback for lost notifications. */
 const lookEveryMs = 5_000
-/** Behind an open transaction, whose end nobody tells. */
+/** The backoff while an open transaction holds entries back. Its end causes no notification. */
 const heldBackMsMin = 5
 const heldBackMsMax = 1_000
 
@@ -23,7 +23,7 @@ export type ReadPartition = (
   page: ReadPage,
 ) => Promise<PageAnswer>
 
-/** Until then, there is nothing after this position, unless there was a notification. */
+/** A partition is assumed to end at `after` until `untilMs` or the next notification. */
 interface KnownEnd {
   readonly after: Position
   readonly isHeldBack: boolean
@@ -47,7 +47,7 @@ export function logReader(options: {
     ask: (questions) => engine.read(log, questions).then(withoutMoveHeaders, changedNothing),
   })
 
-  /** One timer for all, so that they look in one round trip. */
+  /** All waiting readers share one timer, so that they poll in one round trip. */
   const waiting = subscribers()
   let isPlanned = false
   function lookTogether(inMs: number): void {
@@ -90,7 +90,7 @@ export function logReader(options: {
         if (nowMs >= endMs && looks > 0) break
         const end = ends.get(partition)
         const isQuiet = end?.after === after && end.heard === notifications.heard(partition)
-        // Notifications can be lost, so no page is called empty without a look.
+        // Notifications can be lost, so a read polls at least once before it returns an empty page.
         if (isQuiet && nowMs < Math.min(end.untilMs, endMs)) {
           if (!end.isHeldBack) lookTogether(end.untilMs - nowMs)
           const timeoutMs = (end.isHeldBack ? Math.min(end.untilMs, endMs) : endMs) - nowMs
@@ -109,7 +109,7 @@ export function logReader(options: {
   }
 }
 
-/** A format: the positions that an entry had on other engines, with spaces between them. */
+/** A stored header with the space-separated positions that an entry had on other engines. */
 export const formerPositionsHeader = 'holdfast-former-positions'
 
 const isMoved = ({ headers }: StoredEntry): boolean =>
@@ -131,7 +131,7 @@ function withoutMoveHeaders(pages: readonly PageAnswer[]): readonly PageAnswer[]
   )
 }
 
-/** The same moment for all of this process. */
+/** Aligned to the clock, so that all readers in this process poll together. */
 function nextLookMs(nowMs: number): number {
   return (Math.floor(nowMs / lookEveryMs) + 1) * lookEveryMs
 }

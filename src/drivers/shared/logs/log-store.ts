@@ -1,6 +1,6 @@
 /**
- * LogStore over a log engine: checks arguments, gathers what one turn of the event loop appends, and removes now and
- * then what has outlived its time.
+ * Builds a `LogStore` on a log engine. It validates arguments, batches the appends of one event loop tick, and periodically
+ * deletes expired entries.
  */
 
 import { ClosedError } from '../../../errors.ts'
@@ -40,10 +40,10 @@ interface OpenLog {
   readonly read: ReadPartition
   append(entry: LogEntry): Promise<Position>
   shape(): Promise<LogShape>
-  /** Asks the engine again if the partition may have been added. */
+  /** Like `shape`, but recounts the partitions if this one may have been added since. */
   shapeWith(partition: number): Promise<LogShape>
   declared(shape: LogShape): void
-  /** Removes in the background what is over, if nobody of this process has lately. */
+  /** Deletes expired entries in the background, unless this process has done so recently. */
   sweep(): void
 }
 

@@ -1,17 +1,17 @@
 /**
- * Polling for a lease, with backoff and jitter, on engines that wake nobody: who has just been refused asks again soon,
- * who has waited long asks once a second, so that a thousand who wait are no storm.
+ * Polling for a lease, with backoff and jitter, on engines without notifications. A new waiter retries soon and an old one
+ * about once a second, so many waiters do not overload the engine.
  */
 import type { LeaseRequest } from '../../../ports/lease-store.ts'
 import type { RandomSource } from '../../../runtime/random.ts'
 
 const firstMs = 20
 const lastMs = 1_000
-/** Attempts that are remembered: beyond it the oldest starts anew. */
+/** The most attempts to track. Above it, the oldest one restarts its backoff. */
 const attemptsMax = 10_000
 
 export interface LeasePolls {
-  /** @param endsInMs when the name is surely free. */
+  /** @param endsInMs the time until the current lease expires. */
   nextInMs(request: Pick<LeaseRequest, 'attemptId' | 'line'>, endsInMs: number): number
   forget(attemptId: string): void
 }

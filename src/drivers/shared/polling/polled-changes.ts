@@ -1,6 +1,6 @@
 /**
- * Change notifications on engines that have none, by polling: looks soon again after a change, and once a second while
- * nothing happens. Writes of this process are heard at once.
+ * Emulates change notifications by polling: soon after a change, and once a second while nothing changes. Writes of this
+ * process notify at once.
  */
 
 import type { Timer, Timers } from '../../../runtime/clock.ts'
@@ -11,14 +11,14 @@ const soonMs = 100
 const idleMs = 1_000
 
 export interface PolledChanges {
-  /** @returns ends it; safe to repeat. */
+  /** @returns an idempotent function that stops watching. */
   watch(topic: string, wake: () => void): () => void
-  /** A change made by this process. */
+  /** Reports a change made by this process. */
   notify(topic: string): void
   close(): void
 }
 
-/** @param look gives what differs after a change. */
+/** @param readVersion returns a value that differs after each change. */
 export function polledChanges(
   timers: Timers,
   outage: Outage,
@@ -31,7 +31,7 @@ export function polledChanges(
     let seen: string | null | undefined
     let delayMs = soonMs
     async function poll(): Promise<void> {
-      // Out of reach: what happens meanwhile is found by the first look that succeeds.
+      // The first successful poll after an outage finds the changes made during it.
       const found = await outage.track(look(topic)).catch(() => seen)
       if (!looks.has(topic)) return
       const isChanged = seen !== undefined && found !== seen

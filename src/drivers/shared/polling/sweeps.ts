@@ -1,19 +1,19 @@
 /**
- * When a SQL driver purges expired rows. The first write of a process starts a sweep, so cron jobs and serverless
- * functions purge what earlier ones left behind. An idle process asks nothing.
+ * Schedules the deletion of expired rows in SQL drivers. The first write of a process starts a sweep, so cron jobs and
+ * serverless functions delete what earlier ones left behind. An idle process sends no queries.
  */
 import type { Timers } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { swept } from '../connection/outages.ts'
 
 const recordsEveryMs = 60_000
-/** Grants between two pages. A page has more names than this can add. */
+/** One page is swept after this many grants. A page covers more names than they can add. */
 const grantsPerPage = 500
 const firstPagesMax = 20
 
 /**
- * @param batch removes some rows, and says whether there are more.
- * @returns to be called before each write that will expire.
+ * @param batch deletes some rows, and returns whether there are more.
+ * @returns a function to call before each write that will expire.
  */
 export function recordSweeps(
   timers: Timers,
@@ -44,8 +44,8 @@ export function recordSweeps(
 }
 
 /**
- * @param page removes the unused names among those that follow `after`, and gives the last that it saw, if any.
- * @returns to be called with the stored name of each grant.
+ * @param page deletes the unused names among those that follow `after`, and returns the last name that it read, if any.
+ * @returns a function to call with the stored name of each grant.
  */
 export function leaseSweeps(
   outage: () => Outage,
@@ -54,7 +54,7 @@ export function leaseSweeps(
   let grants = 0
   let sweptTo = ''
 
-  /** Nothing is lost if it fails: the next one looks at the same names. */
+  /** After a failure, the next sweep reads the same page. */
   async function nextPage(): Promise<boolean> {
     const found = await swept(
       outage(),
@@ -66,7 +66,7 @@ export function leaseSweeps(
 
   async function firstPages(name: string): Promise<void> {
     for (let pages = 0; pages < firstPagesMax; pages += 1) if (!(await nextPage())) return
-    // In a large table each process goes on from another place, so together they cover all of it.
+    // In a large table each process continues from a different name, so together they cover all of it.
     if (name > sweptTo) sweptTo = name
     await nextPage()
   }

@@ -1,9 +1,9 @@
 /**
- * Heartbeats in the wait queue of a lease. Each request tells the engine when the waiter will have asked again. Overdue
- * waiters are removed together, so they do not each cost a turn.
+ * Heartbeats in the wait queue of a lease. Each request tells the engine when the waiter's next request is due. Overdue
+ * waiters are removed together, so the queue does not wait for each in turn.
  *
- * Fair waiters are removed only while the name is free or about to be, and not by a waiter that is itself overdue,
- * because then the engine may have stalled. Waiters of releases up to 0.3 send no heartbeats, and keep their turns.
+ * Fair waiters are removed only while the name is free or about to be, and not by a waiter that is itself overdue, because
+ * then the engine may have stalled. Waiters of releases up to 0.3 send no heartbeats, and keep their positions.
  */
 export const waiterHeartbeats = {
   /** The longest pause of a fair waiter in a short queue. */

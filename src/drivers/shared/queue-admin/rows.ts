@@ -5,7 +5,7 @@ import type { ListedMessage, MessagePage } from '../../../ports/data/queue-admin
 import { badCursor, type Segment, type SegmentQuery, stateOf } from './admin.ts'
 
 export interface RowQuery extends Omit<SegmentQuery, 'after'> {
-  /** Rows behind this pair, in decimal digits. Dead letters are read backwards: rows below this `place`. */
+  /** Selects rows after this pair of decimal numbers. Dead letters are read backwards, below `place`. */
   readonly place: string
   readonly rowId: string
 }
@@ -20,7 +20,7 @@ export interface ListedRow {
   readonly body: string
   readonly attempts: number
   readonly published_ms: number
-  /** When it is due, or when it died. */
+  /** When the message is due, or when it was dead-lettered. */
   readonly since_ms: number
   readonly reason: string | null
 }

@@ -1,19 +1,19 @@
 /**
- * What a limit has left, from what was taken. Engines keep three whole numbers for each limit; all that is said about
- * them is worked out here, so that every engine says the same.
+ * Computes the remaining capacity and retry delay of a rate limit. Engines return three integers for each limit, and
+ * everything else is derived here, so all engines agree.
  *
- * What a bucket has given is counted in shares of `1 / everyMs`: it is refilled by `count` of them in each millisecond.
- * So there are only whole numbers, and nothing drifts.
+ * A token bucket counts in shares of `1 / everyMs` of a token, and refills `count` shares each millisecond. Integer arithmetic
+ * avoids drift.
  */
 import type { RateAsk, RateLeft } from '../../../ports/rate-store.ts'
 
-/** As the engine has it after the question. */
+/** The state of a limit after a request. */
 export interface RateState {
-  /** The time of the engine. */
+  /** The time by the engine's clock. */
   readonly nowMs: number
-  /** Taken and not yet refilled: of a bucket in shares, of a window whole, in the present stretch. */
+  /** For a bucket, the shares not yet refilled. For a window, the count in the current window. */
   readonly used: number
-  /** Of a sliding window: taken in the stretch before. */
+  /** For a sliding window, the count in the previous window. */
   readonly previous: number
 }
 
@@ -29,7 +29,6 @@ export function rateLeft(ask: RateAsk, state: RateState, wasTaken: boolean): Rat
   return { remaining, retryAfterMs: waitOf(ask, state) }
 }
 
-/** In shares of `1 / everyMs`. */
 export function roomOf(ask: RateAsk, { nowMs, used, previous }: RateState): number {
   const { algorithm, everyMs } = ask
   const capacity = capacityOf(ask) * everyMs
@@ -46,7 +45,8 @@ function waitOf(ask: RateAsk, { nowMs, used, previous }: RateState): number {
   const passedMs = nowMs % everyMs
   const nextMs = everyMs - passedMs
   if (algorithm === 'fixed-window') return nextMs
-  // The share of the last stretch shrinks while the present one goes on; or the present one must become the last.
+  // The weight of the previous window falls as the current one advances. If that frees too little, the caller must wait into
+  // the next window.
   const enoughAt = (taken: number, room: number): number =>
     taken === 0 ? 0 : Math.ceil(everyMs - (room * everyMs) / taken)
   if (count - used - cost >= 0)

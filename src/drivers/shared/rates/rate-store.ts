@@ -1,6 +1,5 @@
 /**
- * RateStore over an engine that answers many questions in one round trip: checks arguments, and gathers what one turn of
- * the event loop asks.
+ * Builds a `RateStore` on an engine. It validates arguments, and sends the requests of one event loop tick in one round trip.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import { requireInteger, requireList, requireOneOf } from '../../../ports/arguments.ts'
@@ -12,7 +11,7 @@ import { capacityOf, type RateState, rateLeft } from './rate-left.ts'
 
 export interface RateEngine {
   readonly capabilities: RateCapabilities
-  /** One after the other, each in one step. Answers in the order of the questions. */
+  /** Applies the requests in order, each atomically, and returns their results in that order. */
   take(
     questions: readonly (readonly RateAsk[])[],
   ): Promise<readonly (TakenRates | Promise<TakenRates>)[]>
@@ -20,7 +19,7 @@ export interface RateEngine {
 
 export interface TakenRates {
   readonly allowed: boolean
-  /** In the order of the question, after it. */
+  /** The state of each limit after the request, in the request's order. */
   readonly states: readonly RateState[]
 }
 

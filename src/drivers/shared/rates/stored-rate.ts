@@ -9,7 +9,7 @@ export type StoredRate = readonly [atMs: number, used: number, previous: number,
 
 /**
  * The algorithm is not stored. A bucket writes at least `everyMs` shares, which a window reaches only with 1,000 calls a
- * second. A value that the asking rule could have written is always taken for its own.
+ * second. If the current rule could have written a value, it is assumed to have done so.
  */
 export function isFromBucket(ask: RateAsk, [, used, previous, unitMs]: StoredRate): boolean {
   if (used < unitMs || previous > 0) return false

@@ -1,6 +1,6 @@
 /**
- * Inverted index: what the search drivers share. Words and the values of fields both become terms, so that one index
- * answers for text and filters.
+ * The inverted index that the search drivers share. Words and field values both become terms, so that one index serves text
+ * queries and filters.
  */
 import { ConfigurationError } from '../../../errors.ts'
 import { passagesOf } from '../../../ports/search/phrases.ts'
@@ -16,7 +16,7 @@ import type { Timers } from '../../../runtime/clock.ts'
 import { escapedName } from '../names.ts'
 import { turnBatch } from '../turn-batch.ts'
 
-/** Every document has it. No word has `_`. */
+/** A term that every document has. No word contains `_`. */
 const anyTerm = '_'
 
 /** Only lower case, digits and `_`, which every tokenizer leaves alone. This is a format. */
@@ -70,7 +70,7 @@ export interface Postings {
 interface WordCount {
   readonly word: string
   documents: number
-  /** Only while its document is counted; otherwise 0. */
+  /** The count in the document being indexed, and 0 between documents. */
   occurrences: number
 }
 
@@ -122,14 +122,14 @@ export function changeOf(row: Readonly<Record<string, unknown>>): ShardChange {
 
 const tombstoneRetainMs = 10 * 86_400_000
 
-/** Tombstones below this version may go. */
+/** Tombstones below this version can be deleted. */
 export const tombstoneHorizon = (documents: readonly IndexedDocument[]): number =>
   Math.min(...documents.map(({ version }) => version)) - tombstoneRetainMs * 1_000
 
 /** A larger write would keep the engine from its other work for too long. */
 const batchLengthMax = 1_000_000
 
-/** @param write gets different ids, and gives the versions that stand in the way of some. */
+/** @param write gets documents with distinct ids. It returns the stored version for each id that it did not overwrite. */
 export function batchedApply(
   timers: Timers,
   write: (documents: readonly IndexedDocument[]) => Promise<ReadonlyMap<string, number>>,

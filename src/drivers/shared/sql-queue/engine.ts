@@ -10,7 +10,7 @@ import type { ListedRow, RowQuery } from '../queue-admin/rows.ts'
 export interface SqlQueue {
   /** The key of its row in `holdfast_queue`. */
   readonly id: number
-  /** With the namespace. */
+  /** The name, including the namespace. */
   readonly name: string
 }
 
@@ -48,7 +48,7 @@ export const forgottenByPublish = 100
 export interface SqlQueueEngine {
   /** For `QueueCapabilities`. */
   readonly durability: string
-  /** A boolean in the JSON that the server's routines read. */
+  /** Encodes a boolean for the JSON that the server's routines read. */
   flag(value: boolean): boolean | number
   /** Reports failures that no caller sees. */
   readonly outages: Outages
@@ -61,7 +61,7 @@ export interface SqlQueueEngine {
   publish(queue: SqlQueue, json: string): Promise<unknown>
   /** @returns the indexes of the messages that were stored. The others are duplicates. */
   publishChecked(queue: SqlQueue, json: string, lockTimeoutMs: number): Promise<readonly number[]>
-  /** `false`: it ignores `lockTimeoutMs`, and a lock wait ends only with the statement's timeout. */
+  /** If `false`, the engine ignores `lockTimeoutMs`, and a lock wait ends only with the statement's timeout. */
   readonly hasLockTimeouts: boolean
   /** Whether a method failed, without effect, because another transaction holds a lock. */
   isLockTimeout(error: unknown): boolean
@@ -115,7 +115,7 @@ export interface SqlExchange {
    * has assigned to this consumer. `null` skips the comparison.
    */
   readonly known: readonly string[] | null
-  /** 0: as long as the statement may take. */
+  /** With 0, only the statement's timeout applies. */
   readonly lockTimeoutMs: number
 }
 
@@ -135,7 +135,7 @@ export interface SqlConsumerEngine {
   rest(maxMs: number, signal: AbortSignal): Promise<void>
   /** Deletes the consumer row and requeues its messages. */
   leave(consumer: string): Promise<unknown>
-  /** This id is no longer used. */
+  /** Called when this consumer id is no longer used. */
   forget?(consumer: string): void
   /** No other method is called after this one. */
   close?(): void

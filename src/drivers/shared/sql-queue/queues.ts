@@ -50,7 +50,7 @@ export function sqlQueues(
   const inflows = openInflows({ runtime, capabilities })
   const publishers = new Map<string, (message: QueueMessage) => Promise<Published>>()
   const declared = new Map<string, SqlQueue>()
-  /** What this process has asked for, to declare it again after the tables were emptied or restored. */
+  /** The settings that this process has declared, kept to declare them again after the tables were emptied or restored. */
   const settings = new Map<string, Partial<QueueSettings>>()
 
   async function declare(

@@ -1,5 +1,6 @@
 /**
- * The place of a job's input, as `src/jobs/core/values.ts` encrypts it: that of a debounced job is bound to no id.
+ * The place to which the encryption of a job's input is bound. It must match the one that `src/jobs` uses, where the input of
+ * a debounced job is bound to no id.
  */
 export const inputPlace = (name: string, id: string, meta: string): readonly string[] => [
   'job',

@@ -17,14 +17,14 @@ export interface ValueColumn {
   placeOf(...names: string[]): readonly string[] | undefined
 }
 
-/** A value may have a megabyte. */
+/** Pages are small, because one value can be a megabyte. */
 export const pageRows = 100
 
-/** MariaDB gives bytes for names that are compared exactly. */
+/** MariaDB returns binary columns, which hold names, as bytes. */
 const textOf = (value: unknown): string =>
   value instanceof Uint8Array ? new TextDecoder().decode(value) : String(value ?? '')
 
-/** The rest of `text` behind `prefix`. */
+/** @returns `undefined` if the text does not start with the prefix. */
 export const behind = (prefix: string, text: string): string | undefined =>
   text.startsWith(prefix) ? text.slice(prefix.length) : undefined
 

@@ -1,6 +1,6 @@
 /**
- * Transactions on a pool of connections: what Postgres and MariaDB have in common. Only a COMMIT can have an unknown
- * outcome, be it ours or one that the work hides; a connection that is lost before it rolls back.
+ * Transactions on a connection pool, shared by Postgres and MySQL. Only a COMMIT can have an unknown outcome, whether Holdfast
+ * or the user's work sends it. A connection that is lost earlier rolls back.
  */
 
 import { isMysqlRollback } from '../../../errors/client-error.ts'
@@ -27,7 +27,7 @@ import { revocable } from './revocable.ts'
 
 type Ask = DatabaseSession<unknown>['ask']
 
-/** Asks on another connection whether the transaction has committed. `undefined`: nobody can tell. */
+/** Checks on another connection whether the transaction has committed. It returns `undefined` if that is unknown. */
 export type CommitInquiry = () => Promise<boolean | undefined>
 
 /** Ends the transaction from another connection, even in the middle of a statement. */
@@ -44,11 +44,11 @@ export interface TransactionEngine<Tx> extends Pick<Database<Tx>, 'dialect' | 's
   ): Promise<Interrupt>
   /** Fails if the server has rolled back already, after an error that the work caught. */
   beforeCommit(ask: Ask): Promise<CommitInquiry | undefined>
-  /** Asked before a rollback, where the server's replies do not tell whether it is still the transaction that began. */
+  /** Called before a rollback, on servers whose replies do not show whether the original transaction is still open. */
   isSameTransaction?(ask: Ask): Promise<boolean>
-  /** Does this error of a COMMIT prove a rollback? */
+  /** Whether this error from a COMMIT proves a rollback. */
   isRolledBack(cause: unknown): boolean
-  /** Puts back what `begin` has set. If it fails, the connection is closed. */
+  /** Restores the settings that `begin` changed. If it fails, the connection is closed. */
   reset?(ask: Ask, hasFailed: boolean): Promise<unknown>
 }
 
@@ -82,7 +82,7 @@ async function transact<Tx extends object, Result>(
   })
   const ask: Ask = (...statement) => unlessAborted(signal, () => session.ask(...statement))
   let isReused = false
-  /** Never fails: closing the connection does the same. */
+  /** Never rejects. On an error it closes the connection, which also rolls back. */
   async function release(last?: 'ROLLBACK'): Promise<void> {
     try {
       if (last !== undefined) await ask(last)
@@ -133,7 +133,7 @@ async function transact<Tx extends object, Result>(
     else requireCommittable()
     if (!readOnly && !isRefused) inquire = await engine.beforeCommit(ask).catch(notApplied)
   } catch (error) {
-    if (isRefusal(error)) await claimNotes().catch(() => {}) // aborted, as `keepNotes` then is
+    if (isRefusal(error)) await claimNotes().catch(() => {}) // after an abort, `keepNotes` fails too
     await rollBack(error)
     throw error
   } finally {

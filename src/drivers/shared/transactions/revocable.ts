@@ -1,7 +1,7 @@
 /**
- * The connection that work gets in a transaction on a server. The work cannot end that transaction, and cannot outlive it
- * as the rest of a `Promise.all` does after an error: its late statements would commit by themselves, or inside the next
- * transaction of that connection.
+ * Wraps the connection that the user's work gets in a transaction, so that the work can neither end the transaction nor
+ * outlive it. For example, the rest of a `Promise.all` continues after an error. Its late statements would autocommit, or run
+ * in the connection's next transaction.
  */
 
 import { isMysqlRollback } from '../../../errors/client-error.ts'

@@ -1,5 +1,6 @@
 /**
- * The collection of logs over what an engine stores: paging, the places of checkpoints, and the positions on the target.
+ * The collection of logs for `holdfast move`. It pages through entries, places the checkpoints between them, and assigns
+ * positions on the target.
  */
 import type { LogShape, Position, StoredEntry } from '../../../ports/log-store.ts'
 import type { Collection } from '../../../ports/transfer/collection.ts'
@@ -17,7 +18,7 @@ export interface PositionFormat {
   /** The lowest position. */
   readonly zero: Position
   next(previous: Position, appendedAtMs: number): Position
-  /** A reader that stands here gets `first` next, and has missed nothing. */
+  /** A reader at this position gets `first` next, and has missed nothing. */
   before(first: Position): Position
   /** Above all positions that a store of this format had given out before that time. */
   floor(timeMs: number): Position
@@ -34,7 +35,7 @@ export interface LogReader {
   shape(log: string): Promise<LogShape>
   /** The last entry that was removed. */
   removed(log: string, partition: number): Promise<Position | undefined>
-  /** Of every group. */
+  /** The checkpoints of every group. */
   checkpoints(log: string, partition: number): Promise<readonly GroupCheckpoint[]>
   /** A page, which is empty only at the end. */
   entries(log: string, partition: number, after: Position): Promise<readonly StoredEntry[]>
@@ -157,7 +158,10 @@ const isOf =
   (position: Position): boolean =>
     position.length === zero.length
 
-/** A position of this format that a reader has stored keeps its meaning, also after a stay on another engine. */
+/**
+ * Chooses the start so that positions of this format that readers have stored stay valid, even if the log was moved to another
+ * engine and back.
+ */
 function startOf(
   format: PositionFormat,
   { local: { removed } }: PartitionItem,

@@ -24,7 +24,7 @@ export interface MessageTables {
 interface PagedQuery {
   /** With `id`, `lane` (the key), `headers` and `body`. */
   readonly columns: string
-  /** Ends with its order. */
+  /** The rest of the query, ending with `order by`. */
   readonly from: string
 }
 
@@ -33,7 +33,10 @@ export interface QueueQueries {
   readonly summary: string
   /** After a place: `place`, `state`, `since_ms`, `urgent`, `attempts`, `published_ms`, `position`, `reason`, `parked`. */
   readonly messages: PagedQuery
-  /** `id` and `ends_ms`, after an id and unless over at a time. Cancelled ids are under the negative id of the queue. */
+  /**
+   * Selects `id` and `ends_ms` of the ids that follow a given id and have not expired at a given time. Cancelled ids are under
+   * the negative id of the queue.
+   */
   readonly ids: string
   nowMs(): Promise<number>
 }
@@ -66,7 +69,7 @@ const states: Readonly<Record<string, MessageItem['state']>> = {
 
 const padded = (number: number): Position => String(number).padStart(16, '0')
 
-/** Of SQLite and MariaDB. */
+/** The position format of SQLite and MariaDB. */
 export const numberedPositions: PositionFormat = {
   zero: padded(0),
   next: (previous) => padded(Number(previous) + 1),
@@ -99,7 +102,7 @@ async function namesOf(tables: MessageTables, kind: 'queue' | 'log'): Promise<re
   return rows.map(({ name }) => String(name).slice(isSqlite ? 0 : namespace.length + 1))
 }
 
-/** Asks for the sizes first, because a thousand bodies can have 800 MB. */
+/** Reads the sizes first, because a thousand bodies can take 800 MB. */
 async function pageOf(
   { database, query }: MessageTables,
   { columns, from }: PagedQuery,
@@ -228,7 +231,7 @@ export function messageRow(message: MessageItem): object {
   }
 }
 
-/** The keys that have a message on its way, or are parked. */
+/** The keys that have a pending message or are parked. */
 export function keyRows(messages: readonly MessageItem[]): { lane: string; parked?: string }[] {
   const keys = new Map<string, string | undefined>()
   for (const { key, letter } of messages) {

@@ -1,5 +1,5 @@
 /**
- * The collection of queues over what an engine stores: paging, and the numbers that do not depend on the engine.
+ * The collection of queues for `holdfast move`. It pages through messages and numbers them independently of the engine.
  */
 import type { Collection, TransferPage } from '../../../ports/transfer/collection.ts'
 import type {
@@ -12,11 +12,11 @@ import type {
 export interface QueueSummary extends Omit<QueueHeadItem, 'type'> {
   /** A `place` before that of the first message. */
   readonly start: string
-  /** Of the dead letters. This and `positionMax` are the engine's own positions, or 0. */
+  /** The lowest dead letter position. This and `positionMax` are the engine's own positions, or 0. */
   readonly positionMin: number
 }
 
-/** Its letter has the engine's own position. */
+/** A message whose `letter`, if any, has the engine's own position. */
 export interface PlacedMessage extends Omit<MessageItem, 'type' | 'sequence'> {
   readonly place: string
 }

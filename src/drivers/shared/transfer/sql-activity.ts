@@ -1,5 +1,5 @@
 /**
- * What the processes of a namespace keep alive in the tables of a SQL server.
+ * Finds the rows on a SQL server that running processes of a namespace keep renewing.
  */
 import type { Activity } from '../../../ports/transfer/transfer.ts'
 import { scopeOf } from '../names.ts'

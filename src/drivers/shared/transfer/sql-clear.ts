@@ -30,7 +30,7 @@ const ofLog: Deletions = [
   ['log', 'id = ?'],
 ]
 
-/** @param ofJobs for the scope of a job name. */
+/** @param jobDeletions their parameter is the scope of a job name. */
 export async function clearSql(
   store: SqlStore,
   kind: CollectionKind,
@@ -48,7 +48,7 @@ export async function clearSql(
     for (let removed = rowsMax; removed >= rowsMax; ) removed = await store.change(text, values)
   }
   if (kind === 'records') {
-    // Not the mark. The remembered ids on MariaDB have no namespace, and stay until they expire.
+    // The move marker is kept. The remembered ids on MariaDB have no namespace, and stay until they expire.
     const tables = {
       sqlite: ['document', 'document_addition'],
       postgres: ['record', 'record_addition'],

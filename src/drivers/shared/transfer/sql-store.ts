@@ -13,7 +13,7 @@ export interface SqlStore {
   ask(text: string, values?: readonly Value[]): Promise<readonly Row[]>
   /** @returns the number of rows that it changed. */
   change(text: string, values?: readonly Value[]): Promise<number>
-  /** As `ask`, but gives no rows if the table does not exist. */
+  /** Like `query`, but returns no rows if the table does not exist. */
   askIfExists(table: string, text: string, values?: readonly Value[]): Promise<readonly Row[]>
   has(table: string): Promise<boolean>
 }
