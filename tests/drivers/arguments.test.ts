@@ -12,8 +12,8 @@ import { logicalDecoding, postgres } from '../../src/drivers/postgres/index.ts'
 import { rabbitmq } from '../../src/drivers/rabbitmq/index.ts'
 import { redis, redlock } from '../../src/drivers/redis/index.ts'
 import { s3 } from '../../src/drivers/s3/index.ts'
-import { serversOf } from '../../src/drivers/shared/connection/servers.ts'
-import { connectionUrl } from '../../src/drivers/shared/connection/url.ts'
+import { parseServers } from '../../src/drivers/shared/connection/servers.ts'
+import { parseConnectionUrl } from '../../src/drivers/shared/connection/url.ts'
 import { pathOf } from '../../src/drivers/sqlite/file-url.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import { zookeeper } from '../../src/drivers/zookeeper/index.ts'
@@ -104,7 +104,7 @@ describe('a URL', () => {
     ['100% sure', '100% sure'],
     ['a+b,ü', 'a+b,ü'],
   ])('with the password %s', (written, password) => {
-    const url = connectionUrl(`\tX://app:${written}@host:1/db?user=me@server \n`, rules)
+    const url = parseConnectionUrl(`\tX://app:${written}@host:1/db?user=me@server \n`, rules)
     expect(url.password).toBe(password)
     expect(url.href).toBe(`x://app:${encodeURIComponent(password)}@host:1/db?user=me@server`)
   })
@@ -112,7 +112,7 @@ describe('a URL', () => {
   it.each(['x://a:1,[::1]', 'x://a:1,x://[::1]', 'x://u:p@a:1,x://u:p@[::1]', 'a:1, [::1]'])(
     '%s names two servers',
     (given) => {
-      expect(serversOf(given, {}, { ...rules, portDefault: 9 }).addresses).toEqual([
+      expect(parseServers(given, {}, { ...rules, portDefault: 9 }).addresses).toEqual([
         'a:1',
         '[::1]:9',
       ])
@@ -121,7 +121,7 @@ describe('a URL', () => {
 
   it('takes its password from the credentials, but no second login', () => {
     const servers = (given, credentials) =>
-      serversOf(given, credentials, { ...rules, portDefault: 9 })
+      parseServers(given, credentials, { ...rules, portDefault: 9 })
     expect(servers('x://app@a', { password: 'p' }).credentials).toEqual({
       user: 'app',
       password: 'p',

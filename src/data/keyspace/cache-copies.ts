@@ -74,7 +74,8 @@ export async function cacheCopies(
         revives: 'on-failover-or-restart',
       },
       changes: (_, after) => changes(after),
-      look: (keys) => Promise.all(keys.map(async ({ key }) => (await read(key, 'eventual')).found)),
+      readMany: (keys) =>
+        Promise.all(keys.map(async ({ key }) => (await read(key, 'eventual')).found)),
       async claim({ space, key }, { ttlMs, staleMs }) {
         const { found, rightMs, tag } = await read(key, 'serial')
         if (rightMs > 0 || found.leftMs > staleMs) return found

@@ -10,9 +10,9 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import {
   type Credentials,
+  formatServer,
   requireCredentials,
   requireServers,
-  shownServer,
 } from '../shared/credentials.ts'
 import { answerWithinMs, failover } from './protocol/failover.ts'
 import { gateway } from './protocol/gateway.ts'
@@ -146,7 +146,7 @@ export function requireUrls(servers: readonly string[], { tls }: Credentials = {
   return servers.map((server) => {
     if (URL.canParse(server) && scheme.test(server)) return new URL(server)
     throw new InvalidArgumentError(
-      `a server of etcd() is ${shownServer(server)}; expected ${expected}`,
+      `a server of etcd() is ${formatServer(server)}; expected ${expected}`,
     )
   })
 }

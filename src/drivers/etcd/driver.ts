@@ -5,7 +5,7 @@
 import type { Driver } from '../../ports/driver.ts'
 import { withCleanup } from '../shared/agreement/lease-cleanup.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
-import { serversOf } from '../shared/connection/servers.ts'
+import { parseServers } from '../shared/connection/servers.ts'
 import {
   type Credentials,
   checkCredentialNames,
@@ -30,7 +30,7 @@ export function etcd(
   credentials: Credentials = {},
 ): Driver<'leases' | 'registry' | 'records'> {
   if (typeof servers === 'string') {
-    const named = serversOf(servers, credentials, {
+    const named = parseServers(servers, credentials, {
       driver: 'etcd()',
       schemes: ['http', 'https'],
       example: 'https://host-1:2379,host-2:2379',

@@ -1,7 +1,7 @@
 /** For operators of leases in etcd: pages of names that are held, and eviction of all holders of one. */
 import { requireLength } from '../../ports/arguments.ts'
 import type { LeaseInspection } from '../../ports/lease-store.ts'
-import { holdersOf } from '../shared/agreement/lease-order.ts'
+import { countHolders } from '../shared/agreement/lease-order.ts'
 import { requireLeaseName } from '../shared/lease-arguments.ts'
 import { requireNoNul } from '../shared/names.ts'
 import type { EtcdClient } from './client.ts'
@@ -38,7 +38,7 @@ export function leaseInspection(
         success: [{ get: lineOf(name), by: 'create' }],
       })
       const entries = answers[0]?.found ?? []
-      const holders = entries.slice(0, holdersOf(entries.map(shareIn)))
+      const holders = entries.slice(0, countHolders(entries.map(shareIn)))
       let deleted = 0
       for (let from = 0; from < holders.length; from += operationsMax) {
         const success = holders

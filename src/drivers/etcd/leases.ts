@@ -12,7 +12,7 @@ import type {
   Released,
 } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { holdersOf, waitsFor } from '../shared/agreement/lease-order.ts'
+import { countHolders, getWaitCondition } from '../shared/agreement/lease-order.ts'
 import {
   requireAttempt,
   requireLeaseName,
@@ -105,7 +105,7 @@ export function etcdLeases(
       return acquire(request)
     }
     const shares = entries.map(shareIn)
-    if (me < holdersOf(shares)) {
+    if (me < countHolders(shares)) {
       waits.end(attemptId)
       const token = (await base()) + mine.created
       return { lease: { name, attemptId, token, validUntilMs: session.validUntilMs() } }
@@ -116,7 +116,7 @@ export function etcdLeases(
       })
       return { askAgainInMs: 1_000 }
     }
-    const target = waitsFor(shares, me)
+    const target = getWaitCondition(shares, me)
     const isOne = 'entry' in target
     const before = (isOne ? [entries[target.entry]] : entries.slice(0, me)).map(
       (one) => one?.key ?? '',
@@ -244,7 +244,7 @@ export function etcdLeases(
       const entries = answers[0]?.found ?? []
       const number = await base()
       return entries
-        .slice(0, holdersOf(entries.map(shareIn)))
+        .slice(0, countHolders(entries.map(shareIn)))
         .map((entry) => ({ token: number + entry.created, holder: holderIn(entry) }))
         .toReversed()
     },

@@ -11,7 +11,7 @@ import type {
 } from '../../ports/record-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { sumOf, turnsByKey } from '../shared/agreement/record-sums.ts'
+import { applyAddition, serializeByKey } from '../shared/agreement/record-sums.ts'
 import { requireName } from '../shared/names.ts'
 import {
   requireAddition,
@@ -58,7 +58,7 @@ export function etcdRecords(
   const { clock, timers, random, tasks } = runtime
   const base = numberBase(client, namespace, clock)
   const ends = recordEnds(client, clock)
-  const inTurn = turnsByKey()
+  const inTurn = serializeByKey()
   const lastSums = new Map<string, KeyValue>()
   const below = (space: string): string => `${keysOf(namespace, 'records/')}${space}\0`
   const wakeKey = (space: string): string => keysOf(namespace, 'wakes/') + space
@@ -138,7 +138,7 @@ export function etcdRecords(
       const before = ends.present(answered)
       if (id !== undefined && before !== undefined) return BigInt(before.value)
       const present = ends.present(stored)
-      const sum = sumOf(key, present?.value, addition)
+      const sum = applyAddition(key, present?.value, addition)
       if (sum === undefined && found.length === 1) {
         found = foundIn(await client.transact({ compare: [], success: look }))
         continue

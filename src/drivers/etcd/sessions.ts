@@ -5,7 +5,7 @@
 
 import { leaseDriftMargin } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { keptSession } from '../shared/kept-session.ts'
+import { keepSessionAlive } from '../shared/kept-session.ts'
 import type { EtcdClient } from './client.ts'
 
 export interface EtcdSession {
@@ -92,7 +92,7 @@ async function open(
     if (isAlive) sentMs = Math.max(sentMs, nowMs)
     return isAlive
   }
-  const kept = keptSession(runtime, {
+  const kept = keepSessionAlive(runtime, {
     ...{ id: String(lease), incarnation: lease, ttlMs, askedMs, task: 'etcd-keep-alive' },
     spread: () => 0.9 + 0.1 * runtime.random.fraction('etcd-keep-alive'),
     keepAlive,
@@ -100,7 +100,7 @@ async function open(
     // etcd can keep the keys for longer than we believe in them, as after a change of leader.
     // If this fails, the lease expires by itself.
     lost: () => runtime.tasks.spawn('etcd-revoke', () => client.revoke(lease).catch(() => {})),
-    over: forget,
+    onEnd: forget,
   })
 
   return {

@@ -6,7 +6,7 @@
 import { ClosedError, UnavailableError } from '../../errors.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { answerWithin } from '../shared/answer-within.ts'
+import { awaitResponse } from '../shared/answer-within.ts'
 import { processHold } from '../shared/connection/process-hold.ts'
 import {
   type Access,
@@ -104,7 +104,7 @@ export function kafkaCluster(
   }
 
   const answered = <Answer>(access: Access, answer: Promise<Answer>): Promise<Answer> =>
-    answerWithin(timers, answerWithinMs, answer, () => {}).catch((cause: unknown) => {
+    awaitResponse(timers, answerWithinMs, answer, () => {}).catch((cause: unknown) => {
       throw kafkaError(cause, 0, access)
     })
 

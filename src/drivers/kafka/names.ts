@@ -3,7 +3,7 @@
  * `shop.orders.billing`, unless the option `existing` names others. These names are formats.
  */
 import { InvalidArgumentError } from '../../errors.ts'
-import { escapedName } from '../shared/names.ts'
+import { escapeName } from '../shared/names.ts'
 import { type KafkaOptions, topicLengthMax } from './options.ts'
 
 export interface KafkaNames {
@@ -22,7 +22,7 @@ export function kafkaNames(namespace: string, existing: KafkaOptions['existing']
       return [log, { topic, groups: new Map(Object.entries(groups)) }]
     }),
   )
-  const escaped = (log: string): string => [namespace, ...log.split('.')].map(escapedName).join('.')
+  const escaped = (log: string): string => [namespace, ...log.split('.')].map(escapeName).join('.')
   return {
     topic(log) {
       const topic = mapped.get(log)?.topic ?? escaped(log)
@@ -32,7 +32,7 @@ export function kafkaNames(namespace: string, existing: KafkaOptions['existing']
       )
     },
     groupId: (log, group) =>
-      mapped.get(log)?.groups.get(group) ?? `${escaped(log)}.${escapedName(group)}`,
+      mapped.get(log)?.groups.get(group) ?? `${escaped(log)}.${escapeName(group)}`,
     isExisting: (log) => mapped.has(log),
     hasNamedGroups: (log) => (mapped.get(log)?.groups.size ?? 0) > 0,
   }

@@ -4,7 +4,7 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireOneOf } from '../../ports/arguments.ts'
 import { loadTls } from '../../runtime/tls/credentials.ts'
-import { serversOf } from '../shared/connection/servers.ts'
+import { parseServers } from '../shared/connection/servers.ts'
 import { requireCredentials, requireServers } from '../shared/credentials.ts'
 import { completeKafkaJs, completePlatformatic } from './compression/register.ts'
 import type { KafkaJs } from './kafkajs-client.ts'
@@ -57,7 +57,7 @@ export function kafkaSource(
 }
 
 function sourceOfUrl(given: string, extra: KafkaCredentials): () => Promise<KafkaSource> {
-  const { url, addresses, credentials } = serversOf(given, extra, {
+  const { url, addresses, credentials } = parseServers(given, extra, {
     driver: 'kafka()',
     schemes: ['kafka', 'kafka+ssl'],
     example: 'kafka://host-1:9092,host-2:9092, or kafka+ssl:// for TLS',

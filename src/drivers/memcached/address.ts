@@ -2,13 +2,13 @@
  * The arguments of `memcached()`: servers as a list or a URL, and credentials.
  */
 import { InvalidArgumentError } from '../../errors.ts'
-import { serversOf } from '../shared/connection/servers.ts'
+import { parseServers } from '../shared/connection/servers.ts'
 import { noClientError } from '../shared/connection/url.ts'
 import {
   type Credentials,
+  formatServer,
   requireCredentials,
   requireServers,
-  shownServer,
 } from '../shared/credentials.ts'
 
 export interface MemcachedPlace {
@@ -40,7 +40,7 @@ const isUrl = (given: unknown): given is string =>
 function fromUrl(given: string, own: Credentials): MemcachedPlace {
   const schemes = ['memcached', 'memcache', 'memcacheds']
   const rules = { driver: 'memcached()', schemes, example, portDefault: 11211 }
-  const { url, addresses, credentials } = serversOf(given, own, rules)
+  const { url, addresses, credentials } = parseServers(given, own, rules)
   if (url.scheme !== 'memcacheds') return { addresses, credentials }
   return { addresses, credentials: { ...credentials, tls: credentials.tls ?? true } }
 }
@@ -54,6 +54,6 @@ function listOf(given: string | readonly string[]): readonly string[] {
   const addresses = list.map((address) => address.trim())
   const wrong = addresses.find((address) => !/^[^\s/@,]{1,255}:\d{1,5}$/.test(address))
   if (wrong === undefined) return addresses
-  const shown = shownServer(typeof given === 'string' ? given : wrong)
+  const shown = formatServer(typeof given === 'string' ? given : wrong)
   throw new InvalidArgumentError(`address of memcached() is ${shown}; expected ${example}`)
 }

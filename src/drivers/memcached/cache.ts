@@ -91,7 +91,7 @@ export function memcachedCache(
 
   const engine: CacheEngine = {
     ...{ capabilities, changes, release },
-    look: async (keys) => (await ask(keys.map((key) => `mg ${itemOf(key)} v t`))).map(answerOf),
+    readMany: async (keys) => (await ask(keys.map((key) => `mg ${itemOf(key)} v t`))).map(answerOf),
     async claim(key, { ttlMs, staleMs }) {
       const item = itemOf(key)
       const seconds = secondsOf(ttlMs) + 1 // the first one has begun

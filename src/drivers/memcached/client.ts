@@ -16,7 +16,7 @@ import {
 } from '../../errors.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { answerWithin } from '../shared/answer-within.ts'
+import { awaitResponse } from '../shared/answer-within.ts'
 import { processHold } from '../shared/connection/process-hold.ts'
 import type { Credentials } from '../shared/credentials.ts'
 import { failureOf, type ParsedReply, shownReply } from './replies.ts'
@@ -57,7 +57,7 @@ export function memcachedConnection(
 
   function inTime<Answer>(session: Session, asked: Promise<Answer>): Promise<Answer> {
     const giveUp = (): void => session.end('the server stopped responding')
-    return answerWithin(timers, answerWithinMs, hold.during(asked), giveUp)
+    return awaitResponse(timers, answerWithinMs, hold.during(asked), giveUp)
   }
 
   async function connect(): Promise<Session & { readonly number: number }> {

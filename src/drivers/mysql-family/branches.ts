@@ -4,7 +4,7 @@
 import { ConfigurationError } from '../../errors.ts'
 import type { BranchId, BranchStore } from '../../ports/database-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { Ask } from '../shared/branches/branch-notes.ts'
+import type { RunSql } from '../shared/branches/branch-notes.ts'
 import { sqlBranches } from '../shared/branches/sql-branches.ts'
 import { type Mysql2Pool, mariadbError } from './client.ts'
 import { type Mysql2Transaction, mariadbSession } from './database.ts'
@@ -70,7 +70,7 @@ export function mariadbBranches(
 }
 
 /** @throws {ConfigurationError} */
-async function checkedFormat(ask: Ask): Promise<number> {
+async function checkedFormat(ask: RunSql): Promise<number> {
   const [facts] = await ask(
     'SELECT VERSION() AS version, @@autocommit AS autocommit, CRC32(DATABASE()) & 2147483647 AS format',
   )

@@ -9,11 +9,11 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import type { Database } from '../../ports/transaction.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
-import { sqlNamespaces } from '../shared/connection/namespaces.ts'
+import { listSqlNamespaces } from '../shared/connection/namespaces.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { noClientError } from '../shared/connection/url.ts'
 import { publishPool } from '../shared/pool-snapshot.ts'
-import { offerStoredValues } from '../shared/stored-values/store-columns.ts'
+import { attachStoredValues } from '../shared/stored-values/store-columns.ts'
 import { mariadbBranches } from './branches.ts'
 import { type Mysql2Pool, mariadbConnection } from './client.ts'
 import { type Mysql2Transaction, mariadbDatabase, mariadbTransactions } from './database.ts'
@@ -71,7 +71,7 @@ export function mysql2Driver(
     branches: (runtime) => mariadbBranches(promised, runtime, { migrate, product }),
     async namespaces({ runtime }) {
       const { release } = await retain(runtime.timers)
-      return sqlNamespaces(mariadbTransactions(promised, product))
+      return listSqlNamespaces(mariadbTransactions(promised, product))
         .catch((error: unknown) => Promise.reject(mariadbError(error, 'not sent', product)))
         .finally(release)
     },
@@ -114,7 +114,7 @@ export function mysql2Driver(
       const queues = mariadbQueues(connection, { runtime, namespace })
       const logs = mariadbLogs(connection, { runtime, namespace })
       const jobs = mariadbJobs(connection, database, context)
-      offerStoredValues({ queues, logs, jobs }, database, namespace)
+      attachStoredValues({ queues, logs, jobs }, database, namespace)
       const core = corePool(pool)
       const withdraw =
         core &&

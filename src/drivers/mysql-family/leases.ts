@@ -9,7 +9,7 @@ import type {
   LeaseStore,
 } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { answerOf, renewedLease } from '../shared/lease-answers.ts'
+import { toLeaseAnswer, toRenewedLease } from '../shared/lease-answers.ts'
 import {
   requireAttempt,
   requireLeaseName,
@@ -69,7 +69,7 @@ export function mariadbLeases(
     return answers[0] as Answer
   }
   function answered(request: LeaseRequest, sentMs: number, { token, ms }: Answer): LeaseAnswer {
-    const answer = answerOf(request, sentMs, { token: BigInt(token), ms })
+    const answer = toLeaseAnswer(request, sentMs, { token: BigInt(token), ms })
     if (!answer.lease) return { askAgainInMs: polls.nextInMs(request, answer.askAgainInMs) }
     polls.forget(request.attemptId)
     sweep(keyOf(request.name))
@@ -100,7 +100,7 @@ export function mariadbLeases(
       const values = [keyOf(name), attemptId, token, ttlMs]
       const [rows = []] = await connection.urgent.call('holdfast_lease_renew', values)
       const [row] = rows as readonly { readonly ms: number }[]
-      return renewedLease(lease, sentMs, row?.ms ?? 0)
+      return toRenewedLease(lease, sentMs, row?.ms ?? 0)
     },
 
     async release(lease, next) {

@@ -7,7 +7,7 @@ import type { ClosableQueueStore } from '../shared/inflow/inflows.ts'
 import type { ListedRow } from '../shared/queue-admin/rows.ts'
 import {
   type DeadLetterRow,
-  forgottenByPublish,
+  idsPurgedPerPublish,
   type QueueRow,
   type SqlQueue,
   type SqlQueueEngine,
@@ -99,12 +99,12 @@ export function mariadbQueues(
       return rows.filter((row) => unlocked.has(row) || !stored.has(row))
     },
     // By empty publishes, which take the queue's lock first. A `delete` beside them could deadlock.
-    async forgetIds(queue, count) {
+    async purgeIds(queue, count) {
       const [row] = await connection.query<{ expired: number }>(expiredIdsStatement, [
         queue.id,
         count,
       ])
-      const calls = Math.floor(Number(row?.expired ?? 0) / forgottenByPublish)
+      const calls = Math.floor(Number(row?.expired ?? 0) / idsPurgedPerPublish)
       for (let call = 0; call < calls; call++) await engine.publishChecked(queue, '[]', 0)
     },
     wake: ({ name }) => notify(name),

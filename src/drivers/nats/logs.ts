@@ -7,13 +7,13 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { ConfigurationError } from '../../errors.ts'
 import type { DriverContext } from '../../ports/driver.ts'
 import { logDefaults } from '../shared/logs/log-arguments.ts'
-import { announcements } from '../shared/logs/log-notifications.ts'
+import { parseNotifications } from '../shared/logs/log-notifications.ts'
 import {
-  allAppended,
+  awaitAppends,
   type OffsetBounds,
   type OffsetLog,
   type OffsetPage,
-  type OffsetQuestion,
+  type OffsetRequest,
   requireWithinLog,
 } from '../shared/logs/offset-log.ts'
 import { type LogIdentity, partitionNumbers } from '../shared/logs/record-groups.ts'
@@ -88,7 +88,7 @@ export function natsLogs(
     return run.filter((message) => message !== undefined)
   }
 
-  async function readPage(log: string, question: OffsetQuestion): Promise<OffsetPage> {
+  async function readPage(log: string, question: OffsetRequest): Promise<OffsetPage> {
     const { partition, offset, limit } = question
     const stream = streamFor(log, partition)
     const last = await streams.message(stream, 'last')
@@ -149,7 +149,7 @@ export function natsLogs(
     identity: async (log) => identityOf(log, await streams.info(streamFor(log, 0))),
     async append(log, entries) {
       const publishedAtMs = runtime.clock.wallMs()
-      const acks = await allAppended(
+      const acks = await awaitAppends(
         entries.map(({ partition, entry: message }) =>
           streams.publish(
             streamFor(log, partition),
@@ -174,7 +174,7 @@ export function natsLogs(
     },
     listen(log, listener) {
       if (connection.isClosed()) return () => {}
-      const { message, anything } = announcements(listener)
+      const { message, anything } = parseNotifications(listener)
       const subscription = connection.subscribe(changesOf(log), {
         callback(error, heard) {
           if (!error) return void message(Buffer.from(heard.data).toString())

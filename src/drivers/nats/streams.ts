@@ -16,7 +16,7 @@ import {
   UnavailableError,
 } from '../../errors.ts'
 import type { DriverContext } from '../../ports/driver.ts'
-import { escapedName } from '../shared/names.ts'
+import { escapeName } from '../shared/names.ts'
 import type { NatsClient } from './client.ts'
 import {
   type HeaderPairs,
@@ -91,7 +91,7 @@ const replicaHeader = /^Nats-(Stream|Subject|Sequence|Time-Stamp)$/
 
 /** The names are a format. @throws {InvalidArgumentError} too long for a folder of the server. */
 function streamOf(namespace: string, name: string, part: string): Omit<Stream, 'domain'> {
-  const words = ['holdfast', escapedName(namespace), escapedName(name), part]
+  const words = ['holdfast', escapeName(namespace), escapeName(name), part]
   const { length } = words.slice(0, -1).join('__')
   if (length > nameLengthMax) {
     throw new InvalidArgumentError(

@@ -5,9 +5,9 @@
 import { errorMessage } from '../../errors/describe-error.ts'
 import { ConfigurationError, UnavailableError } from '../../errors.ts'
 import type { Timer, Timers } from '../../runtime/clock.ts'
-import { exportsOf, missingPackage } from '../shared/connection/client-package.ts'
+import { missingPackageError, unwrapExports } from '../shared/connection/client-package.ts'
 import { unref } from '../shared/connection/process-hold.ts'
-import { addressesOf, connectionUrl } from '../shared/connection/url.ts'
+import { addressesOf, parseConnectionUrl } from '../shared/connection/url.ts'
 import { answerWithinMs, type NatsConnection } from './connection.ts'
 
 export interface OwnedConnection {
@@ -34,7 +34,7 @@ const pingEveryMs = 3_000
 
 /** Checks the URL at once. @returns connects. @throws {InvalidArgumentError} */
 export function urlConnection(given: string): (timers: Timers) => Promise<OwnedConnection> {
-  const url = connectionUrl(given, {
+  const url = parseConnectionUrl(given, {
     driver: 'nats()',
     schemes: ['nats', 'tls'],
     example: 'nats://host:4222, or tls:// for TLS',
@@ -88,8 +88,8 @@ function refused(cause: unknown): never {
 
 async function loadNats(): Promise<Nats> {
   try {
-    return exportsOf<Nats>(await import('@nats-io/transport-node' as string), 'connect')
+    return unwrapExports<Nats>(await import('@nats-io/transport-node' as string), 'connect')
   } catch (cause) {
-    throw missingPackage('nats()', '@nats-io/transport-node', cause)
+    throw missingPackageError('nats()', '@nats-io/transport-node', cause)
   }
 }

@@ -1,8 +1,8 @@
 /**
  * The client behind `opensearch(url)`.
  */
-import { exportsOf, missingPackage } from '../shared/connection/client-package.ts'
-import { connectionUrl } from '../shared/connection/url.ts'
+import { missingPackageError, unwrapExports } from '../shared/connection/client-package.ts'
+import { parseConnectionUrl } from '../shared/connection/url.ts'
 import type { OpensearchClient } from './client.ts'
 
 export type OpenClient = () => Promise<{
@@ -16,7 +16,7 @@ interface Opensearch {
 
 /** Checks the URL at once. @throws {InvalidArgumentError} */
 export function urlClient(given: string): OpenClient {
-  const { scheme, user, password, hosts, path } = connectionUrl(given, {
+  const { scheme, user, password, hosts, path } = parseConnectionUrl(given, {
     driver: 'opensearch()',
     schemes: ['https', 'http'],
     example: 'https://host:9200',
@@ -36,8 +36,11 @@ export function urlClient(given: string): OpenClient {
 
 async function loadOpensearch(): Promise<Opensearch> {
   try {
-    return exportsOf<Opensearch>(await import('@opensearch-project/opensearch' as string), 'Client')
+    return unwrapExports<Opensearch>(
+      await import('@opensearch-project/opensearch' as string),
+      'Client',
+    )
   } catch (cause) {
-    throw missingPackage('opensearch()', '@opensearch-project/opensearch', cause)
+    throw missingPackageError('opensearch()', '@opensearch-project/opensearch', cause)
   }
 }

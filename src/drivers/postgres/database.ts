@@ -7,7 +7,7 @@ import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { Database, DatabaseSession } from '../../ports/transaction.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { numbered } from '../../runtime/text/sql-text.ts'
-import { keptSubscription } from '../shared/kept-subscription.ts'
+import { subscribeWithRetry } from '../shared/kept-subscription.ts'
 import { pooledDatabase } from '../shared/transactions/pooled-database.ts'
 import { beginInterruptible } from './branches/interrupt.ts'
 import type { PostgresClient, PostgresConnection } from './client.ts'
@@ -31,7 +31,7 @@ export function postgresDatabase(
       return { rows, changed: rows.length }
     },
     listen: (topic, wake) =>
-      keptSubscription(timers, wake, (missed) =>
+      subscribeWithRetry(timers, wake, (missed) =>
         connection.listen(databaseChannel, {
           message: (told) => told === topic && missed(),
           wants: (told) => told === topic,

@@ -8,7 +8,7 @@ import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { Driver, DriverContext } from '../../ports/driver.ts'
 import { checkOptionNames } from '../../ports/options/option-names.ts'
 import type { Database } from '../../ports/transaction.ts'
-import { sqlNamespaces } from '../shared/connection/namespaces.ts'
+import { listSqlNamespaces } from '../shared/connection/namespaces.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { postgresBranches } from './branches/branches.ts'
 import { type PostgresClient, postgresConnection } from './client.ts'
@@ -65,7 +65,7 @@ export function postgres(
         runtime,
         observer: silentObserver,
       })
-      return sqlNamespaces(postgresTransactions(client), schema)
+      return listSqlNamespaces(postgresTransactions(client), schema)
         .catch((error: unknown) => Promise.reject(connectError(error)))
         .finally(release)
     },

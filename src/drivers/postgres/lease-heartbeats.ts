@@ -5,7 +5,7 @@
  */
 import type { LeaseRequest, PlaceInLine } from '../../ports/lease-store.ts'
 import type { Timers } from '../../runtime/clock.ts'
-import { swept } from '../shared/connection/outages.ts'
+import { reportSweep } from '../shared/connection/outages.ts'
 import type { LeaseWakes } from '../shared/lease-wakes.ts'
 import { waiterHeartbeats } from '../shared/polling/waiter-heartbeats.ts'
 import type { PostgresConnection } from './client.ts'
@@ -62,7 +62,7 @@ export function leaseHeartbeats(
     async function send(): Promise<void> {
       if (line && !wakes.isWaiting(attemptId)) return
       const values = [keyOf(name), keyOf('waiter:'), entry, pauseMs + graceMs, isSoonFree]
-      const rows = await swept(
+      const rows = await reportSweep(
         connection.outages('the heartbeats of lease waiters in Postgres'),
         connection.query<{ waiters: number }>(heartbeatStatement, values),
       )

@@ -12,7 +12,7 @@ import type {
 } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { isolateBlocked } from '../shared/connection/blocked-requests.ts'
-import { answerOf, renewedLease } from '../shared/lease-answers.ts'
+import { toLeaseAnswer, toRenewedLease } from '../shared/lease-answers.ts'
 import {
   isShared,
   requireAttempt,
@@ -24,7 +24,7 @@ import {
 import { leaseWakes } from '../shared/lease-wakes.ts'
 import { scopeOf } from '../shared/names.ts'
 import { leaseSweeps } from '../shared/polling/sweeps.ts'
-import { splitOnRefusal, turnBatch } from '../shared/turn-batch.ts'
+import { createBatcher, splitOnRefusal } from '../shared/turn-batch.ts'
 import type { PostgresConnection } from './client.ts'
 import { isLockTimeout } from './connection/local-settings.ts'
 import { leaseHeartbeats } from './lease-heartbeats.ts'
@@ -90,7 +90,7 @@ export function postgresLeases(
 
   const batch = { sizeMax: 200, inFlightMax: 2, defer: setImmediate }
   /** Gives the token, or nothing where the function must decide. */
-  const takeLock = turnBatch<LeaseRequest, string | undefined>({
+  const takeLock = createBatcher<LeaseRequest, string | undefined>({
     ...batch,
     keyOf: ({ name }) => name,
     ask: isolateBlocked({ timers, isLockTimeout, keyOf: ({ name }) => name, send: takeLocks }),
@@ -112,7 +112,7 @@ export function postgresLeases(
     const tokens = new Map(rows.map(({ name, token }) => [name, token]))
     return all.map((one) => (first.get(one.name) === one ? tokens.get(keyOf(one.name)) : undefined))
   }
-  const freeLock = turnBatch<Lease, boolean>({
+  const freeLock = createBatcher<Lease, boolean>({
     ...batch,
     keyOf: ({ name }) => name,
     ask: splitOnRefusal(async (leases) => {
@@ -134,7 +134,7 @@ export function postgresLeases(
     { token, ms }: Answer,
     isContended: boolean,
   ): LeaseAnswer {
-    const answer = answerOf(request, sentMs, { token: BigInt(token), ms })
+    const answer = toLeaseAnswer(request, sentMs, { token: BigInt(token), ms })
     if (!answer.lease) return { askAgainInMs: heartbeat(request, answer.askAgainInMs) }
     wakes.forget(request.attemptId)
     if (isContended) contended.add(answer.lease)
@@ -159,7 +159,7 @@ export function postgresLeases(
         const token = await takeLock(request)
         if (token !== undefined) return answered(request, sentMs, { token, ms: ttlMs }, false)
       }
-      const place = await wakes.placeFor(request)
+      const place = await wakes.registerWaiter(request)
       const values = [keyOf(name), attemptId, ttlMs, holder, place, channel]
       const [answer] = several
         ? await connection.query<Answer>(calls.share, [...values, ...kindOf(request)])
@@ -174,7 +174,7 @@ export function postgresLeases(
       const sentMs = clock.monotonicMs()
       const values = [keyOf(name), attemptId, token, ttlMs]
       const [answer] = await connection.urgent.query<{ ms: number }>(calls.renew, values)
-      const renewed = renewedLease(lease, sentMs, answer?.ms ?? 0)
+      const renewed = toRenewedLease(lease, sentMs, answer?.ms ?? 0)
       if (contended.has(lease)) contended.add(renewed)
       return renewed
     },
@@ -186,7 +186,7 @@ export function postgresLeases(
       const { name, attemptId, token = 0n } = lease
       const sentMs = clock.monotonicMs()
       const asked = next
-        ? [next.attemptId, next.ttlMs, next.holder ?? '', await wakes.placeFor(next), channel]
+        ? [next.attemptId, next.ttlMs, next.holder ?? '', await wakes.registerWaiter(next), channel]
         : [null, 0, '', '', '']
       const kind = next && isShared(next) ? kindOf(next) : [null, null]
       const values = [keyOf(name), attemptId, token, ...asked, ...kind]

@@ -116,7 +116,7 @@ export function postgresQueues(
       const found = await connection.urgent.query<{ id: string }>(unlockedRowsStatement, [rows])
       return found.map(({ id }) => id)
     },
-    forgetIds: (_, count) => connection.query(forgetIdsStatement, [count]),
+    purgeIds: (_, count) => connection.query(forgetIdsStatement, [count]),
     wake: (queue) => sleepers.wake(queue.id),
     ensureWake: (queue) => sleepers.ensureWake(queue.id),
     consumer: (ttlMs) => postgresConsumer({ connection, runtime, ttlMs, sleepers, send, wait }),

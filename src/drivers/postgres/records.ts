@@ -13,7 +13,7 @@ import type {
 } from '../../ports/record-store.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { isolateBlocked } from '../shared/connection/blocked-requests.ts'
-import { keptSubscription } from '../shared/kept-subscription.ts'
+import { subscribeWithRetry } from '../shared/kept-subscription.ts'
 import { requireName, scopeOf } from '../shared/names.ts'
 import { recordSweeps } from '../shared/polling/sweeps.ts'
 import {
@@ -24,7 +24,7 @@ import {
   requireWrite,
   retainMsDefault,
 } from '../shared/record-arguments.ts'
-import { turnBatch } from '../shared/turn-batch.ts'
+import { createBatcher } from '../shared/turn-batch.ts'
 import type { PostgresConnection, PostgresStatements } from './client.ts'
 import { isLockTimeout } from './connection/local-settings.ts'
 import {
@@ -116,7 +116,7 @@ export function postgresRecords(
     watch(space, wake) {
       requireName('space', space, 100)
       const own = scope(space)
-      return keptSubscription(timers, wake, (changed) => {
+      return subscribeWithRetry(timers, wake, (changed) => {
         const message = (text: string): void => {
           if (text === own) changed()
         }
@@ -157,7 +157,7 @@ function togetherWithOthers(
     isLockTimeout,
     keyOf: ([space, key]) => `${space} ${key}`,
   })
-  const askTogether = turnBatch({ ...batch, ask })
+  const askTogether = createBatcher({ ...batch, ask })
   return async (asked) => {
     const isLarge = asked.some(
       (value) => typeof value === 'string' && value.length > batchedLengthMax,

@@ -3,9 +3,9 @@
  */
 import type { Registry, RegistryCapabilities } from '../../ports/registry.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { keptSubscription } from '../shared/kept-subscription.ts'
+import { subscribeWithRetry } from '../shared/kept-subscription.ts'
 import { scopeOf } from '../shared/names.ts'
-import { type RegistryCalls, registryOfCalls } from '../shared/registry-calls.ts'
+import { createRegistry, type RegistryEngine } from '../shared/registry-calls.ts'
 import type { PostgresConnection } from './client.ts'
 import {
   closeStatement,
@@ -38,7 +38,7 @@ export function postgresRegistry(
 ): Registry {
   const registry = scopeOf(namespace, '')
 
-  const calls: RegistryCalls = {
+  const calls: RegistryEngine = {
     async open(ttlMs, owner) {
       const values = [registry, owner, ttlMs]
       const [opened] = await connection.query<{ incarnation: string }>(openStatement, values)
@@ -70,14 +70,14 @@ export function postgresRegistry(
       })
     },
     subscribe: (changed) =>
-      keptSubscription(runtime.timers, changed, (notify) => {
+      subscribeWithRetry(runtime.timers, changed, (notify) => {
         const message = (text: string): void => {
           if (text === registry) notify()
         }
         return connection.listen(registryChannel, { message, missed: notify })
       }),
   }
-  return registryOfCalls(runtime, calls, capabilities, lookEveryMs, connection.outages)
+  return createRegistry(runtime, calls, capabilities, lookEveryMs, connection.outages)
 }
 
 interface EntryRow {

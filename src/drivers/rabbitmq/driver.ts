@@ -5,7 +5,7 @@
 import { ConfigurationError } from '../../errors.ts'
 import type { Driver } from '../../ports/driver.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
-import { connectionUrl, noClientError } from '../shared/connection/url.ts'
+import { noClientError, parseConnectionUrl } from '../shared/connection/url.ts'
 import type { ConnectAmqp } from './client.ts'
 import {
   checkRabbitmqOptionNames,
@@ -57,7 +57,7 @@ export function rabbitmq(
 }
 
 function connectTo(address: string): ConnectAmqp {
-  const { href } = connectionUrl(address, {
+  const { href } = parseConnectionUrl(address, {
     driver: 'rabbitmq()',
     schemes: ['amqp', 'amqps'],
     example: 'amqp://host:5672/vhost, or amqps:// for TLS',

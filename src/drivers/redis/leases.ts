@@ -11,7 +11,7 @@ import type {
   LeaseStore,
 } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { answerOf, renewedLease } from '../shared/lease-answers.ts'
+import { toLeaseAnswer, toRenewedLease } from '../shared/lease-answers.ts'
 import {
   isShared,
   requireAttempt,
@@ -22,7 +22,7 @@ import {
 } from '../shared/lease-arguments.ts'
 import { leaseWakes } from '../shared/lease-wakes.ts'
 import { scopeOf } from '../shared/names.ts'
-import { turnBatch } from '../shared/turn-batch.ts'
+import { createBatcher } from '../shared/turn-batch.ts'
 import type { RedisConnection } from './client.ts'
 import { redisLeaseInspection } from './lease-inspection.ts'
 import {
@@ -89,7 +89,7 @@ export function redisLeases(
   const kinds = new WeakMap<Lease, 'shared' | 'contended'>()
 
   /** -1: the long script must decide. */
-  const askFreeLocks = turnBatch<FreeLockQuestion, number>({
+  const askFreeLocks = createBatcher<FreeLockQuestion, number>({
     // Few, so that client and server work at the same time. In a cluster each name has a slot of its own.
     sizeMax: connection.isCluster ? 1 : 24,
     inFlightMax: Number.POSITIVE_INFINITY,
@@ -114,7 +114,7 @@ export function redisLeases(
     ms: number,
     kind?: 'shared' | 'contended',
   ): LeaseAnswer {
-    const answer = answerOf(request, sentMs, { token: BigInt(token), ms })
+    const answer = toLeaseAnswer(request, sentMs, { token: BigInt(token), ms })
     if (answer.lease) {
       wakes.forget(request.attemptId)
       if (kind) kinds.set(answer.lease, kind)
@@ -124,7 +124,7 @@ export function redisLeases(
 
   async function acquireShared(request: LeaseRequest, sentMs: number): Promise<LeaseAnswer> {
     const { name, ttlMs, attemptId, holder = '', shared, capacity = 1 } = request
-    const place = await wakes.placeFor(request)
+    const place = await wakes.registerWaiter(request)
     const kind = shared ? 's' : 'x'
     const room = shared === undefined ? capacity : 0
     const values = [attemptId, ttlMs, holder, place, channel, kind, room]
@@ -146,7 +146,7 @@ export function redisLeases(
   const releaseContended: LeaseStore['release'] = async (lease, next) => {
     const sentMs = clock.monotonicMs()
     const asked = next
-      ? [next.attemptId, next.ttlMs, next.holder ?? '', await wakes.placeFor(next), channel]
+      ? [next.attemptId, next.ttlMs, next.holder ?? '', await wakes.registerWaiter(next), channel]
       : ['', 0, '', '', '']
     const values = [lease.attemptId, padded(lease), ...asked]
     try {
@@ -173,7 +173,7 @@ export function redisLeases(
         const token = await askFreeLocks({ key, mine: `${attemptId} ${holder}`, ttlMs })
         if (token > 0) return answered(request, sentMs, token, ttlMs)
       }
-      const values = [attemptId, ttlMs, holder, await wakes.placeFor(request), channel]
+      const values = [attemptId, ttlMs, holder, await wakes.registerWaiter(request), channel]
       const answer = await connection.script(acquireLockScript, keysOf(name), values)
       return answered(request, sentMs, ...(answer as [number, number]), 'contended')
     },
@@ -190,7 +190,7 @@ export function redisLeases(
         : connection
             .script(renewLockScript, keys, [lease.attemptId, padded(lease), ttlMs])
             .catch(ifShared(renewShared)))
-      const renewed = renewedLease(lease, sentMs, Number(ms))
+      const renewed = toRenewedLease(lease, sentMs, Number(ms))
       if (kind) kinds.set(renewed, kind)
       return renewed
     },

@@ -25,7 +25,7 @@ import {
   requireQueue,
   requireSettings,
 } from '../shared/queue-arguments.ts'
-import { turnBatch } from '../shared/turn-batch.ts'
+import { createBatcher } from '../shared/turn-batch.ts'
 import type { RedisConnection } from './client.ts'
 import { type StoredSettings, storedSettings } from './namespace/settings.ts'
 import { redisQueueAdmin } from './queue/admin.ts'
@@ -94,7 +94,7 @@ export function redisQueues(
   function senderOf(queue: string): (message: QueueMessage) => Promise<Published> {
     const known = senders.get(queue)
     if (known !== undefined) return known
-    const sender = turnBatch<QueueMessage, Published>({
+    const sender = createBatcher<QueueMessage, Published>({
       defer: timers.defer,
       sizeMax: batchMax,
       inFlightMax: 1, // keeps the order of the calls

@@ -6,7 +6,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
 import type { RecordCapabilities, RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import type { Timers } from '../../runtime/clock.ts'
-import { keptSubscription } from '../shared/kept-subscription.ts'
+import { subscribeWithRetry } from '../shared/kept-subscription.ts'
 import { requireName, scopeOf } from '../shared/names.ts'
 import {
   requireAddition,
@@ -113,7 +113,7 @@ export function redisRecords(
 
     watch(space, wake) {
       requireName('space', space, 100)
-      return keptSubscription(timers, wake, (changed) =>
+      return subscribeWithRetry(timers, wake, (changed) =>
         connection.subscribe(channelOf(space), { message: changed, missed: changed }),
       )
     },

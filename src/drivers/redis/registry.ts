@@ -3,9 +3,9 @@
  */
 import type { Registry, RegistryCapabilities } from '../../ports/registry.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { keptSubscription } from '../shared/kept-subscription.ts'
+import { subscribeWithRetry } from '../shared/kept-subscription.ts'
 import { scopeOf } from '../shared/names.ts'
-import { type RegistryCalls, registryOfCalls } from '../shared/registry-calls.ts'
+import { createRegistry, type RegistryEngine } from '../shared/registry-calls.ts'
 import type { RedisConnection } from './client.ts'
 import { registryKeys, registryScript } from './registry-script.ts'
 
@@ -38,7 +38,7 @@ export function redisRegistry(
     value: string | number,
   ): Promise<unknown> => connection.script(registryScript, keys, [what, id, key, value, slot])
 
-  const calls: RegistryCalls = {
+  const calls: RegistryEngine = {
     open: async (ttlMs) => BigInt(String(await ask('open', '', '', ttlMs))),
     keepAlive: async (session, ttlMs) => (await ask('keep', `${session}`, '', ttlMs)) === 1,
     async register(session, key, value) {
@@ -59,9 +59,9 @@ export function redisRegistry(
       })
     },
     subscribe: (changed) =>
-      keptSubscription(runtime.timers, changed, (notify) =>
+      subscribeWithRetry(runtime.timers, changed, (notify) =>
         connection.subscribe(slot, { message: notify, missed: notify }),
       ),
   }
-  return registryOfCalls(runtime, calls, capabilities, lookEveryMs, connection.outages)
+  return createRegistry(runtime, calls, capabilities, lookEveryMs, connection.outages)
 }

@@ -3,8 +3,8 @@
  * store that speaks S3. Without a key in the URL, the SDK looks for credentials in its usual places.
  */
 import { InvalidArgumentError } from '../../errors.ts'
-import { exportsOf, missingPackage } from '../shared/connection/client-package.ts'
-import { addressesOf, connectionUrl } from '../shared/connection/url.ts'
+import { missingPackageError, unwrapExports } from '../shared/connection/client-package.ts'
+import { addressesOf, parseConnectionUrl } from '../shared/connection/url.ts'
 import type { S3Client } from './client.ts'
 
 export interface BucketSource {
@@ -22,7 +22,7 @@ const timeouts = { connectionTimeout: 5_000, socketTimeout: 30_000 }
 /** @throws {InvalidArgumentError} */
 export function urlSource(given: string): BucketSource {
   const isAws = /^\s*s3:/i.test(given)
-  const url = connectionUrl(given, {
+  const url = parseConnectionUrl(given, {
     driver: 's3()',
     schemes: ['s3', 'https', 'http'],
     example: 's3://bucket?region=eu-west-1, or https://host/bucket',
@@ -54,8 +54,8 @@ export function urlSource(given: string): BucketSource {
 
 async function loadSdk(): Promise<Sdk> {
   try {
-    return exportsOf<Sdk>(await import('@aws-sdk/client-s3' as string), 'S3')
+    return unwrapExports<Sdk>(await import('@aws-sdk/client-s3' as string), 'S3')
   } catch (cause) {
-    throw missingPackage('s3()', '@aws-sdk/client-s3', cause)
+    throw missingPackageError('s3()', '@aws-sdk/client-s3', cause)
   }
 }

@@ -4,22 +4,22 @@
 import type { Timer, Timers } from '../../runtime/clock.ts'
 
 /** @param onTimeout should discard the connection, which is still busy with the request. */
-export async function answerWithin<Value>(
+export async function awaitResponse<Value>(
   timers: Timers,
-  withinMs: number,
-  answer: PromiseLike<Value>,
-  silent: () => void,
+  timeoutMs: number,
+  response: PromiseLike<Value>,
+  onTimeout: () => void,
 ): Promise<Value> {
   let timer: Timer | undefined
-  const silence = new Promise<never>((_, reject) => {
-    const giveUp = () => {
-      silent()
-      reject(new Error(`no answer within ${withinMs} ms`))
+  const timeout = new Promise<never>((_, reject) => {
+    const expire = () => {
+      onTimeout()
+      reject(new Error(`no answer within ${timeoutMs} ms`))
     }
-    timer = timers.schedule(withinMs, giveUp, { background: true })
+    timer = timers.schedule(timeoutMs, expire, { background: true })
   })
   try {
-    return await Promise.race([answer, silence])
+    return await Promise.race([response, timeout])
   } finally {
     timer?.cancel()
   }

@@ -51,7 +51,7 @@ const isPassword = (value: unknown): boolean =>
   typeof value === 'string' && value.trim() !== '' && value.length <= 1_000 && value.isWellFormed()
 
 /** Formats a server address for an error message, without its credentials. */
-export const shownServer = (server: string): string => shownValue(server.replace(/^.*@/s, '…@'))
+export const formatServer = (server: string): string => shownValue(server.replace(/^.*@/s, '…@'))
 
 /** @throws {InvalidArgumentError} */
 export function requireServers(driver: string, servers: readonly string[]): void {

@@ -3,7 +3,7 @@ import { UnavailableError } from '../../errors.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { inVirtualTime } from '../../testing/index.ts'
-import { type KeptSession, keptSession } from './kept-session.ts'
+import { keepSessionAlive, type LiveSession } from './kept-session.ts'
 
 const ttlMs = 3_000
 
@@ -12,7 +12,7 @@ function begun(runtime: Runtime, answer: () => boolean) {
   const asked: number[] = []
   const told: string[] = []
   const startedMs = runtime.clock.monotonicMs()
-  const session: KeptSession = keptSession(runtime, {
+  const session: LiveSession = keepSessionAlive(runtime, {
     ...{ id: 's', incarnation: 1n, ttlMs, askedMs: startedMs, task: 'renew' },
     async keepAlive() {
       asked.push(Math.round(runtime.clock.monotonicMs() - startedMs))
@@ -22,7 +22,7 @@ function begun(runtime: Runtime, answer: () => boolean) {
       told.push('closed')
     },
     lost: (why) => told.push(why),
-    over: () => told.push('over'),
+    onEnd: () => told.push('over'),
   })
   return { session, asked, told, startedMs }
 }

@@ -10,7 +10,7 @@ import type { Timer } from '../../runtime/clock.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
-export interface SessionStart {
+export interface KeepAliveOptions {
   readonly id: string
   readonly incarnation: bigint
   readonly ttlMs: number
@@ -30,42 +30,42 @@ export interface SessionStart {
   /** Reports failed renewals. */
   readonly outage?: Outage | undefined
   /** Called when the session is lost, as opposed to closed or abandoned by its owner. */
-  lost?(why: string): void
+  lost?(reason: string): void
   /** Called once when the session ends for any reason, before the `lost` signal aborts. */
-  over(): void
+  onEnd(): void
 }
 
-export interface KeptSession extends Omit<Session, 'register' | 'deregister'> {
+export interface LiveSession extends Omit<Session, 'register' | 'deregister'> {
   /** Ends the session locally, without contacting the registry. */
   abandon(reason: Error): void
 }
 
-export function keptSession(runtime: Runtime, start: SessionStart): KeptSession {
-  const { id, ttlMs } = start
+export function keepSessionAlive(runtime: Runtime, options: KeepAliveOptions): LiveSession {
+  const { id, ttlMs } = options
   const { clock, timers, tasks } = runtime
-  const over = new AbortController()
-  const validFrom = (nowMs: number): number => nowMs + ttlMs * (1 - leaseDriftMargin)
-  let validUntilMs = validFrom(start.askedMs)
+  const ended = new AbortController()
+  const expiryFrom = (nowMs: number): number => nowMs + ttlMs * (1 - leaseDriftMargin)
+  let validUntilMs = expiryFrom(options.askedMs)
   let renewal: Timer | undefined
   let deadline: Timer | undefined
 
   function end(reason: Error): void {
-    if (over.signal.aborted) return
+    if (ended.signal.aborted) return
     renewal?.cancel()
     deadline?.cancel()
-    start.over()
-    over.abort(reason)
+    options.onEnd()
+    ended.abort(reason)
   }
 
-  function lose(why: string): void {
-    if (over.signal.aborted) return
-    end(new LeaseLostError(`session ${id} has ended: ${why}`, { details: { id } }))
-    start.lost?.(why)
+  function lose(reason: string): void {
+    if (ended.signal.aborted) return
+    end(new LeaseLostError(`session ${id} has ended: ${reason}`, { details: { id } }))
+    options.lost?.(reason)
   }
 
   /** A blocked event loop delays this timer, so the `lost` getter checks the clock too. */
   function checkDeadline(): void {
-    if (over.signal.aborted) return
+    if (ended.signal.aborted) return
     const remainingMs = validUntilMs - clock.monotonicMs()
     deadline?.cancel()
     if (remainingMs <= 0) lose('it was not renewed in time')
@@ -73,43 +73,45 @@ export function keptSession(runtime: Runtime, start: SessionStart): KeptSession 
   }
 
   async function renew(): Promise<void> {
-    const askedMs = clock.monotonicMs()
+    const sentMs = clock.monotonicMs()
     try {
-      const isAlive = await start.keepAlive()
-      start.outage?.recovered()
+      const isAlive = await options.keepAlive()
+      options.outage?.recovered()
       if (!isAlive) return lose('the registry ended it')
-      validUntilMs = Math.max(validUntilMs, validFrom(askedMs))
+      validUntilMs = Math.max(validUntilMs, expiryFrom(sentMs))
       checkDeadline()
-      renewIn(ttlMs / 3)
+      scheduleRenewal(ttlMs / 3)
     } catch (error) {
       if (isHoldfastError(error) && error.code === 'closed') return lose('the registry is closed')
-      if (!over.signal.aborted) start.outage?.failed(error)
+      if (!ended.signal.aborted) options.outage?.failed(error)
       // Other errors may be transient, so retry soon, until the deadline passes.
-      renewIn(ttlMs / 12)
+      scheduleRenewal(ttlMs / 12)
       // A foreign error is a bug. Rethrow it so that the runtime reports it.
       if (!isHoldfastError(error)) throw error
     }
   }
 
-  function renewIn(delayMs: number): void {
-    if (over.signal.aborted) return
-    const later = (): void => tasks.spawn(start.task, renew)
-    renewal = timers.schedule(delayMs * (start.spread?.() ?? 1), later, { background: true })
+  function scheduleRenewal(delayMs: number): void {
+    if (ended.signal.aborted) return
+    const startRenewal = (): void => tasks.spawn(options.task, renew)
+    renewal = timers.schedule(delayMs * (options.spread?.() ?? 1), startRenewal, {
+      background: true,
+    })
   }
 
   checkDeadline()
-  renewIn(ttlMs / 3)
+  scheduleRenewal(ttlMs / 3)
 
   return {
     id,
-    incarnation: start.incarnation,
+    incarnation: options.incarnation,
     get lost() {
       if (validUntilMs <= clock.monotonicMs()) lose('it was not renewed in time')
-      return over.signal
+      return ended.signal
     },
     async close() {
       end(new ClosedError(`session ${id} was closed`))
-      await start.close()
+      await options.close()
     },
     abandon: end,
   }

@@ -10,16 +10,16 @@ const retryMs = 500
  * Also calls `onChange` once the subscription is active, because earlier changes were missed.
  * @returns an idempotent function that unsubscribes. `onChange` is not called afterwards.
  */
-export function keptSubscription(
+export function subscribeWithRetry(
   timers: Timers,
-  changed: () => void,
-  subscribe: (changed: () => void) => Promise<() => void>,
+  onChange: () => void,
+  subscribe: (onChange: () => void) => Promise<() => void>,
 ): () => void {
   let stopped = false
   let retry: Timer | undefined
   let end = (): void => {}
   const notify = (): void => {
-    if (!stopped) changed()
+    if (!stopped) onChange()
   }
   async function attempt(): Promise<void> {
     try {

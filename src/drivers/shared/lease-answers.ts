@@ -7,7 +7,7 @@ import {
   leaseDriftMargin,
 } from '../../ports/lease-store.ts'
 
-export interface EngineAnswer {
+export interface LeaseReply {
   /** The fencing token. 0 means refused, and a negative value means that the wait queue is full. */
   readonly token: bigint
   /** The lease's time to live or, if it was refused, the delay before the next request. */
@@ -19,10 +19,10 @@ export interface EngineAnswer {
  * engine's.
  * @throws {LimitExceededError}
  */
-export function answerOf(
+export function toLeaseAnswer(
   { name, attemptId }: LeaseRequest,
   sentMs: number,
-  { token, ms }: EngineAnswer,
+  { token, ms }: LeaseReply,
 ): LeaseAnswer {
   if (token < 0n) {
     throw new LimitExceededError(`the wait queue of "${name}" is full`, { details: { name } })
@@ -35,7 +35,7 @@ export function answerOf(
  * @param ms the new time to live, or 0 if the lease is lost.
  * @throws {LeaseLostError}
  */
-export function renewedLease(lease: Lease, sentMs: number, ms: number): Lease {
+export function toRenewedLease(lease: Lease, sentMs: number, ms: number): Lease {
   const { name, token, validUntilMs } = lease
   if (ms <= 0) {
     throw new LeaseLostError(`"${name}" is no longer held under token ${token}`, {

@@ -13,7 +13,7 @@ export interface LeaseWakes {
    * Prepares for a wake-up. Call it before sending the request.
    * @returns the flag for the wait queue: fair, unfair, or empty if the request does not wait.
    */
-  placeFor(request: LeaseRequest): Promise<'f' | 'u' | ''>
+  registerWaiter(request: LeaseRequest): Promise<'f' | 'u' | ''>
   isWaiting(attemptId: string): boolean
   /** Stops wake-ups for an attempt that has acquired its lease or given up. */
   forget(attemptId: string): void
@@ -29,30 +29,30 @@ export function leaseWakes(
   channel: string,
   subscribe: (channel: string, listener: ChannelListener) => Promise<unknown>,
 ): LeaseWakes {
-  const wakes = new Map<string, () => void>()
-  const subscribed = openOnce(() => subscribe(channel, listener))
-  const wake = (attemptId: string): void => wakes.get(attemptId)?.()
+  const waiters = new Map<string, () => void>()
+  const ensureSubscribed = openOnce(() => subscribe(channel, listener))
+  const wake = (attemptId: string): void => waiters.get(attemptId)?.()
   const listener: ChannelListener = {
     message(text) {
       const [attemptId = '', delayMs] = text.split(' ')
-      if (!wakes.has(attemptId)) return
+      if (!waiters.has(attemptId)) return
       if (Number(delayMs) === 0) wake(attemptId)
       else timers.schedule(Number(delayMs) + 5, () => wake(attemptId), { background: true })
     },
     missed() {
-      for (const attemptId of [...wakes.keys()]) wake(attemptId)
+      for (const attemptId of [...waiters.keys()]) wake(attemptId)
     },
   }
   return {
     channel,
-    async placeFor({ line, attemptId, shared }) {
+    async registerWaiter({ line, attemptId, shared }) {
       if (!line) return ''
-      wakes.set(attemptId, () => line.wake())
+      waiters.set(attemptId, () => line.wake())
       // Join the queue even if the subscription fails, because waiters also poll. The connection reports the failure.
-      await subscribed().catch(() => {})
+      await ensureSubscribed().catch(() => {})
       return line.fair || shared !== undefined ? 'f' : 'u'
     },
-    isWaiting: (attemptId) => wakes.has(attemptId),
-    forget: (attemptId) => void wakes.delete(attemptId),
+    isWaiting: (attemptId) => waiters.has(attemptId),
+    forget: (attemptId) => void waiters.delete(attemptId),
   }
 }

@@ -26,9 +26,9 @@ export function scopeOf(namespace: string, name: string): string {
  * Escapes a name for brokers that allow few characters. Each other byte becomes `_` and two hexadecimal digits. This is a
  * stored format.
  */
-export function escapedName(name: string): string {
-  const escaped = (byte: number): string => `_${byte.toString(16).padStart(2, '0')}`
+export function escapeName(name: string): string {
+  const escapeByte = (byte: number): string => `_${byte.toString(16).padStart(2, '0')}`
   return name.replace(/[^A-Za-z0-9-]+/g, (text) =>
-    Array.from(new TextEncoder().encode(text), escaped).join(''),
+    Array.from(new TextEncoder().encode(text), escapeByte).join(''),
   )
 }

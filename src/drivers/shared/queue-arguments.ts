@@ -66,18 +66,20 @@ export function requireReceive(options: ReceiveOptions, capabilities: QueueCapab
   requireInteger('ttlMs', options.ttlMs, capabilities.ttlMinMs, ttlMsMax)
 }
 
-export function requireSettlement(how: Settlement, capabilities: QueueCapabilities): void {
-  requireOneOf('outcome', how.outcome, ['done', 'retry', 'dead'])
-  if (how.outcome === 'retry') requireInteger('delayMs', how.delayMs, 0, capabilities.delayMaxMs)
-  if (how.outcome !== 'dead') return
-  requireLength('reason', how.reason, 4_096)
-  requireCharacters('reason', how.reason)
-  if (how.parksKey) requireSupport('parksKey', capabilities.orderByKey)
+export function requireSettlement(settlement: Settlement, capabilities: QueueCapabilities): void {
+  requireOneOf('outcome', settlement.outcome, ['done', 'retry', 'dead'])
+  if (settlement.outcome === 'retry')
+    requireInteger('delayMs', settlement.delayMs, 0, capabilities.delayMaxMs)
+  if (settlement.outcome !== 'dead') return
+  requireLength('reason', settlement.reason, 4_096)
+  requireCharacters('reason', settlement.reason)
+  if (settlement.parksKey) requireSupport('parksKey', capabilities.orderByKey)
 }
 
 /** @throws {CapabilityMissingError} the engine cannot do it. */
-export function requireSupport(what: string, support: Support): void {
-  if (support === 'refused') throw new CapabilityMissingError(`this engine does not offer ${what}`)
+export function requireSupport(feature: string, support: Support): void {
+  if (support === 'refused')
+    throw new CapabilityMissingError(`this engine does not offer ${feature}`)
 }
 
 export function requirePage(page: { readonly after?: string; readonly limit: number }): void {

@@ -8,10 +8,10 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { type Outages, unreported } from './connection/outages.ts'
 import { requireNoNul } from './names.ts'
 import { registrySession, requireSession } from './registry-session.ts'
-import { watchStates } from './watch-states.ts'
+import { watchRegistry } from './watch-states.ts'
 
 /** A session is identified by its incarnation. */
-export interface RegistryCalls {
+export interface RegistryEngine {
   open(ttlMs: number, owner: string): Promise<bigint>
   /**
    * Extends the session to `ttlMs` from now.
@@ -26,21 +26,21 @@ export interface RegistryCalls {
    * Notifications can be lost.
    * @returns a function that unsubscribes.
    */
-  subscribe(changed: () => void): () => void
+  subscribe(onChange: () => void): () => void
 }
 
 /** @param pollEveryMs how often a watch polls, since a session can expire without a notification. */
-export function registryOfCalls(
+export function createRegistry(
   runtime: Runtime,
-  calls: RegistryCalls,
+  engine: RegistryEngine,
   capabilities: RegistryCapabilities,
-  lookEveryMs: number,
+  pollEveryMs: number,
   outages: Outages = unreported,
 ): Registry {
   async function list(prefix: string): Promise<readonly RegistryEntry[]> {
     requireLength('prefix', prefix, 512)
     requireNoNul('prefix', prefix)
-    return calls.list(prefix)
+    return engine.list(prefix)
   }
   return {
     capabilities,
@@ -48,26 +48,26 @@ export function registryOfCalls(
       requireSession(options, capabilities.ttlMinMs)
       const { ttlMs, owner } = options
       const askedMs = runtime.clock.monotonicMs()
-      const incarnation = await calls.open(ttlMs, owner)
+      const incarnation = await engine.open(ttlMs, owner)
       const outage = outages('the heartbeat of the registry session')
       outage.recovered()
       return registrySession(
         runtime,
         { incarnation, ttlMs, askedMs, outage },
         {
-          keepAlive: () => calls.keepAlive(incarnation, ttlMs),
-          register: (key, value) => calls.register(incarnation, key, value),
-          deregister: (key) => calls.deregister(incarnation, key),
-          close: () => calls.close(incarnation),
+          keepAlive: () => engine.keepAlive(incarnation, ttlMs),
+          register: (key, value) => engine.register(incarnation, key, value),
+          deregister: (key) => engine.deregister(incarnation, key),
+          close: () => engine.close(incarnation),
         },
       )
     },
     list,
     watch(prefix, signal) {
       requireLength('prefix', prefix, 512)
-      const look = (): Promise<readonly RegistryEntry[]> => list(prefix)
-      const { subscribe } = calls
-      return watchStates(runtime, { look, subscribe, everyMs: lookEveryMs, signal })
+      const poll = (): Promise<readonly RegistryEntry[]> => list(prefix)
+      const { subscribe } = engine
+      return watchRegistry(runtime, { poll, subscribe, everyMs: pollEveryMs, signal })
     },
   }
 }

@@ -8,7 +8,7 @@ import { requireInteger, requireLength } from '../../ports/arguments.ts'
 import type { Session, SessionOptions } from '../../ports/registry.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { keptSession } from './kept-session.ts'
+import { keepSessionAlive } from './kept-session.ts'
 import { requireName, requireNoNul } from './names.ts'
 
 export interface SessionCalls {
@@ -37,36 +37,36 @@ export function registrySession(
 ): Session {
   const { incarnation } = opened
   const id = String(incarnation)
-  const inOrder = callsInOrder()
-  const kept = keptSession(runtime, {
+  const inOrder = serializeCalls()
+  const session = keepSessionAlive(runtime, {
     ...{ ...opened, id, task: 'registry-keep-alive' },
     spread: () => 0.9 + 0.1 * runtime.random.fraction('registry-keep-alive'),
     keepAlive: calls.keepAlive,
     close: () => inOrder(calls.close),
-    over: () => {},
+    onEnd: () => {},
   })
   return {
     id,
     incarnation,
     get lost() {
-      return kept.lost
+      return session.lost
     },
     async register(key, value) {
       requireName('key', key, 512)
       requireLength('value', value, 16_384)
       requireNoNul('value', value)
-      kept.lost.throwIfAborted()
-      const answer = await inOrder(() => calls.register(key, value))
-      if (answer !== 'over') return answer === 'registered'
-      const over = new LeaseLostError(`session ${id} has ended: the registry ended it`)
-      kept.abandon(over)
-      throw over
+      session.lost.throwIfAborted()
+      const result = await inOrder(() => calls.register(key, value))
+      if (result !== 'over') return result === 'registered'
+      const error = new LeaseLostError(`session ${id} has ended: the registry ended it`)
+      session.abandon(error)
+      throw error
     },
     async deregister(key) {
       requireName('key', key, 512)
       return inOrder(() => calls.deregister(key))
     },
-    close: kept.close,
+    close: session.close,
   }
 }
 
@@ -78,7 +78,7 @@ export function requireSession({ ttlMs, owner }: SessionOptions, ttlMinMs: numbe
 }
 
 /** Each call starts when the previous one has settled. */
-function callsInOrder(): <Value>(call: () => Promise<Value>) => Promise<Value> {
+function serializeCalls(): <Value>(call: () => Promise<Value>) => Promise<Value> {
   let last: Promise<unknown> = Promise.resolve()
   return (call) => {
     const next = last.then(call)

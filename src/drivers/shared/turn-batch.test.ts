@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { turnBatch } from './turn-batch.ts'
+import { createBatcher } from './turn-batch.ts'
 
 interface Sent {
   readonly questions: readonly string[]
@@ -11,7 +11,7 @@ interface Sent {
 function fixture(limits: { sizeMax: number; inFlightMax: number; keyed?: boolean }) {
   const sent: Sent[] = []
   let ends: (() => void)[] = []
-  const ask = turnBatch<string, string>({
+  const ask = createBatcher<string, string>({
     ...limits,
     ...(limits.keyed ? { keyOf: (question: string) => question } : {}),
     defer: (flush) => ends.push(flush),
@@ -81,7 +81,7 @@ test('a batch that fails fails for all its questions, and not for the next', asy
 
 test('a caller who asks one question after another does not wait for the end of the turn', async () => {
   const sent: string[] = []
-  const ask = turnBatch<string, string>({
+  const ask = createBatcher<string, string>({
     sizeMax: 10,
     inFlightMax: 9,
     defer: setImmediate,

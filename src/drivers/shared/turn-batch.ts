@@ -4,7 +4,7 @@
  */
 import { isHoldfastError } from '../../errors.ts'
 
-export interface TurnBatchOptions<Request, Response> {
+export interface BatcherOptions<Request, Response> {
   /** The most requests in a batch. Smaller batches let client and server work at the same time. */
   readonly sizeMax: number
   /** The most batches in flight. At this limit, new requests collect in the next batch. */
@@ -28,34 +28,34 @@ export type SendBatch<Request, Response> = (
   requests: readonly Request[],
 ) => Promise<readonly (Response | Promise<Response>)[]>
 
-interface Pending<Request, Response> {
+interface PendingRequest<Request, Response> {
   readonly request: Request
   resolve(response: Response): void
   reject(error: unknown): void
 }
 
-export function turnBatch<Request, Response>(
-  options: TurnBatchOptions<Request, Response>,
+export function createBatcher<Request, Response>(
+  options: BatcherOptions<Request, Response>,
 ): (request: Request) => Promise<Response> {
   const { sizeMax, inFlightMax, keyOf, weight, defer, ask, askAlone } = options
-  let pending: Pending<Request, Response>[] = []
+  let pending: PendingRequest<Request, Response>[] = []
   let inFlight = 0
   let isDeferred = false
   /** The number of requests since the batcher was last idle. */
   let burst = 0
 
-  function nextBatch(): Pending<Request, Response>[] {
+  function nextBatch(): PendingRequest<Request, Response>[] {
     if (!keyOf && !weight) return pending.splice(0, sizeMax)
-    const batch: Pending<Request, Response>[] = []
-    const later: Pending<Request, Response>[] = []
+    const batch: PendingRequest<Request, Response>[] = []
+    const later: PendingRequest<Request, Response>[] = []
     const keys = new Set<string>()
-    let room = weight?.max ?? 1
-    for (const one of pending) {
-      if (batch.length === sizeMax || room <= 0) break
-      if (keyOf && keys.size === keys.add(keyOf(one.request)).size) later.push(one)
+    let weightLeft = weight?.max ?? 1
+    for (const entry of pending) {
+      if (batch.length === sizeMax || weightLeft <= 0) break
+      if (keyOf && keys.size === keys.add(keyOf(entry.request)).size) later.push(entry)
       else {
-        batch.push(one)
-        room -= weight?.of(one.request) ?? 0
+        batch.push(entry)
+        weightLeft -= weight?.of(entry.request) ?? 0
       }
     }
     pending = later.concat(pending.slice(batch.length + later.length))
@@ -66,16 +66,16 @@ export function turnBatch<Request, Response>(
     isDeferred = false
     while (pending.length > 0 && inFlight < inFlightMax) {
       inFlight += 1
-      void send(nextBatch())
+      void sendBatch(nextBatch())
     }
   }
 
-  async function send(batch: readonly Pending<Request, Response>[]): Promise<void> {
+  async function sendBatch(batch: readonly PendingRequest<Request, Response>[]): Promise<void> {
     try {
       const responses = await ask(batch.map(({ request }) => request))
-      for (const [index, one] of batch.entries()) one.resolve(responses[index] as Response)
+      for (const [index, entry] of batch.entries()) entry.resolve(responses[index] as Response)
     } catch (error) {
-      for (const one of batch) one.reject(error)
+      for (const entry of batch) entry.reject(error)
     } finally {
       onSettled()
     }
@@ -127,16 +127,16 @@ const statementErrors = /^(0A|28|3D|42)...$/
 /**
  * Splits a batch that the server refuses until the cause is alone, so that only its caller gets the error. The halves are sent
  * one after the other, which keeps their order.
- * @param send must have applied nothing when it throws `invalid-argument`.
+ * @param sendBatch must have applied nothing when it throws `invalid-argument`.
  */
 export function splitOnRefusal<Request, Response>(
-  send: SendBatch<Request, Response>,
+  sendBatch: SendBatch<Request, Response>,
 ): SendBatch<Request, Response> {
   async function sendPart(
     part: readonly Request[],
   ): Promise<readonly (Response | Promise<Response>)[]> {
     try {
-      return await send(part)
+      return await sendBatch(part)
     } catch (error) {
       if (part.length > 1 && isRefusedValue(error)) {
         const middle = Math.ceil(part.length / 2)

@@ -8,9 +8,9 @@ import { spreadMs } from '../../runtime/backoff.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
-export interface WatchedStates {
+export interface RegistryWatchOptions {
   /** @throws if the engine is unreachable. */
-  look(): Promise<readonly RegistryEntry[]>
+  poll(): Promise<readonly RegistryEntry[]>
   /** @returns a function that unsubscribes. */
   subscribe(changed: () => void): () => void
   /** The poll interval. It is needed because sessions expire without a notification. */
@@ -20,30 +20,30 @@ export interface WatchedStates {
 
 const retryMs = 200
 
-export async function* watchStates(
+export async function* watchRegistry(
   { random, timers }: Pick<Runtime, 'random' | 'timers'>,
-  { look, subscribe, everyMs, signal }: WatchedStates,
+  { poll, subscribe, everyMs, signal }: RegistryWatchOptions,
 ): AsyncGenerator<RegistryNews> {
   const changed = notifier(timers)
   const stop = subscribe(changed.notify)
-  let known: ReadonlyMap<string, RegistryEntry> | undefined
-  let silent = false
+  let previous: ReadonlyMap<string, RegistryEntry> | undefined
+  let isUnreachable = false
   try {
     while (!signal.aborted) {
       changed.clear()
-      const entries = await look().catch(unlessInvalid)
+      const entries = await poll().catch(rethrowIfPermanent)
       if (signal.aborted) return
       if (entries === undefined) {
-        if (!silent) yield { kind: 'silence' }
-        silent = true
-        known = undefined
+        if (!isUnreachable) yield { kind: 'silence' }
+        isUnreachable = true
+        previous = undefined
       } else {
-        silent = false
-        const news = difference(known, entries)
-        known = new Map(entries.map((entry) => [entry.key, entry]))
-        if (news) yield news
+        isUnreachable = false
+        const update = diffEntries(previous, entries)
+        previous = new Map(entries.map((entry) => [entry.key, entry]))
+        if (update) yield update
       }
-      const timeoutMs = silent ? retryMs : spreadMs(everyMs, 0.2, random, 'registry-watch')
+      const timeoutMs = isUnreachable ? retryMs : spreadMs(everyMs, 0.2, random, 'registry-watch')
       await changed.wait({ timeoutMs, signal, background: true })
     }
   } finally {
@@ -52,21 +52,21 @@ export async function* watchStates(
 }
 
 /** The reader gets an outage as `silence` and reports it. A permanent error would recur on every poll. */
-function unlessInvalid(error: unknown): undefined {
+function rethrowIfPermanent(error: unknown): undefined {
   const { code } = Object(error) as { code?: string }
   if (outcomeOf(error) === 'invalid' || code === 'closed') throw error
 }
 
-function difference(
-  known: ReadonlyMap<string, RegistryEntry> | undefined,
+function diffEntries(
+  previous: ReadonlyMap<string, RegistryEntry> | undefined,
   entries: readonly RegistryEntry[],
 ): RegistryNews | undefined {
-  if (known === undefined) return { kind: 'snapshot', entries }
+  if (previous === undefined) return { kind: 'snapshot', entries }
   const put = entries.filter(({ key, value, incarnation }) => {
-    const before = known.get(key)
+    const before = previous.get(key)
     return before?.value !== value || before.incarnation !== incarnation
   })
   const present = new Set(entries.map(({ key }) => key))
-  const gone = [...known.keys()].filter((key) => !present.has(key))
+  const gone = [...previous.keys()].filter((key) => !present.has(key))
   return put.length + gone.length === 0 ? undefined : { kind: 'changes', put, gone }
 }

@@ -4,7 +4,7 @@
 
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import type { SqlFile } from '../../runtime/sql.ts'
-import { offerStoredValues } from '../shared/stored-values/store-columns.ts'
+import { attachStoredValues } from '../shared/stored-values/store-columns.ts'
 import { sqliteCache } from './cache/cache.ts'
 import { databaseOfFile } from './database.ts'
 import { sqliteJobs } from './jobs/jobs.ts'
@@ -32,7 +32,7 @@ export async function storesOfFile(
   const logs = sqliteLogs(file, options)
   const records = sqliteRecords(file, options)
   const jobs = sqliteJobs(file, database, options)
-  offerStoredValues({ queues, logs, jobs }, database, options.namespace)
+  attachStoredValues({ queues, logs, jobs }, database, options.namespace)
   for (const store of [queues, records]) storeFiles.set(store, { ...options, file })
   let moveMark: string | undefined
   const leases = await sqliteLeases(file, options, {

@@ -6,7 +6,7 @@ import type { LastResource } from '../../ports/database-store.ts'
 import { topicSubscribers } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { isInTransaction, runSync, type SyncSqlite } from '../../runtime/sqlite/sqlite.ts'
-import { type Ask, branchNotes, insertNote } from '../shared/branches/branch-notes.ts'
+import { createBranchMarkers, insertMarker, type RunSql } from '../shared/branches/branch-notes.ts'
 import { databaseOfConnection } from './database.ts'
 import { guardedConnection } from './transactions/guarded-connection.ts'
 
@@ -17,10 +17,10 @@ export function sqliteLastResource(
 ): LastResource<SyncSqlite> {
   const { clock, timers } = runtime
   const database = databaseOfConnection(connection, topicSubscribers(), timers)
-  const ask: Ask = async (text, ...values) => (await database.run({ text, values })).rows
+  const ask: RunSql = async (text, ...values) => (await database.run({ text, values })).rows
   const now = (text: string, ...values: (string | number)[]) =>
     runSync(connection, { text, values })
-  const notes = branchNotes({ dialect: 'sqlite', migrate }, ask, runtime)
+  const notes = createBranchMarkers({ dialect: 'sqlite', migrate }, ask, runtime)
   return {
     ...notes,
     prepares: false,
@@ -33,7 +33,7 @@ export function sqliteLastResource(
       try {
         const note = work(guard.tx)
         guard.requireCommittable()
-        now(`${insertNote} (?, ?, ?)`, key, note, Math.round(clock.wallMs()))
+        now(`${insertMarker} (?, ?, ?)`, key, note, Math.round(clock.wallMs()))
         now('COMMIT')
         guard.end(true)
       } catch (cause) {

@@ -6,7 +6,7 @@ import { unescape as unescaped } from 'node:querystring'
 import type { Driver } from '../../ports/driver.ts'
 import { withCleanup } from '../shared/agreement/lease-cleanup.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
-import { serversOf } from '../shared/connection/servers.ts'
+import { parseServers } from '../shared/connection/servers.ts'
 import {
   type Credentials,
   checkCredentialNames,
@@ -32,7 +32,7 @@ export function zookeeper(
   credentials: Credentials = {},
 ): Driver<'leases' | 'registry' | 'records'> {
   if (typeof servers === 'string') {
-    const named = serversOf(withScheme(servers), credentials, {
+    const named = parseServers(withScheme(servers), credentials, {
       driver: 'zookeeper()',
       schemes: ['zookeeper', 'zk'],
       example: 'zookeeper://host-1:2181,host-2:2181, optionally with a chroot such as /apps/shop',

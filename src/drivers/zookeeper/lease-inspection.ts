@@ -1,7 +1,7 @@
 /** For operators of leases in ZooKeeper: pages of names that are held, and eviction of all holders of one. */
 import { requireLength } from '../../ports/arguments.ts'
 import type { LeaseInspection } from '../../ports/lease-store.ts'
-import { holdersOf } from '../shared/agreement/lease-order.ts'
+import { countHolders } from '../shared/agreement/lease-order.ts'
 import { requireLeaseName } from '../shared/lease-arguments.ts'
 import { lineOf, remove } from './line.ts'
 import { decoded } from './names.ts'
@@ -36,7 +36,7 @@ export function leaseInspection(
       const folder = folderOf(name)
       const [, names = []] = await Promise.all([client.sync(folder), client.children(folder)])
       const line = lineOf(names)
-      const holders = line.slice(0, holdersOf(line.map(({ share }) => share)))
+      const holders = line.slice(0, countHolders(line.map(({ share }) => share)))
       const removed = await Promise.all(
         holders.map((one) => remove(client, `${folder}/${one.name}`)),
       )

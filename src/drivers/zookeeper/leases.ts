@@ -11,7 +11,7 @@ import type {
   LeaseRequest,
   LeaseStore,
 } from '../../ports/lease-store.ts'
-import { holdersOf, waitsFor } from '../shared/agreement/lease-order.ts'
+import { countHolders, getWaitCondition } from '../shared/agreement/lease-order.ts'
 import {
   requireAttempt,
   requireLeaseName,
@@ -76,7 +76,7 @@ export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string):
       const { node } = attempt
       const shares = line.map(({ share }) => share)
       const me = line.findIndex((entry) => entry.name === node?.name)
-      if (node !== undefined && me >= 0 && me < holdersOf(shares)) {
+      if (node !== undefined && me >= 0 && me < countHolders(shares)) {
         attempt.waits = undefined
         const token = base + node.created
         attempt.untilMs ??= client.validUntilMs()
@@ -89,7 +89,7 @@ export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string):
         })
         return { askAgainInMs: 1_000 }
       }
-      const target = waitsFor(shares, me)
+      const target = getWaitCondition(shares, me)
       const before = 'entry' in target ? line[target.entry]?.name : undefined
       if (await isWaiting(attempt, place, folderOf(name), line, before)) return { askAgainInMs }
     }
@@ -179,7 +179,7 @@ export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string):
       const folder = folderOf(name)
       const [, names = []] = await Promise.all([client.sync(folder), client.children(folder)])
       const line = lineOf(names)
-      const holders = line.slice(0, holdersOf(line.map(({ share }) => share)))
+      const holders = line.slice(0, countHolders(line.map(({ share }) => share)))
       const nodes = await Promise.all(holders.map((one) => client.get(`${folder}/${one.name}`)))
       return nodes
         .flatMap((node) => (node ? [{ token: base + node.stat.created, holder: node.value }] : []))

@@ -7,7 +7,7 @@
  */
 import type { Clock, Timer } from '../../runtime/clock.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { swept } from '../shared/connection/outages.ts'
+import { reportSweep } from '../shared/connection/outages.ts'
 import type { ZookeeperClient } from './client.ts'
 import { ensure } from './names.ts'
 import { unless } from './protocol/refusals.ts'
@@ -126,7 +126,7 @@ export function sweeper(
     dueMs = Number.POSITIVE_INFINITY
     const client = sessions.lasting()
     tasks.spawn('zookeeper-sweep', async () => {
-      await swept(outage, ends.sweep(client))
+      await reportSweep(outage, ends.sweep(client))
       if (sessions.closed.aborted) return
       dueMs = clock.monotonicMs() + sweepEveryMs
       timer = timers.schedule(sweepEveryMs, start, { background: true })

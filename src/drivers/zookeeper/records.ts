@@ -15,7 +15,7 @@ import { backoffMs } from '../../runtime/backoff.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { sumOf, turnsByKey } from '../shared/agreement/record-sums.ts'
+import { applyAddition, serializeByKey } from '../shared/agreement/record-sums.ts'
 import { requireName } from '../shared/names.ts'
 import {
   requireAddition,
@@ -55,7 +55,7 @@ export function zookeeperRecords(
   const { clock, timers, random } = runtime
   const root = rootOf(namespace)
   const ends = recordEnds(root, clock)
-  const inTurn = turnsByKey()
+  const inTurn = serializeByKey()
   const sweepIfDue = sweeper(ends, sessions, runtime)
   const nodes = recordNodes(ends, runtime, sweepIfDue)
   const { read, write, remember } = nodes
@@ -127,7 +127,7 @@ export function zookeeperRecords(
       if (answered && !ends.isOver(recordText(answered))) return BigInt(recordText(answered).value)
       const before = isLast ? { endsMs: last.endsMs, value: last.sum } : node && recordText(node)
       const present = before && !ends.isOver(before) ? before : undefined
-      const sum = sumOf(key, present?.value, addition)
+      const sum = applyAddition(key, present?.value, addition)
       if (sum === undefined && isLast) continue
       if (sum === undefined) return undefined
       const endsMs = present?.endsMs ?? 0

@@ -5,7 +5,7 @@
 import { followHints } from '../../drivers/cluster/connection/change-notifications.ts'
 import type { Link } from '../../drivers/cluster/connection/client-connection.ts'
 import { errorOf, type WireError } from '../../drivers/cluster/connection/error-codec.ts'
-import type { ExchangeAnswer, InflowSource } from '../../drivers/shared/inflow/inflow.ts'
+import type { ExchangeResponse, InflowSource } from '../../drivers/shared/inflow/inflow.ts'
 import { type ClosableQueueStore, openInflows } from '../../drivers/shared/inflow/inflows.ts'
 import {
   requireId,
@@ -15,7 +15,7 @@ import {
   requireRedrive,
   requireSettings,
 } from '../../drivers/shared/queue-arguments.ts'
-import { turnBatch } from '../../drivers/shared/turn-batch.ts'
+import { createBatcher } from '../../drivers/shared/turn-batch.ts'
 import type {
   DeadLetter,
   Published,
@@ -41,7 +41,7 @@ export function remoteQueues(
   function senderOf(queue: string): (message: QueueMessage) => Promise<Published | WireError> {
     const known = senders.get(queue)
     if (known !== undefined) return known
-    const sender = turnBatch<QueueMessage, Published | WireError>({
+    const sender = createBatcher<QueueMessage, Published | WireError>({
       defer: runtime.timers.defer,
       sizeMax: batchMax,
       inFlightMax: 1, // keeps the order of the calls
@@ -129,7 +129,7 @@ function remoteConsumer(
 
   return {
     abandon,
-    async exchange({ settlements, take }): Promise<ExchangeAnswer> {
+    async exchange({ settlements, take }): Promise<ExchangeResponse> {
       stopListening ??= followHints({ timers }, link, 'queues.wakes', [queue], woken.notify)
       woken.clear()
       const askedMs = clock.monotonicMs()
@@ -159,7 +159,7 @@ function remoteConsumer(
         }),
       }
     },
-    rest: (timeoutMs, signal) => woken.wait({ timeoutMs, signal, background: true }),
+    waitForWork: (timeoutMs, signal) => woken.wait({ timeoutMs, signal, background: true }),
     async leave() {
       stopListening?.()
       if (!isRegistered && !compares) return

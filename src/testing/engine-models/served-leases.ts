@@ -6,7 +6,7 @@ import type {
   SentRequest,
   ServedLeases,
 } from '../../drivers/cluster/connection/remote-leases.ts'
-import type { EngineAnswer } from '../../drivers/shared/lease-answers.ts'
+import type { LeaseReply } from '../../drivers/shared/lease-answers.ts'
 import { LimitExceededError } from '../../errors.ts'
 import {
   type Lease,
@@ -33,7 +33,7 @@ export function servedLeases(leases: LeaseStore, clock: Clock): ServedLeases {
     return { ...request, line: { fair: place === 'fair', wake } }
   }
 
-  function told(answer: LeaseAnswer, sentMs: number): EngineAnswer {
+  function told(answer: LeaseAnswer, sentMs: number): LeaseReply {
     if (!answer.lease) return { token: 0n, ms: answer.askAgainInMs }
     return { token: answer.lease.token ?? 0n, ms: wholeMs(answer.lease, sentMs) }
   }

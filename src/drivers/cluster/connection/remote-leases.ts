@@ -12,7 +12,7 @@ import type {
   LeaseStore,
 } from '../../../ports/lease-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { answerOf, type EngineAnswer, renewedLease } from '../../shared/lease-answers.ts'
+import { type LeaseReply, toLeaseAnswer, toRenewedLease } from '../../shared/lease-answers.ts'
 import {
   requireAttempt,
   requireLeaseName,
@@ -38,13 +38,13 @@ type ListPage = Awaited<ReturnType<LeaseInspection['list']>>
 
 /** What the server does. Errors as in `LeaseStore`. */
 export interface ServedLeases {
-  acquire(request: SentRequest): Promise<EngineAnswer>
+  acquire(request: SentRequest): Promise<LeaseReply>
   /** @returns how long it lives now; 0: it is gone. */
   renew(lease: LeaseName, ttlMs: number): Promise<number>
   release(
     lease: LeaseName,
     next: SentRequest | null,
-  ): Promise<{ readonly held: boolean; readonly next?: EngineAnswer }>
+  ): Promise<{ readonly held: boolean; readonly next?: LeaseReply }>
   withdraw(name: string, attemptId: string): Promise<void>
   read(name: string): Promise<readonly LeaseInfo[]>
   list(prefix: string, page: { readonly after?: string }): Promise<ListPage>
@@ -86,15 +86,15 @@ export function remoteLeases(
   })
 
   async function sent(request: LeaseRequest): Promise<SentRequest> {
-    const place = places[await wakes.placeFor(request)]
+    const place = places[await wakes.registerWaiter(request)]
     const { line, ...rest } = request
     return { ...rest, place, channel: wakes.channel }
   }
 
-  function answered(request: LeaseRequest, sentMs: number, answer: EngineAnswer): LeaseAnswer {
+  function answered(request: LeaseRequest, sentMs: number, answer: LeaseReply): LeaseAnswer {
     const isOver = answer.token !== 0n
     if (isOver) wakes.forget(request.attemptId)
-    return answerOf(request, sentMs, answer)
+    return toLeaseAnswer(request, sentMs, answer)
   }
 
   const named = ({ name, attemptId, token = 0n }: Lease): LeaseName => ({ name, attemptId, token })
@@ -104,7 +104,7 @@ export function remoteLeases(
     async acquire(request) {
       requireRequest(request, capabilities)
       const sentMs = clock.monotonicMs()
-      const answer = await link.call<EngineAnswer>('leases.acquire', await sent(request))
+      const answer = await link.call<LeaseReply>('leases.acquire', await sent(request))
       return answered(request, sentMs, answer)
     },
     async renew(lease, ttlMs) {
@@ -112,7 +112,7 @@ export function remoteLeases(
       requireTtl(ttlMs, capabilities)
       const sentMs = clock.monotonicMs()
       const ms = await link.call<number>('leases.renew', named(lease), ttlMs)
-      return renewedLease(lease, sentMs, ms)
+      return toRenewedLease(lease, sentMs, ms)
     },
     async release(lease, next) {
       requireLeaseName(lease.name)

@@ -4,8 +4,8 @@
  */
 import type { RateAsk } from '../../../ports/rate-store.ts'
 import type { RecordStore, RecordWrite, StoredRecord } from '../../../ports/record-store.ts'
-import { type RateState, roomOf } from '../../shared/rates/rate-left.ts'
-import type { RateEngine, TakenRates } from '../../shared/rates/rate-store.ts'
+import { availableShares, type RateState } from '../../shared/rates/rate-left.ts'
+import type { RateEngine, RateTakeResult } from '../../shared/rates/rate-store.ts'
 import {
   convertRate,
   isFromBucket,
@@ -14,22 +14,22 @@ import {
 } from '../../shared/rates/stored-rate.ts'
 import { rateSpace } from '../state-machine/rate-limits.ts'
 
-type Take = (questions: readonly (readonly RateAsk[])[]) => Promise<readonly TakenRates[]>
+type Take = (questions: readonly (readonly RateAsk[])[]) => Promise<readonly RateTakeResult[]>
 
 export function takeWithConversion(take: Take, records: RecordStore): RateEngine['take'] {
-  async function takeConverted(limits: readonly Limit[]): Promise<TakenRates> {
+  async function takeConverted(limits: readonly Limit[]): Promise<RateTakeResult> {
     const asks = limits.map(({ ask }) => ask)
     const [look] = await take([asks.map((ask) => ({ ...ask, cost: 0 }))])
     const nowMs = look?.states[0]?.nowMs ?? 0
     const stateOf = ({ ask, converted }: Limit): RateState => stateAt(nowMs, ask, converted)
     const allowed = limits.every(
-      (one) => one.ask.cost * one.ask.everyMs <= roomOf(one.ask, stateOf(one)),
+      (one) => one.ask.cost * one.ask.everyMs <= availableShares(one.ask, stateOf(one)),
     )
     // Only a call that consumes may write, because processes with the other rule may still rely on the value.
     if (!allowed || asks.every(({ cost }) => cost === 0))
       return { allowed, states: limits.map(stateOf) }
     await Promise.all(limits.map(({ write }) => write && records.put(write)))
-    return (await take([asks]))[0] as TakenRates
+    return (await take([asks]))[0] as RateTakeResult
   }
 
   return async (questions) => {

@@ -3,12 +3,12 @@
  */
 import type { Registry, RegistryCapabilities, RegistryEntry } from '../../../ports/registry.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { type RegistryCalls, registryOfCalls } from '../../shared/registry-calls.ts'
+import { createRegistry, type RegistryEngine } from '../../shared/registry-calls.ts'
 import { followHints } from './change-notifications.ts'
 import type { Link } from './client-connection.ts'
 import type { LinkService } from './server-connection.ts'
 
-export function registryService(registry: RegistryCalls): LinkService {
+export function registryService(registry: RegistryEngine): LinkService {
   return {
     calls: {
       'registry.open': registry.open,
@@ -31,7 +31,7 @@ export function remoteRegistry(
   capabilities: RegistryCapabilities,
   lookEveryMs: number,
 ): Registry {
-  const calls: RegistryCalls = {
+  const calls: RegistryEngine = {
     open: (ttlMs, owner) => link.call<bigint>('registry.open', ttlMs, owner),
     keepAlive: (session, ttlMs) => link.call<boolean>('registry.keepAlive', session, ttlMs),
     register: (session, key, value) => link.call('registry.register', session, key, value),
@@ -42,5 +42,5 @@ export function remoteRegistry(
     list: (prefix) => link.call<readonly RegistryEntry[]>('registry.list', prefix),
     subscribe: (changed) => followHints(runtime, link, 'registry.watch', [], changed),
   }
-  return registryOfCalls(runtime, calls, capabilities, lookEveryMs)
+  return createRegistry(runtime, calls, capabilities, lookEveryMs)
 }

@@ -12,7 +12,7 @@ import {
   requireText,
 } from '../../../ports/arguments.ts'
 import type { LeaseInfo } from '../../../ports/lease-store.ts'
-import type { EngineAnswer } from '../../shared/lease-answers.ts'
+import type { LeaseReply } from '../../shared/lease-answers.ts'
 import type { LeaseName, SentRequest } from '../connection/remote-leases.ts'
 import { timeIndex } from './expiry-index.ts'
 import { clusterLimits, lineMax, turnMs } from './limits.ts'
@@ -58,14 +58,14 @@ export interface LeaseTableOptions {
 }
 
 export interface LeaseTable {
-  acquire(request: SentRequest, nowMs: number): EngineAnswer
+  acquire(request: SentRequest, nowMs: number): LeaseReply
   /** @returns how long it lives now; 0: it is gone. */
   renew(lease: LeaseName, ttlMs: number, nowMs: number): number
   release(
     lease: LeaseName,
     next: SentRequest | null,
     nowMs: number,
-  ): { readonly held: boolean; readonly next?: EngineAnswer }
+  ): { readonly held: boolean; readonly next?: LeaseReply }
   withdraw(name: string, attemptId: string, nowMs: number): void
   evict(name: string, nowMs: number): boolean
   read(name: string, nowMs: number): readonly LeaseInfo[]
@@ -119,7 +119,7 @@ export function leaseTable({ nextToken, wake, turnMissed }: LeaseTableOptions): 
   }
 
   /** @returns the row as it is then, and what is answered. */
-  function asked(row: LeaseRow, request: SentRequest, nowMs: number): [LeaseRow, EngineAnswer] {
+  function asked(row: LeaseRow, request: SentRequest, nowMs: number): [LeaseRow, LeaseReply] {
     const { attemptId, ttlMs, holder = '' } = request
     const mine = row.holders.find((one) => one.attemptId === attemptId)
     if (mine) return [row, { token: mine.token, ms: mine.endsMs - nowMs }]
@@ -138,7 +138,7 @@ export function leaseTable({ nextToken, wake, turnMissed }: LeaseTableOptions): 
     ]
   }
 
-  function acquire(request: SentRequest, row: LeaseRow, nowMs: number): EngineAnswer {
+  function acquire(request: SentRequest, row: LeaseRow, nowMs: number): LeaseReply {
     const [next, answer] = asked(row, request, nowMs)
     if (rows.size >= clusterLimits.namesMax && rows.get(row.name) === undefined) {
       throw new LimitExceededError(`${clusterLimits.namesMax} names are held or waited for`)
@@ -224,7 +224,7 @@ export function leaseTable({ nextToken, wake, turnMissed }: LeaseTableOptions): 
   }
 }
 
-function refused(row: LeaseRow, request: SentRequest, nowMs: number): [LeaseRow, EngineAnswer] {
+function refused(row: LeaseRow, request: SentRequest, nowMs: number): [LeaseRow, LeaseReply] {
   const { attemptId, channel, place } = request
   if (place === 'none') {
     return [row, { token: 0n, ms: Math.min(askAgainMaxMs, nextEndMs(row) - nowMs) }]

@@ -4,8 +4,8 @@
  */
 import { LimitExceededError } from '../../../errors.ts'
 import type { RateAsk } from '../../../ports/rate-store.ts'
-import { roomOf } from '../../shared/rates/rate-left.ts'
-import { requireAsks, type TakenRates } from '../../shared/rates/rate-store.ts'
+import { availableShares } from '../../shared/rates/rate-left.ts'
+import { type RateTakeResult, requireRateRules } from '../../shared/rates/rate-store.ts'
 import { type StoredRate, stateAt } from '../../shared/rates/stored-rate.ts'
 import { clusterLimits } from './limits.ts'
 import { type RecordTable, yearsMs } from './record-table.ts'
@@ -19,8 +19,8 @@ export function takeRates(
   records: RecordTable,
   questions: readonly (readonly RateAsk[])[],
   nowMs: number,
-): TakenRates[] {
-  for (const asks of questions) requireAsks(asks)
+): RateTakeResult[] {
+  for (const asks of questions) requireRateRules(asks)
   const added = questions
     .flat()
     .filter(({ key }) => records.get(rateSpace, key) === undefined).length
@@ -34,7 +34,9 @@ export function takeRates(
       const row = records.get(rateSpace, ask.key)
       return { ask, row, state: stateAt(nowMs, ask, row && (JSON.parse(row.value) as StoredRate)) }
     })
-    const allowed = limits.every(({ ask, state }) => ask.cost * ask.everyMs <= roomOf(ask, state))
+    const allowed = limits.every(
+      ({ ask, state }) => ask.cost * ask.everyMs <= availableShares(ask, state),
+    )
     const states = limits.map(({ ask: { key, algorithm, count, everyMs, cost }, row, state }) => {
       if (!allowed || cost === 0) return state
       const isBucket = algorithm === 'bucket'

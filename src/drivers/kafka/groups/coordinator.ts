@@ -5,7 +5,7 @@
 import { ClosedError } from '../../../errors.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { answerWithin } from '../../shared/answer-within.ts'
+import { awaitResponse } from '../../shared/answer-within.ts'
 import { processHold } from '../../shared/connection/process-hold.ts'
 import { answerWithinMs } from '../client.ts'
 import { subscribedTopics } from './assignor.ts'
@@ -57,7 +57,7 @@ export function groupCoordinator(
       const own = current
       try {
         const leftMs = Math.max(1, Math.ceil(endMs - clock.monotonicMs()))
-        return await answerWithin(timers, leftMs, request(own), () => {})
+        return await awaitResponse(timers, leftMs, request(own), () => {})
       } catch (error) {
         if (current === own) current = undefined
         own.close()

@@ -15,7 +15,7 @@ function sides(node: HoldfastNode) {
   const old = recordGroups({ records, identity: async () => identity, ends: async () => [] })
   const attendance = { member: 'old', ttlMs, begin: 'oldest', keeps: [], ends: [] } as const
   return {
-    attend: () => old.attend('orders', 'billing', attendance),
+    attend: () => old.heartbeat('orders', 'billing', attendance),
     commit: (offset: number) =>
       old.commit('orders', 'billing', [{ number: 0, epoch: 1, position: positionOf(0, offset) }]),
     leave: () => old.leave('orders', 'billing', 'old'),

@@ -11,7 +11,11 @@ import {
   groupRecords,
 } from '../../shared/logs/group-records.ts'
 import { offsetOf } from '../../shared/logs/offset-log.ts'
-import { type LogIdentity, partitionNumbers, positionIn } from '../../shared/logs/record-groups.ts'
+import {
+  type LogIdentity,
+  partitionNumbers,
+  resumePosition,
+} from '../../shared/logs/record-groups.ts'
 import type { GroupOffsets } from './group-client.ts'
 
 export interface RecordedProgress {
@@ -44,7 +48,7 @@ const isCopied = (state: GroupState, number: number): boolean =>
 function offsetsIn(state: GroupState, identity: LogIdentity, numbers: readonly number[]) {
   const offsets = new Map<number, number>()
   for (const number of numbers) {
-    const position = isCopied(state, number) ? undefined : positionIn(state, identity, number)
+    const position = isCopied(state, number) ? undefined : resumePosition(state, identity, number)
     if (position !== undefined) offsets.set(number, offsetOf(position))
   }
   return offsets

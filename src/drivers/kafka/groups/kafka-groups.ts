@@ -6,7 +6,7 @@ import type { DriverContext } from '../../../ports/driver.ts'
 import { requireGroup, requireJoin, requireLog } from '../../shared/logs/log-arguments.ts'
 import type { ClosableLogStore } from '../../shared/logs/log-engine.ts'
 import type { ClosableMembership } from '../../shared/logs/log-membership.ts'
-import { lagOf, type OffsetLog } from '../../shared/logs/offset-log.ts'
+import { measureLag, type OffsetLog } from '../../shared/logs/offset-log.ts'
 import { partitionNumbers } from '../../shared/logs/record-groups.ts'
 import type { KafkaNames } from '../names.ts'
 import type { KafkaSource } from '../source.ts'
@@ -80,7 +80,7 @@ export function withKafkaGroups(
       const old = await recorded.progress(identity)
       const committed = await coordinator.committed(numbers)
       const offsets = numbers.map((one) => old.offsets.get(one) ?? committed.get(one) ?? 0)
-      const lag = await lagOf(broker, log, offsets, runtime.clock)
+      const lag = await measureLag(broker, log, offsets, runtime.clock)
       return { ...lag, members: old.members + (await coordinator.members()) }
     },
     async close() {

@@ -9,7 +9,7 @@ import { outage } from '../../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
 import { untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { turnBatch } from '../../shared/turn-batch.ts'
+import { createBatcher } from '../../shared/turn-batch.ts'
 import { assignedPartition, type Progress } from './assigned-partition.ts'
 import type { Assignment, GroupOffsets } from './group-client.ts'
 import type { MemberPlan, StartOffsets } from './start-offsets.ts'
@@ -74,7 +74,7 @@ export function ownership(options: OwnershipOptions, assignment: Assignment): Ow
     if (!isStored) lose()
     return isStored
   }
-  const commit = turnBatch<Progress, boolean>({
+  const commit = createBatcher<Progress, boolean>({
     ...{ defer: timers.defer, sizeMax: 1_000, inFlightMax: 1 },
     async ask(all) {
       const offsets = new Map(all.map(({ number, handled }) => [number, handled]))

@@ -13,7 +13,7 @@ import { backoffMs } from '../../../runtime/backoff.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { answerWithin } from '../../shared/answer-within.ts'
+import { awaitResponse } from '../../shared/answer-within.ts'
 import {
   answerWithinMs,
   type Batches,
@@ -105,7 +105,7 @@ export function topicDelivery(options: DeliveryOptions): Delivery {
   let gaveUpMs = Number.NEGATIVE_INFINITY
 
   const answered = <Answer>(answer: Promise<Answer>): Promise<Answer> =>
-    answerWithin(timers, answerWithinMs, answer, () => {})
+    awaitResponse(timers, answerWithinMs, answer, () => {})
 
   function retire(): void {
     producer?.close()

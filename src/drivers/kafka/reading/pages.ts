@@ -5,7 +5,7 @@
 import {
   type OffsetBounds,
   type OffsetPage,
-  type OffsetQuestion,
+  type OffsetRequest,
   requireWithinLog,
 } from '../../shared/logs/offset-log.ts'
 import {
@@ -54,7 +54,7 @@ export const fetchFrom = (
     broker.fetch(topic, new Map(own.map((one) => [one, from.get(one) ?? 0])), limits),
   )
 
-interface Reading extends OffsetQuestion {
+interface Reading extends OffsetRequest {
   offset: number
   entries: OffsetPage['entries']
   missed: boolean
@@ -136,7 +136,7 @@ export async function readPages(
   cluster: KafkaCluster,
   ahead: ReadAhead,
   topic: string,
-  questions: readonly OffsetQuestion[],
+  questions: readonly OffsetRequest[],
 ): Promise<readonly OffsetPage[]> {
   const readings = questions.map((one): Reading => {
     const kept = ahead.take(topic, one.partition, one.offset, one.limit)

@@ -2,8 +2,13 @@
  * `JobAdmin` on MariaDB and MySQL.
  */
 import { type JobAdmin, lingerMs } from '../../../ports/jobs/job-admin.ts'
-import { bucketOf, bucketsJson, rangeSql, rangeValues } from '../../shared/jobs/history-rows.ts'
-import { textOrAbsent } from '../../shared/jobs/job-rows.ts'
+import {
+  bucketsJson,
+  rangeSql,
+  rangeValues,
+  toHistoryBucket,
+} from '../../shared/jobs/history-rows.ts'
+import { optionalText } from '../../shared/jobs/job-rows.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { MariadbStatements } from '../client.ts'
 import type { Rows } from '../server/mysql2.ts'
@@ -46,7 +51,7 @@ export function jobAdmin(context: AdminContext): JobAdmin {
         id: String(row.id),
         lease: String(row.lease),
         attempt: Number(row.attempt),
-        progress: textOrAbsent(row.progress),
+        progress: optionalText(row.progress),
       }))
     },
     async trim(name, status, keep) {
@@ -64,7 +69,7 @@ export function jobAdmin(context: AdminContext): JobAdmin {
     async history(range) {
       if (!(await context.hasTables())) return []
       const sql = rangeSql(range, () => '?')
-      return (await statements.query<Row>(sql, rangeValues(namespace, range))).map(bucketOf)
+      return (await statements.query<Row>(sql, rangeValues(namespace, range))).map(toHistoryBucket)
     },
   }
 }

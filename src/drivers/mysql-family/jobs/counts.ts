@@ -5,7 +5,7 @@
  * computed from one snapshot, so readers need no lock. Release 0.3 logs no removal, so all jobs are counted again from time to time.
  */
 import { endStatuses, hasEnded, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
-import { unendedStatuses, watermarkLagMs } from '../../shared/jobs/counts.ts'
+import { unfinishedStatuses, watermarkLagMs } from '../../shared/jobs/counts.ts'
 import type { MariadbStatements } from '../client.ts'
 import { errnoOf } from '../server/errors.ts'
 import type { Rows } from '../server/mysql2.ts'
@@ -42,7 +42,7 @@ const statusesTemplate = `select status, sum(jobs) as jobs, sum(older) as older 
     select status, count(*) as jobs, sum(changed < ${to}) as older from ${listed}
       and status in (${sqlList(endStatuses)}) and changed >= ${from} group by status
     union all
-    select status, count(*), 0 from ${listed} and status in (${sqlList(unendedStatuses)}) group by status
+    select status, count(*), 0 from ${listed} and status in (${sqlList(unfinishedStatuses)}) group by status
     union all
     select status, -${removedBefore(from)}, ${removedBefore(to)} - ${removedBefore(from)}
       from holdfast_job_removal force index (holdfast_job_removal_expires)
@@ -84,7 +84,7 @@ export async function countStatuses(statements: MariadbStatements, scope: string
       if (!readOnly.includes(errnoOf(error))) throw error
     })
   }
-  return [...unendedStatuses, ...endStatuses]
+  return [...unfinishedStatuses, ...endStatuses]
     .map((status) => ({ status, count: sumOf(status, 'jobs') }))
     .filter(({ count }) => count > 0)
 }

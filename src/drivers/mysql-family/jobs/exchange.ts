@@ -11,8 +11,8 @@ import type {
 import type { BatchExchangeResult, Locked } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { Clock } from '../../../runtime/clock.ts'
-import { storedJobOf, textOrAbsent } from '../../shared/jobs/job-rows.ts'
-import { keepsLaterEntries, repeatKeyOf, stateListFor } from '../../shared/jobs/write-rules.ts'
+import { optionalText, toStoredJob } from '../../shared/jobs/job-rows.ts'
+import { allowedStateList, keepsLaterEntries, repeatKeyOf } from '../../shared/jobs/write-rules.ts'
 import type { MariadbStatements } from '../client.ts'
 import type { Rows } from '../server/mysql2.ts'
 import { callProcedure, isLockTimeout } from './call.ts'
@@ -87,7 +87,7 @@ async function callExchange(
   const jobs = new Map<number, StoredJob>()
   const surveys = requests.map((): Rows[number][] => [])
   for (const row of rows) {
-    if (row.part === 'job') jobs.set(Number(row.seq), storedJobOf(row))
+    if (row.part === 'job') jobs.set(Number(row.seq), toStoredJob(row))
     else if (row.part !== 'call') surveys[Number(row.request)]?.push(row)
   }
   const results: BatchExchangeResult[] = []
@@ -141,7 +141,7 @@ function writeFields(digestsOf: TagDigests, scope: string, job: number, write: J
   const end = move?.to === 'end' ? move : undefined
   return {
     ...{ scope, id, job, lease, receipt, repeat_key: repeatKeyOf(write), seen, progress, attempt },
-    ...{ statuses: write.from?.join(), states: stateListFor(write), pin: write.status },
+    ...{ statuses: write.from?.join(), states: allowedStateList(write), pin: write.status },
     ...{ clears: Number(write.clears === true), appended: entries.length },
     entries: entries.length > 0 ? JSON.stringify(entries) : undefined,
     move: move?.to === 'renew' && move.isProbe ? 'probe' : (move?.to ?? 'none'),
@@ -222,12 +222,12 @@ function surveyResultOf(rows: Rows, nowMs: number): SurveyResult | undefined {
     gate: Number(name.gate),
     nowMs,
     running: [...running.values()].reduce((sum, count) => sum + count, 0),
-    rate: textOrAbsent(name.rate),
+    rate: optionalText(name.rate),
     groups: parts('group').map((row) => ({
       group: String(row.grp),
       waiting: Number(row.waiting),
       running: running.get(row.grp) ?? 0,
-      rate: textOrAbsent(row.rate),
+      rate: optionalText(row.rate),
     })),
   }
 }

@@ -8,9 +8,9 @@ import type { JobBatchStore, JobHint, JobKind, JobStore } from '../../../ports/j
 import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
 import { topicSubscribers } from '../../../runtime/notifier.ts'
-import { countsOf, entryOf, storedJobOf } from '../../shared/jobs/job-rows.ts'
+import { toJobCounts, toJournalEntry, toStoredJob } from '../../shared/jobs/job-rows.ts'
 import { withSingleName } from '../../shared/jobs/single-name.ts'
-import { possibleHints } from '../../shared/jobs/write-rules.ts'
+import { possibleNotifications } from '../../shared/jobs/write-rules.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { MariadbConnection } from '../client.ts'
 import { isReset } from '../procedure.ts'
@@ -73,7 +73,7 @@ export function mariadbJobs(
     includesExpired = false,
   ): Promise<readonly StoredJob[]> {
     const values = [scope(name), JSON.stringify([...new Set(ids)]), Number(includesExpired)]
-    return (await callProcedure(connection, 'holdfast_job_read', values)).map(storedJobOf)
+    return (await callProcedure(connection, 'holdfast_job_read', values)).map(toStoredJob)
   }
 
   /** Brings them up to date if they exist. */
@@ -111,7 +111,7 @@ export function mariadbJobs(
         return call()
       })
       for (const [index, { name, exchange }] of requests.entries())
-        for (const which of possibleHints(exchange.writes, results[index]?.written))
+        for (const which of possibleNotifications(exchange.writes, results[index]?.written))
           hint(name, which)
       return results
     },
@@ -144,7 +144,7 @@ export function mariadbJobs(
     get,
     async journal(name, id, after, limit) {
       const values = [scope(name), id, after, String(limit)]
-      return (await connection.query<Row>(journalStatement, values)).map(entryOf)
+      return (await connection.query<Row>(journalStatement, values)).map(toJournalEntry)
     },
     async output(name, id, after, limit) {
       const values = [scope(name), id, after, String(limit)]
@@ -166,7 +166,7 @@ export function mariadbJobs(
         countStatuses(connection, key),
         connection.query<Row>(loadStatement, [key, key, key]),
       ])
-      return countsOf(statuses, load)
+      return toJobCounts(statuses, load)
     },
     admin: jobAdmin({ statements: connection, namespace, createTables: tables, hasTables }),
     watch: (name, which, wake) => hints.add(`${which}:${name}`, wake),

@@ -7,7 +7,7 @@
  */
 import type { JobListing, JobPage, JobPosition } from '../../../ports/jobs/job-store.ts'
 import type { JobTags, StoredJob } from '../../../ports/jobs/stored-job.ts'
-import { listingOf, pageStart } from '../../shared/jobs/job-rows.ts'
+import { pageStart, toJobListing } from '../../shared/jobs/job-rows.ts'
 import type { MariadbStatements, MariadbValue } from '../client.ts'
 import type { Rows } from '../server/mysql2.ts'
 import { storedJobColumns } from './procedures/leases.ts'
@@ -73,7 +73,7 @@ const positionOf = (row: Rows[number]): JobPosition => ({
 export async function listJobs(source: ListSource, page: JobPage): Promise<JobListing> {
   if (page.tags !== undefined) return listByTags(source, page, page.tags)
   const clauses = [...rangeOf(source.scope, page), filterOf(page), orderOf(page, page.limit)]
-  return listingOf(
+  return toJobListing(
     await query(source, [`select ${storedJobColumns} from ${byStatus}`], ...clauses),
     page,
   )

@@ -5,7 +5,7 @@
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { OutcomeUnknownError } from '../../../errors.ts'
 import type { LogEntry, Position, StoredEntry } from '../../../ports/log-store.ts'
-import type { LogEntries, PageAnswer } from '../../shared/logs/log-engine.ts'
+import type { LogEntries, PageResponse } from '../../shared/logs/log-engine.ts'
 import type { MariadbConnection } from '../client.ts'
 import { packetsOf } from '../packets.ts'
 import type { Counted, KnownLogs, Mark } from './known-logs.ts'
@@ -120,7 +120,7 @@ export function mariadbLogEntries({
 }
 
 /** @param rows absent: nothing was appended after this position. */
-function pageOf(after: Position, rows: readonly EntryRow[] | undefined): PageAnswer {
+function pageOf(after: Position, rows: readonly EntryRow[] | undefined): PageResponse {
   const entries = rows?.map(entryOf) ?? []
   const missed = rows !== undefined && Number(rows[0]?.seq) !== Number(after) + 1
   return { entries, next: entries.at(-1)?.position ?? after, missed }

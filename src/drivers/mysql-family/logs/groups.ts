@@ -2,7 +2,7 @@
  * Consumer groups of logs in MariaDB: each method calls one procedure of `group-tables.ts`.
  */
 import type { Position } from '../../../ports/log-store.ts'
-import type { Holding, LogGroups } from '../../shared/logs/log-engine.ts'
+import type { LogGroups, PartitionClaim } from '../../shared/logs/log-engine.ts'
 import { type LogAccess, positionOf } from './entries.ts'
 import type { Counted, KnownLog, Mark } from './known-logs.ts'
 
@@ -20,13 +20,13 @@ type Attendance = [
 ]
 type Stats = [[Record<'waiting' | 'oldest_ms' | 'members', Counted>]]
 
-const jsonOf = (holdings: readonly (Holding & { readonly position?: Position })[]): string =>
+const jsonOf = (holdings: readonly (PartitionClaim & { readonly position?: Position })[]): string =>
   JSON.stringify(
     holdings.map(({ number, epoch, position = 0 }) => [number, epoch, Number(position)]),
   )
 
 /** A partition that was taken before a reset is lost, although the server may have its epoch: its position is void. */
-const current = <Held extends Holding>(
+const current = <Held extends PartitionClaim>(
   { epochs }: KnownLog,
   group: string,
   holdings: readonly Held[],
@@ -36,7 +36,7 @@ const current = <Held extends Holding>(
 export function mariadbLogGroups({ connection, logs, notify }: LogAccess): LogGroups {
   const { urgent } = connection
   return {
-    attend: (log, group, { member, ttlMs, begin, keeps, ends }) =>
+    heartbeat: (log, group, { member, ttlMs, begin, keeps, ends }) =>
       logs.use(log, async (known) => {
         const values = [
           ...[group, member, ttlMs, Number(begin === 'newest')],

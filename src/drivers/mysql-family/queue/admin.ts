@@ -3,7 +3,7 @@
  *
  * A queue is paused while `holdfast_queue_key` has a row for the empty key, which no message can have.
  */
-import { foundMax, namesMax, type Segment } from '../../shared/queue-admin/admin.ts'
+import { matchesMax, namesMax, type Segment } from '../../shared/queue-admin/admin.ts'
 import {
   type Definition,
   innerProcedure,
@@ -117,4 +117,4 @@ export const listStatements: Readonly<Record<Segment, string>> = {
 }
 
 export const findStatement: string = `${select('0', 'holdfast_queue_id')} and m.id = ?
-  order by m.row_id limit ${foundMax}`
+  order by m.row_id limit ${matchesMax}`

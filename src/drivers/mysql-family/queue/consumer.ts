@@ -67,7 +67,7 @@ export function mariadbConsumer(options: MariadbConsumerOptions): SqlConsumerEng
         hasMore: (Number(more) === 1 && (take === 0 || rows.length > 0)) || others !== null,
       }
     },
-    async rest(maxMs, signal) {
+    async waitForWork(maxMs, signal) {
       const { clock, random } = runtime
       const { id } = await find()
       // At a multiple, so that the heartbeats of all idle consumers are due after the same poll.

@@ -3,7 +3,7 @@
  */
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { type AlignedWait, alignedWaits } from '../../shared/sql-queue/aligned-waits.ts'
-import { turnBatch } from '../../shared/turn-batch.ts'
+import { createBatcher } from '../../shared/turn-batch.ts'
 import type { MariadbConnection } from '../client.ts'
 import {
   emptyConsumersStatement,
@@ -26,7 +26,7 @@ export function idleConsumers(connection: MariadbConnection, runtime: Runtime): 
   const batching = { defer: runtime.timers.defer, inFlightMax: Number.POSITIVE_INFINITY }
   return {
     wait: alignedWaits(runtime),
-    poll: turnBatch<number, boolean>({
+    poll: createBatcher<number, boolean>({
       ...batching,
       sizeMax: 1_000,
       async ask(queueIds) {
@@ -41,7 +41,7 @@ export function idleConsumers(connection: MariadbConnection, runtime: Runtime): 
         return queueIds.map((id) => found.has(id))
       },
     }),
-    heartbeat: turnBatch<string, boolean>({
+    heartbeat: createBatcher<string, boolean>({
       ...batching,
       sizeMax: rowsPerStatement,
       async ask(consumers) {

@@ -16,11 +16,11 @@ import {
   UnavailableError,
 } from '../../../errors.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { answerWithin } from '../../shared/answer-within.ts'
+import { awaitResponse } from '../../shared/answer-within.ts'
 import {
   cancelUntilEnded,
-  confirmWithinMs,
-  statementsInFlight,
+  confirmTimeoutMs,
+  trackStatements,
 } from '../../shared/connection/cancellation.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { errnoOf, mariadbError, type Product } from './errors.ts'
@@ -88,7 +88,7 @@ export function checkedConnections(
   const outage = () => outages(`opening a spare connection to ${product}`)
   const source = withSpareConnections(pool, { clock, timers, outage })
   const killQuery = queryKiller(timers, source.takeExtra)
-  const inFlight = statementsInFlight(timers)
+  const inFlight = trackStatements(timers)
   const probes = new WeakMap<object, Probe>()
   let failures = 0
   let hasConnected = false
@@ -102,7 +102,7 @@ export function checkedConnections(
     const began = { atMs: clock.monotonicMs(), failures }
     const limitMs = probes.has(key) ? Math.min(probeWithinMs, withinMs) : withinMs
     const asked = rowsOf(connection, probeStatement)
-    const [row = {}] = await answerWithin(timers, limitMs, asked, () => {})
+    const [row = {}] = await awaitResponse(timers, limitMs, asked, () => {})
     const isReadOnly = [row.read_only, row.innodb_read_only].some(isOn)
     const id = Number(row.thread)
     const thread = id === (key.threadId ?? id) ? { id, server: String(row.server) } : undefined
@@ -156,7 +156,7 @@ export function checkedConnections(
     let isAbandoned = false
     const connecting = checkOut(options, () => isAbandoned)
     try {
-      return await answerWithin(
+      return await awaitResponse(
         timers,
         options.withinMs,
         Promise.race([connecting, expiry]),
@@ -177,7 +177,7 @@ export function checkedConnections(
     { withinMs }: StatementOptions,
   ): Promise<Value> {
     const timeout = `no answer within ${withinMs} ms`
-    const confirmed = await answerWithin(timers, confirmWithinMs, isRolledBack, () => {}).catch(
+    const confirmed = await awaitResponse(timers, confirmTimeoutMs, isRolledBack, () => {}).catch(
       () => {
         throw new Error(timeout)
       },
@@ -223,7 +223,7 @@ export function checkedConnections(
       ? inSession(connection, session, work, discard)
       : attempt(work, connection)
     try {
-      return await answerWithin(
+      return await awaitResponse(
         timers,
         options.withinMs,
         Promise.race([working, expiry]),

@@ -3,7 +3,7 @@
  * threads.
  */
 import type { Timers } from '../../../runtime/clock.ts'
-import { answerWithin } from '../../shared/answer-within.ts'
+import { awaitResponse } from '../../shared/answer-within.ts'
 import { errnoOf } from './errors.ts'
 import { type Mysql2PoolConnection, rowsOf } from './mysql2.ts'
 import type { Checkout } from './spare-connections.ts'
@@ -38,7 +38,7 @@ export function queryKiller(timers: Timers, connect: () => Promise<Checkout>): K
     own.users += 1
     try {
       const killing = own.checkout.then(({ connection }) => kill(connection, thread))
-      return await answerWithin(timers, killWithinMs, killing, () => {})
+      return await awaitResponse(timers, killWithinMs, killing, () => {})
     } catch (error) {
       own.isHealthy = false
       return connectionLimits.includes(errnoOf(error))

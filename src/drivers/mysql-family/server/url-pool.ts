@@ -2,10 +2,10 @@
  * The pool behind `mariadb(url)` and `mysql(url)`. It stands in for a pool of mysql2, and loads that package at its first use. Idle
  * connections do not keep the process alive.
  */
-import { exportsOf, missingPackage } from '../../shared/connection/client-package.ts'
+import { missingPackageError, unwrapExports } from '../../shared/connection/client-package.ts'
 import { type OwnedPool, ownedPool } from '../../shared/connection/owned-pool.ts'
 import { unref } from '../../shared/connection/process-hold.ts'
-import { connectionUrl } from '../../shared/connection/url.ts'
+import { parseConnectionUrl } from '../../shared/connection/url.ts'
 import type { CoreConnection, Mysql2Pool } from './mysql2.ts'
 
 interface EndingPool extends Mysql2Pool {
@@ -22,7 +22,7 @@ export interface UrlPool extends Mysql2Pool {
 
 /** @throws {InvalidArgumentError} */
 export function urlPool(url: string, driver: string): UrlPool {
-  const { href } = connectionUrl(url, {
+  const { href } = parseConnectionUrl(url, {
     driver,
     schemes: ['mysql', 'mariadb'],
     example: 'mysql://host:3306/database',
@@ -45,8 +45,8 @@ export function urlPool(url: string, driver: string): UrlPool {
 
 async function loadMysql2(driver: string): Promise<Mysql2> {
   try {
-    return exportsOf<Mysql2>(await import('mysql2/promise' as string), 'createPool')
+    return unwrapExports<Mysql2>(await import('mysql2/promise' as string), 'createPool')
   } catch (cause) {
-    throw missingPackage(driver, 'mysql2', cause)
+    throw missingPackageError(driver, 'mysql2', cause)
   }
 }

@@ -2,7 +2,7 @@
  * Pages of jobs, entries and output. A page is measured first, so that the server sends no value beyond its limit in bytes.
  */
 import {
-  type JobPlace,
+  type JobSortKey,
   type JobTransferTables,
   type PartType,
   pageBytesMax,
@@ -112,7 +112,7 @@ export function jobReads({
   function jobsAfter(
     name: string,
     columns: string,
-    [status, changed, id]: JobPlace,
+    [status, changed, id]: JobSortKey,
     limit: number,
   ) {
     const isFirst = status === ''
@@ -127,7 +127,7 @@ export function jobReads({
   return {
     readName: async (name) => (await query(nameStatement, scope(name), scope(name)))[0],
     async readJobs(name, after) {
-      const placeOf = (row: Row): JobPlace => [
+      const placeOf = (row: Row): JobSortKey => [
         String(row.status),
         Number(row.changed),
         String(row.id),

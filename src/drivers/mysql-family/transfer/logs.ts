@@ -7,7 +7,7 @@ import { type LogWriter, logCollection } from '../../shared/transfer/logs.ts'
 import {
   type LogQueries,
   numberedPositions,
-  ownerRow,
+  readOwnerRow,
   sqlLogReader,
 } from '../../shared/transfer/message-tables.ts'
 import { packetsOf } from '../packets.ts'
@@ -57,7 +57,7 @@ export function mariadbLogTransfer(context: MariadbTransferContext): Collection<
         lengthMax,
       ]),
     async add(log, { partition, entries, last, checkpoints }) {
-      const { id } = await ownerRow(tables, 'log', log)
+      const { id } = await readOwnerRow(tables, 'log', log)
       for (const packet of packetsOf(entries)) {
         const rows = packet.map(({ position, appendedAtMs: ms, key: lane, headers, ...entry }) => {
           return {

@@ -8,7 +8,7 @@ import { scopeOf } from '../../shared/names.ts'
 import { type ActivitySearch, sqlActivity } from '../../shared/transfer/sql-activity.ts'
 import { clearSql, type Deletions } from '../../shared/transfer/sql-clear.ts'
 import { sqlLeftovers } from '../../shared/transfer/sql-leftovers.ts'
-import { foreignTest, namespacesIn } from '../../shared/transfer/sql-owners.ts'
+import { listNamespaces, loadForeignTest } from '../../shared/transfer/sql-owners.ts'
 import { sqlMark } from '../../shared/transfer/sql-records.ts'
 import { highestOf, prefixRange, type SqlStore, sqlStore } from '../../shared/transfer/sql-store.ts'
 import { type Mysql2Pool, mariadbConnection } from '../client.ts'
@@ -106,14 +106,14 @@ export async function mariadbTransfer(
   const connection = mariadbConnection(pool, { runtime, product, answerWithinMs: 120_000 })
   const close = (): Promise<void> => connection.close().finally(release)
   const database = { ...mariadbDatabase(connection.connections), migrate }
-  const ask: SqlStore['ask'] = connection.query
+  const query: SqlStore['query'] = connection.query
   const store = sqlStore(database, namespace, {
-    ask,
-    change: async (text, values) => Number(Reflect.get(await ask(text, values), 'affectedRows')),
+    query,
+    change: async (text, values) => Number(Reflect.get(await query(text, values), 'affectedRows')),
   })
   const nowMs = async (): Promise<number> =>
-    Number((await ask(`select ${nowUs} div 1000 as now`))[0]?.now)
-  const [row] = await ask(SERVER).catch(async (error: unknown) => {
+    Number((await query(`select ${nowUs} div 1000 as now`))[0]?.now)
+  const [row] = await query(SERVER).catch(async (error: unknown) => {
     await close()
     throw error
   })
@@ -128,12 +128,12 @@ export async function mariadbTransfer(
     ...{ identity: `mysql ${row?.server}`, nowMs, close },
     valueBytesMax:
       packetBytes < packetBytesDefault ? { jobs: max, queues: max, logs: max, records: max } : {},
-    namespaces: () => namespacesIn(store),
-    foreignTest: () => foreignTest(store),
+    namespaces: () => listNamespaces(store),
+    foreignTest: () => loadForeignTest(store),
     activity: async () => sqlActivity(store, searches, await nowMs()),
     async highestNumber() {
       const highest = (table: string, number: string, name: string) =>
-        store.askIfExists(
+        store.queryIfExists(
           table,
           `select cast(max(${number}) as char) as number from ${table} where ${name} >= ? and ${name} < ?`,
           prefixRange(scopeOf(namespace, '')),

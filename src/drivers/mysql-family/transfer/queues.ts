@@ -5,11 +5,11 @@
 import type { Collection } from '../../../ports/transfer/collection.ts'
 import type { QueueItem } from '../../../ports/transfer/queue-items.ts'
 import {
-  keyRows,
-  messageRow,
-  ownerRow,
   type QueueQueries,
+  readOwnerRow,
   sqlQueueReader,
+  toKeyRows,
+  toMessageRow,
 } from '../../shared/transfer/message-tables.ts'
 import { type QueueWriter, queueCollection } from '../../shared/transfer/queues.ts'
 import { packetsOf } from '../packets.ts'
@@ -74,7 +74,7 @@ export function mariadbQueueTransfer(context: MariadbTransferContext): Collectio
   const { connection, namespace } = context
   const tables = messageTables(context)
   const { query, write } = tables
-  const idOf = async (queue: string) => (await ownerRow(tables, 'queue', queue)).id
+  const idOf = async (queue: string) => (await readOwnerRow(tables, 'queue', queue)).id
   const last = async (text: string) => String((await query(text, []))[0]?.last)
   const writer: QueueWriter = {
     async create(queue, { lengthMax, retainMs, isPaused, positionMax }) {
@@ -93,9 +93,9 @@ export function mariadbQueueTransfer(context: MariadbTransferContext): Collectio
       if ((await query(`select 1 from ${above} limit 1`, [id, state])).length > 0)
         await write(`delete holdfast_queue_message from ${above}`, id, state)
       for (const packet of packetsOf(messages)) {
-        const keys = keyRows(packet)
+        const keys = toKeyRows(packet)
         if (keys.length > 0) await write(keysStatement, id, JSON.stringify(keys))
-        await write(messagesStatement, id, JSON.stringify(packet.map(messageRow)))
+        await write(messagesStatement, id, JSON.stringify(packet.map(toMessageRow)))
       }
       return last(lastStatement)
     },

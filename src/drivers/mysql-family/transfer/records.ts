@@ -54,9 +54,9 @@ const pageMax = 1_000
 
 /** The table has only digests, so these are the ids of all namespaces. */
 export const mariadbAdditions =
-  ({ askIfExists }: SqlStore): Transfer['additions'] =>
+  ({ queryIfExists }: SqlStore): Transfer['additions'] =>
   async (after = '') => {
-    const rows = await askIfExists(
+    const rows = await queryIfExists(
       'holdfast_record_addition',
       `select lower(hex(id)) as digest, answer, forget div 1000 as expires from holdfast_record_addition
         where id > unhex(?) order by id limit ${pageMax}`,

@@ -12,7 +12,7 @@ import {
 import { shownValue } from '../../../ports/arguments.ts'
 import { nullBody } from '../../../ports/data/byte-text.ts'
 import type { LogEntry } from '../../../ports/log-store.ts'
-import { escapedName } from '../../shared/names.ts'
+import { escapeName } from '../../shared/names.ts'
 import { type Durable, ensureDurable, findDurable } from '../durables.ts'
 import { encodePlain } from '../envelope.ts'
 import { fitsHeader, isServerHeader, subjectHeader } from '../headers.ts'
@@ -112,7 +112,7 @@ export function destination(
     }
     const named = group === undefined ? given.consumer : groups.get(group)
     const words = ['holdfast', namespace, name, ...(group === undefined ? [] : [group])]
-    return { stream, name: named ?? words.map(escapedName).join('__'), isOurs: named === undefined }
+    return { stream, name: named ?? words.map(escapeName).join('__'), isOurs: named === undefined }
   }
 
   /** @returns how the consumer reads other messages than `subject` selects. */

@@ -6,10 +6,10 @@ import type { StreamInfo } from '@nats-io/jetstream'
 import type { Timer, Timers } from '../../../runtime/clock.ts'
 import { logDefaults } from '../../shared/logs/log-arguments.ts'
 import {
-  allAppended,
+  awaitAppends,
   type OffsetLog,
   type OffsetPage,
-  type OffsetQuestion,
+  type OffsetRequest,
   requireWithinLog,
 } from '../../shared/logs/offset-log.ts'
 import { decodeWithSubject } from '../envelope.ts'
@@ -38,7 +38,7 @@ export function existingLog(
     (stream.subject === '>' ||
       (subjects.length > 0 && subjects.every((one) => covers(stream.subject, one))))
 
-  async function readPage(log: string, question: OffsetQuestion): Promise<OffsetPage> {
+  async function readPage(log: string, question: OffsetRequest): Promise<OffsetPage> {
     const { offset, limit } = question
     const info = await theirs.info()
     const bounds = boundsIn(info)
@@ -86,7 +86,7 @@ export function existingLog(
       return { partitions: 1, id: `stream ${stream.name}` }
     },
     async append(_, entries) {
-      const acks = await allAppended(entries.map(({ entry }) => theirs.send(entry)))
+      const acks = await awaitAppends(entries.map(({ entry }) => theirs.send(entry)))
       return acks.map(({ seq }) => seq - 1)
     },
     read: (log, questions) => Promise.all(questions.map((question) => readPage(log, question))),

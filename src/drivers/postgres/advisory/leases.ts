@@ -13,7 +13,7 @@ import {
   leaseDriftMargin,
 } from '../../../ports/lease-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { swept } from '../../shared/connection/outages.ts'
+import { reportSweep } from '../../shared/connection/outages.ts'
 import {
   requireAttempt,
   requireLeaseName,
@@ -117,7 +117,7 @@ export async function advisoryLeases(
     polls.forget(attemptId)
     grants += 1
     if (grants % sweepEach === 1) {
-      void swept(
+      void reportSweep(
         connection.outages('the sweep of advisory locks'),
         connection.query(sweepLocksStatement),
       )

@@ -6,7 +6,7 @@
 import { ConfigurationError, UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { inSchema } from '../../../runtime/text/sql-schema-names.ts'
-import { answerWithin } from '../../shared/answer-within.ts'
+import { awaitResponse } from '../../shared/answer-within.ts'
 import { cancelUntilEnded } from '../../shared/connection/cancellation.ts'
 import { processHold } from '../../shared/connection/process-hold.ts'
 import type { Session, SessionSource } from '../connection/sessions.ts'
@@ -55,7 +55,7 @@ export async function advisorySession(
     const opening = sessions.connect({ lost: onLoss })
     const late = (): void => void opening.then((one) => one.close()).catch(() => {})
     return hold
-      .during(answerWithin(timers, answerWithinMs, opening, late))
+      .during(awaitResponse(timers, answerWithinMs, opening, late))
       .catch((cause: unknown) => Promise.reject(connectError(cause)))
   }
   const session = await connect(lost)
@@ -76,7 +76,7 @@ export async function advisorySession(
         async (attempt) => attempt === 0 && on.cancel(timers).then(() => true),
       ).then(lose)
     }
-    const [row] = await hold.during(answerWithin(timers, answerWithinMs, sent, giveUp))
+    const [row] = await hold.during(awaitResponse(timers, answerWithinMs, sent, giveUp))
     return row as Row & { readonly pid: number }
   }
 

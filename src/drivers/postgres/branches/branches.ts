@@ -6,7 +6,7 @@ import { CapabilityMissingError, ConfigurationError } from '../../../errors.ts'
 import type { BranchId, BranchStore } from '../../../ports/database-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { inSchema } from '../../../runtime/text/sql-schema-names.ts'
-import type { Ask } from '../../shared/branches/branch-notes.ts'
+import type { RunSql } from '../../shared/branches/branch-notes.ts'
 import { sqlBranches } from '../../shared/branches/sql-branches.ts'
 import type { PostgresClient } from '../client.ts'
 import { type PgTransaction, postgresSession } from '../database.ts'
@@ -60,7 +60,7 @@ export function postgresBranches(
   })
 }
 
-async function check(ask: Ask): Promise<void> {
+async function check(ask: RunSql): Promise<void> {
   const [setting] = await ask(`SELECT current_setting('max_prepared_transactions') AS slots`)
   if (Number(setting?.slots) === 0) {
     throw new ConfigurationError(

@@ -7,7 +7,7 @@ import type { CacheAnswer, CacheCapabilities, CacheStore } from '../../../ports/
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { type CacheEngine, cacheStore, valueMaxBytes } from '../../shared/cache/cache-store.ts'
-import { keptSubscription } from '../../shared/kept-subscription.ts'
+import { subscribeWithRetry } from '../../shared/kept-subscription.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { PostgresArgument, PostgresConnection } from '../client.ts'
 
@@ -77,7 +77,7 @@ export function postgresCache(
 
   const engine: CacheEngine = {
     capabilities,
-    async look(keys) {
+    async readMany(keys) {
       const columns = [keys.map(({ space }) => scope(space)), keys.map(({ key }) => key)]
       return (await query<ValueRow>(lookStatement, ...columns)).map(answerOf)
     },
@@ -104,7 +104,7 @@ export function postgresCache(
       return { position, keys: isWhole ? later.flat() : 'all' }
     },
     listen: (space, wake) =>
-      keptSubscription(timers, wake, (missed) =>
+      subscribeWithRetry(timers, wake, (missed) =>
         connection.listen(channel, {
           message: (text) => text === scope(space) && missed(),
           missed,

@@ -4,7 +4,7 @@
  */
 import type { Socket } from 'node:net'
 import type { Timers } from '../../../runtime/clock.ts'
-import { answerWithin } from '../../shared/answer-within.ts'
+import { awaitResponse } from '../../shared/answer-within.ts'
 import { unref } from '../../shared/connection/process-hold.ts'
 import type { PgPoolClient } from '../server/client-types.ts'
 
@@ -71,7 +71,7 @@ export async function sendCancelRequest(
     request.connect(port, host)
   }
   unref(request.stream)
-  await answerWithin(timers, deliverWithinMs, delivered, () => {}).finally(() =>
+  await awaitResponse(timers, deliverWithinMs, delivered, () => {}).finally(() =>
     request.stream.destroy(),
   )
 }
@@ -121,7 +121,9 @@ export async function sendPlainCancelRequest(
     )
     socket.resume().write(new Uint8Array(request.buffer))
     unref(socket)
-    await answerWithin(timers, deliverWithinMs, delivered, () => {}).finally(() => socket.destroy())
+    await awaitResponse(timers, deliverWithinMs, delivered, () => {}).finally(() =>
+      socket.destroy(),
+    )
   }
   // postgres.js does not say which of several hosts it chose.
   await Promise.any(address.host.map(sendTo))

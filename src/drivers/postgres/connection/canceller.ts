@@ -6,8 +6,8 @@ import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { postgresMigrationLock } from '../../../runtime/migrations/sql-statements.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
-import { answerWithin } from '../../shared/answer-within.ts'
-import { cancelUntilEnded, confirmWithinMs } from '../../shared/connection/cancellation.ts'
+import { awaitResponse } from '../../shared/answer-within.ts'
+import { cancelUntilEnded, confirmTimeoutMs } from '../../shared/connection/cancellation.ts'
 import { postgresError } from '../server/errors.ts'
 import type { Session, SessionSource } from './sessions.ts'
 import type { SessionTraits } from './statements.ts'
@@ -65,7 +65,7 @@ export function statementCanceller(options: CancellerOptions): StatementCancelle
     if (inspecting) return inspecting
     const opening = (directSessions ?? sessions).connect({ lost() {} })
     const reading = opening.then(({ send }) => send({ text: activeBackends }))
-    inspecting = answerWithin(timers, inspectWithinMs, reading as Promise<Backend[]>, () => {})
+    inspecting = awaitResponse(timers, inspectWithinMs, reading as Promise<Backend[]>, () => {})
       .catch(() => undefined)
       .finally(() => {
         inspecting = undefined
@@ -100,7 +100,7 @@ export function statementCanceller(options: CancellerOptions): StatementCancelle
       const answered = answer.finally(() => {
         hasAnswered = true
       })
-      await settledWithin(timers, confirmWithinMs, answered)
+      await settledWithin(timers, confirmTimeoutMs, answered)
       if (!hasAnswered) throw postgresError(new Error(timeout))
       const result = await answered.catch((cause: unknown) => {
         if (describeError(cause).code !== queryCanceled) throw postgresError(cause)

@@ -9,7 +9,7 @@ import { describeError } from '../../../errors/describe-error.ts'
 import { type HoldfastError, UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
-import { statementsInFlight } from '../../shared/connection/cancellation.ts'
+import { trackStatements } from '../../shared/connection/cancellation.ts'
 import {
   overflowAfterMs,
   overflowSlots,
@@ -119,7 +119,7 @@ export function dispatcher(options: DispatcherOptions): Dispatcher {
   const { timers, answerWithinMs, outage } = options
   const { pool, own, usual, urgent, overflowFor } = lanesOf(options)
   const canceller = statementCanceller(options)
-  const inFlight = statementsInFlight(timers)
+  const inFlight = trackStatements(timers)
   /** By priority. In the first, each statement has lanes of its own. */
   const [overdue, ...queues] = [new Set<Waiting>(), new Set<Waiting>(), new Set<Waiting>()] as const
 

@@ -4,7 +4,7 @@
  */
 import { UnavailableError } from '../../../errors.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { answerWithin } from '../../shared/answer-within.ts'
+import { awaitResponse } from '../../shared/answer-within.ts'
 import { checkLiveness } from '../../shared/connection/liveness.ts'
 import type { SessionEvents, SessionSource } from './sessions.ts'
 
@@ -50,7 +50,7 @@ export async function openListening(
     close()
     events.lost(error)
   }
-  const session = await answerWithin(timers, answerWithinMs, connecting, close)
+  const session = await awaitResponse(timers, answerWithinMs, connecting, close)
   // One at a time: pg has deprecated its own queue.
   let last: Promise<unknown> = Promise.resolve()
   const send = (text: string): Promise<readonly unknown[]> => {
@@ -58,7 +58,7 @@ export async function openListening(
     last = answer.catch(() => {}) // its caller gets it
     return answer
   }
-  const run = (text: string) => answerWithin(timers, answerWithinMs, send(text), () => {})
+  const run = (text: string) => awaitResponse(timers, answerWithinMs, send(text), () => {})
   const [first] = (await run(ping).catch((error: unknown) => {
     close()
     throw error

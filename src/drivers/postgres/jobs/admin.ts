@@ -3,8 +3,13 @@
  */
 import { type JobAdmin, lingerMs } from '../../../ports/jobs/job-admin.ts'
 import { tendedMax } from '../../../ports/jobs/job-exchange.ts'
-import { bucketOf, bucketsJson, rangeSql, rangeValues } from '../../shared/jobs/history-rows.ts'
-import { textOrAbsent } from '../../shared/jobs/job-rows.ts'
+import {
+  bucketsJson,
+  rangeSql,
+  rangeValues,
+  toHistoryBucket,
+} from '../../shared/jobs/history-rows.ts'
+import { optionalText } from '../../shared/jobs/job-rows.ts'
 import type { PostgresArgument } from '../client.ts'
 import { vacuumed } from '../queue/tables.ts'
 import type { ScopeOf } from './encoding.ts'
@@ -92,7 +97,7 @@ export function postgresJobAdmin(namespace: string, scopeOf: ScopeOf, query: Que
         id: String(id),
         lease: String(lease),
         attempt: Number(attempt),
-        progress: textOrAbsent(progress),
+        progress: optionalText(progress),
       }))
     },
     async trim(name, status, keep) {
@@ -108,7 +113,7 @@ export function postgresJobAdmin(namespace: string, scopeOf: ScopeOf, query: Que
     },
     async history(range) {
       const sql = rangeSql(range, (index) => `$${index}`)
-      return (await query(sql, rangeValues(namespace, range))).map(bucketOf)
+      return (await query(sql, rangeValues(namespace, range))).map(toHistoryBucket)
     },
   }
 }

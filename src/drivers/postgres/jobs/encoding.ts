@@ -16,8 +16,8 @@ import type {
   NamedJob,
 } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
-import { storedJobOf, tagsOf } from '../../shared/jobs/job-rows.ts'
-import { keepsLaterEntries, repeatKeyOf, stateListFor } from '../../shared/jobs/write-rules.ts'
+import { parseTags, toStoredJob } from '../../shared/jobs/job-rows.ts'
+import { allowedStateList, keepsLaterEntries, repeatKeyOf } from '../../shared/jobs/write-rules.ts'
 import type { PostgresArgument } from '../client.ts'
 import type { BeginScan } from '../positions/scan-positions.ts'
 
@@ -107,7 +107,7 @@ function encodeWrite(scope: string, write: JobWrite, route: WriteRoute): object 
     pin: write.status,
     statuses: write.from?.join(),
     // On the other routes the lease implies the state.
-    states: route === 'single' || route === 'extended' ? stateListFor(write) : undefined,
+    states: route === 'single' || route === 'extended' ? allowedStateList(write) : undefined,
     key: repeatKeyOf(write),
     entries: entries?.length ? entries.map(({ value, key }) => [value, key]) : undefined,
     move: move?.to,
@@ -270,7 +270,7 @@ export function buildExchangeCall(
       for (const [index, [nextMs, unreported, hasMoreDue]] of due?.entries() ?? []) {
         const { result } = maintained[index] as BatchItem
         if (nextMs !== null && nextMs < neverMs) result.nextInMs = Math.max(0, nextMs - nowMs)
-        if (unreported !== null) result.unreported = unreported.map(storedJobOf)
+        if (unreported !== null) result.unreported = unreported.map(toStoredJob)
         result.hasMoreDue = hasMoreDue
       }
       for (const row of leased ?? []) {
@@ -323,7 +323,7 @@ function parseLeasedJob(row: LeasedRow, lease: string): StoredJob {
     changedAtMs: row[12],
     dueAtMs: row[13],
     readyAtMs: row[15],
-    tags: tagsOf(row[16]),
+    tags: parseTags(row[16]),
     receipt: row[17] ?? undefined,
   }
 }

@@ -8,7 +8,7 @@ import {
   bucketKeptMs,
   bucketWidthsMs,
 } from '../../../ports/jobs/job-history.ts'
-import { addingCounts, bucketColumns, countColumns } from '../../shared/jobs/history-rows.ts'
+import { addCountsSql, bucketColumns, countColumns } from '../../shared/jobs/history-rows.ts'
 import { vacuumed } from '../queue/tables.ts'
 import { nowMs, plannerSettings } from './tables.ts'
 
@@ -32,7 +32,7 @@ declare
 begin
   insert into holdfast_job_history (namespace, ${columns})
   select p_namespace, ${columns} from json_populate_recordset(null::holdfast_job_history, p_buckets::json) order by width, start_ms, name
-  on conflict (namespace, width, start_ms, name) do update set ${addingCounts((column) => `excluded.${column}`)};${bucketWidthsMs.map(deleteOld).join('')}
+  on conflict (namespace, width, start_ms, name) do update set ${addCountsSql((column) => `excluded.${column}`)};${bucketWidthsMs.map(deleteOld).join('')}
 end $history$;
 `
 

@@ -16,12 +16,12 @@ import type {
 } from '../../../ports/jobs/job-store.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
-import { swept } from '../../shared/connection/outages.ts'
-import { entryOf, listingOf, pageStart, storedJobOf } from '../../shared/jobs/job-rows.ts'
+import { reportSweep } from '../../shared/connection/outages.ts'
+import { pageStart, toJobListing, toJournalEntry, toStoredJob } from '../../shared/jobs/job-rows.ts'
 import { withSingleName } from '../../shared/jobs/single-name.ts'
 import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
-import { possibleHints } from '../../shared/jobs/write-rules.ts'
-import { splitOnRefusal, turnBatch } from '../../shared/turn-batch.ts'
+import { possibleNotifications } from '../../shared/jobs/write-rules.ts'
+import { createBatcher, splitOnRefusal } from '../../shared/turn-batch.ts'
 import type { PostgresArgument, PostgresConnection } from '../client.ts'
 import { watchHorizon } from '../positions/horizon.ts'
 import { scanPositions } from '../positions/scan-positions.ts'
@@ -109,7 +109,7 @@ async function listJobs(query: Query, scope: string, page: JobPage): Promise<Job
       isNewestFirst,
       page.includesExpired === true,
     ]
-    return listingOf(await query(LIST, values), page)
+    return toJobListing(await query(LIST, values), page)
   }
   const range = [status, isNewestFirst, ...start]
   const filter = [group, JSON.stringify(tags), limit]
@@ -168,7 +168,7 @@ export function postgresJobs(
   const countJobs = createJobCounter(query, clock)
   const kindOf = (name: string): JobKind => kinds.get(name) ?? 'job'
   /** Declarations are batched, so that a node with many names does not open its whole pool at startup. */
-  const declare = turnBatch<string, JobKind>({
+  const declare = createBatcher<string, JobKind>({
     defer: context.runtime.timers.defer,
     sizeMax: 1_000,
     inFlightMax: 2,
@@ -228,13 +228,13 @@ export function postgresJobs(
       for (const [index, { name, exchange }] of requests.entries()) {
         const { written, isUndeclared, hasBacklog } = results[index] as PostgresExchangeResult
         if (hasBacklog) notifier.onBacklog(getScope(name))
-        const notifications = possibleHints(exchange.writes, written)
+        const notifications = possibleNotifications(exchange.writes, written)
         if (wakesWorkers(notifications) && exchange.writes.some(({ lease }) => lease === undefined))
           for (const kind of notifications) clientNotifications.push([getScope(name), kind])
         else if (notifications.size > 0) notifier.send(getScope(name), notifications)
         // A failure here must not lose the results of the exchange. The next request for group counts tries again.
         if (isUndeclared)
-          await swept(connection.outages(`declaring "${name}" again`), declare(name))
+          await reportSweep(connection.outages(`declaring "${name}" again`), declare(name))
       }
       if (clientNotifications.length > 0) await notifier.ensure(clientNotifications)
       return results
@@ -281,9 +281,9 @@ export function postgresJobs(
       return parseAddResults(jobs, rows[0]?.result)[0] as AddResult
     },
     get: async (name, ids, includesExpired = false) =>
-      (await query(GET, [getScope(name), ids, includesExpired])).map(storedJobOf),
+      (await query(GET, [getScope(name), ids, includesExpired])).map(toStoredJob),
     journal: async (name, id, after, limit) =>
-      (await query(JOURNAL, [getScope(name), id, after, limit])).map(entryOf),
+      (await query(JOURNAL, [getScope(name), id, after, limit])).map(toJournalEntry),
     output: async (name, id, after, limit) =>
       (await query(OUTPUT, [getScope(name), id, after, limit])).map(({ value }) => String(value)),
     list: (name, page) => listJobs(query, getScope(name), page),

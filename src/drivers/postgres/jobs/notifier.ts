@@ -5,7 +5,7 @@ import type { JobHint } from '../../../ports/jobs/job-store.ts'
 import { postgresMigrationLock } from '../../../runtime/migrations/sql-statements.ts'
 import { topicSubscribers } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { keptSubscription } from '../../shared/kept-subscription.ts'
+import { subscribeWithRetry } from '../../shared/kept-subscription.ts'
 import { digest, type PostgresConnection } from '../client.ts'
 import { type NotificationSender, notificationSender } from '../connection/notification-sender.ts'
 import { jobChannel } from './tables.ts'
@@ -63,7 +63,7 @@ export function createJobNotifier(
     else [, unsubscribe] = [unsubscribe?.(), undefined]
   })
   const subscribe = (): (() => void) =>
-    keptSubscription(timers, watchers.notifyAll, (missed) =>
+    subscribeWithRetry(timers, watchers.notifyAll, (missed) =>
       connection.listen(jobChannel, { message: watchers.notify, wants: watchers.has, missed }),
     )
 

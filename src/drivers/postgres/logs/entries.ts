@@ -4,9 +4,9 @@
  */
 import type { Position, StoredEntry } from '../../../ports/log-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { keptSubscription } from '../../shared/kept-subscription.ts'
+import { subscribeWithRetry } from '../../shared/kept-subscription.ts'
 import type { LogEntries } from '../../shared/logs/log-engine.ts'
-import { announcements } from '../../shared/logs/log-notifications.ts'
+import { parseNotifications } from '../../shared/logs/log-notifications.ts'
 import type { PostgresConnection } from '../client.ts'
 import { appendNotifier } from './append-notifier.ts'
 import type { PostgresLogNames } from './names.ts'
@@ -66,9 +66,9 @@ export function postgresLogEntries(
       await names.query(log, statements.sweep, [])
     },
     listen(log, listener) {
-      const { anything, message } = announcements(listener)
+      const { anything, message } = parseNotifications(listener)
       const subscribe = () =>
-        keptSubscription(runtime.timers, anything, async (missed) =>
+        subscribeWithRetry(runtime.timers, anything, async (missed) =>
           connection.listen(await names.channel(log), { message, missed }),
         )
       let end = subscribe()

@@ -2,7 +2,7 @@
  * The groups that read logs in Postgres: one row for each partition, with its holder and its checkpoint.
  */
 import type { Position } from '../../../ports/log-store.ts'
-import type { Holding, LogGroups } from '../../shared/logs/log-engine.ts'
+import type { LogGroups, PartitionClaim } from '../../shared/logs/log-engine.ts'
 import type { PostgresArgument } from '../client.ts'
 import type { PostgresLogNames } from './names.ts'
 import type { LogStatements } from './statements.ts'
@@ -18,7 +18,7 @@ export function postgresLogGroups(
     return JSON.parse(row?.answer || 'null') as Answer
   }
   return {
-    async attend(log, group, { member, ttlMs, begin, keeps, ends }) {
+    async heartbeat(log, group, { member, ttlMs, begin, keeps, ends }) {
       const own = [group, member + memberMark, ttlMs, begin === 'newest']
       const values = [...own, jsonOf(keeps), jsonOf(ends)]
       const [share, kept, taken] = await urgent<AttendedRow>(log, statements.attend, ...values)
@@ -58,5 +58,5 @@ interface StatsRow {
   readonly members: number
 }
 
-const jsonOf = (holdings: readonly Holding[]): string =>
+const jsonOf = (holdings: readonly PartitionClaim[]): string =>
   JSON.stringify(holdings.map(({ number, epoch }) => ({ p: number, e: epoch })))

@@ -3,7 +3,7 @@
  *
  * A queue is paused while `holdfast_queue_key` has a row for the empty key, which no message can have.
  */
-import { foundMax, namesMax, type Segment } from '../../shared/queue-admin/admin.ts'
+import { matchesMax, namesMax, type Segment } from '../../shared/queue-admin/admin.ts'
 
 export const isPausedSql = (queue: string): string =>
   `exists (select from holdfast_queue_key paused where paused.queue = ${queue} and paused.key = '')`
@@ -79,13 +79,13 @@ export const listStatements: Readonly<Record<Segment, string>> = {
 }
 
 const withId = (condition: string): string => `(select w.row_id from holdfast_queue_message w
-  where w.queue = ${named} and w.id = $2::text and ${condition} limit ${foundMax})`
+  where w.queue = ${named} and w.id = $2::text and ${condition} limit ${matchesMax})`
 
 export const findStatement: string = `
 select ${columns('0')} from holdfast_queue_message m where m.row_id = any(array(
   ${withId(`w.state = 'd'`)} union all ${withId(`w.state in ('r', 'l', 'b')`)} union all
   ${withId(`w.state = 'f' and w.consumer = any(array(select c.id from holdfast_queue_consumer c where c.queue = ${named}))`)}))
-order by m.row_id limit ${foundMax}`
+order by m.row_id limit ${matchesMax}`
 
 /**
  * Parameters: queue, ids or null, position. A publisher that adds a dead letter to a parked key updates the key's row, so

@@ -49,7 +49,7 @@ export function postgresConsumer(options: PostgresConsumerOptions): SqlConsumerE
         lookInMs: state.look_in_ms ?? undefined,
       }
     },
-    rest: (maxMs, signal) => wait(woken, maxMs, signal),
+    waitForWork: (maxMs, signal) => wait(woken, maxMs, signal),
     leave: (consumer) => connection.urgent.query(leaveStatement, [consumer, channel]),
     forget: sleepers.forget,
   }

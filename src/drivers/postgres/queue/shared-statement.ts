@@ -6,7 +6,7 @@ import { outcomeOf } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { lockTimeoutsMs } from '../../shared/connection/blocked-requests.ts'
 import type { SqlQueue } from '../../shared/sql-queue/engine.ts'
-import { type TurnBatchOptions, turnBatch } from '../../shared/turn-batch.ts'
+import { type BatcherOptions, createBatcher } from '../../shared/turn-batch.ts'
 import { sqlStateOf } from '../server/errors.ts'
 
 export interface QueueRequest {
@@ -14,7 +14,7 @@ export interface QueueRequest {
 }
 
 export interface SharedStatementOptions<Request, Response>
-  extends Pick<TurnBatchOptions<Request, Response>, 'keyOf' | 'weight'> {
+  extends Pick<BatcherOptions<Request, Response>, 'keyOf' | 'weight'> {
   readonly timers: Timers
   sendAlone(request: Request): Promise<Response>
   /**
@@ -81,7 +81,7 @@ export function sharedStatement<Request extends QueueRequest, Response>(
     return requests.map(async (request) => (await shared).get(request) ?? sendAlone(request))
   }
 
-  const batch = turnBatch<Request, Response>({
+  const batch = createBatcher<Request, Response>({
     ...options,
     ...{ sizeMax, inFlightMax, defer: timers.defer },
     ask: (requests) =>

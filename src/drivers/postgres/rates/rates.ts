@@ -7,7 +7,7 @@ import type { Timers } from '../../../runtime/clock.ts'
 import { isolateBlocked } from '../../shared/connection/blocked-requests.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { capacityOf } from '../../shared/rates/rate-left.ts'
-import { type RateEngine, rateStore, type TakenRates } from '../../shared/rates/rate-store.ts'
+import { type RateEngine, type RateTakeResult, rateStore } from '../../shared/rates/rate-store.ts'
 import type { PostgresConnection } from '../client.ts'
 import { isLockTimeout, withLockTimeout } from '../connection/local-settings.ts'
 
@@ -41,7 +41,7 @@ export function postgresRates(
     const asked = JSON.stringify(questions.map((asks) => asks.map(rowOf)))
     const [row] = await connection.query<{ answer: string }>(takeStatement, [asked, lockTimeoutMs])
     const [nowMs, answers] = JSON.parse(row?.answer ?? '[0,[]]') as Answer
-    return answers.map(([allowed, ...states]): TakenRates => {
+    return answers.map(([allowed, ...states]): RateTakeResult => {
       return { allowed, states: states.map(([used, previous]) => ({ nowMs, used, previous })) }
     })
   }

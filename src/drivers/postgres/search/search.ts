@@ -13,11 +13,11 @@ import type { Timers } from '../../../runtime/clock.ts'
 import { scopeOf } from '../../shared/names.ts'
 import {
   batchedApply,
-  changeOf,
-  postingsOf,
+  buildPostings,
   queryTerms,
   requireLayout,
   tombstoneHorizon,
+  toShardChange,
   wordsColumn,
 } from '../../shared/search/inverted-index.ts'
 import type { PostgresArgument, PostgresConnection } from '../client.ts'
@@ -73,7 +73,7 @@ function postgresShard(connection: PostgresConnection, id: string, timers: Timer
   const prefixed = (texts: readonly string[]) => texts.map((text) => id + text)
   function rowOf(document: IndexedDocument): object {
     const { id, version, body, words, values } = document
-    const { repeats, terms } = postingsOf(document)
+    const { repeats, terms } = buildPostings(document)
     return {
       id,
       version,
@@ -103,7 +103,7 @@ function postgresShard(connection: PostgresConnection, id: string, timers: Timer
     replication: {
       id,
       changes: async (after, limit) =>
-        (await ask<Record<string, unknown>[]>(CHANGES, after, limit)).map(changeOf),
+        (await ask<Record<string, unknown>[]>(CHANGES, after, limit)).map(toShardChange),
       checkpoints: () => ask('checkpoints'),
       async setCheckpoint(name, position) {
         await connection.query(SET_CHECKPOINT, [id, name, position])

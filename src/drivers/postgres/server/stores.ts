@@ -12,7 +12,7 @@ import type { SqlMigration, SqlSchema } from '../../../runtime/migrations/sql-sc
 import { ensureSchema, sqlTarget } from '../../../runtime/migrations/sql-target.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { publishPool } from '../../shared/pool-snapshot.ts'
-import { offerStoredValues } from '../../shared/stored-values/store-columns.ts'
+import { attachStoredValues } from '../../shared/stored-values/store-columns.ts'
 import { advisoryLeases } from '../advisory/leases.ts'
 import { postgresCache } from '../cache/cache.ts'
 import {
@@ -123,7 +123,7 @@ export async function openStores(
   const queues = postgresQueues(connection, { ...after(exchangeMigration), emptied })
   const logs = postgresLogs(connection, { runtime, namespace, emptied, pending })
   const jobs = postgresJobs(connection, database, context, state)
-  offerStoredValues({ queues, logs, jobs }, database, namespace)
+  attachStoredValues({ queues, logs, jobs }, database, namespace)
   const withdraw = publishPool(observer, 'postgres', () => {
     const { totalCount, idleCount, waitingCount, options } = Object(client)
     return {

@@ -5,9 +5,9 @@
 
 import { InvalidArgumentError } from '../../../errors.ts'
 import { guardClient } from '../../shared/connection/client-errors.ts'
-import { exportsOf, missingPackage } from '../../shared/connection/client-package.ts'
+import { missingPackageError, unwrapExports } from '../../shared/connection/client-package.ts'
 import { type OwnedPool, ownedPool } from '../../shared/connection/owned-pool.ts'
-import { type ConnectionUrl, connectionUrl } from '../../shared/connection/url.ts'
+import { type ConnectionUrl, parseConnectionUrl } from '../../shared/connection/url.ts'
 import type { PgPool } from '../client.ts'
 import { type Candidate, type PgClientClass, primaryClient } from '../connection/primary-client.ts'
 
@@ -31,7 +31,7 @@ const connectWithinMs = 10_000
 
 /** @throws {InvalidArgumentError} */
 export function urlPool(driver: string, url: string): UrlPool {
-  const parsed = connectionUrl(url, {
+  const parsed = parseConnectionUrl(url, {
     driver,
     schemes: ['postgres', 'postgresql'],
     example: 'postgres://host:5432/database',
@@ -98,8 +98,8 @@ export async function realPool(pool: PgPool): Promise<PgPool> {
 
 async function loadPg(driver: string): Promise<Pg> {
   try {
-    return exportsOf<Pg>(await import('pg' as string), 'Pool')
+    return unwrapExports<Pg>(await import('pg' as string), 'Pool')
   } catch (cause) {
-    throw missingPackage(driver, 'pg', cause)
+    throw missingPackageError(driver, 'pg', cause)
   }
 }

@@ -3,7 +3,7 @@
  */
 import type { Activity } from '../../../ports/transfer/transfer.ts'
 import { type ActivitySearch, sqlActivity } from '../../shared/transfer/sql-activity.ts'
-import { namespacesIn } from '../../shared/transfer/sql-owners.ts'
+import { listNamespaces } from '../../shared/transfer/sql-owners.ts'
 import type { SqlStore } from '../../shared/transfer/sql-store.ts'
 import { msOf } from './records.ts'
 
@@ -78,13 +78,15 @@ export async function postgresActivity(
 ): Promise<readonly Activity[]> {
   const stored = await sqlActivity(store, searches, nowMs)
   // The text of a statement does not show its namespace.
-  const namespaces = await namespacesIn(store)
+  const namespaces = await listNamespaces(store)
   if (namespaces.length !== 1 || namespaces[0] !== store.namespace) return stored
   const tables = 'holdfast_(job|queue|log|record|lease)'
   const pattern = schema === undefined ? `(^|[^.'"])${tables}` : `"${schema}"[.]${tables}`
-  const sessions = (await store.ask(SESSIONS, [pattern, moveComment])).map(({ pid, address }) => ({
-    what: `a connection from ${address} that used its tables in the last 30 s (backend ${pid})`,
-    id: `session ${pid}`,
-  }))
+  const sessions = (await store.query(SESSIONS, [pattern, moveComment])).map(
+    ({ pid, address }) => ({
+      what: `a connection from ${address} that used its tables in the last 30 s (backend ${pid})`,
+      id: `session ${pid}`,
+    }),
+  )
   return [...stored, ...sessions]
 }

@@ -6,7 +6,11 @@ import type { Position } from '../../../ports/log-store.ts'
 import type { Collection } from '../../../ports/transfer/collection.ts'
 import type { LogItem } from '../../../ports/transfer/log-items.ts'
 import { type LogWriter, logCollection, type PositionFormat } from '../../shared/transfer/logs.ts'
-import { type LogQueries, ownerRow, sqlLogReader } from '../../shared/transfer/message-tables.ts'
+import {
+  type LogQueries,
+  readOwnerRow,
+  sqlLogReader,
+} from '../../shared/transfer/message-tables.ts'
 import { postgresLogNames } from '../logs/names.ts'
 import type { PostgresTransferContext } from './context.ts'
 import { messageTables, msOf, timeOf } from './messages.ts'
@@ -83,7 +87,7 @@ export function postgresLogTransfer(context: PostgresTransferContext): Collectio
       await connection.query(offsetStatement, [`${namespace}:${log}`])
     },
     async add(log, { partition, start, entries, checkpoints }) {
-      const { id } = await ownerRow(tables, 'log', log)
+      const { id } = await readOwnerRow(tables, 'log', log)
       const run = (text: string, ...values: string[]) =>
         connection.query(text, [id, partition, ...values])
       const rows = entries.map(({ position, appendedAtMs: ms, headers, ...entry }) => {

@@ -8,7 +8,7 @@ import { unreported } from '../../shared/connection/outages.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { clearSql, type Deletions } from '../../shared/transfer/sql-clear.ts'
 import { sqlLeftovers } from '../../shared/transfer/sql-leftovers.ts'
-import { foreignTest, namespacesIn } from '../../shared/transfer/sql-owners.ts'
+import { listNamespaces, loadForeignTest } from '../../shared/transfer/sql-owners.ts'
 import { sqlAdditions, sqlMark } from '../../shared/transfer/sql-records.ts'
 import { highestOf, prefixRange, type SqlStore, sqlStore } from '../../shared/transfer/sql-store.ts'
 import { type PostgresConnection, postgresConnection } from '../client.ts'
@@ -56,10 +56,10 @@ export async function postgresTransfer(
     plain.query(`${moveComment} ${text}`, values)
   const connection = { ...plain, query, urgent: { query } }
   const database = { ...postgresDatabase(connection, timers, schema), migrate }
-  const ask: SqlStore['ask'] = async (text, values = []) =>
+  const ask: SqlStore['query'] = async (text, values = []) =>
     (await database.run({ text, values })).rows
   const store = sqlStore(database, namespace, {
-    ask,
+    query: ask,
     change: async (text, values) => (await ask(`${text} returning 1`, values)).length,
   })
   const nowMs = async (): Promise<number> =>
@@ -81,14 +81,14 @@ export async function postgresTransfer(
       records: postgresRecordItems(store, nowMs),
     },
     ...{ identity, nowMs, close, valueBytesMax: {} },
-    namespaces: () => namespacesIn(store),
-    foreignTest: () => foreignTest(store),
+    namespaces: () => listNamespaces(store),
+    foreignTest: () => loadForeignTest(store),
     activity: async () => postgresActivity(store, schema, await nowMs()),
     async highestNumber() {
       const range = prefixRange(scopeOf(namespace, ''))
       const all = numberColumns.map(([table, number, name]) => {
         const text = `select max(${number})::text as number from ${table} where ${name} >= ? and ${name} < ?`
-        return store.askIfExists(table, text, range)
+        return store.queryIfExists(table, text, range)
       })
       return highestOf((await Promise.all(all)).flat())
     },

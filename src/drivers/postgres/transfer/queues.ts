@@ -5,11 +5,11 @@
 import type { Collection } from '../../../ports/transfer/collection.ts'
 import type { QueueItem } from '../../../ports/transfer/queue-items.ts'
 import {
-  keyRows,
-  messageRow,
-  ownerRow,
   type QueueQueries,
+  readOwnerRow,
   sqlQueueReader,
+  toKeyRows,
+  toMessageRow,
 } from '../../shared/transfer/message-tables.ts'
 import { type QueueWriter, queueCollection } from '../../shared/transfer/queues.ts'
 import { pauseStatement } from '../queue/admin-statements.ts'
@@ -78,7 +78,7 @@ on conflict do nothing`
 export function postgresQueueTransfer(context: PostgresTransferContext): Collection<QueueItem> {
   const { connection, namespace } = context
   const tables = messageTables(context)
-  const idOf = async (queue: string) => (await ownerRow(tables, 'queue', queue)).id
+  const idOf = async (queue: string) => (await readOwnerRow(tables, 'queue', queue)).id
   const last = async (text: string, values: (string | number)[] = []): Promise<string> =>
     String((await connection.query<{ last: string }>(text, values))[0]?.last)
   const writer: QueueWriter = {
@@ -91,7 +91,9 @@ export function postgresQueueTransfer(context: PostgresTransferContext): Collect
     async addMessages(queue, messages, state) {
       const id = await idOf(queue)
       await connection.query(undoStatement, [id, state])
-      const rows = [messages.map(messageRow), keyRows(messages)].map((list) => JSON.stringify(list))
+      const rows = [messages.map(toMessageRow), toKeyRows(messages)].map((list) =>
+        JSON.stringify(list),
+      )
       return last(messagesStatement, [id, ...rows])
     },
     addIds: async (queue, ids) =>

@@ -36,7 +36,7 @@ export function postgresRecordItems(
       const rows = items.map(({ key, value, dueAtMs: due, expiresAtMs: expires, local }) => ({
         ...{ key, value, due, expires, version: local.version },
       }))
-      await store.ask(WRITE, [scopeOf(store.namespace, name), JSON.stringify(rows)])
+      await store.query(WRITE, [scopeOf(store.namespace, name), JSON.stringify(rows)])
       return undefined
     },
   }

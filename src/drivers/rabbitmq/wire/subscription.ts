@@ -4,7 +4,7 @@
  */
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { settledWithin, sleep } from '../../../runtime/sleep.ts'
-import { turnBatch } from '../../shared/turn-batch.ts'
+import { createBatcher } from '../../shared/turn-batch.ts'
 import { type AmqpChannel, type AmqpMessage, answered, closeChannel } from '../client.ts'
 
 /** `reject` leaves the message to the dead-letter exchange of its queue. */
@@ -128,7 +128,7 @@ export function subscription(
     if (tag !== undefined && !isOver) await answered(timers, channel.cancel(tag)).catch(fail)
   }
 
-  const heard = turnBatch<undefined, boolean>({
+  const heard = createBatcher<undefined, boolean>({
     defer: timers.defer,
     sizeMax: 1_000,
     inFlightMax: 4,

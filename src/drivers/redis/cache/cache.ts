@@ -15,7 +15,7 @@ import {
   valueMaxBytes,
 } from '../../shared/cache/cache-store.ts'
 import { changesMax } from '../../shared/cache/change-log.ts'
-import { keptSubscription } from '../../shared/kept-subscription.ts'
+import { subscribeWithRetry } from '../../shared/kept-subscription.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
 import { whenFull } from '../server/when-full.ts'
@@ -123,7 +123,7 @@ export function redisCache(
 
   const engine: CacheEngine = {
     capabilities,
-    async look(keys) {
+    async readMany(keys) {
       if (isCluster) return Promise.all(keys.map(lookInCluster))
       const askedMs = clock.monotonicMs()
       const asked = connection.command('mget', ...keys.map((key) => keyPrefix + valueKey(key)))
@@ -174,7 +174,7 @@ export function redisCache(
       return { position: String(position), keys: 'all' }
     },
     listen: (space, wake) =>
-      keptSubscription(timers, wake, (message) =>
+      subscribeWithRetry(timers, wake, (message) =>
         connection.subscribe(logOf(space), { message, missed: message }),
       ),
   }

@@ -16,7 +16,7 @@ import {
   type StoredJob,
   type StoredStatus,
 } from '../../../ports/jobs/stored-job.ts'
-import { repeatKeyOf, stateListFor } from '../../shared/jobs/write-rules.ts'
+import { allowedStateList, repeatKeyOf } from '../../shared/jobs/write-rules.ts'
 import { isPlainCompletion, isPlainJob } from './plain-jobs.ts'
 
 /**
@@ -119,7 +119,7 @@ function encodeWrite(write: JobWrite, addArgument: AddArgument): object {
     tags,
     pin: write.status,
     from: write.from?.join(),
-    states: stateListFor(write),
+    states: allowedStateList(write),
     key: repeatKeyOf(write),
     progress: progress === undefined ? undefined : addArgument(progress),
     entries: entries?.length

@@ -7,9 +7,9 @@ import type { ExchangeResult } from '../../../ports/jobs/job-exchange.ts'
 import type { AddResult, JobBatchStore, JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
 import type { StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { Clock, Timers } from '../../../runtime/clock.ts'
-import { byName, withSingleName } from '../../shared/jobs/single-name.ts'
-import { keptSubscription } from '../../shared/kept-subscription.ts'
-import { escapedName, scopeOf } from '../../shared/names.ts'
+import { groupByName, withSingleName } from '../../shared/jobs/single-name.ts'
+import { subscribeWithRetry } from '../../shared/kept-subscription.ts'
+import { escapeName, scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
 import { isCrossSlot, redisError } from '../server/errors.ts'
 import { redisJobAdmin } from './admin.ts'
@@ -72,7 +72,7 @@ export function createKeyPrefixes(namespace: string): (name: string) => string {
   return (name) => {
     // Escaping keeps a brace in a name from ending the hash tag, and keeps the keys of different names and ids distinct.
     if (!prefixes.has(name))
-      prefixes.set(name, `{holdfast:jobs:${scopeOf(namespace, escapedName(name))}}:`)
+      prefixes.set(name, `{holdfast:jobs:${scopeOf(namespace, escapeName(name))}}:`)
     return prefixes.get(name) as string
   }
 }
@@ -138,7 +138,7 @@ export function redisJobs(
     },
     admin: redisJobAdmin(connection, keyPrefix),
     watch: (name, kind, wake) =>
-      keptSubscription(timers, wake, (onChange) =>
+      subscribeWithRetry(timers, wake, (onChange) =>
         connection.subscribe(keyPrefix(name) + kind, { message: onChange, missed: onChange }),
       ),
   }
@@ -199,7 +199,7 @@ function createBatchStore(
   return {
     isSerial: true,
     async add(jobs) {
-      const { names, groups, inOrder } = byName(jobs)
+      const { names, groups, inOrder } = groupByName(jobs)
       const items = groups.map((group, index): BatchItem<AddReply, readonly AddResult[]> => {
         const name = names[index] as string
         return {

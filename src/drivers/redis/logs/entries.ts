@@ -6,15 +6,15 @@
  */
 import type { Position, StoredEntry } from '../../../ports/log-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { keptSubscription } from '../../shared/kept-subscription.ts'
+import { subscribeWithRetry } from '../../shared/kept-subscription.ts'
 import type {
   LogEntries,
-  PageAnswer,
-  PageQuestion,
+  PageRequest,
+  PageResponse,
   PlacedEntry,
 } from '../../shared/logs/log-engine.ts'
-import { announcements } from '../../shared/logs/log-notifications.ts'
-import { turnBatch } from '../../shared/turn-batch.ts'
+import { parseNotifications } from '../../shared/logs/log-notifications.ts'
+import { createBatcher } from '../../shared/turn-batch.ts'
 import type { RedisConnection } from '../client.ts'
 import { decodeMessage, encodeMessage } from '../queue/message.ts'
 import type { RedisLogKeys } from './keys.ts'
@@ -47,7 +47,7 @@ export function redisLogEntries(
     const stream = keys.stream(log, entry.partition)
     const sender =
       senders.get(stream) ??
-      turnBatch<PlacedEntry, Position>({
+      createBatcher<PlacedEntry, Position>({
         ...{ defer: timers.defer, sizeMax: partitionBatchMax, inFlightMax: 1 },
         ask: (entries) => append(log, entries),
       })
@@ -55,7 +55,7 @@ export function redisLogEntries(
     return sender(entry)
   }
 
-  async function read(log: string, questions: readonly PageQuestion[]): Promise<PageAnswer[]> {
+  async function read(log: string, questions: readonly PageRequest[]): Promise<PageResponse[]> {
     const own = questions.map(({ partition }) => keys.stream(log, partition))
     const values = questions.flatMap(({ after, limit }) => [streamId(after), limit])
     const pages = (await script(readScript, own, values)) as readonly (readonly StreamEntry[])[]
@@ -100,8 +100,8 @@ export function redisLogEntries(
       await Promise.all(sweeps)
     },
     listen(log, listener) {
-      const { anything, message } = announcements(listener)
-      return keptSubscription(timers, anything, (missed) =>
+      const { anything, message } = parseNotifications(listener)
+      return subscribeWithRetry(timers, anything, (missed) =>
         connection.subscribe(keys.channel(log), { message, missed }),
       )
     },

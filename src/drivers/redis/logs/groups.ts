@@ -2,7 +2,7 @@
  * The groups that read logs in Redis: one hash for each, with the holder and the checkpoint of every partition.
  */
 
-import type { Holding, LogEntries, LogGroups } from '../../shared/logs/log-engine.ts'
+import type { LogEntries, LogGroups, PartitionClaim } from '../../shared/logs/log-engine.ts'
 import type { RedisConnection } from '../client.ts'
 import { streamId } from './entries.ts'
 import type { RedisLogKeys } from './keys.ts'
@@ -15,7 +15,7 @@ import {
   releaseScript,
 } from './scripts.ts'
 
-const pair = ({ number, epoch }: Holding): readonly [number, number] => [number, epoch]
+const pair = ({ number, epoch }: PartitionClaim): readonly [number, number] => [number, epoch]
 
 /** Where a group began in a partition. Empty: at the oldest entry. */
 export const beginOf = (begin: string, partition: number): string =>
@@ -38,7 +38,7 @@ export function redisLogGroups(
   }
 
   return {
-    async attend(log, group, { member, ttlMs, begin: wanted, keeps, ends }) {
+    async heartbeat(log, group, { member, ttlMs, begin: wanted, keeps, ends }) {
       const { partitions } = await keys.shape(log)
       const key = keys.of(log, `group:${group}`)
       const begin = begins.get(key) ?? (await firstBegin(log, partitions, wanted))

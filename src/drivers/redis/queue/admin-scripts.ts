@@ -1,7 +1,7 @@
 /**
  * An operator's scripts for queues in Redis. Each looks at a bounded number of messages, because it blocks the server.
  */
-import { foundMax } from '../../shared/queue-admin/admin.ts'
+import { matchesMax } from '../../shared/queue-admin/admin.ts'
 import { whenFull } from '../server/when-full.ts'
 import { shared } from './scripts.ts'
 
@@ -95,9 +95,9 @@ return { rows }`
 /** ARGV: an id. @returns rows. */
 export const findScript: string = `${reading}
 local id = ARGV[1]
-for _, member in ipairs(membersOf(LETTER_INDEX, 'i' .. id, ${foundMax})) do add('dead', tokenOf(member)) end
+for _, member in ipairs(membersOf(LETTER_INDEX, 'i' .. id, ${matchesMax})) do add('dead', tokenOf(member)) end
 local waiting = call('HGET', IDS, id) or ''
-for at = 1, math.min(#waiting, (${foundMax} - #rows) * TOKEN_LENGTH), TOKEN_LENGTH do
+for at = 1, math.min(#waiting, (${matchesMax} - #rows) * TOKEN_LENGTH), TOKEN_LENGTH do
   local token = string.sub(waiting, at, at + TOKEN_LENGTH - 1)
   local _, key = parts(call('HGET', MESSAGES, token))
   local isDelayed = tonumber(call('ZSCORE', DELAYED, token) or 0) > now
@@ -105,7 +105,7 @@ for at = 1, math.min(#waiting, (${foundMax} - #rows) * TOKEN_LENGTH), TOKEN_LENG
 end
 for _, segment in ipairs({ 'in-flight', 'abandoned' }) do
   for _, token in ipairs(held(segment)) do
-    if #rows < ${foundMax} and parts(call('HGET', MESSAGES, token)) == id then add(segment, token) end
+    if #rows < ${matchesMax} and parts(call('HGET', MESSAGES, token)) == id then add(segment, token) end
   end
 end
 return rows`

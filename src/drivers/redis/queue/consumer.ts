@@ -65,7 +65,7 @@ export function redisConsumer(options: RedisConsumerOptions): InflowSource {
         lookInMs: lookInMs < 0 ? undefined : lookInMs,
       }
     },
-    async rest(maxMs, signal) {
+    async waitForWork(maxMs, signal) {
       if (signal.aborted) return
       const woken = sleeper.command('BLPOP', wakeKey, maxMs / 1_000)
       await new Promise<void>((resolve, reject) => {

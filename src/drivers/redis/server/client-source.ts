@@ -3,8 +3,8 @@
  * uses ioredis if it is installed, and node-redis otherwise.
  */
 import { guardClient, type ReportErrors } from '../../shared/connection/client-errors.ts'
-import { exportsOf, missingPackage } from '../../shared/connection/client-package.ts'
-import { connectionUrl } from '../../shared/connection/url.ts'
+import { missingPackageError, unwrapExports } from '../../shared/connection/client-package.ts'
+import { parseConnectionUrl } from '../../shared/connection/url.ts'
 import type { IoredisClient, NodeRedisClient, RedisClient } from '../client.ts'
 
 interface Ioredis {
@@ -30,7 +30,7 @@ export function clientSource<Client extends object>(
     const reportErrors = guardClient(given, 'ready')
     return { load: async () => given, keyPrefix: keyPrefixOf(given), reportErrors }
   }
-  const { href, query } = connectionUrl(given, {
+  const { href, query } = parseConnectionUrl(given, {
     driver,
     schemes: ['redis', 'rediss'],
     example: 'redis://host:6379/0, or rediss:// for TLS',
@@ -55,12 +55,12 @@ function keyPrefixOf(client: { options?: { keyPrefix?: unknown }; _keyPrefix?: u
 
 async function loadLibrary(driver: string): Promise<Ioredis | NodeRedis> {
   try {
-    return exportsOf<Ioredis>(await import('ioredis' as string), 'Redis')
+    return unwrapExports<Ioredis>(await import('ioredis' as string), 'Redis')
   } catch (cause) {
     try {
-      return exportsOf<NodeRedis>(await import('redis' as string), 'createClient')
+      return unwrapExports<NodeRedis>(await import('redis' as string), 'createClient')
     } catch {
-      throw missingPackage(driver, 'ioredis', cause)
+      throw missingPackageError(driver, 'ioredis', cause)
     }
   }
 }

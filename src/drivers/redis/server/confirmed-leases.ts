@@ -6,7 +6,7 @@
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Lease, LeaseStore } from '../../../ports/lease-store.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { turnBatch } from '../../shared/turn-batch.ts'
+import { createBatcher } from '../../shared/turn-batch.ts'
 import type { RedisConnection } from '../client.ts'
 import { isFull } from './errors.ts'
 import { whenFull } from './when-full.ts'
@@ -25,7 +25,7 @@ export function confirmedLeases(
     `the lease of "${name}" did not reach ${confirmedBy} of the replicas (confirmedBy) within ${confirmWithinMs} ms`
 
   /** Replicas get writes in order: one that has the marker has all that was answered before it. */
-  const replicasWith = turnBatch<Lease, number>({
+  const replicasWith = createBatcher<Lease, number>({
     sizeMax: 10_000,
     inFlightMax: 1,
     defer: (flush) => process.nextTick(flush),

@@ -16,40 +16,40 @@ export function withCleanup(
   store: LeaseStore,
 ): LeaseStore {
   /** Lease names by attempt id, for attempts whose end the engine has not confirmed. */
-  const unwanted = new Map<string, string>()
+  const abandoned = new Map<string, string>()
   let isScheduled = false
 
-  function later(): void {
-    if (isScheduled || unwanted.size === 0) return
+  function scheduleCleanup(): void {
+    if (isScheduled || abandoned.size === 0) return
     isScheduled = true
     timers.schedule(retryMs, () => tasks.spawn('lease-cleanup', cleanUp), { background: true })
   }
 
   async function cleanUp(): Promise<void> {
     isScheduled = false
-    for (const [attemptId, name] of [...unwanted]) {
-      const isOver = await store.withdraw(name, attemptId).then(() => true, isFinal)
-      if (!isOver) break // the remaining calls would fail too
-      unwanted.delete(attemptId)
+    for (const [attemptId, name] of [...abandoned]) {
+      const isDone = await store.withdraw(name, attemptId).then(() => true, isPermanentError)
+      if (!isDone) break // the remaining calls would fail too
+      abandoned.delete(attemptId)
     }
-    later()
+    scheduleCleanup()
   }
 
-  async function settled<Answer>(
+  async function cleanUpOnFailure<Result>(
     name: string,
     attemptId: string,
-    call: () => Promise<Answer>,
-  ): Promise<Answer> {
+    call: () => Promise<Result>,
+  ): Promise<Result> {
     try {
-      const answer = await call()
-      unwanted.delete(attemptId)
-      return answer
+      const result = await call()
+      abandoned.delete(attemptId)
+      return result
     } catch (error) {
-      if (!isFinal(error)) {
-        unwanted.set(attemptId, name)
-        const [oldest = ''] = unwanted.keys()
-        if (unwanted.size > attemptsMax) unwanted.delete(oldest)
-        later()
+      if (!isPermanentError(error)) {
+        abandoned.set(attemptId, name)
+        const [oldest = ''] = abandoned.keys()
+        if (abandoned.size > attemptsMax) abandoned.delete(oldest)
+        scheduleCleanup()
       }
       throw error
     }
@@ -58,11 +58,12 @@ export function withCleanup(
   return {
     ...store,
     release: (lease, next) =>
-      settled(lease.name, lease.attemptId, () => store.release(lease, next)),
-    withdraw: (name, attemptId) => settled(name, attemptId, () => store.withdraw(name, attemptId)),
+      cleanUpOnFailure(lease.name, lease.attemptId, () => store.release(lease, next)),
+    withdraw: (name, attemptId) =>
+      cleanUpOnFailure(name, attemptId, () => store.withdraw(name, attemptId)),
   }
 }
 
-function isFinal(error: unknown): boolean {
+function isPermanentError(error: unknown): boolean {
   return isHoldfastError(error) && (error.outcome === 'invalid' || error.code === 'closed')
 }

@@ -10,29 +10,29 @@ export type Share = number
 export const shareOf = ({ capacity = 1, shared }: LeaseRequest): Share => (shared ? 0 : capacity)
 
 /** Counts the entries at the head of the queue that hold the lock. If their capacities differ, the smallest one applies. */
-export function holdersOf(line: readonly Share[]): number {
-  const firstOther = line.findIndex((share) => share > 0)
-  if (firstOther !== 0) return firstOther < 0 ? line.length : firstOther
-  let room = Number.POSITIVE_INFINITY
-  for (const [index, share] of line.entries()) {
-    room = Math.min(room, share === 0 ? 1 : share)
-    if (index >= room) return index
+export function countHolders(queue: readonly Share[]): number {
+  const firstNonReader = queue.findIndex((share) => share > 0)
+  if (firstNonReader !== 0) return firstNonReader < 0 ? queue.length : firstNonReader
+  let capacity = Number.POSITIVE_INFINITY
+  for (const [index, share] of queue.entries()) {
+    capacity = Math.min(capacity, share === 0 ? 1 : share)
+    if (index >= capacity) return index
   }
-  return line.length
+  return queue.length
 }
 
 /**
  * When a waiter should check again: after `entry` has left or, if any earlier entry may leave first, after `departures` of
  * them have left.
  */
-export type WaitsFor = { readonly entry: number } | { readonly departures: number }
+export type WaitCondition = { readonly entry: number } | { readonly departures: number }
 
 /** @param index the position of an entry that does not hold the lock. */
-export function waitsFor(line: readonly Share[], me: number): WaitsFor {
-  const before = line.slice(0, me)
-  const share = line[me] ?? 1
-  if (share === 0) return { entry: before.findLastIndex((one) => one > 0) }
-  if (share === 1) return { entry: me - 1 }
-  const others = before.filter((one) => one !== share)
-  return { departures: others.length > 0 ? 1 : me - share + 1 }
+export function getWaitCondition(queue: readonly Share[], index: number): WaitCondition {
+  const before = queue.slice(0, index)
+  const share = queue[index] ?? 1
+  if (share === 0) return { entry: before.findLastIndex((other) => other > 0) }
+  if (share === 1) return { entry: index - 1 }
+  const others = before.filter((other) => other !== share)
+  return { departures: others.length > 0 ? 1 : index - share + 1 }
 }

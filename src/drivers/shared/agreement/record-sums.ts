@@ -12,19 +12,19 @@ const int64Max = 2n ** 63n - 1n
  * @returns the new number, or `undefined` if it would leave the range.
  * @throws {InvalidArgumentError} the record does not hold a number.
  */
-export function sumOf(
+export function applyAddition(
   key: string,
   value: string | undefined,
   { by, min, max }: Addition,
 ): bigint | undefined {
-  const sum = numberIn(key, value ?? '0') + BigInt(by)
+  const sum = parseCounter(key, value ?? '0') + BigInt(by)
   if (sum > int64Max || sum < -int64Max) return undefined
   if (min !== undefined && sum < BigInt(min)) return undefined
   if (max !== undefined && sum > BigInt(max)) return undefined
   return sum
 }
 
-function numberIn(key: string, value: string): bigint {
+function parseCounter(key: string, value: string): bigint {
   if (/^(0|-?[1-9]\d{0,18})$/.test(value)) {
     const number = BigInt(value)
     if (number <= int64Max && number >= -int64Max) return number
@@ -33,7 +33,10 @@ function numberIn(key: string, value: string): bigint {
 }
 
 /** Runs the calls for each key one at a time, so that callers in one process do not conflict. */
-export function turnsByKey(): <Value>(key: string, call: () => Promise<Value>) => Promise<Value> {
+export function serializeByKey(): <Value>(
+  key: string,
+  call: () => Promise<Value>,
+) => Promise<Value> {
   const last = new Map<string, Promise<unknown>>()
   return (key, call) => {
     const next = (last.get(key) ?? Promise.resolve()).then(call)

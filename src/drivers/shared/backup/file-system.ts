@@ -29,15 +29,15 @@ export async function inScratchFolder<Result>(
   parent: string | undefined,
   work: (folder: string) => Promise<Result>,
 ): Promise<Result> {
-  const within = resolve(parent ?? tmpdir())
+  const parentPath = resolve(parent ?? tmpdir())
   const prefix = `holdfast-scratch-${hostname().slice(-16)}-`
   const remove = (path: string) => rm(path, { recursive: true, force: true })
   try {
-    for (const name of await readdir(within)) {
+    for (const name of await readdir(parentPath)) {
       const pid = name.startsWith(prefix) && /^(\d+)-\w+$/.exec(name.slice(prefix.length))?.[1]
-      if (pid && isDead(Number(pid))) await remove(join(within, name)).catch(() => {}) // it belongs to another user
+      if (pid && isDead(Number(pid))) await remove(join(parentPath, name)).catch(() => {}) // it belongs to another user
     }
-    const folder = await mkdtemp(join(within, `${prefix}${process.pid}-`))
+    const folder = await mkdtemp(join(parentPath, `${prefix}${process.pid}-`))
     return await work(folder).finally(() => remove(folder))
   } catch (cause) {
     throw fileError(cause)

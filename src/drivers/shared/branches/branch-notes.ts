@@ -13,7 +13,7 @@ import { ensureSchema, type MigratedDatabase } from '../../../runtime/migrations
 import type { Runtime } from '../../../runtime/runtime.ts'
 
 /** Runs one statement, with `?` for each value. */
-export type Ask = (text: string, ...values: (string | number)[]) => Promise<PartAnswer['rows']>
+export type RunSql = (text: string, ...values: (string | number)[]) => Promise<PartAnswer['rows']>
 
 const standard = [
   `
@@ -45,24 +45,25 @@ export const branchSchema: SqlSchema = {
   migrations: [],
 }
 
-export const insertNote: string = 'INSERT INTO holdfast_branch (id, note, at_ms) VALUES'
-const forgottenMax = 500
+export const insertMarker: string = 'INSERT INTO holdfast_branch (id, note, at_ms) VALUES'
+const deleteBatchSize = 500
 /** The next call deletes any remaining rows. */
 const batchesMax = 100
 
-export function branchNotes(
+export function createBranchMarkers(
   database: Omit<MigratedDatabase, 'run'>,
-  ask: Ask,
+  query: RunSql,
   runtime: Runtime,
   checkServer?: () => Promise<void>,
 ): BranchNotes {
   const { dialect } = database
   const { clock } = runtime
-  const once = dialect === 'mysql' ? 'ON DUPLICATE KEY UPDATE id = id' : 'ON CONFLICT DO NOTHING'
+  const ignoreDuplicate =
+    dialect === 'mysql' ? 'ON DUPLICATE KEY UPDATE id = id' : 'ON CONFLICT DO NOTHING'
 
   async function prepareTable(): Promise<void> {
     await checkServer?.()
-    const run = async ({ text }: { readonly text: string }) => ({ rows: await ask(text) })
+    const run = async ({ text }: { readonly text: string }) => ({ rows: await query(text) })
     await ensureSchema({ runtime }, { ...database, run }, branchSchema)
   }
 
@@ -72,18 +73,26 @@ export function branchNotes(
     check,
     async note(key, value) {
       await check()
-      await ask(`${insertNote} (?, ?, ?) ${once}`, key, value, Math.round(clock.wallMs()))
-      const [first] = await ask('SELECT note FROM holdfast_branch WHERE id = ?', key)
+      await query(
+        `${insertMarker} (?, ?, ?) ${ignoreDuplicate}`,
+        key,
+        value,
+        Math.round(clock.wallMs()),
+      )
+      const [first] = await query('SELECT note FROM holdfast_branch WHERE id = ?', key)
       if (first !== undefined) return String(first.note)
       throw new OutcomeUnknownError(`the note "${key}" was deleted while it was being read`)
     },
     async forget(beforeMs) {
       await check()
-      const old = `SELECT id FROM holdfast_branch WHERE at_ms < ? AND id <> 'identity' LIMIT ${forgottenMax}`
+      const selectExpired = `SELECT id FROM holdfast_branch WHERE at_ms < ? AND id <> 'identity' LIMIT ${deleteBatchSize}`
       for (let batch = 0; batch < batchesMax; batch += 1) {
-        const ids = (await ask(old, Math.round(beforeMs))).map(({ id }) => String(id))
+        const ids = (await query(selectExpired, Math.round(beforeMs))).map(({ id }) => String(id))
         if (ids.length === 0) return
-        await ask(`DELETE FROM holdfast_branch WHERE id IN (${ids.map(() => '?').join()})`, ...ids)
+        await query(
+          `DELETE FROM holdfast_branch WHERE id IN (${ids.map(() => '?').join()})`,
+          ...ids,
+        )
       }
     },
   }

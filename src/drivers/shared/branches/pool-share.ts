@@ -8,7 +8,7 @@ import { processWide } from '../../../runtime/modules/process-wide.ts'
 
 const spareConnections = 2
 const waitersMax = 10_000
-const shares = processWide(
+const semaphores = processWide(
   'pool-share.shares',
   () => new WeakMap<object, { free: number; readonly waiters: (() => void)[] }>(),
 )
@@ -17,17 +17,20 @@ const shares = processWide(
  * Grants permits in FIFO order.
  * @returns a function that releases the permit. Call it once.
  */
-export async function poolPermit(pool: object, size: number): Promise<() => void> {
-  const share = shares.get(pool) ?? { free: Math.max(1, size - spareConnections), waiters: [] }
-  shares.set(pool, share)
-  if (share.waiters.length >= waitersMax) {
+export async function acquirePoolPermit(pool: object, size: number): Promise<() => void> {
+  const semaphore = semaphores.get(pool) ?? {
+    free: Math.max(1, size - spareConnections),
+    waiters: [],
+  }
+  semaphores.set(pool, semaphore)
+  if (semaphore.waiters.length >= waitersMax) {
     throw new LimitExceededError(`${waitersMax} branches wait for a connection already`)
   }
-  if (share.free > 0) share.free -= 1
-  else await new Promise<void>((resolve) => void share.waiters.push(resolve))
+  if (semaphore.free > 0) semaphore.free -= 1
+  else await new Promise<void>((resolve) => void semaphore.waiters.push(resolve))
   return () => {
-    const next = share.waiters.shift()
-    if (next === undefined) share.free += 1
+    const next = semaphore.waiters.shift()
+    if (next === undefined) semaphore.free += 1
     else next()
   }
 }

@@ -12,10 +12,10 @@ import type { Branch, BranchId, BranchOutcome, BranchStore } from '../../../port
 import type { DatabaseSession, SqlDialect } from '../../../ports/transaction.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { inSchema } from '../../../runtime/text/sql-schema-names.ts'
-import { answerWithin } from '../answer-within.ts'
+import { awaitResponse } from '../answer-within.ts'
 import { revocable } from '../transactions/revocable.ts'
-import { type Ask, branchNotes, insertNote } from './branch-notes.ts'
-import { poolPermit } from './pool-share.ts'
+import { createBranchMarkers, insertMarker, type RunSql } from './branch-notes.ts'
+import { acquirePoolPermit } from './pool-share.ts'
 
 export interface BranchEngine<Tx> {
   readonly dialect: SqlDialect
@@ -27,33 +27,33 @@ export interface BranchEngine<Tx> {
   readonly poolSize: number
   connect(): Promise<DatabaseSession<Tx>>
   error(cause: unknown): HoldfastError
-  check(ask: Ask): Promise<void>
+  check(ask: RunSql): Promise<void>
   /** Also labels the connection, so that `evict` can find it. */
-  begin(ask: Ask, id: BranchId): Promise<unknown>
-  prepare(ask: Ask, id: BranchId, lastStatement: string): Promise<unknown>
+  begin(ask: RunSql, id: BranchId): Promise<unknown>
+  prepare(ask: RunSql, id: BranchId, lastStatement: string): Promise<unknown>
   /** Rolls back a branch that is not prepared. */
-  rollback(ask: Ask, id: BranchId): Promise<unknown>
+  rollback(ask: RunSql, id: BranchId): Promise<unknown>
   /** Commits or rolls back a prepared branch. */
-  finish(ask: Ask, id: BranchId, outcome: BranchOutcome): Promise<unknown>
+  finish(ask: RunSql, id: BranchId, outcome: BranchOutcome): Promise<unknown>
   /** Whether this client error means "no such prepared transaction". */
   isAbsent(cause: unknown): boolean
   /** Closes the connection that has this branch open. @returns whether there was one. */
-  evict(ask: Ask, id: BranchId): Promise<boolean>
-  prepared(ask: Ask): Promise<readonly BranchId[]>
+  evict(ask: RunSql, id: BranchId): Promise<boolean>
+  prepared(ask: RunSql): Promise<readonly BranchId[]>
 }
 
-const answerWithinMs = 5_000
+const responseTimeoutMs = 5_000
 /** Postgres refuses every statement after one that failed. */
 const abortedTransaction = '25P02'
 
-function caughtByStep(cause: unknown): InvalidArgumentError {
+function caughtByStepError(cause: unknown): InvalidArgumentError {
   const message =
     'the step caught an error that rolled its transaction back; expected it to throw, or to use a savepoint'
   return new InvalidArgumentError(message, { cause })
 }
 
 export function sqlBranches<Tx>(runtime: Runtime, engine: BranchEngine<Tx>): BranchStore<Tx> {
-  const ask: Ask = async (text, ...values) => {
+  const ask: RunSql = async (text, ...values) => {
     const connection = await connect(runtime, engine)
     return connection
       .ask(inSchema(text, engine.schema), ...values)
@@ -61,27 +61,27 @@ export function sqlBranches<Tx>(runtime: Runtime, engine: BranchEngine<Tx>): Bra
   }
   const { dialect, migrate, schema } = engine
   const database = { dialect, migrate, schema, session: () => engine.connect() }
-  const notes = branchNotes(database, ask, runtime, () => engine.check(ask))
+  const markers = createBranchMarkers(database, ask, runtime, () => engine.check(ask))
   return {
-    ...notes,
+    ...markers,
     prepares: true,
     async begin(id) {
       requireId(id)
-      await notes.check()
+      await markers.check()
       const connection = await connect(
         runtime,
         engine,
-        await poolPermit(engine.pool, engine.poolSize),
+        await acquirePoolPermit(engine.pool, engine.poolSize),
       )
       await engine.begin(connection.ask, id).catch((error: unknown) => {
         connection.release(false)
         throw error
       })
-      return branchOn(runtime, engine, connection, id)
+      return createBranch(runtime, engine, connection, id)
     },
     async finish(id, outcome) {
       requireId(id)
-      await notes.check()
+      await markers.check()
       if (await engine.evict(ask, id)) {
         throw new StoreBusyError(
           `a connection still had branch ${id.key}; the server closes it now`,
@@ -91,16 +91,16 @@ export function sqlBranches<Tx>(runtime: Runtime, engine: BranchEngine<Tx>): Bra
         if (!engine.isAbsent(error.cause)) throw error
       })
       // A committed branch has left its marker. If the branch is preparing right now, this insert waits and then fails.
-      return (await notes.note(id.key, 'rolled-back')) as BranchOutcome
+      return (await markers.note(id.key, 'rolled-back')) as BranchOutcome
     },
     async prepared() {
-      await notes.check()
+      await markers.check()
       return engine.prepared(ask)
     },
   }
 }
 
-function branchOn<Tx>(
+function createBranch<Tx>(
   { clock }: Runtime,
   engine: BranchEngine<Tx>,
   { tx: connection, ask, release }: DatabaseSession<Tx>,
@@ -116,12 +116,14 @@ function branchOn<Tx>(
     tx,
     hasEnded,
     async prepare() {
-      const note = `${insertNote} ('${id.key}', 'committed', ${Math.round(clock.wallMs())})`
+      const markerSql = `${insertMarker} ('${id.key}', 'committed', ${Math.round(clock.wallMs())})`
       revoke()
       unwatch()
       requireCommittable()
-      await engine.prepare(ask, id, note).catch((error: Error) => {
-        throw Object(error.cause).code === abortedTransaction ? caughtByStep(error.cause) : error
+      await engine.prepare(ask, id, markerSql).catch((error: Error) => {
+        throw Object(error.cause).code === abortedTransaction
+          ? caughtByStepError(error.cause)
+          : error
       })
       isPrepared = true
     },
@@ -141,13 +143,14 @@ function branchOn<Tx>(
 async function connect<Tx>(
   { timers }: Runtime,
   engine: BranchEngine<Tx>,
-  released?: () => void,
+  onRelease?: () => void,
 ): Promise<DatabaseSession<Tx>> {
   const connecting = engine.connect()
-  const late = (): void => void connecting.then((one) => one.release(true)).catch(() => {})
-  const inner = await answerWithin(timers, answerWithinMs, connecting, late).catch(
+  const releaseLate = (): void =>
+    void connecting.then((session) => session.release(true)).catch(() => {})
+  const inner = await awaitResponse(timers, responseTimeoutMs, connecting, releaseLate).catch(
     (error: unknown) => {
-      released?.()
+      onRelease?.()
       throw engine.error(error)
     },
   )
@@ -156,7 +159,7 @@ async function connect<Tx>(
     if (isReleased) return
     isReleased = true
     inner.release(isClean)
-    released?.()
+    onRelease?.()
   }
   return {
     tx: inner.tx,
@@ -164,7 +167,7 @@ async function connect<Tx>(
     async ask(text, ...values) {
       if (isReleased) throw new ClosedError('the connection of this branch was closed')
       try {
-        return await answerWithin(timers, answerWithinMs, inner.ask(text, ...values), () =>
+        return await awaitResponse(timers, responseTimeoutMs, inner.ask(text, ...values), () =>
           release(false),
         )
       } catch (cause) {

@@ -14,7 +14,7 @@ import type { CacheAnswer, CacheClaim, CacheStore } from '../../../ports/data/ca
 import type { Timers } from '../../../runtime/clock.ts'
 import { type Outages, unreported } from '../connection/outages.ts'
 import { requireName, requireNoNul } from '../names.ts'
-import { splitOnRefusal, turnBatch } from '../turn-batch.ts'
+import { createBatcher, splitOnRefusal } from '../turn-batch.ts'
 import { type ChangeLog, followChangeLog } from './change-log.ts'
 
 export interface CacheKey {
@@ -24,7 +24,7 @@ export interface CacheKey {
 
 export interface CacheEngine extends Omit<CacheStore, 'read' | 'watch'>, ChangeLog {
   /** Returns the results in the order of the keys. */
-  look(keys: readonly CacheKey[]): Promise<readonly CacheAnswer[]>
+  readMany(keys: readonly CacheKey[]): Promise<readonly CacheAnswer[]>
   /** For an engine on which reading a single key is cheaper. It must reject, never throw. */
   lookAlone?(key: CacheKey): Promise<CacheAnswer>
   claim(key: CacheKey, claim: CacheClaim): Promise<CacheAnswer>
@@ -40,25 +40,25 @@ export function cacheStore(
   outages: Outages = unreported,
 ): CacheStore {
   const { capabilities } = engine
-  const look = turnBatch({
+  const batchedRead = createBatcher({
     defer: timers.defer,
     sizeMax: 32,
     inFlightMax: 64,
-    ask: splitOnRefusal(engine.look),
+    ask: splitOnRefusal(engine.readMany),
     ...(engine.lookAlone && { askAlone: engine.lookAlone }),
   })
   return {
     capabilities,
     async read(space, key, claim) {
       requireKey(space, key)
-      if (claim === undefined) return await look({ space, key })
+      if (claim === undefined) return await batchedRead({ space, key })
       requireInteger('ttlMs', claim.ttlMs, 1, 86_400_000)
       requireInteger('staleMs', claim.staleMs, 0, retainMaxMs)
       return engine.claim({ space, key }, claim)
     },
-    async fill(right, value, retainMs) {
+    async fill(lease, value, retainMs) {
       requireValue(value, retainMs)
-      return engine.fill(right, value, retainMs)
+      return engine.fill(lease, value, retainMs)
     },
     release: engine.release,
     async put(space, key, value, retainMs) {
@@ -71,13 +71,13 @@ export function cacheStore(
       for (const key of keys) requireKey(space, key)
       return engine.drop(space, keys)
     },
-    watch(space, changed) {
+    watch(space, onChange) {
       requireName('space', space, 100)
       const outage = outages(`the watch for invalidations of the cache "${space}"`)
       return followChangeLog(
         engine,
         { timers, space, outage, everyMs: capabilities.watchEveryMs },
-        changed,
+        onChange,
       )
     },
   }

@@ -8,7 +8,7 @@ import type { Timers } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { answerWithin } from '../answer-within.ts'
+import { awaitResponse } from '../answer-within.ts'
 
 export interface Changes {
   readonly position: string
@@ -24,9 +24,9 @@ export interface ChangeLog {
 
 /** The number of changes that an engine keeps for each space. */
 export const changesMax = 1_000
-const answerMs = 2_000
+const responseTimeoutMs = 2_000
 /** The pause between polls, so that a busy writer does not cost each watcher a round trip per key. */
-const restMs = 5
+const pollGapMs = 5
 
 /** @returns a function that stops listening. */
 export function followChangeLog(
@@ -37,39 +37,44 @@ export function followChangeLog(
     readonly everyMs: number
     readonly outage: Outage
   },
-  changed: (keys: Changes['keys']) => void,
+  onChange: (keys: Changes['keys']) => void,
 ): () => void {
   const { timers, space, everyMs, outage } = options
   const wakes = notifier(timers)
   const unlisten = log.listen?.(space, wakes.notify)
-  let isOver = false
+  let isStopped = false
   let position: string | undefined
 
   function stop(): void {
-    isOver = true
+    isStopped = true
     unlisten?.()
     wakes.notify()
   }
-  async function look(): Promise<Changes['keys']> {
+  async function poll(): Promise<Changes['keys']> {
     try {
-      const found = await answerWithin(timers, answerMs, log.changes(space, position), () => {})
-      position = found.position
+      const changes = await awaitResponse(
+        timers,
+        responseTimeoutMs,
+        log.changes(space, position),
+        () => {},
+      )
+      position = changes.position
       outage.recovered()
-      return found.keys
+      return changes.keys
     } catch (error) {
       if (isHoldfastError(error) && error.code === 'closed') stop()
-      if (!isOver) outage.failed(error)
+      if (!isStopped) outage.failed(error)
       return 'all'
     }
   }
   async function follow(): Promise<void> {
-    while (!isOver) {
+    while (!isStopped) {
       wakes.clear()
-      const keys = await look()
-      if (isOver) return
+      const keys = await poll()
+      if (isStopped) return
       if (keys === 'all' || keys.length > 0) {
-        changed(keys)
-        await sleep(timers, restMs, { background: true })
+        onChange(keys)
+        await sleep(timers, pollGapMs, { background: true })
       }
       await wakes.wait({ timeoutMs: everyMs, background: true })
     }

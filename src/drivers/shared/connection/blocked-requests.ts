@@ -21,13 +21,13 @@ const blockedMsMax = 5_000
 const connectionsMax = 2
 const retrySizeMax = 100
 
-interface Blocked<Request, Response> {
+interface BlockedRequest<Request, Response> {
   readonly request: Request
   readonly deadline: { readonly hasPassed: boolean }
   resolve(response: Response | Promise<Response>): void
 }
 
-function failure<Response>(error: unknown): Promise<Response> {
+function handledRejection<Response>(error: unknown): Promise<Response> {
   const failed = Promise.reject(error)
   failed.catch(() => {}) // the caller gets it when the other parts have been sent
   return failed
@@ -39,9 +39,9 @@ export function isolateBlocked<Request, Response>(
 ): SendBatch<Request, Response> {
   const { timers, send, isLockTimeout, keyOf } = options
   type Responses = readonly (Response | Promise<Response>)[]
-  const blocked = new Map<string, Blocked<Request, Response>[]>()
+  const blocked = new Map<string, BlockedRequest<Request, Response>[]>()
   /** Keys that wait for a connection. They take turns, so a row that has become free is not stuck behind the others. */
-  const turns: string[] = []
+  const retryQueue: string[] = []
   let connections = 0
 
   function newDeadline(): { readonly hasPassed: boolean } {
@@ -56,44 +56,47 @@ export function isolateBlocked<Request, Response>(
   function setAside(request: Request, deadline = newDeadline()): Promise<Response> {
     const key = keyOf(request)
     const response = new Promise<Response>((resolve) => {
-      const known = blocked.get(key)
-      known?.push({ request, deadline, resolve })
-      if (known) return
+      const waiting = blocked.get(key)
+      waiting?.push({ request, deadline, resolve })
+      if (waiting) return
       blocked.set(key, [{ request, deadline, resolve }])
-      turns.push(key)
-      if (connections < connectionsMax) void retryInTurns()
+      retryQueue.push(key)
+      if (connections < connectionsMax) void retryRoundRobin()
     })
     response.catch(() => {}) // as in `handledRejection`
     return response
   }
 
-  async function retryInTurns(): Promise<void> {
+  async function retryRoundRobin(): Promise<void> {
     connections += 1
-    for (let key = turns.shift(); key !== undefined; key = turns.shift()) {
+    for (let key = retryQueue.shift(); key !== undefined; key = retryQueue.shift()) {
       const waiting = blocked.get(key) ?? []
       await retry(waiting)
-      if (waiting.length > 0) turns.push(key)
+      if (waiting.length > 0) retryQueue.push(key)
       else blocked.delete(key)
     }
     connections -= 1
   }
 
   /** Removes the requests that it settles. */
-  async function retry(waiting: Blocked<Request, Response>[], count = retrySizeMax): Promise<void> {
+  async function retry(
+    waiting: BlockedRequest<Request, Response>[],
+    count = retrySizeMax,
+  ): Promise<void> {
     const part = waiting.slice(0, count)
     try {
       const responses = await send(
         part.map(({ request }) => request),
         lockTimeoutsMs.retry,
       )
-      for (const [at, one] of waiting.splice(0, part.length).entries())
-        one.resolve(responses[at] as Response)
+      for (const [index, entry] of waiting.splice(0, part.length).entries())
+        entry.resolve(responses[index] as Response)
     } catch (error) {
       if (isRefusedValue(error) && part.length > 1) return retry(waiting, 1)
-      const failed = isLockTimeout(error)
+      const failedCount = isLockTimeout(error)
         ? waiting.findLastIndex(({ deadline }) => deadline.hasPassed) + 1
         : part.length
-      for (const one of waiting.splice(0, failed)) one.resolve(failure(error))
+      for (const entry of waiting.splice(0, failedCount)) entry.resolve(handledRejection(error))
     }
   }
 
@@ -104,9 +107,9 @@ export function isolateBlocked<Request, Response>(
     const aside =
       blocked.size === 0
         ? []
-        : part.map((one) => (blocked.has(keyOf(one)) ? setAside(one) : undefined))
+        : part.map((request) => (blocked.has(keyOf(request)) ? setAside(request) : undefined))
     if (aside.some(Boolean)) {
-      const rest = part.filter((_, at) => aside[at] === undefined)
+      const rest = part.filter((_, index) => aside[index] === undefined)
       const responses = rest.length === 0 ? [] : [...(await sendPart(rest, deadline))]
       return aside.map((response) => response ?? (responses.shift() as Response))
     }
@@ -114,9 +117,9 @@ export function isolateBlocked<Request, Response>(
       return await send(part, deadline ? lockTimeoutsMs.part : lockTimeoutsMs.batch)
     } catch (error) {
       const isBlocked = isLockTimeout(error) && !deadline?.hasPassed
-      if (isBlocked && part.length === 1) return part.map((one) => setAside(one, deadline))
+      if (isBlocked && part.length === 1) return part.map((request) => setAside(request, deadline))
       if (part.length === 1 || !(isBlocked || isRefusedValue(error)))
-        return part.map(() => failure(error))
+        return part.map(() => handledRejection(error))
       const until = isBlocked ? (deadline ?? newDeadline()) : deadline
       const middle = Math.ceil(part.length / 2)
       return [

@@ -4,12 +4,12 @@
  */
 import type { Timers } from '../../../runtime/clock.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
-import { answerWithin } from '../answer-within.ts'
+import { awaitResponse } from '../answer-within.ts'
 
 /** How long a caller waits, after its timeout, for the server to confirm the cancellation. */
-export const confirmWithinMs = 1_000
+export const confirmTimeoutMs = 1_000
 /** A server that does not answer an attempt in this time counts as unreachable. */
-const attemptWithinMs = 2_000
+const attemptTimeoutMs = 2_000
 const repeatMs = 1_000
 
 /**
@@ -29,9 +29,9 @@ export async function cancelUntilEnded(
   })
   for (let attempt = 0; !hasEnded; attempt += 1) {
     const cancelling = Promise.race([cancel(attempt), ended])
-    if (!(await answerWithin(timers, attemptWithinMs, cancelling, () => {}).catch(() => false)))
+    if (!(await awaitResponse(timers, attemptTimeoutMs, cancelling, () => {}).catch(() => false)))
       return
-    await answerWithin(timers, repeatMs, ended, () => {}).catch(() => {})
+    await awaitResponse(timers, repeatMs, ended, () => {}).catch(() => {})
   }
 }
 
@@ -42,9 +42,9 @@ export interface StatementsInFlight {
   drain(): Promise<void>
 }
 
-const finishWithinMs = 500
+const drainGraceMs = 500
 
-export function statementsInFlight(timers: Timers): StatementsInFlight {
+export function trackStatements(timers: Timers): StatementsInFlight {
   const statements = new Set<() => void>()
   let onEmpty: (() => void) | undefined
   let draining: Promise<void> | undefined
@@ -54,10 +54,10 @@ export function statementsInFlight(timers: Timers): StatementsInFlight {
     const empty = new Promise<void>((resolve) => {
       onEmpty = resolve
     })
-    await settledWithin(timers, finishWithinMs, empty)
+    await settledWithin(timers, drainGraceMs, empty)
     // Cancel the newest first, so that no waiting statement gets a freed connection.
     for (const expire of [...statements].reverse()) expire()
-    await settledWithin(timers, confirmWithinMs, empty)
+    await settledWithin(timers, confirmTimeoutMs, empty)
   }
 
   return {

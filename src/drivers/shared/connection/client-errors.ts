@@ -21,7 +21,7 @@ const guarded = processWide('client-errors.guarded', () => new WeakMap<object, S
  * Errors are reported only if the user has no listener of their own.
  * @param recoveryEvent the event that shows a working connection.
  */
-export function guardClient(client: object, recoveredBy: string): ReportErrors {
+export function guardClient(client: object, recoveryEvent: string): ReportErrors {
   const outages = guarded.get(client) ?? new Set<Outage>()
   if (!guarded.has(client)) {
     guarded.set(client, outages)
@@ -30,7 +30,7 @@ export function guardClient(client: object, recoveredBy: string): ReportErrors {
       if ((emitter.listenerCount?.('error') ?? 1) > 1) return
       for (const outage of outages) outage.failed(error)
     })
-    emitter.on?.(recoveredBy, (connection) => {
+    emitter.on?.(recoveryEvent, (connection) => {
       guardHandover(connection)
       for (const outage of outages) outage.recovered()
     })

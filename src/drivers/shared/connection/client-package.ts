@@ -6,7 +6,11 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { ConfigurationError } from '../../../errors.ts'
 
 /** @param driver the name for the message, such as `postgres()`. */
-export function missingPackage(driver: string, name: string, cause: unknown): ConfigurationError {
+export function missingPackageError(
+  driver: string,
+  name: string,
+  cause: unknown,
+): ConfigurationError {
   const [reason] = errorMessage(cause).split('\n')
   // esbuild's ES module output cannot load Node's own modules from a bundled CommonJS package.
   if (reason?.startsWith('Dynamic require of')) {
@@ -22,7 +26,7 @@ export function missingPackage(driver: string, name: string, cause: unknown): Co
 }
 
 /** A CommonJS package has its exports under `default`, unless a bundler has unwrapped them. */
-export function exportsOf<Exports>(loaded: unknown, name: keyof Exports & string): Exports {
+export function unwrapExports<Exports>(loaded: unknown, name: keyof Exports & string): Exports {
   const namespace = loaded as Record<string, unknown>
   return (name in namespace ? namespace : namespace.default) as Exports
 }

@@ -16,28 +16,28 @@ const missesMax = 2
 export function checkLiveness(
   timers: Timers,
   ping: () => Promise<unknown>,
-  silent: (error: Error) => void,
+  onTimeout: (error: Error) => void,
 ): () => void {
   let timer: Timer
-  let isAnswered = true
+  let hasResponded = true
   let misses = 0
-  const answered = (): void => {
-    isAnswered = true
+  const onResponse = (): void => {
+    hasResponded = true
   }
   function check(): void {
-    misses = isAnswered ? 0 : misses + 1
+    misses = hasResponded ? 0 : misses + 1
     if (misses === missesMax) {
-      silent(new Error(`no answer to a ping within ${missesMax * everyMs} ms`))
+      onTimeout(new Error(`no answer to a ping within ${missesMax * everyMs} ms`))
       return
     }
-    plan()
-    if (!isAnswered) return
-    isAnswered = false
-    ping().then(answered, answered)
+    scheduleCheck()
+    if (!hasResponded) return
+    hasResponded = false
+    ping().then(onResponse, onResponse)
   }
-  function plan(): void {
+  function scheduleCheck(): void {
     timer = timers.schedule(everyMs, check, { background: true })
   }
-  plan()
+  scheduleCheck()
   return () => timer.cancel()
 }

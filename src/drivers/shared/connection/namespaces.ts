@@ -22,13 +22,17 @@ export function namespaceOfScope(scope: string): string | undefined {
   return prefix && scope.slice(prefix.length, prefix.length + Number(length))
 }
 
-export async function sqlNamespaces(
+export async function listSqlNamespaces(
   database: Pick<Database<unknown>, 'session'>,
   schema?: string,
 ): Promise<readonly string[]> {
-  const found = new Set<string>()
+  const namespaces = new Set<string>()
   const { ask, release } = await database.session()
-  async function next(table: string, column: string, from: string): Promise<string | undefined> {
+  async function nextName(
+    table: string,
+    column: string,
+    from: string,
+  ): Promise<string | undefined> {
     const text = `SELECT ${column} AS name FROM ${table} WHERE ${column} > ? ORDER BY ${column} LIMIT 1`
     const [row] = await ask(schema ? inSchema(text, schema) : text, from).catch(
       (error: unknown) => {
@@ -45,20 +49,21 @@ export async function sqlNamespaces(
     if (form === 'plain') return [name, name]
     const scoped = form === 'scope' ? namespaceOfScope(name) : undefined
     if (scoped !== undefined) return [scoped, `${scoped.length}:${scoped};`]
-    const first = [...found].find((one) => name.startsWith(`${one}:`)) ?? name.replace(/:.*/s, '')
+    const first =
+      [...namespaces].find((other) => name.startsWith(`${other}:`)) ?? name.replace(/:.*/s, '')
     return [first, `${first};`]
   }
   try {
     for (const [table, column, form] of columns) {
-      let name = await next(table, column, '')
+      let name = await nextName(table, column, '')
       for (let count = 0; name && count < namespacesMax; count += 1) {
-        const [namespace, past] = split(name, form)
-        found.add(namespace)
-        name = await next(table, column, past)
+        const [namespace, upperBound] = split(name, form)
+        namespaces.add(namespace)
+        name = await nextName(table, column, upperBound)
       }
     }
   } finally {
     release(true)
   }
-  return [...found]
+  return [...namespaces]
 }

@@ -16,14 +16,14 @@ export interface DriverOutages {
 }
 
 export function driverOutages(context: OutageContext): DriverOutages {
-  const known = new Map<string, Outage>()
+  const trackers = new Map<string, Outage>()
   const closed = new AbortController()
   return {
     outages(task) {
       if (closed.signal.aborted) return ignored
-      const found = known.get(task) ?? outage(context, { task, signal: closed.signal })
-      known.set(task, found)
-      return found
+      const tracker = trackers.get(task) ?? outage(context, { task, signal: closed.signal })
+      trackers.set(task, tracker)
+      return tracker
     },
     close: () => closed.abort(),
   }
@@ -44,7 +44,7 @@ export const unreported: Outages = () => ignored
  * Reports the outcome of a background sweep.
  * @returns `undefined` if it failed.
  */
-export async function swept<Result>(
+export async function reportSweep<Result>(
   outage: Outage,
   sweep: Promise<Result>,
 ): Promise<Result | undefined> {

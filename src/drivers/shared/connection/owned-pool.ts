@@ -13,7 +13,7 @@ export interface OwnedPool<Pool> {
 }
 
 /** A pool ends when all its connections are back, and a frozen server returns none. */
-const endWithinMs = 2_000
+const endTimeoutMs = 2_000
 
 export function ownedPool<Pool extends { end(): Promise<unknown> }>(
   create: () => Promise<Pool>,
@@ -29,7 +29,7 @@ export function ownedPool<Pool extends { end(): Promise<unknown> }>(
         const { current } = pool
         if (users > 0 || current === undefined) return
         pool.forget()
-        await settledWithin(timers, endWithinMs, current.end())
+        await settledWithin(timers, endTimeoutMs, current.end())
       }
       try {
         return { pool: await pool(), release }

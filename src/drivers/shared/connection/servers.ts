@@ -5,25 +5,25 @@
 import { InvalidArgumentError } from '../../../errors.ts'
 import { requireOptions } from '../../../ports/arguments.ts'
 import type { Credentials } from '../credentials.ts'
-import { addressesOf, type ConnectionUrl, connectionUrl, type UrlRules } from './url.ts'
+import { addressesOf, type ConnectionUrl, parseConnectionUrl, type UrlRules } from './url.ts'
 
-export interface NamedServers<Given> {
+export interface ParsedServers<Login> {
   readonly url: ConnectionUrl
   /** `host:port` */
   readonly addresses: readonly string[]
-  readonly credentials: Given
+  readonly credentials: Login
 }
 
 /** The first of the schemes is the default. @throws {InvalidArgumentError} */
-export function serversOf<Given extends Credentials>(
-  given: string,
-  credentials: Given,
+export function parseServers<Login extends Credentials>(
+  input: string,
+  credentials: Login,
   rules: UrlRules & { readonly portDefault: number },
-): NamedServers<Given> {
+): ParsedServers<Login> {
   requireOptions(`credentials of ${rules.driver}`, credentials)
-  const text = given.trim()
+  const text = input.trim()
   const isList = /^[^/@"']+$/.test(text)
-  const url = connectionUrl(
+  const url = parseConnectionUrl(
     isList ? `${rules.schemes[0]}://${text.replaceAll(/\s*,\s*/g, ',')}` : text,
     {
       ...{ hostsMax: 100, path: /^\/?$/, parameters: [] },

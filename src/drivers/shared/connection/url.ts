@@ -48,8 +48,8 @@ const encodingAdvice =
   'in a user name or password, write "/", "?" and "#" as %2F, %3F and %23, as encodeURIComponent does'
 
 /** @throws {InvalidArgumentError} names what is wrong, and never shows the URL. */
-export function connectionUrl(given: string, rules: UrlRules): ConnectionUrl {
-  const text = withOneScheme(given.trim())
+export function parseConnectionUrl(input: string, rules: UrlRules): ConnectionUrl {
+  const text = withOneScheme(input.trim())
   const refuse = (problem: string, advice = `expected ${rules.example}`): never => {
     throw new InvalidArgumentError(`the URL of ${rules.driver} ${problem}; ${advice}`)
   }
@@ -70,9 +70,9 @@ export function connectionUrl(given: string, rules: UrlRules): ConnectionUrl {
   const at = authority.lastIndexOf('@')
   const [, rawUser, rawPassword] =
     /^([^:]*)(?::(.*))?$/s.exec(authority.slice(0, Math.max(0, at))) ?? []
-  const [user, password] = [decoded(rawUser), decoded(rawPassword)]
+  const [user, password] = [percentDecode(rawUser), percentDecode(rawPassword)]
   const hostList = authority.slice(at + 1)
-  const hosts = hostsOf(hostList, rules, refuse)
+  const hosts = parseHosts(hostList, rules, refuse)
   if (rules.path?.test(path) === false) refuse('has an unexpected path')
   const query = new URLSearchParams(search)
   const { parameters } = rules
@@ -93,7 +93,7 @@ function withOneScheme(text: string): string {
     : text.replaceAll(`,${prefix}`, ',').replaceAll(`, ${prefix}`, ',')
 }
 
-function decoded(raw: string | undefined): string | undefined {
+function percentDecode(raw: string | undefined): string | undefined {
   try {
     return raw ? decodeURIComponent(raw) : undefined
   } catch {
@@ -101,7 +101,7 @@ function decoded(raw: string | undefined): string | undefined {
   }
 }
 
-function hostsOf(
+function parseHosts(
   list: string,
   { hostsMax = 1, isHostOptional = false }: UrlRules,
   refuse: (problem: string) => never,
@@ -128,15 +128,15 @@ export function addressesOf({ hosts }: ConnectionUrl, portDefault: number): read
  * The error for an argument that is neither a URL nor a client. It omits the value, because an options object can hold a
  * password too.
  */
-export function noClientError(subject: string, given: unknown, expected: string): Error {
-  const isAbsent = given === undefined || given === null
-  const kind = Array.isArray(given)
+export function noClientError(subject: string, input: unknown, expected: string): Error {
+  const isAbsent = input === undefined || input === null
+  const kind = Array.isArray(input)
     ? 'a list'
-    : typeof given === 'object'
+    : typeof input === 'object'
       ? 'an object'
-      : `a ${typeof given}`
+      : `a ${typeof input}`
   const hint = isAbsent ? ' (is an environment variable not set?)' : ''
   return new InvalidArgumentError(
-    `${subject} is ${isAbsent ? given : kind}; expected ${expected}${hint}`,
+    `${subject} is ${isAbsent ? input : kind}; expected ${expected}${hint}`,
   )
 }

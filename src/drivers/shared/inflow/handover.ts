@@ -10,14 +10,14 @@ export interface Handover {
   /** Whether the consumer must take nothing now. */
   isPaused(): boolean
   /** @returns the settlement to send instead. */
-  settlementFor(messageId: string, how: Settlement): Settlement
+  settlementFor(messageId: string, settlement: Settlement): Settlement
 }
 
 const pauseMs = 250
 /** The least time between two pauses if the consumer has other work, or if no other consumer took the message. */
 const cooldownMs = 2_000
 
-export function handover({ clock, timers }: Runtime, resumed: () => void): Handover {
+export function createHandover({ clock, timers }: Runtime, onResume: () => void): Handover {
   const offered = new Set<string>()
   let isPaused = false
   let needsCooldown = false
@@ -30,24 +30,24 @@ export function handover({ clock, timers }: Runtime, resumed: () => void): Hando
     cooldownEndsMs = clock.monotonicMs() + cooldownMs
     timers.schedule(pauseMs, () => {
       isPaused = false
-      resumed()
+      onResume()
     })
   }
 
   return {
     isPaused: () => isPaused,
-    settlementFor(messageId, how) {
-      if (how.outcome !== 'retry' || how.isForOthers !== true) {
+    settlementFor(messageId, settlement) {
+      if (settlement.outcome !== 'retry' || settlement.isForOthers !== true) {
         needsCooldown = true
-        return how
+        return settlement
       }
       if (!isPaused) {
         needsCooldown ||= offered.has(messageId)
-        if (needsCooldown && clock.monotonicMs() < cooldownEndsMs) return how
+        if (needsCooldown && clock.monotonicMs() < cooldownEndsMs) return settlement
         pause()
       }
       offered.add(messageId)
-      return { ...how, delayMs: 0 }
+      return { ...settlement, delayMs: 0 }
     },
   }
 }

@@ -5,7 +5,7 @@ import { nodeRuntime } from '../../../runtime/nodejs/index.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { inVirtualTime } from '../../../testing/index.ts'
-import { type ExchangeAnswer, type ExchangeRequest, inflow } from './inflow.ts'
+import { createInflow, type ExchangeRequest, type ExchangeResponse } from './inflow.ts'
 
 const ttlMs = 4_000
 const done = { outcome: 'done' } as const
@@ -21,7 +21,7 @@ const delivery = (receipt: string): Delivery => ({
   attempt: 1,
   publishedAtMs: 0,
 })
-const bring = (...receipts: readonly string[]): ExchangeAnswer => ({
+const bring = (...receipts: readonly string[]): ExchangeResponse => ({
   isAlive: true,
   deliveries: receipts.map(delivery),
 })
@@ -29,7 +29,7 @@ const bring = (...receipts: readonly string[]): ExchangeAnswer => ({
 /** A consumer whose engine answers as `answer` says; `told` is what it and its receiver heard. */
 function consuming(
   runtime: Runtime,
-  answer: (request: ExchangeRequest) => ExchangeAnswer | Promise<ExchangeAnswer>,
+  answer: (request: ExchangeRequest) => ExchangeResponse | Promise<ExchangeResponse>,
 ) {
   const told: string[] = []
   const asked: { atMs: number; take: number; settled: readonly string[] }[] = []
@@ -48,7 +48,7 @@ function consuming(
     abandon: () => void told.push('abandoned'),
     leave: async () => void told.push('left'),
   }
-  const consumer: Inflow = inflow(source, {
+  const consumer: Inflow = createInflow(source, {
     ...{ inFlightMax: 2, ttlMs, runtime, capabilities },
     closed: new AbortController().signal,
     receiver: {

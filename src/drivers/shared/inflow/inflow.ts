@@ -21,7 +21,7 @@ import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { requireReceive, requireSettlement } from '../queue-arguments.ts'
-import { handover } from './handover.ts'
+import { createHandover } from './handover.ts'
 
 export interface ExchangeRequest {
   readonly settlements: readonly SettledDelivery[]
@@ -36,7 +36,7 @@ export interface SettledDelivery {
   readonly how: Settlement
 }
 
-export interface ExchangeAnswer {
+export interface ExchangeResponse {
   /** `false` if the consumer has expired and lost all its messages. Nothing was settled or taken. */
   readonly isAlive: boolean
   readonly deliveries: readonly Delivery[]
@@ -50,9 +50,9 @@ export interface ExchangeAnswer {
 
 export interface InflowSource {
   /** A failed call is retried, so it must be idempotent and must recover the deliveries of a lost response. */
-  exchange(request: ExchangeRequest): Promise<ExchangeAnswer>
+  exchange(request: ExchangeRequest): Promise<ExchangeResponse>
   /** Resolves when this consumer was woken, after `maxMs`, or on abort. */
-  rest(maxMs: number, signal: AbortSignal): Promise<void>
+  waitForWork(maxMs: number, signal: AbortSignal): Promise<void>
   /** Continues as a new consumer. The old consumer's messages are redelivered when its lease expires. */
   abandon(): void
   /** Ends the consumer and requeues the messages that are still assigned to it. */
@@ -74,78 +74,78 @@ interface InFlight {
   isSettling: boolean
 }
 
-interface Pending extends SettledDelivery {
-  resolve(answer: 'settled' | 'lost' | Promise<never>): void
+interface PendingSettlement extends SettledDelivery {
+  resolve(result: 'settled' | 'lost' | Promise<never>): void
 }
 
 /** The most settlements, and the most messages, in one exchange. */
 const exchangeMax = 1_000
 /** How long a lost wake-up can go unnoticed. */
-const restMsMax = 5_000
+const idleWaitMsMax = 5_000
 /** The longest time without an exchange. A wait on a dead connection must not hide an outage. */
-const silentMsMax = restMsMax + 500
+const exchangeGapMsMax = idleWaitMsMax + 500
 /** The consumer treats its lease as expired this fraction of `ttlMs` before the engine does. */
-const marginShare = 0.05
+const leaseMargin = 0.05
 /** The pause before a settlement that met a locked row is sent again. */
 const postponeMs = 250
 const backoff = { baseMs: 20, capMs: 1_000, jitter: 'equal' } as const
 
 /** Callers in the same event loop tick share one promise, which resolves at the end of that tick. */
-function turnEnds(defer: Runtime['timers']['defer']): () => Promise<void> {
-  let turn: Promise<void> | undefined
+function shareTickEnd(defer: Runtime['timers']['defer']): () => Promise<void> {
+  let tickEnd: Promise<void> | undefined
   return () => {
-    turn ??= new Promise((resolve) =>
+    tickEnd ??= new Promise((resolve) =>
       defer(() => {
-        turn = undefined
+        tickEnd = undefined
         resolve()
       }),
     )
-    return turn
+    return tickEnd
   }
 }
 
-export function inflow(source: InflowSource, options: InflowOptions): Inflow {
+export function createInflow(source: InflowSource, options: InflowOptions): Inflow {
   requireReceive(options, options.capabilities)
   const { runtime, ttlMs, receiver, closed, outage } = options
   const { clock, timers, random } = runtime
   const { defer } = timers
   const inFlight = new Map<string, InFlight>()
   const changed = notifier(timers)
-  const others = handover(runtime, changed.notify)
-  const resting = new AbortController()
+  const others = createHandover(runtime, changed.notify)
+  const idleWait = new AbortController()
   let { inFlightMax } = options
-  let pending: Pending[] = []
-  let postponed: Pending[] = []
+  let pending: PendingSettlement[] = []
+  let postponed: PendingSettlement[] = []
   let isStopping = false
-  let isResting = false
+  let isWaiting = false
   let failures = 0
-  let lookAtMs = Number.POSITIVE_INFINITY
-  let sureUntilMs = 0
+  let pollAtMs = Number.POSITIVE_INFINITY
+  let validUntilMs = 0
   let deadline: Timer | undefined
-  const endOfTurn = turnEnds(defer)
+  const endOfTick = shareTickEnd(defer)
 
-  function lose(state: 'lost' | 'gone'): void {
+  function markInFlight(state: 'lost' | 'gone'): void {
     for (const [receipt, entry] of inFlight) {
-      const isNews = entry.state === 'held' && !entry.isSettling
+      const shouldNotify = entry.state === 'held' && !entry.isSettling
       if (entry.state !== 'gone') entry.state = state
-      if (isNews) receiver.lost(receipt)
+      if (shouldNotify) receiver.lost(receipt)
     }
   }
 
   /** The lease expires by the local clock, whether or not the engine is reachable. */
   function watchDeadline(): void {
     if (deadline !== undefined || inFlight.size === 0) return
-    const look = (): void => {
+    const check = (): void => {
       deadline = undefined
-      if (clock.monotonicMs() >= sureUntilMs) lose('lost')
+      if (clock.monotonicMs() >= validUntilMs) markInFlight('lost')
       else watchDeadline()
     }
-    deadline = timers.schedule(Math.max(0, sureUntilMs - clock.monotonicMs()), look)
+    deadline = timers.schedule(Math.max(0, validUntilMs - clock.monotonicMs()), check)
   }
 
   function accept(deliveries: readonly Delivery[]): void {
     // A process that was paused may read a response whose messages others have finished since.
-    const isLate = isStopping || clock.monotonicMs() >= sureUntilMs
+    const isLate = isStopping || clock.monotonicMs() >= validUntilMs
     for (const delivery of deliveries) {
       inFlight.set(delivery.receipt, { delivery, state: 'held', isSettling: isLate })
       if (!isLate) continue
@@ -154,7 +154,7 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
       pending.push({
         delivery,
         how,
-        resolve: (answer) => void Promise.resolve(answer).catch(() => {}),
+        resolve: (result) => void Promise.resolve(result).catch(() => {}),
       })
     }
     watchDeadline()
@@ -165,33 +165,33 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
   /** @returns whether another exchange should follow at once. */
   async function exchange(): Promise<boolean> {
     const settlements = pending.slice(0, exchangeMax)
-    const room = inFlightMax - inFlight.size + settlements.length
-    const take = isStopping || others.isPaused() ? 0 : Math.max(0, Math.min(exchangeMax, room))
-    const askedMs = clock.monotonicMs()
-    if (lookAtMs <= askedMs) lookAtMs = Number.POSITIVE_INFINITY
-    const known = [...inFlight.values()].filter(({ state }) => state !== 'gone').length
-    const asked = source.exchange({ settlements, take, inFlight: known })
-    const answer = await (outage?.watch(asked) ?? asked)
+    const freeSlots = inFlightMax - inFlight.size + settlements.length
+    const take = isStopping || others.isPaused() ? 0 : Math.max(0, Math.min(exchangeMax, freeSlots))
+    const sentMs = clock.monotonicMs()
+    if (pollAtMs <= sentMs) pollAtMs = Number.POSITIVE_INFINITY
+    const heldCount = [...inFlight.values()].filter(({ state }) => state !== 'gone').length
+    const request = source.exchange({ settlements, take, inFlight: heldCount })
+    const result = await (outage?.watch(request) ?? request)
     failures = 0
     outage?.recovered()
-    if (!answer.isAlive) {
-      giveUp()
+    if (!result.isAlive) {
+      dropAll()
       return true
     }
     pending = pending.slice(settlements.length)
     for (const entry of settlements) {
-      if (answer.postponed?.includes(entry)) postpone(entry)
-      else if (answer.refused?.has(entry)) finish(entry, Promise.reject(answer.refused.get(entry)))
+      if (result.postponed?.includes(entry)) postpone(entry)
+      else if (result.refused?.has(entry)) finish(entry, Promise.reject(result.refused.get(entry)))
       else finish(entry, 'settled')
     }
-    sureUntilMs = askedMs + ttlMs * (1 - marginShare)
-    if (answer.lookInMs !== undefined) lookAtMs = clock.monotonicMs() + answer.lookInMs
-    accept(answer.deliveries)
+    validUntilMs = sentMs + ttlMs * (1 - leaseMargin)
+    if (result.lookInMs !== undefined) pollAtMs = clock.monotonicMs() + result.lookInMs
+    accept(result.deliveries)
     const isFull = inFlight.size >= inFlightMax
-    return pending.length > 0 || (take > 0 && answer.deliveries.length >= take && !isFull)
+    return pending.length > 0 || (take > 0 && result.deliveries.length >= take && !isFull)
   }
 
-  function postpone(entry: Pending): void {
+  function postpone(entry: PendingSettlement): void {
     if (postponed.push(entry) > 1) return
     timers.schedule(postponeMs, () => {
       pending = pending.concat(postponed)
@@ -200,37 +200,40 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
     })
   }
 
-  function giveUp(): void {
-    lose('gone')
+  function dropAll(): void {
+    markInFlight('gone')
     for (const entry of [...pending, ...postponed]) finish(entry, 'lost')
     pending = []
     postponed = []
   }
 
   /** If the lease expires during an outage, pending settlements resolve as `lost` instead of waiting for ever. */
-  function giveUpIfLate(): void {
-    if (inFlight.size === 0 || clock.monotonicMs() < sureUntilMs) return
+  function abandonIfExpired(): void {
+    if (inFlight.size === 0 || clock.monotonicMs() < validUntilMs) return
     source.abandon()
-    giveUp()
+    dropAll()
   }
 
-  function finish({ delivery, resolve }: Pending, answer: Parameters<Pending['resolve']>[0]): void {
+  function finish(
+    { delivery, resolve }: PendingSettlement,
+    result: Parameters<PendingSettlement['resolve']>[0],
+  ): void {
     inFlight.delete(delivery.receipt)
-    resolve(answer)
+    resolve(result)
   }
 
-  function rest(): void {
-    if (isResting || isStopping || others.isPaused() || inFlight.size >= inFlightMax) return
-    isResting = true
-    const maxMs = Math.min(restMsMax, ttlMs)
-    const woken = (): void => {
-      isResting = false
+  function waitForWork(): void {
+    if (isWaiting || isStopping || others.isPaused() || inFlight.size >= inFlightMax) return
+    isWaiting = true
+    const maxMs = Math.min(idleWaitMsMax, ttlMs)
+    const onWake = (): void => {
+      isWaiting = false
       changed.notify()
     }
     // Without wake-ups it polls, and the next exchange reports an engine that is down.
-    source.rest(maxMs, resting.signal).then(woken, () => {
-      const pause = sleep(timers, backoff.capMs, { signal: resting.signal, background: true })
-      pause.then(woken, woken)
+    source.waitForWork(maxMs, idleWait.signal).then(onWake, () => {
+      const pause = sleep(timers, backoff.capMs, { signal: idleWait.signal, background: true })
+      pause.then(onWake, onWake)
     })
   }
 
@@ -242,7 +245,7 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
       } catch (error) {
         if (outcomeOf(error) === 'invalid') runtime.probe.note('exchange refused', errorText(error))
         failures += 1
-        giveUpIfLate()
+        abandonIfExpired()
         if (isStopping && inFlight.size === 0) break
         const pauseMs = backoffMs(backoff, random, 'exchange', failures)
         if (!closed.aborted) outage?.failed(error, { retryMs: Math.round(pauseMs) })
@@ -250,22 +253,22 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
         continue
       }
       if (isStopping && inFlight.size === 0) break
-      rest()
-      const pulseAtMs = inFlight.size > 0 ? clock.monotonicMs() + ttlMs / 4 : lookAtMs
-      const dueInMs = Math.max(0, Math.min(pulseAtMs, lookAtMs) - clock.monotonicMs())
-      const timeoutMs = Math.min(dueInMs, silentMsMax)
+      waitForWork()
+      const heartbeatAtMs = inFlight.size > 0 ? clock.monotonicMs() + ttlMs / 4 : pollAtMs
+      const dueInMs = Math.max(0, Math.min(heartbeatAtMs, pollAtMs) - clock.monotonicMs())
+      const timeoutMs = Math.min(dueInMs, exchangeGapMsMax)
       // Handlers start at the end of this tick. Those that finish at once are then settled in the same tick.
-      if (inFlight.size > 0) void endOfTurn()
+      if (inFlight.size > 0) void endOfTick()
       await changed.wait({ timeoutMs, signal: closed, background: dueInMs === Infinity })
-      await endOfTurn()
+      await endOfTick()
     }
     await end()
   }
 
   async function end(): Promise<void> {
-    resting.abort()
+    idleWait.abort()
     deadline?.cancel()
-    if (closed.aborted) giveUp()
+    if (closed.aborted) dropAll()
     await source.leave().catch(() => {}) // otherwise the lease expires
   }
 
@@ -294,7 +297,7 @@ export function inflow(source: InflowSource, options: InflowOptions): Inflow {
     },
     stop() {
       isStopping = true
-      resting.abort()
+      idleWait.abort()
       changed.notify()
       return ended
     },

@@ -12,7 +12,7 @@ import type {
 } from '../../../ports/queue-store.ts'
 import { sharedAbortController } from '../../../runtime/lifecycle/shared-signal.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { type InflowSource, inflow } from './inflow.ts'
+import { createInflow, type InflowSource } from './inflow.ts'
 
 export interface ClosableQueueStore extends QueueStore {
   /** Ends all inflows at once. Their in-flight messages are reported as lost and requeued. The client stays open. */
@@ -31,31 +31,31 @@ export function openInflows(options: {
   readonly capabilities: QueueCapabilities
 }): Inflows {
   const closed = sharedAbortController()
-  const ends = new Set<Promise<void>>()
+  const departures = new Set<Promise<void>>()
   return {
     open(source, { inFlightMax, ttlMs, outage }, receiver) {
       if (closed.signal.aborted) throw new ClosedError('the queues were closed')
-      let hasLeft = (): void => {}
+      let resolveLeft = (): void => {}
       const left = new Promise<void>((resolve) => {
-        hasLeft = resolve
+        resolveLeft = resolve
       })
       const leave = (): Promise<void> =>
         source.leave().finally(() => {
-          ends.delete(left)
-          hasLeft()
+          departures.delete(left)
+          resolveLeft()
         })
-      const own = { ...source, leave }
-      const made = inflow(own, {
+      const trackedSource = { ...source, leave }
+      const consumer = createInflow(trackedSource, {
         ...options,
         ...{ inFlightMax, ttlMs, outage, receiver },
         closed: closed.signal,
       })
-      ends.add(left)
-      return made
+      departures.add(left)
+      return consumer
     },
     async close() {
       closed.abort()
-      await Promise.all(ends)
+      await Promise.all(departures)
     },
   }
 }

@@ -7,7 +7,7 @@ import type { StoredStatus } from '../../../ports/jobs/stored-job.ts'
 /** How far a watermark stays behind the clock. A job has the time at which its statement began, and is committed later. */
 export const watermarkLagMs = 60_000
 
-export const unendedStatuses: readonly StoredStatus[] = [
+export const unfinishedStatuses: readonly StoredStatus[] = [
   'delayed',
   'waiting',
   'running',

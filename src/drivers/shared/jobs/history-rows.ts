@@ -13,9 +13,11 @@ export const countColumns: readonly string[] = [...summedColumns, 'wait_max']
 export const bucketColumns: readonly string[] = ['width', 'start_ms', 'name', ...countColumns]
 
 /** The assignments of an upsert. @param added gives a column of the row that was to be inserted. */
-export const addingCounts = (added: (column: string) => string, greatest = 'greatest'): string =>
+export const addCountsSql = (added: (column: string) => string, greatest = 'greatest'): string =>
   [
-    ...summedColumns.map((one) => `${one} = holdfast_job_history.${one} + ${added(one)}`),
+    ...summedColumns.map(
+      (column) => `${column} = holdfast_job_history.${column} + ${added(column)}`,
+    ),
     `wait_max = ${greatest}(holdfast_job_history.wait_max, ${added('wait_max')})`,
   ].join(', ')
 
@@ -26,13 +28,15 @@ export const bucketsJson = (buckets: readonly HistoryBucket[]): string =>
       width: bucket.widthMs,
       start_ms: bucket.startMs,
       name: bucket.name,
-      ...Object.fromEntries(summedCounts.map((count, at) => [summedColumns[at], bucket[count]])),
+      ...Object.fromEntries(
+        summedCounts.map((count, index) => [summedColumns[index], bucket[count]]),
+      ),
       wait_max: bucket.waitMaxMs,
     })),
   )
 
 /** @param parameter gives the placeholder of each of `rangeValues`, from 1. */
-export const rangeSql = ({ name }: HistoryRange, parameter: (at: number) => string): string => `
+export const rangeSql = ({ name }: HistoryRange, parameter: (index: number) => string): string => `
   select ${bucketColumns.join(', ')} from holdfast_job_history
   where namespace = ${parameter(1)} and width = ${parameter(2)} and start_ms between ${parameter(3)} and ${parameter(4)}
     ${name === undefined ? '' : `and name = ${parameter(5)}`}`
@@ -42,7 +46,7 @@ export const rangeValues = (
   { name, widthMs, fromMs, toMs }: HistoryRange,
 ): (string | number)[] => [namespace, widthMs, fromMs, toMs, ...(name === undefined ? [] : [name])]
 
-export const bucketOf = (row: Readonly<Record<string, unknown>>): HistoryBucket => ({
+export const toHistoryBucket = (row: Readonly<Record<string, unknown>>): HistoryBucket => ({
   name: String(row.name),
   widthMs: Number(row.width) as HistoryBucket['widthMs'],
   startMs: Number(row.start_ms),

@@ -16,13 +16,13 @@ type Row = Readonly<Record<string, unknown>>
 export const jobColumns =
   'id, state, status, input, meta, grp, priority, attempt, lease, entries, progress, result, created, started, changed, due'
 
-export const textOrAbsent = (value: unknown): string | undefined =>
+export const optionalText = (value: unknown): string | undefined =>
   value == null ? undefined : String(value)
 
-export const tagsOf = (text: unknown): JobTags | undefined =>
+export const parseTags = (text: unknown): JobTags | undefined =>
   text == null ? undefined : JSON.parse(String(text))
 
-export function storedJobOf(row: Row): StoredJob {
+export function toStoredJob(row: Row): StoredJob {
   return {
     id: String(row.id),
     state: row.state as JobState,
@@ -32,25 +32,25 @@ export function storedJobOf(row: Row): StoredJob {
     group: String(row.grp),
     priority: Number(row.priority),
     attempt: Number(row.attempt),
-    lease: textOrAbsent(row.lease),
+    lease: optionalText(row.lease),
     entries: Number(row.entries),
-    progress: textOrAbsent(row.progress),
-    result: textOrAbsent(row.result),
+    progress: optionalText(row.progress),
+    result: optionalText(row.result),
     createdAtMs: Number(row.created),
     startedAtMs: row.started == null ? undefined : Number(row.started),
     changedAtMs: Number(row.changed),
     dueAtMs: Number(row.due),
-    tags: tagsOf(row.tags),
-    receipt: textOrAbsent(row.receipt),
+    tags: parseTags(row.tags),
+    receipt: optionalText(row.receipt),
     readyAtMs: row.ready == null ? undefined : Number(row.ready),
   }
 }
 
-export const entryOf = ({ value, name }: Row): JournalEntry =>
+export const toJournalEntry = ({ value, name }: Row): JournalEntry =>
   name == null ? { value: String(value) } : { value: String(value), key: String(name) }
 
-export function listingOf(rows: readonly Row[], { limit }: JobPage): JobListing {
-  const jobs = rows.map(storedJobOf)
+export function toJobListing(rows: readonly Row[], { limit }: JobPage): JobListing {
+  const jobs = rows.map(toStoredJob)
   const last = jobs[limit - 1]
   return last === undefined
     ? { jobs }
@@ -68,7 +68,7 @@ export function pageStart(page: JobPage): readonly [changedAtMs: number, id: str
 }
 
 /** @param statuses rows of `status` and `count`. @param load a row of `ready`, `oldest`, `leased` and `paused`. */
-export function countsOf(statuses: readonly Row[], load: Row = {}): JobCounts {
+export function toJobCounts(statuses: readonly Row[], load: Row = {}): JobCounts {
   return {
     statuses: Object.fromEntries(statuses.map(({ status, count }) => [status, Number(count)])),
     ready: Number(load.ready ?? 0),

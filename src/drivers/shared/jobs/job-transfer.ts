@@ -14,12 +14,12 @@ import type {
   OutputItem,
   StoredJobItem,
 } from '../../../ports/transfer/job-items.ts'
-import { storedJobOf, textOrAbsent } from './job-rows.ts'
+import { optionalText, toStoredJob } from './job-rows.ts'
 
 type Row = Readonly<Record<string, unknown>>
 type PartItem = EntryItem | OutputItem
 export type PartType = PartItem['type']
-export type JobPlace = readonly [status: string, changed: number, id: string]
+export type JobSortKey = readonly [status: string, changed: number, id: string]
 
 /** A read stops after the row with which it reaches either limit. */
 export const pageItemsMax = 1_000
@@ -33,7 +33,7 @@ export interface JobTransferTables {
    * The jobs after this sort key, including expired ones. A row has the columns of `JobRow`, `expired`, `outputs` (their
    * number), and the running totals `items` and `bytes`, which include entries and output.
    */
-  readJobs(name: string, after: JobPlace): Promise<readonly Row[]>
+  readJobs(name: string, after: JobSortKey): Promise<readonly Row[]>
   /** All entries or all output of these jobs, each job's in order, with the columns of `PartRow`. */
   readParts(name: string, type: PartType, ids: readonly string[]): Promise<readonly Row[]>
   /** The entries or output of one job after a position, up to the limits of a page. */
@@ -64,7 +64,7 @@ export interface PartRow {
 interface Cursor {
   /** The `seq` that is sequence 0. */
   readonly low: number
-  readonly job: JobPlace
+  readonly job: JobSortKey
   /** Set while that job has entries or output left to read. */
   readonly parts?: {
     readonly type: PartType
@@ -73,7 +73,7 @@ interface Cursor {
   }
 }
 
-const pageOf = (items: readonly JobItem[], next: Cursor): TransferPage<JobItem> => ({
+const toPage = (items: readonly JobItem[], next: Cursor): TransferPage<JobItem> => ({
   items,
   next: JSON.stringify(next),
 })
@@ -87,8 +87,8 @@ export function jobCollection(tables: JobTransferTables): Collection<JobItem> {
     async write(name, items, state) {
       const first = items[0]
       const base = first?.type === 'name' ? String(await tables.writeName(name, first)) : state
-      const rows = rowsOf(items, Number(base))
-      if (Object.values(rows).some((some) => some.length > 0)) await tables.writeRows(name, rows)
+      const rows = toPageRows(items, Number(base))
+      if (Object.values(rows).some((list) => list.length > 0)) await tables.writeRows(name, rows)
       return base
     },
   }
@@ -100,7 +100,7 @@ async function readName(tables: JobTransferTables, name: string): Promise<Transf
   const low = Number(row.low ?? 0)
   const local = { sequenceMax: Number(row.high ?? 0) - low }
   const kind = row.kind as JobKind
-  return pageOf([{ type: 'name', kind, isPaused: isSet(row.paused), local }], {
+  return toPage([{ type: 'name', kind, isPaused: isSet(row.paused), local }], {
     low,
     job: ['', 0, ''],
   })
@@ -120,7 +120,7 @@ async function readJobs(
   const whole = isSplit ? live.slice(0, -1) : live
 
   const items = new Map(
-    live.map((row): [string, JobItem[]] => [String(row.id), [jobItemOf(row, cursor.low)]]),
+    live.map((row): [string, JobItem[]] => [String(row.id), [toJobItem(row, cursor.low)]]),
   )
   for (const [type, count] of [
     ['entry', 'entries'],
@@ -128,8 +128,8 @@ async function readJobs(
   ] as const) {
     const ids = whole.filter((row) => Number(row[count]) > 0).map(({ id }) => String(id))
     for (const row of ids.length === 0 ? [] : await tables.readParts(name, type, ids)) {
-      const ofJob = items.get(String(row.id))
-      ofJob?.push(partItemOf(type, row, ofJob[0]?.expiresAtMs))
+      const jobItems = items.get(String(row.id))
+      jobItems?.push(toPartItem(type, row, jobItems[0]?.expiresAtMs))
     }
   }
   const all = [...items.values()].flat()
@@ -138,8 +138,8 @@ async function readJobs(
     low: cursor.low,
     job: [String(last.status), Number(last.changed), String(last.id)],
   }
-  if (!isSplit) return pageOf(all, next)
-  return pageOf(all, {
+  if (!isSplit) return toPage(all, next)
+  return toPage(all, {
     ...next,
     parts: { type: 'entry', position: 0, expiresAtMs: expiryOf(last) },
   })
@@ -148,22 +148,22 @@ async function readJobs(
 async function readAfter(
   tables: JobTransferTables,
   name: string,
-  { parts, ...between }: Cursor,
+  { parts, ...cursor }: Cursor,
 ): Promise<TransferPage<JobItem>> {
-  if (parts === undefined) return readJobs(tables, name, between)
-  const rows = await tables.readPartsAfter(name, parts.type, between.job[2], parts.position)
-  const items = rows.map((row) => partItemOf(parts.type, row, parts.expiresAtMs))
+  if (parts === undefined) return readJobs(tables, name, cursor)
+  const rows = await tables.readPartsAfter(name, parts.type, cursor.job[2], parts.position)
+  const items = rows.map((row) => toPartItem(parts.type, row, parts.expiresAtMs))
   const position = items.at(-1)?.position
-  if (position !== undefined) return pageOf(items, { ...between, parts: { ...parts, position } })
-  if (parts.type === 'output') return readJobs(tables, name, between)
-  return readAfter(tables, name, { ...between, parts: { ...parts, type: 'output', position: 0 } })
+  if (position !== undefined) return toPage(items, { ...cursor, parts: { ...parts, position } })
+  if (parts.type === 'output') return readJobs(tables, name, cursor)
+  return readAfter(tables, name, { ...cursor, parts: { ...parts, type: 'output', position: 0 } })
 }
 
 const expiryOf = (job: Row): number | undefined =>
   job.state === 'ended' ? Number(job.due) : undefined
 
-function jobItemOf(row: Row, low: number): StoredJobItem {
-  const { readyAtMs: _, ...job } = storedJobOf(row)
+function toJobItem(row: Row, low: number): StoredJobItem {
+  const { readyAtMs: _, ...job } = toStoredJob(row)
   const isDebounced = job.state === 'delayed' && row.debounce != null
   return {
     type: 'job',
@@ -174,26 +174,26 @@ function jobItemOf(row: Row, low: number): StoredJobItem {
     debounce: isDebounced
       ? { key: String(row.debounce), latestAtMs: Number(row.latest) }
       : undefined,
-    uniqueKey: textOrAbsent(row.unique_key),
+    uniqueKey: optionalText(row.unique_key),
     expiresAtMs: expiryOf(row),
     local: { sequence: Number(row.seq) - low },
   }
 }
 
-function partItemOf(type: PartType, row: Row, expiresAtMs: number | undefined): PartItem {
+function toPartItem(type: PartType, row: Row, expiresAtMs: number | undefined): PartItem {
   const part = {
     id: String(row.id),
     position: Number(row.position),
     value: String(row.value),
     expiresAtMs,
   }
-  return type === 'entry' ? { type, ...part, key: textOrAbsent(row.name) } : { type, ...part }
+  return type === 'entry' ? { type, ...part, key: optionalText(row.name) } : { type, ...part }
 }
 
-function rowsOf(items: readonly JobItem[], base: number): PageRows {
+function toPageRows(items: readonly JobItem[], base: number): PageRows {
   const rows = { jobs: [] as JobRow[], entries: [] as PartRow[], outputs: [] as PartRow[] }
   for (const item of items) {
-    if (item.type === 'job') rows.jobs.push(jobRowOf(item, base))
+    if (item.type === 'job') rows.jobs.push(toJobRow(item, base))
     else if (item.type !== 'name') {
       const { id, position, value } = item
       if (item.type === 'entry') rows.entries.push({ id, position, name: item.key, value })
@@ -203,7 +203,7 @@ function rowsOf(items: readonly JobItem[], base: number): PageRows {
   return rows
 }
 
-function jobRowOf(job: StoredJobItem, base: number): JobRow {
+function toJobRow(job: StoredJobItem, base: number): JobRow {
   const seq = base + job.local.sequence
   if (!Number.isSafeInteger(seq))
     throw new LimitExceededError(

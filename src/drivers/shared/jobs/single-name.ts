@@ -18,22 +18,22 @@ export function withSingleName(batch: JobBatchStore): Pick<JobStore, 'add' | 'ex
     batch,
     async add(name, jobs) {
       const named = jobs.map((job) => ({ name, job }))
-      return allApplied(await batch.add(named, { waitsForLocks }))
+      return requireAllApplied(await batch.add(named, { waitsForLocks }))
     },
     async exchange(name, exchange) {
       const [result] = await batch.exchange([{ name, exchange }], { waitsForLocks })
       if (result instanceof Error) throw result
       const { written, ...rest } = result as BatchExchangeResult
-      return { ...rest, written: allApplied(written, rest.taken.length > 0) }
+      return { ...rest, written: requireAllApplied(written, rest.taken.length > 0) }
     },
   }
 }
 
-function allApplied<Result extends { readonly outcome: string }>(
+function requireAllApplied<Result extends { readonly outcome: string }>(
   results: readonly (Result | Locked | Error)[],
   hasOtherEffects = false,
 ): readonly Result[] {
-  const error = results.find((one) => one instanceof Error)
+  const error = results.find((result) => result instanceof Error)
   if (error !== undefined) throw error
   const locked = (results as readonly Result[]).filter(({ outcome }) => outcome === 'locked').length
   if (locked === 0) return results as readonly Result[]
@@ -50,7 +50,7 @@ export interface JobsByName {
   inOrder<Result>(results: readonly (readonly Result[] | Error)[]): readonly (Result | Error)[]
 }
 
-export function byName(jobs: readonly NamedJob[]): JobsByName {
+export function groupByName(jobs: readonly NamedJob[]): JobsByName {
   const indexes = new Map<string, number>()
   const groups: NewJob[][] = []
   const positions = jobs.map(({ name, job }) => {
@@ -63,8 +63,8 @@ export function byName(jobs: readonly NamedJob[]): JobsByName {
     groups,
     inOrder: <Result>(results: readonly (readonly Result[] | Error)[]) =>
       positions.map(([index, position]) => {
-        const ofName = results[index]
-        return ofName instanceof Error ? ofName : (ofName?.[position] as Result)
+        const nameResults = results[index]
+        return nameResults instanceof Error ? nameResults : (nameResults?.[position] as Result)
       }),
   }
 }

@@ -4,7 +4,7 @@
  */
 import type { JobListing, JobPage, JobPosition } from '../../../ports/jobs/job-store.ts'
 import type { JobTags } from '../../../ports/jobs/stored-job.ts'
-import { listingOf } from './job-rows.ts'
+import { toJobListing } from './job-rows.ts'
 
 type Row = Readonly<Record<string, unknown>>
 export type Tag = readonly [name: string, value: string]
@@ -27,11 +27,11 @@ export async function listByTags(
   const all = Object.entries(tags)
   const isFiltered = all.length > 1 || page.group !== undefined
   const { tag, last } = isFiltered
-    ? await sparsest(index, page, all)
+    ? await findRarestTag(index, page, all)
     : { tag: all[0] as Tag, last: undefined }
   // Ids are never empty, so the empty id sorts before every job with the same timestamp.
   const end = { changedAtMs: page.isNewestFirst ? page.fromMs : page.toMs + 1, id: '' }
-  const listing = listingOf(await index.jobs(tag, last ?? end), page)
+  const listing = toJobListing(await index.jobs(tag, last ?? end), page)
   return listing.next === undefined && last !== undefined ? { ...listing, next: last } : listing
 }
 
@@ -39,7 +39,7 @@ export async function listByTags(
  * Finds the tag whose first `entriesMax` entries span the longest time. `last` is the last of them, or `undefined` if the tag
  * has fewer.
  */
-async function sparsest(
+async function findRarestTag(
   index: TagIndex,
   { isNewestFirst }: JobPage,
   tags: readonly Tag[],

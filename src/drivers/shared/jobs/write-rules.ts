@@ -16,29 +16,30 @@ export interface WriteTarget {
   readonly hasKey: boolean
 }
 
-const unended: readonly JobState[] = ['delayed', 'waiting', 'running']
+const unfinished: readonly JobState[] = ['delayed', 'waiting', 'running']
 
-export const statesBefore: Readonly<Record<JobMove['to'], readonly JobState[]>> = {
+export const statesByMove: Readonly<Record<JobMove['to'], readonly JobState[]>> = {
   renew: ['running'],
   release: ['running'],
-  wake: unended,
+  wake: unfinished,
   promote: ['delayed'],
   reschedule: ['delayed', 'waiting'],
-  end: unended,
+  end: unfinished,
   reported: ['reporting'],
   retry: ['ended'],
   delete: ['ended'],
 }
 
 /** The states in which a write is possible. One without a move needs a job that has not ended. */
-export const statesFor = ({ move }: JobWrite): readonly JobState[] =>
-  move === undefined ? unended : statesBefore[move.to]
+export const allowedStates = ({ move }: JobWrite): readonly JobState[] =>
+  move === undefined ? unfinished : statesByMove[move.to]
 
 const stateLists = new Map(
-  [...Object.values(statesBefore)].map((states) => [states, states.join()]),
+  [...Object.values(statesByMove)].map((states) => [states, states.join()]),
 )
 /** `allowedStates`, separated by commas. */
-export const stateListFor = (write: JobWrite): string => stateLists.get(statesFor(write)) as string
+export const allowedStateList = (write: JobWrite): string =>
+  stateLists.get(allowedStates(write)) as string
 
 /** The key that makes a write a repeat if the journal has it. */
 export const repeatKeyOf = (write: JobWrite): string | undefined =>
@@ -47,7 +48,7 @@ export const repeatKeyOf = (write: JobWrite): string | undefined =>
 export const keepsLaterEntries = ({ keepsLater, clears, seen }: JobWrite): boolean =>
   keepsLater === true && clears === true && seen !== undefined
 
-export function outcomeOf(
+export function decideOutcome(
   write: JobWrite,
   job: WriteTarget,
 ): Exclude<WriteResult['outcome'], 'absent'> {
@@ -55,30 +56,30 @@ export function outcomeOf(
     return 'repeated'
   if (write.lease !== undefined && write.lease !== job.lease) return 'refused'
   if (write.from?.includes(job.status) === false) return 'refused'
-  if (!statesFor(write).includes(job.state)) return 'refused'
+  if (!allowedStates(write).includes(job.state)) return 'refused'
   const unseen = job.entries - (write.seen ?? job.entries)
   return unseen === 0 || (unseen > 0 && keepsLaterEntries(write)) ? 'applied' : 'behind'
 }
 
 /** The notifications that these writes can cause. Passing their results rules out some spurious ones. */
-export function possibleHints(
+export function possibleNotifications(
   writes: readonly JobWrite[],
-  written?: readonly (WriteResult | Locked)[],
+  results?: readonly (WriteResult | Locked)[],
 ): Set<JobHint> {
-  const hints = new Set<JobHint>()
+  const kinds = new Set<JobHint>()
   for (const [index, { lease, move, status, progress, output }] of writes.entries()) {
-    const after = written?.[index]
-    if (after !== undefined && after.outcome !== 'applied') continue
-    const mayBe = (state: JobState): boolean => after === undefined || after.state === state
+    const result = results?.[index]
+    if (result !== undefined && result.outcome !== 'applied') continue
+    const mayBe = (state: JobState): boolean => result === undefined || result.state === state
     const to = move?.to
     const isDue = move?.to === 'release' && move.inMs < neverMs
     const isQueued = to === 'retry' || to === 'promote' || to === 'reschedule'
-    if (isDue || isQueued || (to === 'wake' && mayBe('waiting'))) hints.add('ready')
+    if (isDue || isQueued || (to === 'wake' && mayBe('waiting'))) kinds.add('ready')
     const mayRun = to === 'end' || ((to === undefined || to === 'wake') && mayBe('running'))
-    if (lease === undefined && mayRun) hints.add('interrupted')
+    if (lease === undefined && mayRun) kinds.add('interrupted')
     const isMoved = to !== undefined && to !== 'renew'
     if (isMoved || status !== undefined || progress !== undefined || output?.length)
-      hints.add('changed')
+      kinds.add('changed')
   }
-  return hints
+  return kinds
 }

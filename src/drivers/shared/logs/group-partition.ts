@@ -4,10 +4,10 @@
  */
 import type { JoinOptions, Partition, Position } from '../../../ports/log-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
-import { turnBatch } from '../turn-batch.ts'
+import { createBatcher } from '../turn-batch.ts'
 import type { HeldPartition } from './held-partitions.ts'
 import { requirePosition, requireReadPage } from './log-arguments.ts'
-import { type Holding, type LogEngine, oldestPosition } from './log-engine.ts'
+import { type LogEngine, oldestPosition, type PartitionClaim } from './log-engine.ts'
 import type { ReadPartition } from './log-reader.ts'
 
 export interface GroupPartitions {
@@ -16,18 +16,18 @@ export interface GroupPartitions {
   readonly begin: JoinOptions['begin']
   readonly read: ReadPartition
   /** @returns `false` if the epoch is stale. */
-  commit(checkpoint: Holding & { readonly position: Position }): Promise<boolean>
-  lose(one: HeldPartition): void
+  commit(checkpoint: PartitionClaim & { readonly position: Position }): Promise<boolean>
+  lose(held: HeldPartition): void
 }
 
 /** Batches the commits of one tick. A batch has at most one commit for each partition. */
-export function groupCommits(
+export function batchCommits(
   engine: LogEngine,
   timers: Timers,
   log: string,
   group: string,
 ): GroupPartitions['commit'] {
-  return turnBatch<Holding & { readonly position: Position }, boolean>({
+  return createBatcher<PartitionClaim & { readonly position: Position }, boolean>({
     ...{ defer: timers.defer, sizeMax: 1_000, inFlightMax: 1 },
     keyOf: ({ number }) => String(number),
     ask: (checkpoints) => engine.commit(log, group, checkpoints),
@@ -35,13 +35,13 @@ export function groupCommits(
 }
 
 /** @param position the last committed position, if there is one. */
-export async function groupPartition(
+export async function openPartition(
   partitions: GroupPartitions,
-  one: HeldPartition,
+  held: HeldPartition,
   position: Position | undefined,
 ): Promise<Partition> {
   const { engine, log, begin } = partitions
-  const { number, epoch, revoked, lost } = one
+  const { number, epoch, revoked, lost } = held
   const startsAtTime = position === undefined && begin instanceof Date
   let after = startsAtTime
     ? await engine.at(log, number, begin.getTime())
@@ -55,19 +55,20 @@ export async function groupPartition(
     async read(page) {
       requireReadPage(page)
       // A new signal for each page would cost more than the page.
-      const own = revoked.signal
-      const signal = page.signal === undefined ? own : AbortSignal.any([own, page.signal])
+      const revokedSignal = revoked.signal
+      const signal =
+        page.signal === undefined ? revokedSignal : AbortSignal.any([revokedSignal, page.signal])
       const { entries, next, missed } = await partitions.read(number, after, { ...page, signal })
-      const told = { entries, next, missed: missed && !isFirst }
+      const result = { entries, next, missed: missed && !isFirst }
       if (entries.length > 0) isFirst = false
       after = next
-      return told
+      return result
     },
     async commit(to) {
       requirePosition('position', to, engine.positionPattern)
-      const isOurs = await partitions.commit({ number, epoch, position: to })
-      if (!isOurs) partitions.lose(one)
-      return isOurs
+      const isHeld = await partitions.commit({ number, epoch, position: to })
+      if (!isHeld) partitions.lose(held)
+      return isHeld
     },
   }
 }

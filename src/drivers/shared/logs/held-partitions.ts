@@ -4,9 +4,9 @@
 import { LeaseLostError } from '../../../errors.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { Holding } from './log-engine.ts'
+import type { PartitionClaim } from './log-engine.ts'
 
-export interface HeldPartition extends Holding {
+export interface HeldPartition extends PartitionClaim {
   readonly revoked: AbortController
   readonly lost: AbortController
   /** The monotonic time until which the lease is certain to be valid. */
@@ -18,16 +18,20 @@ export interface HeldPartition extends Holding {
 export interface HeldPartitions {
   all(): readonly HeldPartition[]
   /** @param work is called at once, and never rejects. */
-  add(holding: Holding, untilMs: number, work: (one: HeldPartition) => Promise<void>): void
+  add(
+    claim: PartitionClaim,
+    untilMs: number,
+    work: (partition: HeldPartition) => Promise<void>,
+  ): void
   /** Aborts both signals, because another member may hold the partition now. */
-  lose(one: HeldPartition): void
+  lose(partition: HeldPartition): void
   /** Call this after changing `untilMs`. */
-  watchEnds(): void
+  watchDeadlines(): void
   stopWatching(): void
 }
 
 export const isActive = ({ revoked }: HeldPartition): boolean => !revoked.signal.aborted
-export const holdingOf = ({ number, epoch }: Holding): Holding => ({ number, epoch })
+export const toClaim = ({ number, epoch }: PartitionClaim): PartitionClaim => ({ number, epoch })
 
 export function heldPartitions(
   { clock, timers }: Pick<Runtime, 'clock' | 'timers'>,
@@ -37,36 +41,42 @@ export function heldPartitions(
   let deadline: Timer | undefined
 
   function lose({ number, revoked, lost }: HeldPartition): void {
-    const why = new LeaseLostError(
+    const reason = new LeaseLostError(
       `partition ${number} of log "${log}" may now belong to another member of the group`,
     )
-    revoked.abort(why)
-    lost.abort(why)
+    revoked.abort(reason)
+    lost.abort(reason)
   }
 
   /** Leases expire by a local timer, because the store may be unreachable. */
-  function watchEnds(): void {
+  function watchDeadlines(): void {
     deadline?.cancel()
     const nowMs = clock.monotonicMs()
     const alive = [...held.values()].filter(({ lost }) => !lost.signal.aborted)
-    for (const one of alive) if (nowMs >= one.untilMs) lose(one)
+    for (const partition of alive) if (nowMs >= partition.untilMs) lose(partition)
     const nextMs = Math.min(...alive.map(({ untilMs }) => untilMs).filter((end) => end > nowMs))
     if (nextMs === Number.POSITIVE_INFINITY) return
-    deadline = timers.schedule(nextMs - nowMs, watchEnds, { background: true })
+    deadline = timers.schedule(nextMs - nowMs, watchDeadlines, { background: true })
   }
 
   return {
     all: () => [...held.values()],
     add({ number, epoch }, untilMs, work) {
-      const ends = { revoked: new AbortController(), lost: new AbortController() }
-      const one: HeldPartition = { number, epoch, ...ends, untilMs, done: Promise.resolve() }
-      held.set(number, one)
-      one.done = work(one).then(() => {
-        if (held.get(number) === one) held.delete(number)
+      const controllers = { revoked: new AbortController(), lost: new AbortController() }
+      const partition: HeldPartition = {
+        number,
+        epoch,
+        ...controllers,
+        untilMs,
+        done: Promise.resolve(),
+      }
+      held.set(number, partition)
+      partition.done = work(partition).then(() => {
+        if (held.get(number) === partition) held.delete(number)
       })
     },
     lose,
-    watchEnds,
+    watchDeadlines,
     stopWatching: () => deadline?.cancel(),
   }
 }

@@ -22,7 +22,7 @@ export interface LogEntries {
   readonly positionPattern: RegExp
   /** Whether `holdfast move` can have brought its entries from another engine. */
   readonly isMoveTarget?: boolean
-  declare(log: string, wanted: Partial<LogShape>): Promise<LogShape>
+  declare(log: string, shape: Partial<LogShape>): Promise<LogShape>
   /** Reads the current count from the engine. It is needed only where operators can add partitions to a log in use. */
   countPartitions?(log: string): Promise<number>
   /** If this is absent or returns `undefined`, Holdfast's own mapping applies. */
@@ -41,7 +41,7 @@ export interface LogEntries {
     entries: readonly PlacedEntry[],
   ): Promise<readonly (Position | Promise<Position>)[]>
   /** Responds in the order of the requests. */
-  read(log: string, questions: readonly PageQuestion[]): Promise<readonly PageAnswer[]>
+  read(log: string, requests: readonly PageRequest[]): Promise<readonly PageResponse[]>
   /** @returns the position of the last entry. Later appends come after it. */
   newest(log: string, partition: number): Promise<Position>
   at(log: string, partition: number, timeMs: number): Promise<Position>
@@ -57,7 +57,7 @@ export interface LogEntries {
 /** Coordinates consumer groups. */
 export interface LogGroups {
   /** Renews a member and its partitions, and assigns it free partitions up to its share. */
-  attend(log: string, group: string, request: Attendance): Promise<Attended>
+  heartbeat(log: string, group: string, request: HeartbeatRequest): Promise<HeartbeatResponse>
   /**
    * Each partition appears at most once.
    * @returns `false` for each checkpoint whose epoch is stale.
@@ -65,10 +65,10 @@ export interface LogGroups {
   commit(
     log: string,
     group: string,
-    checkpoints: readonly (Holding & { readonly position: Position })[],
+    checkpoints: readonly (PartitionClaim & { readonly position: Position })[],
   ): Promise<readonly boolean[]>
   /** Releases the partitions whose epoch is current, ends that epoch, and notifies the members. */
-  release(log: string, group: string, holdings: readonly Holding[]): Promise<void>
+  release(log: string, group: string, claims: readonly PartitionClaim[]): Promise<void>
   /** Removes the member and notifies the others. The member releases its partitions separately. */
   leave(log: string, group: string, member: string): Promise<void>
   stats(log: string, group: string): Promise<GroupStats>
@@ -82,13 +82,13 @@ export interface PlacedEntry {
   readonly entry: LogEntry
 }
 
-export interface PageQuestion {
+export interface PageRequest {
   readonly partition: number
   readonly after: Position
   readonly limit: number
 }
 
-export interface PageAnswer extends LogPage {
+export interface PageResponse extends LogPage {
   /** Some entries are not visible yet, because an older transaction is open. Its end causes no notification. */
   readonly isHeldBack?: boolean
   /** Nothing follows this page yet, so a reader can wait for a notification without reading an empty one. */
@@ -96,28 +96,28 @@ export interface PageAnswer extends LogPage {
 }
 
 /** A member's hold on one partition. The epoch is a fencing token that grows with each new holder. */
-export interface Holding {
+export interface PartitionClaim {
   readonly number: number
   readonly epoch: number
 }
 
-export interface Attendance {
+export interface HeartbeatRequest {
   readonly member: string
   readonly ttlMs: number
   readonly begin: 'oldest' | 'newest'
   /** The partitions to renew. */
-  readonly keeps: readonly Holding[]
+  readonly keeps: readonly PartitionClaim[]
   /** The partitions that the member is still working on but will release. They are not renewed. */
-  readonly ends: readonly Holding[]
+  readonly ends: readonly PartitionClaim[]
 }
 
-export interface Attended {
+export interface HeartbeatResponse {
   /** How many partitions this member should hold. */
   readonly share: number
   /** The numbers of the partitions that were renewed. */
   readonly kept: readonly number[]
   /** Newly assigned partitions, each with the group's checkpoint or start position. */
-  readonly taken: readonly (Holding & { readonly position: Position | undefined })[]
+  readonly taken: readonly (PartitionClaim & { readonly position: Position | undefined })[]
 }
 
 export interface LogListener {

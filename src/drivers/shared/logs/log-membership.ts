@@ -9,10 +9,10 @@ import { backoffMs, spreadMs } from '../../../runtime/backoff.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { turnBatch } from '../turn-batch.ts'
-import { groupCommits, groupPartition } from './group-partition.ts'
-import { type HeldPartition, heldPartitions, holdingOf, isActive } from './held-partitions.ts'
-import type { Attended, Holding, LogEngine } from './log-engine.ts'
+import { createBatcher } from '../turn-batch.ts'
+import { batchCommits, openPartition } from './group-partition.ts'
+import { type HeldPartition, heldPartitions, isActive, toClaim } from './held-partitions.ts'
+import type { HeartbeatResponse, LogEngine, PartitionClaim } from './log-engine.ts'
 import type { LogNotifications } from './log-notifications.ts'
 import type { ReadPartition } from './log-reader.ts'
 
@@ -34,8 +34,8 @@ export interface ClosableMembership extends Membership {
 
 /** The partitions of one member, and the work that runs on them. */
 interface Assignment {
-  attend(isOver: () => boolean): Promise<void>
-  revokeAll(why: Error): void
+  heartbeat(hasLeft: () => boolean): Promise<void>
+  revokeAll(reason: Error): void
   /** Resolves when all work has ended. */
   ended(): Promise<void>
   /** Releases all partitions without waiting for their work. */
@@ -45,67 +45,73 @@ interface Assignment {
 /** The pause before releasing a partition whose work ended by itself, so that the work is not restarted in a tight loop. */
 const pauseMs = 1_000
 /** Applies even with a long lease, so that an outage is noticed soon. */
-const attendEveryMsMax = 5_000
-const attendBackoff = { baseMs: 50, capMs: 2_000, jitter: 'equal' } as const
+const heartbeatEveryMsMax = 5_000
+const heartbeatBackoff = { baseMs: 50, capMs: 2_000, jitter: 'equal' } as const
 
-function assignment(options: GroupOptions, member: string): Assignment {
+function createAssignment(options: GroupOptions, member: string): Assignment {
   const { engine, runtime, log, group, join, read } = options
   const { clock, timers } = runtime
   const { ttlMs, begin } = join
   const held = heldPartitions(runtime, log)
-  const commit = groupCommits(engine, timers, log, group)
+  const commit = batchCommits(engine, timers, log, group)
   const partitions = { engine, log, begin, read, commit, lose: held.lose }
-  const release = turnBatch<Holding, void>({
+  const release = createBatcher<PartitionClaim, void>({
     ...{ defer: timers.defer, sizeMax: 1_000, inFlightMax: 1 },
-    async ask(holdings) {
-      await engine.release(log, group, holdings)
+    async ask(claims) {
+      await engine.release(log, group, claims)
       return []
     },
   })
 
-  async function work(one: HeldPartition, position: Position | undefined): Promise<void> {
-    const { signal } = one.revoked
+  async function work(part: HeldPartition, position: Position | undefined): Promise<void> {
+    const { signal } = part.revoked
     try {
-      await options.work(await groupPartition(partitions, one, position))
+      await options.work(await openPartition(partitions, part, position))
     } catch {
       // The work reports its own errors. Here a failure only frees the partition.
     }
     if (!signal.aborted) await sleep(timers, pauseMs, { signal }).catch(() => {})
-    one.revoked.abort(new ClosedError('the work on the partition has ended'))
+    part.revoked.abort(new ClosedError('the work on the partition has ended'))
     // If the release fails, the lease expires.
-    await release(holdingOf(one)).catch(() => {})
+    await release(toClaim(part)).catch(() => {})
   }
 
-  function accept(answer: Attended, keeps: readonly HeldPartition[], untilMs: number): void {
-    for (const one of keeps) {
-      if (answer.kept.includes(one.number)) one.untilMs = untilMs
-      else held.lose(one)
+  function accept(
+    response: HeartbeatResponse,
+    keeps: readonly HeldPartition[],
+    untilMs: number,
+  ): void {
+    for (const part of keeps) {
+      if (response.kept.includes(part.number)) part.untilMs = untilMs
+      else held.lose(part)
     }
-    for (const { position, ...holding } of answer.taken) {
-      held.add(holding, untilMs, (one) => work(one, position))
+    for (const { position, ...claim } of response.taken) {
+      held.add(claim, untilMs, (part) => work(part, position))
     }
-    const why = new ClosedError('the partition is being reassigned to another member of the group')
-    for (const one of held.all().filter(isActive).slice(answer.share)) one.revoked.abort(why)
-    held.watchEnds()
+    const reason = new ClosedError(
+      'the partition is being reassigned to another member of the group',
+    )
+    for (const part of held.all().filter(isActive).slice(response.share)) part.revoked.abort(reason)
+    held.watchDeadlines()
   }
 
   return {
-    async attend(isOver) {
-      const beganMs = clock.monotonicMs()
+    async heartbeat(hasLeft) {
+      const sentMs = clock.monotonicMs()
       const all = held.all()
       const keeps = all.filter(isActive)
-      const answer = await engine.attend(log, group, {
+      const response = await engine.heartbeat(log, group, {
         ...{ member, ttlMs, begin: begin === 'newest' ? 'newest' : 'oldest' },
-        keeps: keeps.map(holdingOf),
-        ends: all.filter((one) => !isActive(one)).map(holdingOf),
+        keeps: keeps.map(toClaim),
+        ends: all.filter((part) => !isActive(part)).map(toClaim),
       })
-      if (!isOver()) accept(answer, keeps, beganMs + ttlMs * (1 - leaseDriftMargin))
-      else if (answer.taken.length > 0) {
-        await engine.release(log, group, answer.taken.map(holdingOf))
+      if (!hasLeft()) accept(response, keeps, sentMs + ttlMs * (1 - leaseDriftMargin))
+      else if (response.taken.length > 0) {
+        await engine.release(log, group, response.taken.map(toClaim))
       }
     },
-    revokeAll(why) {
-      for (const { revoked } of held.all()) revoked.abort(why)
+    revokeAll(reason) {
+      for (const { revoked } of held.all()) revoked.abort(reason)
     },
     async ended() {
       await Promise.all(held.all().map(({ done }) => done))
@@ -113,9 +119,9 @@ function assignment(options: GroupOptions, member: string): Assignment {
     },
     async abandon() {
       const all = held.all()
-      for (const one of all) held.lose(one)
+      for (const part of all) held.lose(part)
       held.stopWatching()
-      if (all.length > 0) await engine.release(log, group, all.map(holdingOf)).catch(() => {})
+      if (all.length > 0) await engine.release(log, group, all.map(toClaim)).catch(() => {})
     },
   }
 }
@@ -125,31 +131,31 @@ export function joinGroup(options: GroupOptions): ClosableMembership {
   const { timers, random } = runtime
   const { ttlMs, outage } = options.join
   const member = random.id('member')
-  const own = assignment(options, member)
-  const over = new AbortController()
+  const assigned = createAssignment(options, member)
+  const leaving = new AbortController()
   const changed = notifier(timers)
   const stopListening = notifications.members.add(group, changed.notify)
-  let hasJoined = (): void => {}
+  let resolveJoined = (): void => {}
   const joined = new Promise<void>((resolve) => {
-    hasJoined = resolve
+    resolveJoined = resolve
   })
 
   async function run(): Promise<void> {
-    const { signal } = over
+    const { signal } = leaving
     for (let failures = 0; !signal.aborted; ) {
       changed.clear()
       try {
-        const attended = own.attend(() => signal.aborted)
-        await (outage?.track(attended) ?? attended)
-        hasJoined()
+        const heartbeat = assigned.heartbeat(() => signal.aborted)
+        await (outage?.track(heartbeat) ?? heartbeat)
+        resolveJoined()
         failures = 0
       } catch {
         failures += 1 // `track` has reported it, and a timer watches the leases
       }
       const timeoutMs =
         failures === 0
-          ? spreadMs(Math.min(ttlMs / 4, attendEveryMsMax), 0.1, random, 'log-member')
-          : Math.min(ttlMs / 4, backoffMs(attendBackoff, random, 'log-member', failures))
+          ? spreadMs(Math.min(ttlMs / 4, heartbeatEveryMsMax), 0.1, random, 'log-member')
+          : Math.min(ttlMs / 4, backoffMs(heartbeatBackoff, random, 'log-member', failures))
       await changed.wait({ timeoutMs, signal, background: true })
     }
   }
@@ -157,12 +163,12 @@ export function joinGroup(options: GroupOptions): ClosableMembership {
   const running = run()
 
   /** After this, the other members divide the released partitions among themselves. */
-  async function leaveGroup(why: Error): Promise<void> {
-    over.abort(why)
-    own.revokeAll(why)
+  async function leaveGroup(reason: Error): Promise<void> {
+    leaving.abort(reason)
+    assigned.revokeAll(reason)
     await running
     stopListening()
-    hasJoined()
+    resolveJoined()
     await engine.leave(log, group, member).catch(() => {}) // otherwise the member expires
   }
   let left: Promise<void> | undefined
@@ -171,11 +177,11 @@ export function joinGroup(options: GroupOptions): ClosableMembership {
     async leave() {
       left ??= leaveGroup(new ClosedError('the member is leaving its group'))
       await left
-      await own.ended()
+      await assigned.ended()
     },
     async abandon() {
       left ??= leaveGroup(new ClosedError('the logs were closed'))
-      const abandoned = own.abandon()
+      const abandoned = assigned.abandon()
       await left
       await abandoned
     },

@@ -11,7 +11,7 @@ export interface LogNotifications {
   /** By group. */
   readonly members: TopicSubscribers
   /** Changes with every notification that concerns the partition. */
-  heard(partition: number): number
+  version(partition: number): number
   listen(): void
   end(): void
 }
@@ -20,17 +20,17 @@ export function logNotifications(engine: LogEngine, log: string): LogNotificatio
   const entries = topicSubscribers()
   const members = topicSubscribers()
   const counts = new Map<number, number>()
-  let ofAll = 0
+  let broadcastCount = 0
   let end: (() => void) | undefined
   return {
     entries,
     members,
-    heard: (partition) => ofAll + (counts.get(partition) ?? 0),
+    version: (partition) => broadcastCount + (counts.get(partition) ?? 0),
     listen() {
       end ??= engine.listen(log, {
         entries(partitions) {
           if (partitions === undefined) {
-            ofAll += 1
+            broadcastCount += 1
             return entries.notifyAll()
           }
           for (const partition of partitions) {
@@ -52,17 +52,17 @@ export function logNotifications(engine: LogEngine, log: string): LogNotificatio
  * For engines that send text on one channel for each log. `e 0,7` means new entries in these partitions, `e` new entries in
  * any partition, and `m billing` a change in this group.
  */
-export function announcements(listener: LogListener): {
+export function parseNotifications(listener: LogListener): {
   message(text: string): void
   /** Call this when notifications may have been missed. */
   anything(): void
 } {
   return {
     message(text) {
-      const about = text.slice(2)
-      if (text.startsWith('e ')) listener.entries(about.split(',').map(Number))
+      const subject = text.slice(2)
+      if (text.startsWith('e ')) listener.entries(subject.split(',').map(Number))
       else if (text === 'e') listener.entries()
-      else listener.members(about)
+      else listener.members(subject)
     },
     anything() {
       listener.entries()

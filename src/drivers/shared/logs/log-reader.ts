@@ -7,12 +7,12 @@ import { isHoldfastError, outcomeOf, UnavailableError } from '../../../errors.ts
 import type { Position, ReadPage, StoredEntry } from '../../../ports/log-store.ts'
 import { notifier, subscribers } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { turnBatch } from '../turn-batch.ts'
-import type { LogEngine, PageAnswer, PageQuestion } from './log-engine.ts'
+import { createBatcher } from '../turn-batch.ts'
+import type { LogEngine, PageRequest, PageResponse } from './log-engine.ts'
 import type { LogNotifications } from './log-notifications.ts'
 
 /** The fallback for lost notifications. */
-const lookEveryMs = 5_000
+const pollEveryMs = 5_000
 /** The backoff while an open transaction holds entries back. Its end causes no notification. */
 const heldBackMsMin = 5
 const heldBackMsMax = 1_000
@@ -21,17 +21,17 @@ export type ReadPartition = (
   partition: number,
   after: Position,
   page: ReadPage,
-) => Promise<PageAnswer>
+) => Promise<PageResponse>
 
 /** A partition is assumed to end at `after` until `untilMs` or the next notification. */
 interface KnownEnd {
   readonly after: Position
   readonly isHeldBack: boolean
-  readonly heard: number
+  readonly version: number
   readonly untilMs: number
 }
 
-export function logReader(options: {
+export function createLogReader(options: {
   readonly engine: LogEngine
   readonly runtime: Pick<Runtime, 'clock' | 'timers'>
   readonly log: string
@@ -40,41 +40,41 @@ export function logReader(options: {
   const { engine, log, notifications } = options
   const { clock, timers } = options.runtime
   const ends = new Map<number, KnownEnd>()
-  const ask = turnBatch<PageQuestion, PageAnswer>({
+  const readPage = createBatcher<PageRequest, PageResponse>({
     defer: timers.defer,
     sizeMax: 64,
     inFlightMax: 8,
-    ask: (questions) => engine.read(log, questions).then(withoutMoveHeaders, changedNothing),
+    ask: (requests) => engine.read(log, requests).then(withoutMoveHeaders, throwNotApplied),
   })
 
   /** All waiting readers share one timer, so that they poll in one round trip. */
   const waiting = subscribers()
-  let isPlanned = false
-  function lookTogether(inMs: number): void {
-    if (isPlanned) return
-    isPlanned = true
+  let isScheduled = false
+  function schedulePoll(inMs: number): void {
+    if (isScheduled) return
+    isScheduled = true
     const wake = (): void => {
-      isPlanned = false
+      isScheduled = false
       waiting.notify()
     }
     timers.schedule(inMs, wake, { background: true })
   }
 
-  async function look(question: PageQuestion, looks: number): Promise<PageAnswer> {
-    const { partition } = question
-    const heard = notifications.heard(partition)
-    const page = await ask(question)
+  async function poll(request: PageRequest, polls: number): Promise<PageResponse> {
+    const { partition } = request
+    const version = notifications.version(partition)
+    const page = await readPage(request)
     if (page.entries.length > 0 && !page.isLast) return page
     const nowMs = clock.monotonicMs()
     const isHeldBack = page.isHeldBack === true
-    const heldBackMs = Math.min(heldBackMsMin * 2 ** looks, heldBackMsMax)
-    const untilMs = isHeldBack ? nowMs + heldBackMs : nextLookMs(nowMs)
-    ends.set(partition, { after: page.next, isHeldBack, heard, untilMs })
+    const heldBackMs = Math.min(heldBackMsMin * 2 ** polls, heldBackMsMax)
+    const untilMs = isHeldBack ? nowMs + heldBackMs : nextPollMs(nowMs)
+    ends.set(partition, { after: page.next, isHeldBack, version, untilMs })
     return page
   }
 
   return async (partition, start, { limit, waitMs = 0, signal }) => {
-    if (waitMs === 0) return ask({ partition, after: start, limit })
+    if (waitMs === 0) return readPage({ partition, after: start, limit })
     const endMs = clock.monotonicMs() + waitMs
     const changed = notifier(timers)
     notifications.listen()
@@ -84,21 +84,21 @@ export function logReader(options: {
     ]
     let after = start
     try {
-      for (let looks = 0; !signal?.aborted; ) {
+      for (let polls = 0; !signal?.aborted; ) {
         changed.clear()
         const nowMs = clock.monotonicMs()
-        if (nowMs >= endMs && looks > 0) break
+        if (nowMs >= endMs && polls > 0) break
         const end = ends.get(partition)
-        const isQuiet = end?.after === after && end.heard === notifications.heard(partition)
+        const isQuiet = end?.after === after && end.version === notifications.version(partition)
         // Notifications can be lost, so a read polls at least once before it returns an empty page.
         if (isQuiet && nowMs < Math.min(end.untilMs, endMs)) {
-          if (!end.isHeldBack) lookTogether(end.untilMs - nowMs)
+          if (!end.isHeldBack) schedulePoll(end.untilMs - nowMs)
           const timeoutMs = (end.isHeldBack ? Math.min(end.untilMs, endMs) : endMs) - nowMs
           await changed.wait({ timeoutMs, signal })
           continue
         }
-        const page = await look({ partition, after, limit }, looks)
-        looks += 1
+        const page = await poll({ partition, after, limit }, polls)
+        polls += 1
         if (page.entries.length > 0) return page
         after = page.next
       }
@@ -123,7 +123,7 @@ export function withFormerPositions(stored: StoredEntry): StoredEntry {
 }
 
 /** Moved entries come before all others. */
-function withoutMoveHeaders(pages: readonly PageAnswer[]): readonly PageAnswer[] {
+function withoutMoveHeaders(pages: readonly PageResponse[]): readonly PageResponse[] {
   return pages.map((page) =>
     page.entries[0] && isMoved(page.entries[0])
       ? { ...page, entries: page.entries.map(withFormerPositions) }
@@ -132,11 +132,11 @@ function withoutMoveHeaders(pages: readonly PageAnswer[]): readonly PageAnswer[]
 }
 
 /** Aligned to the clock, so that all readers in this process poll together. */
-function nextLookMs(nowMs: number): number {
-  return (Math.floor(nowMs / lookEveryMs) + 1) * lookEveryMs
+function nextPollMs(nowMs: number): number {
+  return (Math.floor(nowMs / pollEveryMs) + 1) * pollEveryMs
 }
 
-function changedNothing(error: unknown): never {
+function throwNotApplied(error: unknown): never {
   if (!isHoldfastError(error) || outcomeOf(error) !== 'unknown') throw error
   throw new UnavailableError(`the log could not be read: ${errorMessage(error)}`, { cause: error })
 }

@@ -13,7 +13,7 @@ import type {
 } from '../../../ports/log-store.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { splitOnRefusal, turnBatch } from '../turn-batch.ts'
+import { createBatcher, splitOnRefusal } from '../turn-batch.ts'
 import {
   partitionOf,
   requireGroup,
@@ -29,7 +29,7 @@ import {
 import { type ClosableLogStore, type LogEngine, oldestPosition } from './log-engine.ts'
 import { type ClosableMembership, joinGroup } from './log-membership.ts'
 import { type LogNotifications, logNotifications } from './log-notifications.ts'
-import { logReader, type ReadPartition } from './log-reader.ts'
+import { createLogReader, type ReadPartition } from './log-reader.ts'
 
 const batchMax = 400
 const sweepEveryMsMin = 1_000
@@ -42,7 +42,7 @@ interface OpenLog {
   shape(): Promise<LogShape>
   /** Like `shape`, but recounts the partitions if this one may have been added since. */
   shapeWith(partition: number): Promise<LogShape>
-  declared(shape: LogShape): void
+  setShape(shape: LogShape): void
   /** Deletes expired entries in the background, unless this process has done so recently. */
   sweep(): void
 }
@@ -72,11 +72,11 @@ export function logStore(engine: LogEngine, runtime: Runtime): ClosableLogStore 
           ? position
           : translate(store, name, partition, position),
     }),
-    async declare(name, wanted) {
+    async declare(name, requested) {
       const log = open(name)
-      requireShape(wanted)
-      const shape = await engine.declare(name, wanted)
-      log.declared(shape)
+      requireShape(requested)
+      const shape = await engine.declare(name, requested)
+      log.setShape(shape)
       return shape
     },
     async append(name, entry) {
@@ -106,16 +106,16 @@ export function logStore(engine: LogEngine, runtime: Runtime): ClosableLogStore 
       const { notifications, read, sweep, shape } = open(name)
       requireGroup(group)
       requireJoin(join, engine.capabilities, work)
-      const attending: LogEngine = {
+      const groupEngine: LogEngine = {
         ...engine,
-        async attend(...values) {
+        async heartbeat(...values) {
           await shape()
           sweep()
-          return engine.attend(...values)
+          return engine.heartbeat(...values)
         },
       }
       const options = {
-        engine: attending,
+        engine: groupEngine,
         runtime,
         log: name,
         group,
@@ -163,7 +163,7 @@ async function translate(
   if (former === oldestPosition || former === 'oldest') return former
   requirePosition('position', former, movedPattern)
   const isCovered = (entry: StoredEntry | undefined): entry is StoredEntry =>
-    entry?.formerPositions?.some((one) => one.length === former.length && one <= former) === true
+    entry?.formerPositions?.some((old) => old.length === former.length && old <= former) === true
   const firstAfter = async (after: Position): Promise<StoredEntry | undefined> =>
     (await store.read(log, partition, after, { limit: 1 })).entries[0]
 
@@ -186,18 +186,18 @@ async function translate(
 function openLog(engine: LogEngine, runtime: Runtime, name: string): OpenLog {
   const { clock, timers } = runtime
   const notifications = logNotifications(engine, name)
-  const found = openOnce(() => engine.declare(name, {}))
+  const loadShape = openOnce(() => engine.declare(name, {}))
   let declared: Promise<LogShape> | undefined
   // The first use sweeps, so that short-lived processes do too.
   let sweepAtMs = clock.monotonicMs()
 
-  const shape = (): Promise<LogShape> => declared ?? found()
+  const shape = (): Promise<LogShape> => declared ?? loadShape()
 
   async function recount(): Promise<LogShape> {
     const partitions = await engine.countPartitions?.(name)
-    const known = await shape()
-    if (partitions === undefined || partitions === known.partitions) return known
-    declared = Promise.resolve({ ...known, partitions })
+    const current = await shape()
+    if (partitions === undefined || partitions === current.partitions) return current
+    declared = Promise.resolve({ ...current, partitions })
     return declared
   }
 
@@ -217,7 +217,7 @@ function openLog(engine: LogEngine, runtime: Runtime, name: string): OpenLog {
 
   const send = (placed: Parameters<typeof engine.append>[1]) => engine.append(name, placed)
   const appendAll = engine.isAppendAtomic ? splitOnRefusal(send) : send
-  const append = turnBatch<LogEntry, Position>({
+  const append = createBatcher<LogEntry, Position>({
     defer: timers.defer,
     sizeMax: batchMax,
     inFlightMax: engine.appendsInFlight,
@@ -235,15 +235,15 @@ function openLog(engine: LogEngine, runtime: Runtime, name: string): OpenLog {
 
   return {
     notifications,
-    read: logReader({ engine, runtime, log: name, notifications }),
+    read: createLogReader({ engine, runtime, log: name, notifications }),
     append,
     shape,
     shapeWith: (partition) =>
       engine.countPartitions === undefined
         ? shape()
-        : shape().then((known) => (partition < known.partitions ? known : recount())),
-    declared(made) {
-      declared = Promise.resolve(made)
+        : shape().then((current) => (partition < current.partitions ? current : recount())),
+    setShape(newShape) {
+      declared = Promise.resolve(newShape)
     },
     sweep,
   }

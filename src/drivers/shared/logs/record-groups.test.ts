@@ -12,7 +12,7 @@ import { withNode } from '../../../testing/with-node.ts'
 import { sqliteLogEngine } from '../../sqlite/logs/logs.ts'
 import { migrations } from '../../sqlite/migrations.ts'
 import { sqliteRecords } from '../../sqlite/records/records.ts'
-import type { Holding, LogEngine } from './log-engine.ts'
+import type { LogEngine, PartitionClaim } from './log-engine.ts'
 import { logStore } from './log-store.ts'
 import { recordGroups } from './record-groups.ts'
 
@@ -54,11 +54,11 @@ function memberOn(records: RecordStore, member: string, identity = { partitions:
     ends: async () => [],
   })
   return {
-    attend: (keeps: readonly Holding[] = []) =>
-      groups.attend('log', 'g', { member, ttlMs, begin: 'oldest', keeps, ends: [] }),
-    commit: async (holding: Holding, position: string) =>
+    attend: (keeps: readonly PartitionClaim[] = []) =>
+      groups.heartbeat('log', 'g', { member, ttlMs, begin: 'oldest', keeps, ends: [] }),
+    commit: async (holding: PartitionClaim, position: string) =>
       (await groups.commit('log', 'g', [{ ...holding, position }]))[0],
-    release: (holding: Holding) => groups.release('log', 'g', [holding]),
+    release: (holding: PartitionClaim) => groups.release('log', 'g', [holding]),
   }
 }
 
@@ -68,7 +68,7 @@ test(
     const identity = { partitions: 1, id: 'first' }
     const member = memberOn(await node.port('records'), 'a', identity)
     const { taken } = await member.attend()
-    expect(await member.commit(taken[0] as Holding, '7')).toBe(true)
+    expect(await member.commit(taken[0] as PartitionClaim, '7')).toBe(true)
     identity.id = 'second'
     expect(await member.attend(taken)).toMatchObject({ kept: [] })
     expect((await member.attend()).taken).toEqual([{ number: 0, epoch: 2, position: undefined }])
@@ -87,7 +87,7 @@ async function race(records: RecordStore, { clock, timers, random }: Runtime): P
   let commits = 0
   async function live(name: string): Promise<void> {
     const member = memberOn({ ...records, put }, name)
-    let holdings: readonly Holding[] = []
+    let holdings: readonly PartitionClaim[] = []
     for (let round = 0; round < 150; round += 1) {
       const untilMs = clock.monotonicMs() + ttlMs * 0.99
       const { kept, taken } = await member.attend(holdings)

@@ -5,8 +5,8 @@
 import type { LeaseRequest } from '../../../ports/lease-store.ts'
 import type { RandomSource } from '../../../runtime/random.ts'
 
-const firstMs = 20
-const lastMs = 1_000
+const delayMsMin = 20
+const delayMsMax = 1_000
 /** The most attempts to track. Above it, the oldest one restarts its backoff. */
 const attemptsMax = 10_000
 
@@ -20,10 +20,10 @@ export function leasePolls(random: RandomSource): LeasePolls {
   const delays = new Map<string, number>()
   return {
     nextInMs({ attemptId, line }, endsInMs) {
-      const delayMs = delays.get(attemptId) ?? firstMs
+      const delayMs = delays.get(attemptId) ?? delayMsMin
       if (line) {
         delays.delete(attemptId)
-        delays.set(attemptId, Math.min(lastMs, delayMs * 1.5))
+        delays.set(attemptId, Math.min(delayMsMax, delayMs * 1.5))
         if (delays.size > attemptsMax) delays.delete(delays.keys().next().value as string)
       }
       const jittered = delayMs * (0.5 + random.fraction('lease-poll') / 2)

@@ -7,7 +7,7 @@ import type { Timer, Timers } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { topicSubscribers } from '../../../runtime/notifier.ts'
 
-const soonMs = 100
+const activeMs = 100
 const idleMs = 1_000
 
 export interface PolledChanges {
@@ -22,47 +22,47 @@ export interface PolledChanges {
 export function polledChanges(
   timers: Timers,
   outage: Outage,
-  look: (topic: string) => Promise<string | null>,
+  readVersion: (topic: string) => Promise<string | null>,
 ): PolledChanges {
   const listeners = topicSubscribers()
-  const looks = new Map<string, Timer | undefined>()
+  const pollTimers = new Map<string, Timer | undefined>()
 
-  function begin(topic: string): void {
-    let seen: string | null | undefined
-    let delayMs = soonMs
+  function startPolling(topic: string): void {
+    let lastVersion: string | null | undefined
+    let delayMs = activeMs
     async function poll(): Promise<void> {
       // The first successful poll after an outage finds the changes made during it.
-      const found = await outage.track(look(topic)).catch(() => seen)
-      if (!looks.has(topic)) return
-      const isChanged = seen !== undefined && found !== seen
-      seen = found
-      delayMs = isChanged ? soonMs : Math.min(idleMs, delayMs * 2)
-      looks.set(
+      const version = await outage.track(readVersion(topic)).catch(() => lastVersion)
+      if (!pollTimers.has(topic)) return
+      const isChanged = lastVersion !== undefined && version !== lastVersion
+      lastVersion = version
+      delayMs = isChanged ? activeMs : Math.min(idleMs, delayMs * 2)
+      pollTimers.set(
         topic,
         timers.schedule(delayMs, () => void poll(), { background: true }),
       )
       if (isChanged) listeners.notify(topic)
     }
-    looks.set(topic, undefined)
+    pollTimers.set(topic, undefined)
     void poll()
   }
-  function end(topic: string): void {
-    looks.get(topic)?.cancel()
-    looks.delete(topic)
+  function stopPolling(topic: string): void {
+    pollTimers.get(topic)?.cancel()
+    pollTimers.delete(topic)
   }
 
   return {
     watch(topic, wake) {
       const remove = listeners.add(topic, wake)
-      if (!looks.has(topic)) begin(topic)
+      if (!pollTimers.has(topic)) startPolling(topic)
       return () => {
         remove()
-        if (!listeners.has(topic)) end(topic)
+        if (!listeners.has(topic)) stopPolling(topic)
       }
     },
     notify: listeners.notify,
     close() {
-      for (const topic of [...looks.keys()]) end(topic)
+      for (const topic of [...pollTimers.keys()]) stopPolling(topic)
     },
   }
 }

@@ -4,7 +4,7 @@
  */
 import type { Timers } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
-import { swept } from '../connection/outages.ts'
+import { reportSweep } from '../connection/outages.ts'
 
 const recordsEveryMs = 60_000
 /** One page is swept after this many grants. A page covers more names than they can add. */
@@ -23,20 +23,20 @@ export function recordSweeps(
   let state: 'first' | 'planned' | 'idle' = 'first'
 
   async function sweep(): Promise<void> {
-    const sweeping = outage()
-    const hasMore = await swept(sweeping, batch())
+    const tracker = outage()
+    const hasMore = await reportSweep(tracker, batch())
     state = 'idle'
-    if (hasMore) plan(0)
-    else if (sweeping.isFailing) plan(recordsEveryMs)
+    if (hasMore) schedule(0)
+    else if (tracker.isFailing) schedule(recordsEveryMs)
   }
 
-  function plan(delayMs: number): void {
+  function schedule(delayMs: number): void {
     state = 'planned'
     timers.schedule(delayMs, () => void sweep(), { background: true })
   }
 
   return () => {
-    if (state === 'idle') plan(recordsEveryMs)
+    if (state === 'idle') schedule(recordsEveryMs)
     if (state !== 'first') return
     state = 'planned'
     void sweep()
@@ -55,25 +55,25 @@ export function leaseSweeps(
   let sweptTo = ''
 
   /** After a failure, the next sweep reads the same page. */
-  async function nextPage(): Promise<boolean> {
-    const found = await swept(
+  async function sweepNextPage(): Promise<boolean> {
+    const lastName = await reportSweep(
       outage(),
       page(sweptTo).then((last) => last ?? ''),
     )
-    sweptTo = found ?? sweptTo
-    return Boolean(found)
+    sweptTo = lastName ?? sweptTo
+    return Boolean(lastName)
   }
 
-  async function firstPages(name: string): Promise<void> {
-    for (let pages = 0; pages < firstPagesMax; pages += 1) if (!(await nextPage())) return
+  async function sweepFirstPages(name: string): Promise<void> {
+    for (let pages = 0; pages < firstPagesMax; pages += 1) if (!(await sweepNextPage())) return
     // In a large table each process continues from a different name, so together they cover all of it.
     if (name > sweptTo) sweptTo = name
-    await nextPage()
+    await sweepNextPage()
   }
 
   return (name) => {
     grants += 1
-    if (grants === 1) void firstPages(name)
-    else if (grants % grantsPerPage === 0) void nextPage()
+    if (grants === 1) void sweepFirstPages(name)
+    else if (grants % grantsPerPage === 0) void sweepNextPage()
   }
 }

@@ -32,9 +32,9 @@ export interface AdminEngine extends Omit<QueueAdmin, 'list'> {
 }
 
 export const namesMax = 10_000
-export const foundMax = 100
+export const matchesMax = 100
 
-const segmentsOf: Readonly<Record<MessageState, readonly Segment[]>> = {
+const segmentsByState: Readonly<Record<MessageState, readonly Segment[]>> = {
   ready: ['abandoned', 'urgent', 'ready', 'due'],
   blocked: ['blocked'],
   delayed: ['delayed'],
@@ -81,11 +81,11 @@ export function queueAdmin(engine: AdminEngine): QueueAdmin {
 
 async function list(engine: AdminEngine, queue: string, query: MessageQuery): Promise<MessagePage> {
   const { state, limit, fromMs = 0, toMs = timeMsMax, after: cursor = '0:' } = query
-  requireOneOf('state', state, Object.keys(segmentsOf))
+  requireOneOf('state', state, Object.keys(segmentsByState))
   requireInteger('limit', limit, 1, 1_000)
   requireInteger('fromMs', fromMs, 0, Number.MAX_SAFE_INTEGER)
   requireInteger('toMs', toMs, 0, Number.MAX_SAFE_INTEGER)
-  const segments = segmentsOf[state]
+  const segments = segmentsByState[state]
   const [, first, rest = ''] = /^(\d):(.{0,2000})$/s.exec(cursor) ?? []
   if (segments[Number(first)] === undefined) throw badCursor()
   const times = { fromMs: Math.min(fromMs, timeMsMax), toMs: Math.min(toMs, timeMsMax) }

@@ -25,7 +25,7 @@ export interface ListedRow {
   readonly reason: string | null
 }
 
-export function listedOf(row: ListedRow): ListedMessage {
+export function toListedMessage(row: ListedRow): ListedMessage {
   const { segment, id, body, key, headers, reason } = row
   const sinceMs = Math.floor(Number(row.since_ms))
   return {
@@ -43,7 +43,7 @@ export function listedOf(row: ListedRow): ListedMessage {
   }
 }
 
-export async function pageOfRows(
+export async function readMessagePage(
   { after, ...query }: SegmentQuery,
   read: (query: RowQuery) => Promise<readonly ListedRow[]>,
 ): Promise<MessagePage> {
@@ -52,6 +52,6 @@ export async function pageOfRows(
   if (place === undefined || rowId === undefined) throw badCursor()
   const rows = await read({ ...query, place, rowId, limit: query.limit + 1 })
   const last = rows.length > query.limit ? rows[query.limit - 1] : undefined
-  const messages = rows.slice(0, query.limit).map(listedOf)
+  const messages = rows.slice(0, query.limit).map(toListedMessage)
   return last === undefined ? { messages } : { messages, next: `${last.place}.${last.row_id}` }
 }

@@ -21,35 +21,35 @@ export function capacityOf({ algorithm, count, burst = count }: RateAsk): number
   return algorithm === 'bucket' ? burst : count
 }
 
-export function rateLeft(ask: RateAsk, state: RateState, wasTaken: boolean): RateLeft {
-  const { everyMs, cost } = ask
-  const room = roomOf(ask, state)
-  const remaining = Math.max(0, Math.floor(room / everyMs))
-  if (wasTaken || cost * everyMs <= room) return { remaining, retryAfterMs: 0 }
-  return { remaining, retryAfterMs: waitOf(ask, state) }
+export function computeRemaining(rule: RateAsk, state: RateState, wasTaken: boolean): RateLeft {
+  const { everyMs, cost } = rule
+  const available = availableShares(rule, state)
+  const remaining = Math.max(0, Math.floor(available / everyMs))
+  if (wasTaken || cost * everyMs <= available) return { remaining, retryAfterMs: 0 }
+  return { remaining, retryAfterMs: computeWaitMs(rule, state) }
 }
 
-export function roomOf(ask: RateAsk, { nowMs, used, previous }: RateState): number {
-  const { algorithm, everyMs } = ask
-  const capacity = capacityOf(ask) * everyMs
+export function availableShares(rule: RateAsk, { nowMs, used, previous }: RateState): number {
+  const { algorithm, everyMs } = rule
+  const capacity = capacityOf(rule) * everyMs
   if (algorithm === 'bucket') return capacity - used
-  const left = everyMs - (nowMs % everyMs)
-  return capacity - used * everyMs - (algorithm === 'sliding-window' ? previous * left : 0)
+  const leftMs = everyMs - (nowMs % everyMs)
+  return capacity - used * everyMs - (algorithm === 'sliding-window' ? previous * leftMs : 0)
 }
 
-function waitOf(ask: RateAsk, { nowMs, used, previous }: RateState): number {
-  const { algorithm, count, everyMs, cost } = ask
+function computeWaitMs(rule: RateAsk, { nowMs, used, previous }: RateState): number {
+  const { algorithm, count, everyMs, cost } = rule
   if (algorithm === 'bucket') {
-    return Math.ceil((used + cost * everyMs - capacityOf(ask) * everyMs) / count)
+    return Math.ceil((used + cost * everyMs - capacityOf(rule) * everyMs) / count)
   }
-  const passedMs = nowMs % everyMs
-  const nextMs = everyMs - passedMs
+  const elapsedMs = nowMs % everyMs
+  const nextMs = everyMs - elapsedMs
   if (algorithm === 'fixed-window') return nextMs
   // The weight of the previous window falls as the current one advances. If that frees too little, the caller must wait into
   // the next window.
-  const enoughAt = (taken: number, room: number): number =>
-    taken === 0 ? 0 : Math.ceil(everyMs - (room * everyMs) / taken)
+  const enoughAt = (taken: number, available: number): number =>
+    taken === 0 ? 0 : Math.ceil(everyMs - (available * everyMs) / taken)
   if (count - used - cost >= 0)
-    return Math.min(nextMs, enoughAt(previous, count - used - cost) - passedMs)
+    return Math.min(nextMs, enoughAt(previous, count - used - cost) - elapsedMs)
   return nextMs + Math.max(0, enoughAt(used, count - cost))
 }

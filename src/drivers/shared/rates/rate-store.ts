@@ -6,18 +6,18 @@ import { requireInteger, requireList, requireOneOf } from '../../../ports/argume
 import type { RateAnswer, RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { requireName } from '../names.ts'
-import { turnBatch } from '../turn-batch.ts'
-import { capacityOf, type RateState, rateLeft } from './rate-left.ts'
+import { createBatcher } from '../turn-batch.ts'
+import { capacityOf, computeRemaining, type RateState } from './rate-left.ts'
 
 export interface RateEngine {
   readonly capabilities: RateCapabilities
   /** Applies the requests in order, each atomically, and returns their results in that order. */
   take(
-    questions: readonly (readonly RateAsk[])[],
-  ): Promise<readonly (TakenRates | Promise<TakenRates>)[]>
+    requests: readonly (readonly RateAsk[])[],
+  ): Promise<readonly (RateTakeResult | Promise<RateTakeResult>)[]>
 }
 
-export interface TakenRates {
+export interface RateTakeResult {
   readonly allowed: boolean
   /** The state of each limit after the request, in the request's order. */
   readonly states: readonly RateState[]
@@ -26,51 +26,51 @@ export interface TakenRates {
 const batchMax = 100
 
 export function rateStore(engine: RateEngine, timers: Timers): RateStore {
-  const take = turnBatch<readonly RateAsk[], RateAnswer>({
+  const take = createBatcher<readonly RateAsk[], RateAnswer>({
     defer: timers.defer,
     sizeMax: batchMax,
     inFlightMax: 4,
-    async ask(questions) {
-      const answers = await engine.take(questions)
-      return questions.map((asks, index) => {
-        const taken = answers[index]
-        return taken instanceof Promise
-          ? taken.then((late) => answerOf(asks, late))
-          : answerOf(asks, taken)
+    async ask(requests) {
+      const results = await engine.take(requests)
+      return requests.map((rules, index) => {
+        const result = results[index]
+        return result instanceof Promise
+          ? result.then((late) => toRateAnswer(rules, late))
+          : toRateAnswer(rules, result)
       })
     },
   })
   return {
     capabilities: engine.capabilities,
-    async take(asks) {
-      requireAsks(asks)
-      return take(asks)
+    async take(rules) {
+      requireRateRules(rules)
+      return take(rules)
     },
   }
 }
 
-function answerOf(asks: readonly RateAsk[], taken: TakenRates | undefined): RateAnswer {
-  const { allowed = false, states = [] } = taken ?? {}
-  const limits = asks.map((ask, place) => {
-    return rateLeft(ask, states[place] ?? { nowMs: 0, used: 0, previous: 0 }, allowed)
+function toRateAnswer(rules: readonly RateAsk[], result: RateTakeResult | undefined): RateAnswer {
+  const { allowed = false, states = [] } = result ?? {}
+  const limits = rules.map((rule, index) => {
+    return computeRemaining(rule, states[index] ?? { nowMs: 0, used: 0, previous: 0 }, allowed)
   })
   return { allowed, limits }
 }
 
 /** @throws {InvalidArgumentError} */
-export function requireAsks(asks: readonly RateAsk[]): void {
-  requireList('limits', asks, 20)
-  for (const ask of asks) requireAsk(ask)
-  if (new Set(asks.map(({ key }) => key)).size === asks.length) return
+export function requireRateRules(rules: readonly RateAsk[]): void {
+  requireList('limits', rules, 20)
+  for (const rule of rules) requireRateRule(rule)
+  if (new Set(rules.map(({ key }) => key)).size === rules.length) return
   throw new InvalidArgumentError('two limits of one request have the same key')
 }
 
-function requireAsk(ask: RateAsk): void {
-  const { key, algorithm, count, everyMs, burst = 1, cost } = ask
+function requireRateRule(rule: RateAsk): void {
+  const { key, algorithm, count, everyMs, burst = 1, cost } = rule
   requireName('key', key, 400)
   requireOneOf('algorithm', algorithm, ['bucket', 'fixed-window', 'sliding-window'])
   requireInteger('count', count, 1, 1_000_000)
   requireInteger('everyMs', everyMs, 1, 2_592_000_000)
   requireInteger('burst', burst, 1, 1_000_000)
-  requireInteger('cost', cost, 0, capacityOf(ask))
+  requireInteger('cost', cost, 0, capacityOf(rule))
 }

@@ -11,20 +11,20 @@ export type StoredRate = readonly [atMs: number, used: number, previous: number,
  * The algorithm is not stored. A bucket writes at least `everyMs` shares, which a window reaches only with 1,000 calls a
  * second. If the current rule could have written a value, it is assumed to have done so.
  */
-export function isFromBucket(ask: RateAsk, [, used, previous, unitMs]: StoredRate): boolean {
+export function isFromBucket(rule: RateAsk, [, used, previous, unitMs]: StoredRate): boolean {
   if (used < unitMs || previous > 0) return false
-  return ask.algorithm === 'bucket' || used > ask.count || unitMs !== ask.everyMs
+  return rule.algorithm === 'bucket' || used > rule.count || unitMs !== rule.everyMs
 }
 
 /** Converts the value to the units of the rule, and caps it at the rule's capacity. */
-export function convertRate(ask: RateAsk, stored: StoredRate, fromBucket: boolean): StoredRate {
+export function convertRate(rule: RateAsk, stored: StoredRate, fromBucket: boolean): StoredRate {
   const [atMs, used, previous, unitMs] = stored
-  const { algorithm, count, everyMs } = ask
+  const { algorithm, count, everyMs } = rule
   const perCall = fromBucket ? unitMs : 1
   if (algorithm !== 'bucket')
     return [atMs, Math.min(count, Math.ceil(used / perCall)), Math.min(count, previous), everyMs]
   const shares = perCall === everyMs ? used : Math.floor((used / perCall) * everyMs)
-  return [atMs, Math.min(capacityOf(ask) * everyMs, shares), 0, everyMs]
+  return [atMs, Math.min(capacityOf(rule) * everyMs, shares), 0, everyMs]
 }
 
 /** What still counts at `nowMs`. Cluster members of all releases must compute the same here. */
@@ -39,7 +39,7 @@ export function stateAt(
     const shares = unitMs === everyMs ? used : Math.floor((used / unitMs) * everyMs)
     return { nowMs, used: Math.max(0, shares - Math.max(0, nowMs - atMs) * count), previous: 0 }
   }
-  const passed = Math.floor(nowMs / everyMs) - Math.floor(atMs / everyMs)
-  if (passed === 0) return { nowMs, used, previous }
-  return { nowMs, used: 0, previous: passed === 1 ? used : 0 }
+  const windowsPassed = Math.floor(nowMs / everyMs) - Math.floor(atMs / everyMs)
+  if (windowsPassed === 0) return { nowMs, used, previous }
+  return { nowMs, used: 0, previous: windowsPassed === 1 ? used : 0 }
 }

@@ -13,15 +13,15 @@ import type {
   ShardDefinition,
 } from '../../../ports/search/search-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
-import { escapedName } from '../names.ts'
-import { turnBatch } from '../turn-batch.ts'
+import { escapeName } from '../names.ts'
+import { createBatcher } from '../turn-batch.ts'
 
 /** A term that every document has. No word contains `_`. */
 const anyTerm = '_'
 
 /** Only lower case, digits and `_`, which every tokenizer leaves alone. This is a format. */
 export const lowerCaseName = (name: string): string =>
-  escapedName(name).replace(/[A-Z-]/g, (sign) => `_${sign.charCodeAt(0).toString(16)}`)
+  escapeName(name).replace(/[A-Z-]/g, (char) => `_${char.charCodeAt(0).toString(16)}`)
 
 /** `field=value`, escaped. */
 const valueTerm = (field: string, value: FieldValue): string =>
@@ -46,9 +46,9 @@ export function wordsColumn(document: IndexedDocument): string {
   return variants.length > 0 ? `${text}   ${variants.join('  ')}` : text
 }
 
-function wordsIn(column: string): Pick<IndexedDocument, 'words' | 'breaks' | 'variants'> {
-  const [own = '', variants] = column.split('   ')
-  const passages = own === '' ? [] : own.split('  ').map((passage) => passage.split(' '))
+function parseWordsColumn(column: string): Pick<IndexedDocument, 'words' | 'breaks' | 'variants'> {
+  const [text = '', variants] = column.split('   ')
+  const passages = text === '' ? [] : text.split('  ').map((passage) => passage.split(' '))
   let count = 0
   const breaks = passages.slice(0, -1).map(({ length }) => {
     count += length
@@ -78,7 +78,7 @@ interface WordCount {
 export type WordTally = Map<string, WordCount>
 
 /** @param tally the document is added to it. */
-export function postingsOf(
+export function buildPostings(
   { body, words, values }: IndexedDocument,
   tally: WordTally = new Map(),
 ): Postings {
@@ -100,22 +100,22 @@ export function postingsOf(
     count.occurrences = 0
     count.documents += 1
   }
-  for (const [field, all] of Object.entries(values)) {
+  for (const [field, fieldValues] of Object.entries(values)) {
     // A field can have thousands of values.
     const start = valueTerm(field, '')
-    for (const value of all) terms.push(start + lowerCaseName(String(value)))
+    for (const value of fieldValues) terms.push(start + lowerCaseName(String(value)))
   }
   return { repeats, terms }
 }
 
 /** From a row whose `words` are a `wordsColumn`, and whose `fields` are JSON. */
-export function changeOf(row: Readonly<Record<string, unknown>>): ShardChange {
+export function toShardChange(row: Readonly<Record<string, unknown>>): ShardChange {
   return {
     position: Number(row.position),
     id: String(row.id),
     version: Number(row.version),
     body: String(row.body),
-    ...wordsIn(String(row.words)),
+    ...parseWordsColumn(String(row.words)),
     values: JSON.parse(String(row.fields)),
   }
 }
@@ -138,7 +138,7 @@ export function batchedApply(
     inFlightMax: 1,
   },
 ): SearchShard['apply'] {
-  return turnBatch<IndexedDocument, number | undefined>({
+  return createBatcher<IndexedDocument, number | undefined>({
     ...limits,
     weight: { of: ({ body }) => body.length, max: batchLengthMax },
     keyOf: ({ id }) => id,
@@ -151,9 +151,9 @@ export function batchedApply(
 }
 
 /** @throws {ConfigurationError} */
-export function requireLayout({ index, layout }: ShardDefinition, found: unknown): void {
-  if (found === layout) return
+export function requireLayout({ index, layout }: ShardDefinition, stored: unknown): void {
+  if (stored === layout) return
   throw new ConfigurationError(
-    `the search index "${index}" is defined as (${layout}); expected (${found}), as it is stored. Nothing was changed: fill an index of another name`,
+    `the search index "${index}" is defined as (${layout}); expected (${stored}), as it is stored. Nothing was changed: fill an index of another name`,
   )
 }

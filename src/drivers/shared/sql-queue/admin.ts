@@ -3,7 +3,7 @@
  */
 import type { QueueAdmin } from '../../../ports/data/queue-admin.ts'
 import { queueAdmin } from '../queue-admin/admin.ts'
-import { listedOf, pageOfRows } from '../queue-admin/rows.ts'
+import { readMessagePage, toListedMessage } from '../queue-admin/rows.ts'
 import type { SqlQueue, SqlQueueEngine, WithQueue } from './engine.ts'
 
 export function sqlQueueAdmin(
@@ -15,17 +15,18 @@ export function sqlQueueAdmin(
 
   async function discardAll(queue: SqlQueue): Promise<number> {
     const last = await engine.lastDeadPosition(queue)
-    let all = 0
-    for (let gone = -1; gone !== 0; all += gone) gone = await engine.discard(queue, null, last)
-    return all
+    let total = 0
+    for (let count = -1; count !== 0; total += count)
+      count = await engine.discard(queue, null, last)
+    return total
   }
 
   return queueAdmin({
     // The semicolon follows the colon in byte order.
     names: async () =>
       (await engine.names(prefix, `${namespace};`)).map((name) => name.slice(prefix.length)),
-    read: (queue, query) => pageOfRows(query, (rows) => engine.list(prefix + queue, rows)),
-    find: async (queue, id) => (await engine.find(prefix + queue, id)).map(listedOf),
+    read: (queue, query) => readMessagePage(query, (rows) => engine.list(prefix + queue, rows)),
+    find: async (queue, id) => (await engine.find(prefix + queue, id)).map(toListedMessage),
     discard: (name, ids) =>
       withQueue(name)((queue) =>
         ids === 'all' ? discardAll(queue) : engine.discard(queue, ids, '0'),

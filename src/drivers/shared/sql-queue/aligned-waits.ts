@@ -14,7 +14,8 @@ export function alignedWaits({ clock, timers }: Pick<Runtime, 'clock' | 'timers'
   function onTimeout(woken: Notifier): void {
     const nowMs = clock.monotonicMs()
     // Once each: a second notification would end the next wait too.
-    for (const [one, atMs] of halfOverAtMs) if (one === woken || atMs <= nowMs) one.notify()
+    for (const [waiter, atMs] of halfOverAtMs)
+      if (waiter === woken || atMs <= nowMs) waiter.notify()
   }
 
   return async (woken, maxMs, signal) => {

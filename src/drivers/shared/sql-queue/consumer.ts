@@ -8,22 +8,22 @@ import type { Delivery } from '../../../ports/queue-store.ts'
 import type { Clock } from '../../../runtime/clock.ts'
 import { lockTimeoutsMs } from '../connection/blocked-requests.ts'
 import type {
-  ExchangeAnswer,
   ExchangeRequest,
+  ExchangeResponse,
   InflowSource,
   SettledDelivery,
 } from '../inflow/inflow.ts'
 import { isRefusedValue } from '../turn-batch.ts'
 import {
-  messageOf,
   type SqlExchange,
-  type SqlExchanged,
+  type SqlExchangeResult,
   type SqlQueue,
   type SqlQueueEngine,
   type TakenRow,
+  toQueueMessage,
   type WithQueue,
 } from './engine.ts'
-import { settleApart } from './settlements.ts'
+import { settleSeparately } from './settlements.ts'
 
 export interface SqlConsumerOptions {
   readonly clock: Clock
@@ -32,7 +32,7 @@ export interface SqlConsumerOptions {
   readonly withQueue: WithQueue
 }
 
-const rowOf = (receipt: string): string =>
+const rowIdOf = (receipt: string): string =>
   receipt.slice(receipt.indexOf(':') + 1, receipt.lastIndexOf(':'))
 
 export function sqlConsumer(
@@ -43,7 +43,7 @@ export function sqlConsumer(
   const held = new Set<string>()
   /** Settlements that have met a locked row. */
   const blocked = new WeakSet<SettledDelivery>()
-  let me: string | undefined
+  let consumerId: string | undefined
   let deliveries = 0
   /**
    * When `held` is next compared with the server's view. After a lost reply, or a failover that lost the last commits,
@@ -52,22 +52,22 @@ export function sqlConsumer(
   let compareAtMs = 0
 
   async function begin(queue: SqlQueue): Promise<string> {
-    me = await server.begin(queue)
+    consumerId = await server.begin(queue)
     held.clear()
-    return me
+    return consumerId
   }
 
   function abandon(): void {
-    if (me !== undefined) server.forget?.(me)
-    me = undefined
+    if (consumerId !== undefined) server.forget?.(consumerId)
+    consumerId = undefined
   }
 
   function deliver(row: TakenRow): Delivery {
     held.add(row.row_id)
     deliveries += 1
     return {
-      message: messageOf(row),
-      receipt: `${me}:${row.row_id}:${deliveries}`,
+      message: toQueueMessage(row),
+      receipt: `${consumerId}:${row.row_id}:${deliveries}`,
       attempt: row.attempts,
       publishedAtMs: row.published_ms,
     }
@@ -78,16 +78,16 @@ export function sqlConsumer(
     consumer: string,
     { settlements, take }: Pick<ExchangeRequest, 'settlements' | 'take'>,
     lockTimeoutMs = 0,
-  ): Promise<SqlExchanged | undefined> {
+  ): Promise<SqlExchangeResult | undefined> {
     const queue = await find()
-    const settled = settlements.map(({ delivery }) => rowOf(delivery.receipt))
-    const { done, others } = encode(settlements, engine)
-    const askedMs = clock.monotonicMs()
-    const known = askedMs >= compareAtMs ? [...held] : null
+    const settled = settlements.map(({ delivery }) => rowIdOf(delivery.receipt))
+    const { done, others } = encodeSettlements(settlements, engine)
+    const sentMs = clock.monotonicMs()
+    const known = sentMs >= compareAtMs ? [...held] : null
     const left = Math.max(0, held.size - settled.length)
-    let answer: SqlExchanged | undefined
+    let result: SqlExchangeResult | undefined
     try {
-      answer = await server.exchange(queue, {
+      result = await server.exchange(queue, {
         consumer,
         take,
         left,
@@ -100,30 +100,34 @@ export function sqlConsumer(
       compareAtMs = 0
       throw error
     }
-    if (known !== null) compareAtMs = askedMs + ttlMs / 4
-    if (answer === undefined) return undefined
+    if (known !== null) compareAtMs = sentMs + ttlMs / 4
+    if (result === undefined) return undefined
     for (const row of settled) held.delete(row)
-    if (answer.hasMore) engine.wake(queue)
-    return answer
+    if (result.hasMore) engine.wake(queue)
+    return result
   }
 
-  function answerOf(answer: SqlExchanged | undefined): ExchangeAnswer {
-    if (answer === undefined) {
+  function toResponse(result: SqlExchangeResult | undefined): ExchangeResponse {
+    if (result === undefined) {
       abandon()
       return { isAlive: false, deliveries: [] }
     }
-    return { isAlive: true, deliveries: answer.rows.map(deliver), lookInMs: answer.lookInMs }
+    return { isAlive: true, deliveries: result.rows.map(deliver), lookInMs: result.lookInMs }
   }
 
   /** Leaves out the settlements whose rows another transaction holds. */
-  async function sendUnlocked(consumer: string, request: ExchangeRequest): Promise<ExchangeAnswer> {
-    const rows = request.settlements.map(({ delivery }) => rowOf(delivery.receipt))
+  async function sendUnlocked(
+    consumer: string,
+    request: ExchangeRequest,
+  ): Promise<ExchangeResponse> {
+    const rows = request.settlements.map(({ delivery }) => rowIdOf(delivery.receipt))
     const unlocked = new Set(rows.length === 0 ? [] : await engine.unlockedRows(rows))
-    const isFree = ({ delivery }: SettledDelivery): boolean => unlocked.has(rowOf(delivery.receipt))
-    const postponed = request.settlements.filter((one) => !isFree(one))
+    const isFree = ({ delivery }: SettledDelivery): boolean =>
+      unlocked.has(rowIdOf(delivery.receipt))
+    const postponed = request.settlements.filter((entry) => !isFree(entry))
     const settlements = request.settlements.filter(isFree)
     const take = Math.max(0, request.take - postponed.length)
-    for (const one of postponed) blocked.add(one)
+    for (const entry of postponed) blocked.add(entry)
     return { ...(await sendOrSplit(consumer, { ...request, settlements, take })), postponed }
   }
 
@@ -131,24 +135,27 @@ export function sqlConsumer(
     consumer: string,
     request: ExchangeRequest,
     lockTimeoutMs?: number,
-  ): Promise<ExchangeAnswer> {
+  ): Promise<ExchangeResponse> {
     try {
-      return answerOf(await send(consumer, request, lockTimeoutMs))
+      return toResponse(await send(consumer, request, lockTimeoutMs))
     } catch (error) {
       if (!isRefusedValue(error) || request.settlements.length === 0) throw error
-      const refused = await settleApart(request.settlements, (settlements) =>
+      const refused = await settleSeparately(request.settlements, (settlements) =>
         send(consumer, { settlements, take: 0 }),
       )
-      return { ...answerOf(await send(consumer, { settlements: [], take: request.take })), refused }
+      return {
+        ...toResponse(await send(consumer, { settlements: [], take: request.take })),
+        refused,
+      }
     }
   }
 
   return {
     abandon,
     async exchange(request) {
-      const consumer = me ?? (await withQueue(begin))
+      const consumer = consumerId ?? (await withQueue(begin))
       const { settlements } = request
-      if (settlements.some((one) => blocked.has(one))) return sendUnlocked(consumer, request)
+      if (settlements.some((entry) => blocked.has(entry))) return sendUnlocked(consumer, request)
       try {
         return await sendOrSplit(
           consumer,
@@ -160,11 +167,11 @@ export function sqlConsumer(
         return sendUnlocked(consumer, request)
       }
     },
-    rest: server.rest,
+    waitForWork: server.waitForWork,
     async leave() {
       try {
-        if (me === undefined) return
-        await server.leave(me)
+        if (consumerId === undefined) return
+        await server.leave(consumerId)
         engine.wake(await find())
       } finally {
         abandon()
@@ -174,14 +181,14 @@ export function sqlConsumer(
   }
 }
 
-function encode(
+function encodeSettlements(
   settlements: readonly SettledDelivery[],
   { flag }: SqlQueueEngine,
 ): Pick<SqlExchange, 'done' | 'others'> {
   const done: string[] = []
   const others: object[] = []
   for (const { delivery, how } of settlements) {
-    const i = rowOf(delivery.receipt)
+    const i = rowIdOf(delivery.receipt)
     if (how.outcome === 'done' && delivery.message.key === undefined) done.push(i)
     else if (how.outcome === 'done') others.push({ i, o: 'done' })
     else if (how.outcome === 'dead') {

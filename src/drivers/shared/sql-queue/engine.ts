@@ -43,7 +43,7 @@ export interface DeadLetterRow extends MessageColumns {
 }
 
 /** The most expired ids that one call of `publishChecked` deletes. Released routines contain this number. */
-export const forgottenByPublish = 100
+export const idsPurgedPerPublish = 100
 
 export interface SqlQueueEngine {
   /** For `QueueCapabilities`. */
@@ -68,7 +68,7 @@ export interface SqlQueueEngine {
   /** Those of the rows that can be settled now: no other transaction holds them or their keys. */
   unlockedRows(rows: readonly string[]): Promise<readonly string[]>
   /** Deletes up to about `count` ids whose deduplication window has ended. */
-  forgetIds(queue: SqlQueue, count: number): Promise<unknown>
+  purgeIds(queue: SqlQueue, count: number): Promise<unknown>
   /** Called after a commit that made messages ready. A lost wake-up only delays them. */
   wake(queue: SqlQueue): void
   /** `wake` for a caller whose process may stop as soon as the result has settled. It never rejects. Default: `wake`. */
@@ -119,7 +119,7 @@ export interface SqlExchange {
   readonly lockTimeoutMs: number
 }
 
-export interface SqlExchanged {
+export interface SqlExchangeResult {
   readonly rows: readonly TakenRow[]
   /** There may be work for another consumer. */
   readonly hasMore: boolean
@@ -130,9 +130,9 @@ export interface SqlConsumerEngine {
   /** Inserts a consumer row. @returns its id. */
   begin(queue: SqlQueue): Promise<string>
   /** Settles, sends a heartbeat and takes messages. @returns `undefined` if the consumer has expired. */
-  exchange(queue: SqlQueue, request: SqlExchange): Promise<SqlExchanged | undefined>
+  exchange(queue: SqlQueue, request: SqlExchange): Promise<SqlExchangeResult | undefined>
   /** Resolves when there may be work, after `maxMs`, or on abort. */
-  rest(maxMs: number, signal: AbortSignal): Promise<void>
+  waitForWork(maxMs: number, signal: AbortSignal): Promise<void>
   /** Deletes the consumer row and requeues its messages. */
   leave(consumer: string): Promise<unknown>
   /** Called when this consumer id is no longer used. */
@@ -141,7 +141,7 @@ export interface SqlConsumerEngine {
   close?(): void
 }
 
-export const messageOf = ({ id, body, headers, key }: MessageColumns): QueueMessage => ({
+export const toQueueMessage = ({ id, body, headers, key }: MessageColumns): QueueMessage => ({
   id,
   body,
   ...(headers === null ? {} : { headers: JSON.parse(headers) as Record<string, string> }),

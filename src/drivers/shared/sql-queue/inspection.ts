@@ -3,7 +3,7 @@
  */
 import type { QueueInspection } from '../../../ports/queue-store.ts'
 import { requirePage, requireRedrive } from '../queue-arguments.ts'
-import { messageOf, type SqlQueue, type SqlQueueEngine, type WithQueue } from './engine.ts'
+import { type SqlQueue, type SqlQueueEngine, toQueueMessage, type WithQueue } from './engine.ts'
 
 /** As many digits as the largest `bigint`. */
 const positionLength = 19
@@ -13,18 +13,18 @@ export function sqlQueueInspection(
   withQueue: (name: string) => WithQueue,
 ): QueueInspection {
   async function redrive(queue: SqlQueue, ids: readonly string[] | 'all'): Promise<number> {
-    const announce = (moved: number): number => {
+    const wakeIfMoved = (moved: number): number => {
       if (moved > 0) engine.wake(queue)
       return moved
     }
-    if (ids !== 'all') return announce(await engine.redrive(queue, ids))
+    if (ids !== 'all') return wakeIfMoved(await engine.redrive(queue, ids))
     // A message that fails again gets a later position, so the loop ends.
     const last = await engine.lastDeadPosition(queue)
-    let all = 0
-    for (let moved = -1; moved !== 0; all += moved) {
-      moved = announce(await engine.redriveUpTo(queue, last))
+    let total = 0
+    for (let moved = -1; moved !== 0; total += moved) {
+      moved = wakeIfMoved(await engine.redriveUpTo(queue, last))
     }
-    return all
+    return total
   }
 
   return {
@@ -35,7 +35,7 @@ export function sqlQueueInspection(
       )
       return rows.map((row) => ({
         position: row.position.padStart(positionLength, '0'),
-        message: messageOf(row),
+        message: toQueueMessage(row),
         reason: row.reason,
         attempts: row.attempts,
         diedAtMs: row.died_ms,

@@ -5,12 +5,17 @@
 import type { Published, QueueMessage } from '../../../ports/queue-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { isolateBlocked } from '../connection/blocked-requests.ts'
-import { swept } from '../connection/outages.ts'
-import { turnBatch } from '../turn-batch.ts'
-import { forgottenByPublish, type SqlQueue, type SqlQueueEngine, type WithQueue } from './engine.ts'
+import { reportSweep } from '../connection/outages.ts'
+import { createBatcher } from '../turn-batch.ts'
+import {
+  idsPurgedPerPublish,
+  type SqlQueue,
+  type SqlQueueEngine,
+  type WithQueue,
+} from './engine.ts'
 
 const batchMax = 1_000
-const forgetting = 'the deletion of expired message ids'
+const purgeTask = 'the deletion of expired message ids'
 /** The cost of a length check grows with the queue, so it gets at most this share of the time. */
 const lengthCheck = { everyMs: 100, share: 0.02 } as const
 
@@ -24,14 +29,14 @@ export function sqlPublisher(
   let checkAtMs = 0
 
   async function checkLength(queue: SqlQueue): Promise<void> {
-    const beganMs = clock.monotonicMs()
-    if (beganMs < checkAtMs) return
+    const startMs = clock.monotonicMs()
+    if (startMs < checkAtMs) return
     isFull = await engine.isFull(queue)
     const endMs = clock.monotonicMs()
-    checkAtMs = endMs + Math.max(lengthCheck.everyMs, (endMs - beganMs) / lengthCheck.share)
+    checkAtMs = endMs + Math.max(lengthCheck.everyMs, (endMs - startMs) / lengthCheck.share)
   }
 
-  function rowOf(message: QueueMessage, index: number): object {
+  function toRow(message: QueueMessage, index: number): object {
     const { id, body, key, headers, delayMs = 0, urgent = false, once } = message
     return {
       n: index,
@@ -51,7 +56,7 @@ export function sqlPublisher(
     messages: readonly QueueMessage[],
     lockTimeoutMs: number,
   ): Promise<Published[]> {
-    const json = JSON.stringify(messages.map(rowOf))
+    const json = JSON.stringify(messages.map(toRow))
     if (messages.every(({ once, key }) => once === undefined && key === undefined)) {
       await engine.publish(queue, json)
       await wake(queue)
@@ -59,8 +64,8 @@ export function sqlPublisher(
     }
     const ids = messages.filter(({ once }) => once === 'remembered').length
     // A failure here is not the outcome of the send, so it is reported as one of background work.
-    if (ids >= forgottenByPublish) {
-      await swept(engine.outages(forgetting), engine.forgetIds(queue, ids))
+    if (ids >= idsPurgedPerPublish) {
+      await reportSweep(engine.outages(purgeTask), engine.purgeIds(queue, ids))
     }
     const stored = new Set(await engine.publishChecked(queue, json, lockTimeoutMs))
     if (stored.size > 0) await wake(queue)
@@ -73,7 +78,7 @@ export function sqlPublisher(
     keyOf: ({ key, id }) => key ?? id,
     send: (messages, lockTimeoutMs) => withQueue((queue) => store(queue, messages, lockTimeoutMs)),
   })
-  return turnBatch<QueueMessage, Published>({
+  return createBatcher<QueueMessage, Published>({
     defer: timers.defer,
     sizeMax: batchMax,
     inFlightMax: 1, // keeps the order of the calls
@@ -81,9 +86,9 @@ export function sqlPublisher(
       await withQueue(checkLength)
       if (isFull) return messages.map(() => 'full')
       if (engine.split === undefined) return send(messages)
-      const answers: (Published | Promise<Published>)[] = []
-      for (const part of engine.split(messages)) answers.push(...(await send(part)))
-      return answers
+      const results: (Published | Promise<Published>)[] = []
+      for (const part of engine.split(messages)) results.push(...(await send(part)))
+      return results
     },
   })
 }

@@ -55,14 +55,14 @@ export function sqlQueues(
 
   async function declare(
     queue: string,
-    wanted: Partial<QueueSettings>,
+    options: Partial<QueueSettings>,
   ): Promise<QueueRow & SqlQueue> {
     requireQueue(queue)
-    requireSettings(wanted)
+    requireSettings(options)
     const name = `${namespace}:${queue}`
-    const row = await engine.declare(name, wanted.lengthMax ?? null, wanted.retainMs ?? null)
+    const row = await engine.declare(name, options.lengthMax ?? null, options.retainMs ?? null)
     declared.set(queue, { id: row.id, name })
-    if (Object.keys(wanted).length > 0)
+    if (Object.keys(options).length > 0)
       settings.set(queue, { lengthMax: row.length_max, retainMs: row.retain_ms })
     return { ...row, name }
   }
@@ -71,14 +71,14 @@ export function sqlQueues(
   const withQueue =
     (queue: string): WithQueue =>
     async (work) => {
-      const found = declared.get(queue) ?? (await find(queue))
+      const stored = declared.get(queue) ?? (await find(queue))
       try {
-        return await work(found)
+        return await work(stored)
       } catch (error) {
         if (!engine.isGone?.(error)) throw error
-        if (declared.get(queue)?.id === found.id) {
+        if (declared.get(queue)?.id === stored.id) {
           declared.delete(queue)
-          engine.reportGone?.(found)
+          engine.reportGone?.(stored)
         }
         return work(await find(queue))
       }
@@ -86,8 +86,8 @@ export function sqlQueues(
 
   return {
     capabilities,
-    async declare(queue, wanted) {
-      const { length_max, retain_ms } = await declare(queue, wanted)
+    async declare(queue, options) {
+      const { length_max, retain_ms } = await declare(queue, options)
       return { lengthMax: length_max, retainMs: retain_ms }
     },
     async publish(queue, message) {
@@ -100,23 +100,23 @@ export function sqlQueues(
       }
       return publisher(message)
     },
-    receive(queue, wanted, receiver) {
+    receive(queue, options, receiver) {
       requireQueue(queue)
       const { clock } = runtime
       const consumer = sqlConsumer(engine, {
         clock,
-        ttlMs: wanted.ttlMs,
+        ttlMs: options.ttlMs,
         find: () => find(queue),
         withQueue: withQueue(queue),
       })
-      return inflows.open(consumer, wanted, receiver)
+      return inflows.open(consumer, options, receiver)
     },
     stats: (queue) => withQueue(queue)(engine.stats),
     async cancel(queue, id) {
       requireId(id)
-      return withQueue(queue)((found) => engine.cancel(found, id))
+      return withQueue(queue)((stored) => engine.cancel(stored, id))
     },
-    cancelledAgoMs: (queue, id) => withQueue(queue)((found) => engine.cancelledAgoMs(found, id)),
+    cancelledAgoMs: (queue, id) => withQueue(queue)((stored) => engine.cancelledAgoMs(stored, id)),
     inspection: sqlQueueInspection(engine, withQueue),
     admin: sqlQueueAdmin(engine, namespace, withQueue),
     async close() {

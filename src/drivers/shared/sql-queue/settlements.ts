@@ -8,7 +8,7 @@ import { isRefusedValue } from '../turn-batch.ts'
 const reasonLengthMax = 4_096
 
 /** Every encoding has these characters. */
-const inAscii = (text: string): string =>
+const toAscii = (text: string): string =>
   text
     .replaceAll(/[^ -~\n\t]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
     .slice(0, reasonLengthMax)
@@ -18,34 +18,34 @@ const inAscii = (text: string): string =>
  * would be refused again after each delivery. If that is refused too, it stays with its consumer until that leaves.
  * @returns the server's error for each settlement that did not get its outcome.
  */
-export async function settleApart(
+export async function settleSeparately(
   settlements: readonly SettledDelivery[],
   send: (part: readonly SettledDelivery[]) => Promise<unknown>,
 ): Promise<ReadonlyMap<SettledDelivery, unknown>> {
   const refusals = new Map<SettledDelivery, unknown>()
-  const refusalOf = (part: readonly SettledDelivery[]): Promise<unknown> =>
+  const trySend = (part: readonly SettledDelivery[]): Promise<unknown> =>
     send(part).then(
       () => undefined,
       (error: unknown) => (isRefusedValue(error) ? error : Promise.reject(error)),
     )
 
-  async function bury(one: SettledDelivery, error: unknown): Promise<void> {
-    const { delivery, how } = one
-    const asked = how.outcome === 'dead' ? how : undefined
+  async function deadLetter(entry: SettledDelivery, error: unknown): Promise<void> {
+    const { delivery, how } = entry
+    const requested = how.outcome === 'dead' ? how : undefined
     const refused = `the store refused to settle it as "${how.outcome}": ${errorMessage(error)}`
-    for (const reason of asked ? [asked.reason, refused] : [refused]) {
-      const dead = { ...asked, outcome: 'dead', reason: inAscii(reason) } as const
-      if ((await refusalOf([{ delivery, how: dead }])) !== undefined) continue
-      if (asked === undefined) refusals.set(one, error)
+    for (const reason of requested ? [requested.reason, refused] : [refused]) {
+      const dead = { ...requested, outcome: 'dead', reason: toAscii(reason) } as const
+      if ((await trySend([{ delivery, how: dead }])) !== undefined) continue
+      if (requested === undefined) refusals.set(entry, error)
       return
     }
-    refusals.set(one, error)
+    refusals.set(entry, error)
   }
 
   async function settle(part: readonly SettledDelivery[]): Promise<void> {
-    const error = await refusalOf(part)
+    const error = await trySend(part)
     if (error === undefined) return
-    if (part.length === 1) return bury(part[0] as SettledDelivery, error)
+    if (part.length === 1) return deadLetter(part[0] as SettledDelivery, error)
     const middle = Math.ceil(part.length / 2)
     await settle(part.slice(0, middle))
     await settle(part.slice(middle))

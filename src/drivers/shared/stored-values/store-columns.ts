@@ -9,25 +9,25 @@ import type { SqlDialect } from '../../../ports/transaction.ts'
 import { scopeOf } from '../names.ts'
 import { inputPlace } from './job-places.ts'
 import { postgresJournalValues } from './postgres-journals.ts'
-import { behind, columnValues, type ValueColumn } from './table-scan.ts'
+import { columnValues, stripPrefix, type ValueColumn } from './table-scan.ts'
 
 /** Gives the three stores their `storedValues`. */
-export function offerStoredValues(
+export function attachStoredValues(
   { queues, logs, jobs }: Pick<Stores, 'queues' | 'logs' | 'jobs'>,
   database: DatabaseStore,
   namespace: string,
 ): void {
-  const offer = (store: object, columnsOf: typeof queueColumns) =>
+  const attach = (store: object, columnsOf: typeof queueColumns) =>
     Object.assign(store, {
       storedValues: columnValues(database, columnsOf(database.dialect, namespace)),
     })
-  offer(queues, queueColumns)
-  offer(logs, logColumns)
+  attach(queues, queueColumns)
+  attach(logs, logColumns)
   Object.assign(jobs, { storedValues: jobValues(database, namespace) })
 }
 
 /** The namespace and name of the queue or log that a row belongs to, joined by `separatorOf`. */
-const ownerOf = (dialect: SqlDialect, kind: 'queue' | 'log'): string =>
+const ownerSql = (dialect: SqlDialect, kind: 'queue' | 'log'): string =>
   `(SELECT ${dialect === 'sqlite' ? 'o.namespace || char(1) || ' : ''}o.name FROM holdfast_${kind} o WHERE o.id = t.${kind})`
 
 /** SQLite stores the two apart, so there `shop` cannot be mistaken for `shop:eu`. */
@@ -36,11 +36,11 @@ const separatorOf = (dialect: SqlDialect): string => (dialect === 'sqlite' ? '\u
 const keyColumn = (dialect: SqlDialect): string => (dialect === 'mysql' ? 't.lane' : 't.key')
 
 function queueColumns(dialect: SqlDialect, namespace: string): readonly ValueColumn[] {
-  const owner = ownerOf(dialect, 'queue')
+  const owner = ownerSql(dialect, 'queue')
   const placeIn =
     (kind: string) =>
     (queue: string, ...rest: string[]) => {
-      const name = behind(namespace + separatorOf(dialect), queue)
+      const name = stripPrefix(namespace + separatorOf(dialect), queue)
       return name === undefined ? undefined : [kind, homeOf(name), ...rest]
     }
   const isSqlite = dialect === 'sqlite'
@@ -71,9 +71,9 @@ function logColumns(dialect: SqlDialect, namespace: string): readonly ValueColum
   return [
     {
       ...{ table: 'holdfast_log_entry', keys, column: 'body' },
-      names: [ownerOf(dialect, 'log'), 't.id', keyColumn(dialect)],
+      names: [ownerSql(dialect, 'log'), 't.id', keyColumn(dialect)],
       placeOf(log, id, key) {
-        const name = behind(namespace + separatorOf(dialect), log)
+        const name = stripPrefix(namespace + separatorOf(dialect), log)
         return name === undefined ? undefined : ['log', name, id, key]
       },
     },
@@ -85,7 +85,7 @@ function jobValues(database: DatabaseStore, namespace: string): StoredValues {
   const prefix = scopeOf(namespace, '')
   // Postgres wraps the scope as `LENGTH:SCOPE:`.
   const nameOf = (scope: string) =>
-    behind(prefix, dialect === 'postgres' ? scope.slice(scope.indexOf(':') + 1, -1) : scope)
+    stripPrefix(prefix, dialect === 'postgres' ? scope.slice(scope.indexOf(':') + 1, -1) : scope)
   const placeOf =
     (field: string) =>
     (scope: string, id: string, meta = '{}') => {
@@ -98,15 +98,18 @@ function jobValues(database: DatabaseStore, namespace: string): StoredValues {
     ...{ table: 'holdfast_job', keys, column, placeOf: placeOf(column) },
     names: ['t.scope', 't.id', 't.meta'],
   }))
-  const ofJob = (column: string) => `(SELECT j.${column} FROM holdfast_job j WHERE j.seq = t.job)`
+  const jobColumn = (column: string) =>
+    `(SELECT j.${column} FROM holdfast_job j WHERE j.seq = t.job)`
   const journals = { table: 'holdfast_job_entry', keys: ['job', 'position'] }
-  const ofEntries = { column: 'value', placeOf: placeOf('entry') }
-  const output = outputColumns[dialect].map((column) => ({ ...column, ...ofEntries }))
+  const entryColumn = { column: 'value', placeOf: placeOf('entry') }
+  const output = outputColumns[dialect].map((column) => ({ ...column, ...entryColumn }))
   const scans = [
     columnValues(database, [...fields, ...output]),
     dialect === 'postgres'
-      ? postgresJournalValues(database, ofEntries.placeOf)
-      : columnValues(database, [{ ...journals, ...ofEntries, names: ['scope', 'id'].map(ofJob) }]),
+      ? postgresJournalValues(database, entryColumn.placeOf)
+      : columnValues(database, [
+          { ...journals, ...entryColumn, names: ['scope', 'id'].map(jobColumn) },
+        ]),
   ]
   return async function* (current) {
     for (const scan of scans) yield* scan(current)

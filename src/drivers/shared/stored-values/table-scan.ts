@@ -21,11 +21,11 @@ export interface ValueColumn {
 export const pageRows = 100
 
 /** MariaDB returns binary columns, which hold names, as bytes. */
-const textOf = (value: unknown): string =>
+const toText = (value: unknown): string =>
   value instanceof Uint8Array ? new TextDecoder().decode(value) : String(value ?? '')
 
 /** @returns `undefined` if the text does not start with the prefix. */
-export const behind = (prefix: string, text: string): string | undefined =>
+export const stripPrefix = (prefix: string, text: string): string | undefined =>
   text.startsWith(prefix) ? text.slice(prefix.length) : undefined
 
 export function columnValues(
@@ -48,31 +48,31 @@ async function* scan(
     ...names.map((name, index) => `${name} AS n${index}`),
     `CASE WHEN t.${column} IS NULL THEN '' WHEN substr(t.${column}, 1, ${current?.length ?? 1}) = ? THEN NULL ELSE t.${column} END AS found`,
   ]
-  const own = keys.map((key) => `t.${key}`)
+  const keyColumns = keys.map((key) => `t.${key}`)
   // MySQL uses no index for a comparison of rows.
-  const beyond = isMysql
-    ? own
+  const afterCursor = isMysql
+    ? keyColumns
         .map(
           (key, index) =>
-            `(${[...own.slice(0, index).map((one) => `${one} = ?`), `${key} > ?`].join(' AND ')})`,
+            `(${[...keyColumns.slice(0, index).map((prior) => `${prior} = ?`), `${key} > ?`].join(' AND ')})`,
         )
         .join(' OR ')
-    : `(${own}) > (${own.map(() => '?')})`
+    : `(${keyColumns}) > (${keyColumns.map(() => '?')})`
   const update = `UPDATE ${table} SET ${column} = ? WHERE ${[...keys, column].map((key) => `${key} = ?`).join(' AND ')}`
   for (let last: PartValue[] | undefined; ; ) {
     const after = isMysql ? last?.flatMap((_, index, all) => all.slice(0, index + 1)) : last
     const { rows } = await database.run({
-      text: `SELECT ${selected} FROM ${table} t ${last ? `WHERE ${beyond}` : ''} ORDER BY ${own} LIMIT ${pageRows}`,
+      text: `SELECT ${selected} FROM ${table} t ${last ? `WHERE ${afterCursor}` : ''} ORDER BY ${keyColumns} LIMIT ${pageRows}`,
       values: [current ?? '', ...(after ?? [])],
     })
     for (const row of rows) {
       const key = keys
         .map((_, index) => row[`k${index}`])
-        .map((value) => (value instanceof Uint8Array ? textOf(value) : (value as PartValue)))
+        .map((value) => (value instanceof Uint8Array ? toText(value) : (value as PartValue)))
       last = key
-      const stored = row.found === null ? undefined : textOf(row.found)
+      const stored = row.found === null ? undefined : toText(row.found)
       const place =
-        stored === '' ? undefined : placeOf(...names.map((_, index) => textOf(row[`n${index}`])))
+        stored === '' ? undefined : placeOf(...names.map((_, index) => toText(row[`n${index}`])))
       if (place === undefined) continue
       const replace = (text: string) =>
         database.run({ text: update, values: [text, ...key, stored ?? ''] })

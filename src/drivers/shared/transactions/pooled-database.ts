@@ -25,17 +25,17 @@ import {
 import { watchRefusals } from '../../../runtime/lifecycle/refusal-notes.ts'
 import { revocable } from './revocable.ts'
 
-type Ask = DatabaseSession<unknown>['ask']
+type RunSql = DatabaseSession<unknown>['ask']
 
 /** Checks on another connection whether the transaction has committed. It returns `undefined` if that is unknown. */
-export type CommitInquiry = () => Promise<boolean | undefined>
+export type CommitCheck = () => Promise<boolean | undefined>
 
 /** Ends the transaction from another connection, even in the middle of a statement. */
 export type Interrupt = () => Promise<unknown>
 
 export interface TransactionEngine<Tx> extends Pick<Database<Tx>, 'dialect' | 'session'> {
   error(cause: unknown): HoldfastError
-  begin(ask: Ask, isolation: Isolation | undefined, readOnly: boolean): Promise<unknown>
+  begin(query: RunSql, isolation: Isolation | undefined, readOnly: boolean): Promise<unknown>
   /** As `begin`, for a transaction that may be aborted: a server does not notice a closed connection while it runs a statement. */
   beginInterruptible?(
     session: DatabaseSession<Tx>,
@@ -43,13 +43,13 @@ export interface TransactionEngine<Tx> extends Pick<Database<Tx>, 'dialect' | 's
     readOnly: boolean,
   ): Promise<Interrupt>
   /** Fails if the server has rolled back already, after an error that the work caught. */
-  beforeCommit(ask: Ask): Promise<CommitInquiry | undefined>
+  beforeCommit(query: RunSql): Promise<CommitCheck | undefined>
   /** Called before a rollback, on servers whose replies do not show whether the original transaction is still open. */
-  isSameTransaction?(ask: Ask): Promise<boolean>
+  isSameTransaction?(query: RunSql): Promise<boolean>
   /** Whether this error from a COMMIT proves a rollback. */
   isRolledBack(cause: unknown): boolean
   /** Restores the settings that `begin` changed. If it fails, the connection is closed. */
-  reset?(ask: Ask, hasFailed: boolean): Promise<unknown>
+  reset?(query: RunSql, hasFailed: boolean): Promise<unknown>
 }
 
 export function pooledDatabase<Tx extends object>(engine: TransactionEngine<Tx>): Database<Tx> {
@@ -70,7 +70,7 @@ async function transact<Tx extends object, Result>(
   work: (tx: Tx) => Result | Promise<Result>,
   { isolation, signal, readOnly = false }: DatabaseTransactionOptions,
 ): Promise<Result> {
-  function notApplied(cause: unknown): never {
+  function throwNotApplied(cause: unknown): never {
     const error = isHoldfastError(cause) ? cause : engine.error(cause)
     if (error.outcome !== 'unknown') throw error
     throw new UnavailableError(`nothing was committed: ${errorMessage(error)}`, { cause })
@@ -78,15 +78,15 @@ async function transact<Tx extends object, Result>(
   const connecting = engine.session()
   const session = await unlessAborted(signal, () => connecting).catch((error: unknown) => {
     connecting.then((late) => late.release(true)).catch(() => {})
-    return notApplied(error)
+    return throwNotApplied(error)
   })
-  const ask: Ask = (...statement) => unlessAborted(signal, () => session.ask(...statement))
+  const query: RunSql = (...statement) => unlessAborted(signal, () => session.ask(...statement))
   let isReused = false
   /** Never rejects. On an error it closes the connection, which also rolls back. */
   async function release(last?: 'ROLLBACK'): Promise<void> {
     try {
-      if (last !== undefined) await ask(last)
-      await engine.reset?.(ask, last !== undefined)
+      if (last !== undefined) await query(last)
+      await engine.reset?.(query, last !== undefined)
       session.release(true)
       isReused = true
     } catch {
@@ -99,7 +99,7 @@ async function transact<Tx extends object, Result>(
   /** @throws {OutcomeUnknownError} the work had ended the transaction, so the rollback has not undone all of it. */
   async function rollBack(cause: unknown): Promise<void> {
     const isSame =
-      hasBegun && !readOnly ? await engine.isSameTransaction?.(ask).catch(() => undefined) : true
+      hasBegun && !readOnly ? await engine.isSameTransaction?.(query).catch(() => undefined) : true
     const { rollback, hiddenStatements } = guard.seen
     const isGone =
       isSame === undefined ? hiddenStatements : !isSame && !rollback && !isMysqlRollback(cause)
@@ -114,24 +114,25 @@ async function transact<Tx extends object, Result>(
   const claimNotes = (): Promise<void> => unlessAborted(signal, () => refusals.claim(session.tx))
   async function keepNotes(): Promise<void> {
     if (refusals.notes.length === 0) return
-    const writeNotes = async (own: Tx): Promise<void> => {
-      for (const note of refusals.notes) await note.write(own)
+    const writeNotes = async (noteTx: Tx): Promise<void> => {
+      for (const note of refusals.notes) await note.write(noteTx)
     }
     await transact(engine, writeNotes, { isolation: 'read committed', ...(signal && { signal }) })
   }
   let result: Result
   let isRefused: boolean
-  let inquire: CommitInquiry | undefined
+  let checkCommit: CommitCheck | undefined
   let interrupt: Interrupt | undefined
   try {
-    interrupt = await begin(engine, session, { isolation, readOnly, signal }).catch(notApplied)
+    interrupt = await begin(engine, session, { isolation, readOnly, signal }).catch(throwNotApplied)
     hasBegun = true
     guard.watch()
     result = await unlessAborted(signal, async () => work(tx)).finally(revoke)
     isRefused = isRefusal(result)
     if (isRefused) await claimNotes()
     else requireCommittable()
-    if (!readOnly && !isRefused) inquire = await engine.beforeCommit(ask).catch(notApplied)
+    if (!readOnly && !isRefused)
+      checkCommit = await engine.beforeCommit(query).catch(throwNotApplied)
   } catch (error) {
     if (isRefusal(error)) await claimNotes().catch(() => {}) // after an abort, `keepNotes` fails too
     await rollBack(error)
@@ -145,16 +146,17 @@ async function transact<Tx extends object, Result>(
   }
   guard.unwatch()
   try {
-    await ask('COMMIT')
+    await query('COMMIT')
   } catch (cause) {
     if (engine.isRolledBack(cause)) {
       await release()
-      notApplied(cause)
+      throwNotApplied(cause)
     }
     session.release(false)
-    const isCommitted = inquire && (await unlessAborted(signal, inquire).catch(() => undefined))
+    const isCommitted =
+      checkCommit && (await unlessAborted(signal, checkCommit).catch(() => undefined))
     if (isCommitted === true) return result
-    if (isCommitted === false) notApplied(cause)
+    if (isCommitted === false) throwNotApplied(cause)
     throw new OutcomeUnknownError('the commit got no answer; it may have happened', { cause })
   }
   await release()

@@ -57,17 +57,17 @@ export function revocable<Tx extends object>(connection: Tx, dialect: SqlDialect
   const hasEnded = (): boolean => seen.ended || commits?.hasEnded() === true
 
   function query([statement, ...rest]: unknown[], member: unknown): unknown {
-    let own: unknown
+    let safe: unknown
     try {
       if (hasEnded()) throw endedByWorkError()
-      own = rewritten(control, statement)
+      safe = rewriteStatement(control, statement)
     } catch (error) {
       return Promise.reject(error)
     }
     // Savepoints cannot be prepared on every server, so `execute` becomes `query`.
-    const method = own === statement ? member : Reflect.get(connection, 'query')
-    const reply = Reflect.apply(method as () => unknown, connection, [own, ...rest])
-    return dialect === 'mysql' ? observed(seen, own, reply) : reply
+    const method = safe === statement ? member : Reflect.get(connection, 'query')
+    const reply = Reflect.apply(method as () => unknown, connection, [safe, ...rest])
+    return dialect === 'mysql' ? observeReply(seen, safe, reply) : reply
   }
 
   const tx = new Proxy(connection, {
@@ -102,16 +102,20 @@ export function revocable<Tx extends object>(connection: Tx, dialect: SqlDialect
   }
 }
 
-async function observed(seen: Observations, statement: unknown, reply: unknown): Promise<unknown> {
+async function observeReply(
+  seen: Observations,
+  statement: unknown,
+  reply: unknown,
+): Promise<unknown> {
   const mayCommit = runsHiddenStatements(String(Object(statement).sql ?? statement))
   seen.hiddenStatements ||= mayCommit
   try {
-    const answer = await reply
+    const result = await reply
     // The status comes after the result sets of a procedure.
-    const last: unknown = mayCommit ? [Object(answer)[0]].flat().at(-1) : undefined
+    const last: unknown = mayCommit ? [Object(result)[0]].flat().at(-1) : undefined
     if (last?.constructor?.name === 'ResultSetHeader')
       seen.ended ||= (Object(last).serverStatus & inTransaction) === 0
-    return answer
+    return result
   } catch (error) {
     seen.rollback ||= isMysqlRollback(error)
     throw error
@@ -119,11 +123,11 @@ async function observed(seen: Observations, statement: unknown, reply: unknown):
 }
 
 /** @param statement a text, `{ text }` of pg or `{ sql }` of mysql2. */
-function rewritten(control: TransactionControl, statement: unknown): unknown {
+function rewriteStatement(control: TransactionControl, statement: unknown): unknown {
   if (typeof statement === 'string') return control.rewrite(statement)
   const { text, sql = text } = Object(statement)
   if (typeof sql !== 'string') return statement
-  const own = control.rewrite(sql)
-  if (own === sql) return statement
-  return { ...(statement as object), name: undefined, text: own, sql: own }
+  const safe = control.rewrite(sql)
+  if (safe === sql) return statement
+  return { ...(statement as object), name: undefined, text: safe, sql: safe }
 }

@@ -34,10 +34,10 @@ const opensBody: Readonly<Record<SqlDialect, RegExp>> = {
 }
 
 /** One ordinary statement, which is nearly every text. */
-const plain = /^\s*(?:select|insert|update|delete|with)\b[^;]*$/i
-const begins =
+const plainPattern = /^\s*(?:select|insert|update|delete|with)\b[^;]*$/i
+const beginPattern =
   /^(?:begin|start\s+transaction)(?:[\s,]+(?:work|transaction|deferred|immediate|exclusive|isolation|level|serializable|repeatable|read|committed|uncommitted|write|only|not|deferrable|with|consistent|snapshot))*$/i
-const ends =
+const endPattern =
   /^(commit|end|rollback|abort)(?:\s+(?:work|transaction))?(?:\s+and(?:\s+no)?\s+chain)?(?:(?:\s+no)?\s+release)?$/i
 /** As the manuals of MariaDB and MySQL list them under "implicit commit". */
 const commitsImplicitly: Readonly<Record<SqlDialect, RegExp | undefined>> = {
@@ -48,7 +48,7 @@ const commitsImplicitly: Readonly<Record<SqlDialect, RegExp | undefined>> = {
 }
 
 /** After an error, Postgres accepts only an empty statement. */
-const nothing: Readonly<Record<SqlDialect, string>> = {
+const noOpSql: Readonly<Record<SqlDialect, string>> = {
   postgres: '/* deferred */',
   mysql: 'DO 0',
   sqlite: 'SELECT 1',
@@ -58,7 +58,7 @@ export function transactionControl(dialect: SqlDialect): TransactionControl {
   let depth = 0
   let isRolledBack = false
 
-  function replacement({ text, verb }: Statement): string {
+  function rewriteStatement({ text, verb }: Statement): string {
     if (verb === undefined) return text
     if (verb === 'begin') return `SAVEPOINT holdfast_nested_${++depth}`
     if (depth > 0) {
@@ -67,19 +67,19 @@ export function transactionControl(dialect: SqlDialect): TransactionControl {
     }
     // Both take effect when the work ends.
     isRolledBack ||= verb === 'rollback'
-    return nothing[dialect]
+    return noOpSql[dialect]
   }
 
   return {
     get isRolledBack() {
       return isRolledBack
     },
-    concerns: (sql) => controlIn(dialect, sql) !== undefined,
+    concerns: (sql) => findControlStatements(dialect, sql) !== undefined,
     rewrite(sql) {
-      const statements = controlIn(dialect, sql)
+      const statements = findControlStatements(dialect, sql)
       if (statements === undefined) return sql
       const refused = statements.find(({ verb }) => verb === 'implicit-commit')
-      if (refused === undefined) return statements.map(replacement).join(';')
+      if (refused === undefined) return statements.map(rewriteStatement).join(';')
       const words = sqlCode(refused.text, dialect).trim().split(/\s+/, 2).join(' ')
       throw new InvalidArgumentError(
         `the work ran "${words} …", which would commit a part of its transaction; run that statement outside the transaction`,
@@ -90,7 +90,7 @@ export function transactionControl(dialect: SqlDialect): TransactionControl {
 
 /** Whether the text runs statements on MySQL that it does not show. Holdfast's own procedures leave a caller's transaction open. */
 export const runsHiddenStatements = (sql: string): boolean =>
-  !plain.test(sql) &&
+  !plainPattern.test(sql) &&
   /\b(?:call\b(?!\s+holdfast_)|execute\b|not\s+atomic\b)/i.test(sqlCode(sql, 'mysql'))
 
 export function rolledBackByWork(): InvalidArgumentError {
@@ -100,24 +100,24 @@ export function rolledBackByWork(): InvalidArgumentError {
 }
 
 /** The statements of the text, if one of them controls a transaction. */
-function controlIn(dialect: SqlDialect, sql: string): readonly Statement[] | undefined {
-  if (plain.test(sql)) return undefined
+function findControlStatements(dialect: SqlDialect, sql: string): readonly Statement[] | undefined {
+  if (plainPattern.test(sql)) return undefined
   let isInBody = false
   const statements = splitSql(sql, dialect, ';').map(({ text, code }): Statement => {
     const words = code.trim()
-    const verb = isInBody ? undefined : verbIn(dialect, words)
+    const verb = isInBody ? undefined : parseVerb(dialect, words)
     isInBody = isInBody ? !/^end$/i.test(words) : opensBody[dialect].test(words)
     return { text, verb }
   })
   return statements.some(({ verb }) => verb !== undefined) ? statements : undefined
 }
 
-function verbIn(dialect: SqlDialect, words: string): Verb | undefined {
+function parseVerb(dialect: SqlDialect, words: string): Verb | undefined {
   // SQLite accepts a name for the transaction, and ignores it.
   const unnamed =
     dialect === 'sqlite' ? words.replace(/\btransaction\s+(?!to$)\S+$/i, 'transaction') : words
-  if (begins.test(unnamed)) return 'begin'
-  const end = ends.exec(unnamed)?.[1]?.toLowerCase()
+  if (beginPattern.test(unnamed)) return 'begin'
+  const end = endPattern.exec(unnamed)?.[1]?.toLowerCase()
   if (end === 'end' && dialect === 'mysql') return undefined
   if (end !== undefined) return end === 'commit' || end === 'end' ? 'commit' : 'rollback'
   return commitsImplicitly[dialect]?.test(words) ? 'implicit-commit' : undefined

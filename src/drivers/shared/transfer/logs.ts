@@ -87,14 +87,15 @@ export function logCollection(
       if (first === undefined || first.type === 'log') return state
       const entry = items.find((item) => item.type === 'entry')
       const start =
-        first.type === 'partition' ? startOf(format, first, entry, clock.wallMs()) : undefined
+        first.type === 'partition' ? findStart(format, first, entry, clock.wallMs()) : undefined
       let last = start?.position ?? state ?? format.zero
       const entries: StoredEntry[] = []
       const checkpoints: GroupCheckpoint[] = []
       for (const item of items) {
         if (item.type === 'entry') {
-          last = item.local.positions.find(isOf(format)) ?? format.next(last, item.appendedAtMs)
-          entries.push(storedEntry(format, item, last))
+          last =
+            item.local.positions.find(hasFormat(format)) ?? format.next(last, item.appendedAtMs)
+          entries.push(toStoredEntry(format, item, last))
         } else if (item.type === 'checkpoint') {
           const position = item.covers === 'behind' ? format.zero : last
           checkpoints.push({
@@ -153,7 +154,7 @@ async function readPartition(
   return { items, next: { partitions, partition: partition + 1 } }
 }
 
-const isOf =
+const hasFormat =
   ({ zero }: PositionFormat) =>
   (position: Position): boolean =>
     position.length === zero.length
@@ -162,24 +163,28 @@ const isOf =
  * Chooses the start so that positions of this format that readers have stored stay valid, even if the log was moved to another
  * engine and back.
  */
-function startOf(
+function findStart(
   format: PositionFormat,
   { local: { removed } }: PartitionItem,
   first: LogEntryItem | undefined,
   nowMs: number,
 ): PartitionPage['start'] {
-  const own = first?.local.positions.find(isOf(format))
+  const native = first?.local.positions.find(hasFormat(format))
   const hasRemoved = removed !== undefined
-  if (hasRemoved && isOf(format)(removed) && (own === undefined || removed < own))
+  if (hasRemoved && hasFormat(format)(removed) && (native === undefined || removed < native))
     return { position: removed, hasRemoved }
-  if (own !== undefined) return { position: format.before(own), hasRemoved }
+  if (native !== undefined) return { position: format.before(native), hasRemoved }
   const position = hasRemoved ? format.floor(first?.appendedAtMs ?? Math.floor(nowMs)) : format.zero
   return { position, hasRemoved }
 }
 
-function storedEntry(format: PositionFormat, item: LogEntryItem, position: Position): StoredEntry {
+function toStoredEntry(
+  format: PositionFormat,
+  item: LogEntryItem,
+  position: Position,
+): StoredEntry {
   const { id, key, body, appendedAtMs, local } = item
-  const former = local.positions.filter((one) => !isOf(format)(one)).join(' ')
+  const former = local.positions.filter((other) => !hasFormat(format)(other)).join(' ')
   const headers = former ? { ...item.headers, [formerPositionsHeader]: former } : item.headers
   return { id, body, position, appendedAtMs, ...(key && { key }), ...(headers && { headers }) }
 }

@@ -67,19 +67,19 @@ const states: Readonly<Record<string, MessageItem['state']>> = {
   d: 'dead',
 }
 
-const padded = (number: number): Position => String(number).padStart(16, '0')
+const toPosition = (number: number): Position => String(number).padStart(16, '0')
 
 /** The position format of SQLite and MariaDB. */
 export const numberedPositions: PositionFormat = {
-  zero: padded(0),
-  next: (previous) => padded(Number(previous) + 1),
-  before: (first) => padded(Number(first) - 1),
-  floor: (timeMs) => padded(1_024 * timeMs),
+  zero: toPosition(0),
+  next: (previous) => toPosition(Number(previous) + 1),
+  before: (first) => toPosition(Number(first) - 1),
+  floor: (timeMs) => toPosition(1_024 * timeMs),
   isBehind: (checkpoint, removed) => checkpoint < removed,
 }
 
 /** The row of a queue or log. @throws {ConfigurationError} there is none. */
-export async function ownerRow(
+export async function readOwnerRow(
   { database, namespace, query }: MessageTables,
   kind: 'queue' | 'log',
   name: string,
@@ -91,7 +91,7 @@ export async function ownerRow(
   throw new ConfigurationError(`the ${kind} "${name}" does not exist in "${namespace}"`)
 }
 
-async function namesOf(tables: MessageTables, kind: 'queue' | 'log'): Promise<readonly string[]> {
+async function listNames(tables: MessageTables, kind: 'queue' | 'log'): Promise<readonly string[]> {
   const { database, namespace, query } = tables
   if (!(await hasTable(database, `holdfast_${kind}`))) return []
   const select = `select name from holdfast_${kind} where`
@@ -103,7 +103,7 @@ async function namesOf(tables: MessageTables, kind: 'queue' | 'log'): Promise<re
 }
 
 /** Reads the sizes first, because a thousand bodies can take 800 MB. */
-async function pageOf(
+async function readPage(
   { database, query }: MessageTables,
   { columns, from }: PagedQuery,
   values: readonly Value[],
@@ -117,7 +117,7 @@ async function pageOf(
   return count === 0 ? [] : query(`select ${columns} ${from} limit ?`, [...values, count])
 }
 
-function entryOf({ id, lane, headers, body }: Row): LogEntry {
+function toLogEntry({ id, lane, headers, body }: Row): LogEntry {
   const parsed = headers == null ? {} : (JSON.parse(String(headers)) as Record<string, string>)
   return {
     id: String(id),
@@ -127,7 +127,7 @@ function entryOf({ id, lane, headers, body }: Row): LogEntry {
   }
 }
 
-function messageOf(row: Row): PlacedMessage {
+function toPlacedMessage(row: Row): PlacedMessage {
   const state = states[String(row.state)] ?? 'ready'
   const letter = {
     position: Number(row.position),
@@ -136,7 +136,7 @@ function messageOf(row: Row): PlacedMessage {
   }
   return {
     place: String(row.place),
-    ...entryOf(row),
+    ...toLogEntry(row),
     state,
     sinceMs: Number(row.since_ms),
     isUrgent: Number(row.urgent) === 1,
@@ -147,11 +147,11 @@ function messageOf(row: Row): PlacedMessage {
 }
 
 export function sqlQueueReader(tables: MessageTables, queries: QueueQueries): QueueReader {
-  const idOf = async (queue: string) => (await ownerRow(tables, 'queue', queue)).id
+  const readId = async (queue: string) => (await readOwnerRow(tables, 'queue', queue)).id
   return {
-    names: () => namesOf(tables, 'queue'),
+    names: () => listNames(tables, 'queue'),
     async summary(queue) {
-      const { id, length_max, retain_ms } = await ownerRow(tables, 'queue', queue)
+      const { id, length_max, retain_ms } = await readOwnerRow(tables, 'queue', queue)
       const [row = {}] = await tables.query(queries.summary, [id])
       return {
         lengthMax: Number(length_max),
@@ -164,11 +164,11 @@ export function sqlQueueReader(tables: MessageTables, queries: QueueQueries): Qu
       }
     },
     messages: async (queue, after) =>
-      (await pageOf(tables, queries.messages, [await idOf(queue), after])).map(messageOf),
+      (await readPage(tables, queries.messages, [await readId(queue), after])).map(toPlacedMessage),
     // The cursor is the sign of the queue's id, and the last id.
     async ids(queue, after = '+') {
       const isCancelled = after.startsWith('-')
-      const id = await idOf(queue)
+      const id = await readId(queue)
       const values = [isCancelled ? -id : id, after.slice(1), await queries.nowMs()]
       const rows = await tables.query(`${queries.ids} limit ${pageCountMax}`, values)
       const items = rows.map((row) => {
@@ -182,13 +182,13 @@ export function sqlQueueReader(tables: MessageTables, queries: QueueQueries): Qu
 }
 
 export function sqlLogReader(tables: MessageTables, queries: LogQueries): LogReader {
-  const idOf = async (log: string) => (await ownerRow(tables, 'log', log)).id
+  const readId = async (log: string) => (await readOwnerRow(tables, 'log', log)).id
   const positionOf = (row: Row | undefined): Position | undefined =>
     row?.position == null ? undefined : String(row.position).padStart(16, '0')
   return {
-    names: () => namesOf(tables, 'log'),
+    names: () => listNames(tables, 'log'),
     async shape(log) {
-      const row = await ownerRow(tables, 'log', log)
+      const row = await readOwnerRow(tables, 'log', log)
       return {
         partitions: Number(row.partitions ?? row.parts),
         retainMs: Number(row.retain_ms),
@@ -196,24 +196,28 @@ export function sqlLogReader(tables: MessageTables, queries: LogQueries): LogRea
       }
     },
     removed: async (log, partition) =>
-      positionOf((await tables.query(queries.removed, [await idOf(log), partition]))[0]),
+      positionOf((await tables.query(queries.removed, [await readId(log), partition]))[0]),
     async checkpoints(log, partition) {
-      const rows = await tables.query(queries.checkpoints, [await idOf(log), partition])
+      const rows = await tables.query(queries.checkpoints, [await readId(log), partition])
       return rows.map((row) => ({ group: String(row.name), position: positionOf(row) }))
     },
     async entries(log, partition, after) {
       const numbers = after.split('-').map((part) => String(BigInt(part)))
-      const rows = await pageOf(tables, queries.entries, [await idOf(log), partition, ...numbers])
+      const rows = await readPage(tables, queries.entries, [
+        await readId(log),
+        partition,
+        ...numbers,
+      ])
       return rows.map((row) => {
         const appendedAtMs = Number(row.appended_ms)
-        return { ...entryOf(row), position: positionOf(row) as Position, appendedAtMs }
+        return { ...toLogEntry(row), position: positionOf(row) as Position, appendedAtMs }
       })
     },
   }
 }
 
 /** The columns of a message for Postgres and MariaDB, as one element of a JSON array. */
-export function messageRow(message: MessageItem): object {
+export function toMessageRow(message: MessageItem): object {
   const { sequence, id, key, headers, body, letter } = message
   return {
     n: sequence,
@@ -232,7 +236,7 @@ export function messageRow(message: MessageItem): object {
 }
 
 /** The keys that have a pending message or are parked. */
-export function keyRows(messages: readonly MessageItem[]): { lane: string; parked?: string }[] {
+export function toKeyRows(messages: readonly MessageItem[]): { lane: string; parked?: string }[] {
   const keys = new Map<string, string | undefined>()
   for (const { key, letter } of messages) {
     if (key !== undefined && (letter === undefined || letter.parkedReason !== undefined))

@@ -47,7 +47,7 @@ interface Cursor {
 }
 
 export function queueCollection(reader: QueueReader, writer: QueueWriter): Collection<QueueItem> {
-  const nextOf = (cursor: Cursor): string =>
+  const encodeCursor = (cursor: Cursor): string =>
     JSON.stringify(cursor.read < cursor.messages ? cursor : { ...cursor, after: undefined })
 
   async function readHead(queue: string): Promise<TransferPage<QueueItem>> {
@@ -56,13 +56,13 @@ export function queueCollection(reader: QueueReader, writer: QueueWriter): Colle
       items: [
         { type: 'queue', ...head, positionMax: positionMax && positionMax - positionMin + 1 },
       ],
-      next: nextOf({ after: start, read: 0, messages: head.messages, positionMin }),
+      next: encodeCursor({ after: start, read: 0, messages: head.messages, positionMin }),
     }
   }
 
   async function readMessages(queue: string, cursor: Cursor): Promise<TransferPage<QueueItem>> {
-    const found = await reader.messages(queue, cursor.after ?? '')
-    const items = found.map(({ place: _, letter, ...message }, index): MessageItem => {
+    const page = await reader.messages(queue, cursor.after ?? '')
+    const items = page.map(({ place: _, letter, ...message }, index): MessageItem => {
       return {
         type: 'message',
         sequence: cursor.read + index + 1,
@@ -75,7 +75,7 @@ export function queueCollection(reader: QueueReader, writer: QueueWriter): Colle
     })
     // If messages have vanished, the head's count makes the comparison fail.
     const read = items.length === 0 ? cursor.messages : cursor.read + items.length
-    return { items, next: nextOf({ ...cursor, after: found.at(-1)?.place, read }) }
+    return { items, next: encodeCursor({ ...cursor, after: page.at(-1)?.place, read }) }
   }
 
   return {

@@ -3,7 +3,7 @@
  */
 import type { Activity } from '../../../ports/transfer/transfer.ts'
 import { scopeOf } from '../names.ts'
-import { foreignTest } from './sql-owners.ts'
+import { loadForeignTest } from './sql-owners.ts'
 import { prefixRange, type SqlStore } from './sql-store.ts'
 
 export interface ActivitySearch {
@@ -26,22 +26,22 @@ export async function sqlActivity(
   searches: readonly ActivitySearch[],
   nowMs: number,
 ): Promise<readonly Activity[]> {
-  const { askIfExists, namespace } = store
-  const isForeign = await foreignTest(store)
+  const { queryIfExists, namespace } = store
+  const isForeign = await loadForeignTest(store)
   const values = {
     namespace: [namespace],
     scope: prefixRange(scopeOf(namespace, '')),
     joined: prefixRange(`${namespace}:`),
   }
-  const found: Activity[] = []
+  const activities: Activity[] = []
   for (const { what, table, id, endsAtMs, from, by, name = "''" } of searches) {
     // In a fixed order, so that the same rows of a crashed process come each time.
     const text = `select ${id} as id, ${endsAtMs} as ends, ${name} as name from ${from} and ${endsAtMs} > ? order by 2 desc, 1 limit 1000`
-    for (const row of await askIfExists(table, text, [...values[by], nowMs])) {
+    for (const row of await queryIfExists(table, text, [...values[by], nowMs])) {
       const kind = table.startsWith('holdfast_log') ? 'logs' : 'queues'
       if (by === 'joined' && isForeign(kind, String(row.name).slice(namespace.length + 1))) continue
-      found.push({ what, id: `${table} ${row.id}`, endsAtMs: Number(row.ends) })
+      activities.push({ what, id: `${table} ${row.id}`, endsAtMs: Number(row.ends) })
     }
   }
-  return found
+  return activities
 }

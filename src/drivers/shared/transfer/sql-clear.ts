@@ -4,29 +4,40 @@
 import { joinedNamesSpace } from '../../../ports/queue-store.ts'
 import type { CollectionKind } from '../../../ports/transfer/transfer.ts'
 import { scopeOf } from '../names.ts'
-import { foreignTest } from './sql-owners.ts'
+import { loadForeignTest } from './sql-owners.ts'
 import { prefixRange, type SqlStore, type Value } from './sql-store.ts'
 
 /** Tables without their prefix, in the order of deletion, each with a condition that has one parameter. */
 export type Deletions = readonly (readonly [table: string, condition: string])[]
 
 const rowsMax = 20_000
-const by = (condition: string, ...tables: string[]): Deletions =>
+const deleteWhere = (condition: string, ...tables: string[]): Deletions =>
   tables.map((table) => [table, condition])
 
 /** Only SQLite has these tables. Postgres has indexes of some of these names. */
 const queueStates: Deletions = [
   ['queue_in_flight', 'number in (select number from holdfast_queue_message where queue = ?)'],
-  ...by('queue = ?', 'queue_ready', 'queue_delayed', 'queue_lane', 'queue_parked', 'queue_dead'),
+  ...deleteWhere(
+    'queue = ?',
+    'queue_ready',
+    'queue_delayed',
+    'queue_lane',
+    'queue_parked',
+    'queue_dead',
+  ),
 ]
-const ofQueue = (dialect: SqlStore['dialect']): Deletions => [
-  ...(dialect === 'sqlite' ? queueStates : by('queue = ?', 'queue_key')),
-  ...by('queue = ?', 'queue_message', 'queue_seen', 'queue_consumer'),
+const queueDeletions = (dialect: SqlStore['dialect']): Deletions => [
+  ...(dialect === 'sqlite' ? queueStates : deleteWhere('queue = ?', 'queue_key')),
+  ...deleteWhere('queue = ?', 'queue_message', 'queue_seen', 'queue_consumer'),
   ['queue', 'id = ?'],
 ]
-const ofLog: Deletions = [
-  ...by('group_id in (select id from holdfast_log_group where log = ?)', 'log_member', 'log_claim'),
-  ...by('log = ?', 'log_group', 'log_entry', 'log_partition'),
+const logDeletions: Deletions = [
+  ...deleteWhere(
+    'group_id in (select id from holdfast_log_group where log = ?)',
+    'log_member',
+    'log_claim',
+  ),
+  ...deleteWhere('log = ?', 'log_group', 'log_entry', 'log_partition'),
   ['log', 'id = ?'],
 ]
 
@@ -34,7 +45,7 @@ const ofLog: Deletions = [
 export async function clearSql(
   store: SqlStore,
   kind: CollectionKind,
-  ofJobs: Deletions,
+  jobDeletions: Deletions,
 ): Promise<void> {
   const { dialect, namespace } = store
   async function remove(name: string, condition: string, values: readonly Value[]): Promise<void> {
@@ -61,16 +72,16 @@ export async function clearSql(
   }
   const [table, id, deletions] = (
     {
-      jobs: ['holdfast_job_name', 'scope', [...ofJobs, ['job_name', 'scope = ?']]],
-      queues: ['holdfast_queue', 'id', ofQueue(dialect)],
-      logs: ['holdfast_log', 'id', ofLog],
+      jobs: ['holdfast_job_name', 'scope', [...jobDeletions, ['job_name', 'scope = ?']]],
+      queues: ['holdfast_queue', 'id', queueDeletions(dialect)],
+      logs: ['holdfast_log', 'id', logDeletions],
     } as const
   )[kind]
   const select = `select ${id} as id, name from ${table} where`
   const names = await (kind === 'jobs' || dialect === 'sqlite'
-    ? store.askIfExists(table, `${select} namespace = ?`, [namespace])
-    : store.askIfExists(table, `${select} name >= ? and name < ?`, prefixRange(`${namespace}:`)))
-  const isForeign = await foreignTest(store)
+    ? store.queryIfExists(table, `${select} namespace = ?`, [namespace])
+    : store.queryIfExists(table, `${select} name >= ? and name < ?`, prefixRange(`${namespace}:`)))
+  const isForeign = await loadForeignTest(store)
   for (const row of names) {
     if (isForeign(kind, String(row.name).slice(namespace.length + 1))) continue
     for (const [name, condition] of deletions) await remove(name, condition, [row.id as Value])

@@ -15,7 +15,12 @@ const repeats = `they stop a repeated effect only while you ${keep}`
 const needed = `${keep}, or copy the table`
 
 /** These rows commit with the user's own, so they belong where those are. Their names begin with the namespace and a slash. */
-const joined: readonly (readonly [table: string, column: string, what: string, more: string])[] = [
+const transactionalTables: readonly (readonly [
+  table: string,
+  column: string,
+  what: string,
+  more: string,
+])[] = [
   [
     'outbox',
     'outbox',
@@ -40,7 +45,7 @@ const joined: readonly (readonly [table: string, column: string, what: string, m
 
 export async function sqlLeftovers(store: SqlStore): Promise<readonly Leftover[]> {
   const { dialect, namespace } = store
-  const found: Leftover[] = []
+  const leftovers: Leftover[] = []
   async function count(
     table: string,
     column: string,
@@ -48,28 +53,28 @@ export async function sqlLeftovers(store: SqlStore): Promise<readonly Leftover[]
     about: Omit<Leftover, 'count'>,
   ): Promise<void> {
     const name = dialect === 'postgres' ? `${column} collate "C"` : column
-    const [row] = await store.askIfExists(
+    const [row] = await store.queryIfExists(
       `holdfast_${table}`,
       `select count(*) as count from (
         select 1 as one from holdfast_${table} where ${name} >= ? and ${name} < ? limit ${leftoversCountedMax}) as found`,
       range,
     )
-    if (Number(row?.count) > 0) found.push({ ...about, count: Number(row?.count) })
+    if (Number(row?.count) > 0) leftovers.push({ ...about, count: Number(row?.count) })
   }
-  for (const [table, column, what, consequence] of joined) {
+  for (const [table, column, what, consequence] of transactionalTables) {
     await count(table, column, prefixRange(`${namespace}/`), { what, consequence })
   }
   const scope = prefixRange(scopeOf(namespace, ''))
-  const exactly = [namespace, `${namespace}\u0001`] as const
-  await count('fence', 'space', exactly, { what: 'fences', consequence: needed })
-  await count('job_history', 'namespace', exactly, historyLeftover)
+  const exactRange = [namespace, `${namespace}\u0001`] as const
+  await count('fence', 'space', exactRange, { what: 'fences', consequence: needed })
+  await count('job_history', 'namespace', exactRange, historyLeftover)
   await count('search_index', 'name', scope, {
     what: 'search indexes',
     consequence: 'index the documents again, or keep this store as the engine of the port `search`',
   })
   await count('cache', 'space', scope, { what: 'cache entries' })
   const rates = { what: 'counts of rate limits' }
-  if (dialect === 'sqlite') await count('rate', 'namespace', exactly, rates)
+  if (dialect === 'sqlite') await count('rate', 'namespace', exactRange, rates)
   else await count('rate', dialect === 'mysql' ? 'name' : 'key', scope, rates)
-  return found
+  return leftovers
 }

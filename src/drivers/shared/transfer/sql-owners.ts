@@ -4,20 +4,20 @@
  */
 import { joinedNamesSpace } from '../../../ports/queue-store.ts'
 import type { ForeignTest } from '../../../ports/transfer/transfer.ts'
-import { sqlNamespaces } from '../connection/namespaces.ts'
+import { listSqlNamespaces } from '../connection/namespaces.ts'
 import { scopeOf } from '../names.ts'
 import type { SqlStore, Value } from './sql-store.ts'
 
-export function namespacesIn(store: SqlStore): Promise<readonly string[]> {
+export function listNamespaces(store: SqlStore): Promise<readonly string[]> {
   const ask = (text: string, ...values: unknown[]) =>
-    store.askIfExists(/holdfast_\w+/.exec(text)?.[0] ?? '', text, values as Value[])
-  return sqlNamespaces({ session: async () => ({ tx: undefined, ask, release() {} }) })
+    store.queryIfExists(/holdfast_\w+/.exec(text)?.[0] ?? '', text, values as Value[])
+  return listSqlNamespaces({ session: async () => ({ tx: undefined, ask, release() {} }) })
 }
 
-export async function foreignTest(store: SqlStore): Promise<ForeignTest> {
+export async function loadForeignTest(store: SqlStore): Promise<ForeignTest> {
   const { dialect, namespace } = store
   if (dialect === 'sqlite') return () => false
-  const rows = await store.askIfExists(
+  const rows = await store.queryIfExists(
     'holdfast_record',
     `select ${dialect === 'mysql' ? 'name' : 'key'} as id, value from holdfast_record where space = ?`,
     [scopeOf(namespace.replace(/(?<=.)[:/].*/s, ''), joinedNamesSpace)],
@@ -25,7 +25,9 @@ export async function foreignTest(store: SqlStore): Promise<ForeignTest> {
   const recorded = new Set(
     rows.map(({ id, value }) => String(id).replace(/^(\w+)\/owner\//, `$1/${value}/`)),
   )
-  const longer = new Set((await namespacesIn(store)).filter((one) => one.length > namespace.length))
+  const longer = new Set(
+    (await listNamespaces(store)).filter((other) => other.length > namespace.length),
+  )
   return (kind, name) => {
     if (kind !== 'queues' && kind !== 'logs') return false
     const joined = `${namespace}:${name}`

@@ -5,7 +5,7 @@ import type { Collection } from '../../../ports/transfer/collection.ts'
 import type { RecordItem, Transfer } from '../../../ports/transfer/transfer.ts'
 import { scopeOf } from '../names.ts'
 import { additionDigest } from './addition-digest.ts'
-import { numberOrAbsent, prefixRange, type SqlStore } from './sql-store.ts'
+import { optionalNumber, prefixRange, type SqlStore } from './sql-store.ts'
 
 /** SQL expressions over the table, which has the alias `r`. */
 export interface RecordColumns {
@@ -23,7 +23,7 @@ const pageItemsMax = 1_000
 const pageBytesMax = 4_000_000
 
 export function sqlRecordReader(
-  { ask, askIfExists, namespace }: SqlStore,
+  { query, queryIfExists, namespace }: SqlStore,
   columns: RecordColumns,
   nowMs: () => Promise<number>,
 ): Pick<Collection<RecordItem>, 'names' | 'read'> {
@@ -35,18 +35,18 @@ export function sqlRecordReader(
     async names() {
       const names: string[] = []
       const next = `select space from ${table} where space > ? and space < ? order by space limit 1`
-      for (let [row] = await askIfExists(table, next, [scope, end]); row !== undefined; ) {
+      for (let [row] = await queryIfExists(table, next, [scope, end]); row !== undefined; ) {
         const space = String(row.space)
         const alive = `select 1 as found ${inSpace} and ${isAlive} limit 1`
-        if ((await ask(alive, [space, '', await nowMs()])).length > 0) {
+        if ((await query(alive, [space, '', await nowMs()])).length > 0) {
           names.push(space.slice(scope.length))
         }
-        ;[row] = await ask(next, [space, end])
+        ;[row] = await query(next, [space, end])
       }
       return names
     },
     async read(name, after = '') {
-      const sizes = await ask(
+      const sizes = await query(
         `select ${key} as id, ${valueBytes} as bytes ${inSpace} order by ${key} limit ${pageItemsMax}`,
         [scope + name, after],
       )
@@ -57,7 +57,7 @@ export function sqlRecordReader(
       })
       const last = (full ?? sizes.at(-1))?.id as string | undefined
       if (last === undefined) return { items: [] }
-      const rows = await ask(
+      const rows = await query(
         `select ${key} as id, ${value} as value, ${version} as version, ${dueAtMs} as due, ${expiresAtMs} as expires
           ${inSpace} and ${key} <= ? and ${isAlive} order by ${key}`,
         [scope + name, after, last, await nowMs()],
@@ -67,8 +67,8 @@ export function sqlRecordReader(
           type: 'record',
           key: String(row.id),
           value: String(row.value),
-          dueAtMs: numberOrAbsent(row.due),
-          expiresAtMs: numberOrAbsent(row.expires),
+          dueAtMs: optionalNumber(row.due),
+          expiresAtMs: optionalNumber(row.expires),
           local: { version: String(row.version) },
         }),
       )
@@ -79,13 +79,13 @@ export function sqlRecordReader(
 
 /** For a table with the columns `space`, `key`, `id` and `answer`. */
 export function sqlAdditions(
-  { askIfExists, namespace }: SqlStore,
+  { queryIfExists, namespace }: SqlStore,
   table: string,
   expiresAtMs: string,
 ): Transfer['additions'] {
   const [scope, end] = prefixRange(scopeOf(namespace, ''))
   return async (after) => {
-    const rows = await askIfExists(
+    const rows = await queryIfExists(
       table,
       `select space, key, id, answer, ${expiresAtMs} as expires from ${table}
         where (space, key, id) > (?, ?, ?) and space < ? order by space, key, id limit ${pageItemsMax}`,
@@ -103,7 +103,7 @@ export function sqlAdditions(
 
 /** The mark is the record `move` of the space with the empty name, which no feature can have. */
 export function sqlMark(
-  { askIfExists, change, dialect, namespace }: SqlStore,
+  { queryIfExists, change, dialect, namespace }: SqlStore,
   table: string,
 ): Pick<Transfer, 'readMark' | 'swapMark'> {
   const space = scopeOf(namespace, '')
@@ -115,7 +115,7 @@ export function sqlMark(
   const update = `update ${table} set value = ?, version = version + 1 ${where} and value = ?`
   return {
     async readMark() {
-      const [row] = await askIfExists(table, `select value from ${table} ${where}`, [space])
+      const [row] = await queryIfExists(table, `select value from ${table} ${where}`, [space])
       return row && String(row.value)
     },
     async swapMark(expected, next) {

@@ -10,23 +10,23 @@ export type Row = Readonly<Record<string, unknown>>
 export interface SqlStore {
   readonly dialect: DatabaseStore['dialect']
   readonly namespace: string
-  ask(text: string, values?: readonly Value[]): Promise<readonly Row[]>
+  query(text: string, values?: readonly Value[]): Promise<readonly Row[]>
   /** @returns the number of rows that it changed. */
   change(text: string, values?: readonly Value[]): Promise<number>
   /** Like `query`, but returns no rows if the table does not exist. */
-  askIfExists(table: string, text: string, values?: readonly Value[]): Promise<readonly Row[]>
+  queryIfExists(table: string, text: string, values?: readonly Value[]): Promise<readonly Row[]>
   has(table: string): Promise<boolean>
 }
 
 export function sqlStore(
   database: DatabaseStore,
   namespace: string,
-  { ask, change }: Pick<SqlStore, 'ask' | 'change'>,
+  { query, change }: Pick<SqlStore, 'ask' | 'change'>,
 ): SqlStore {
   const has = (table: string): Promise<boolean> => hasTable(database, table)
   return {
-    ...{ dialect: database.dialect, namespace, ask, change, has },
-    askIfExists: async (table, text, values) => ((await has(table)) ? ask(text, values) : []),
+    ...{ dialect: database.dialect, namespace, query, change, has },
+    queryIfExists: async (table, text, values) => ((await has(table)) ? query(text, values) : []),
   }
 }
 
@@ -36,11 +36,11 @@ export const prefixRange = (prefix: string): [from: string, to: string] => [
   prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1),
 ]
 
-export const numberOrAbsent = (value: unknown): number | undefined =>
+export const optionalNumber = (value: unknown): number | undefined =>
   value === null || value === undefined ? undefined : Number(value)
 
 export const highestOf = (rows: readonly Row[]): bigint =>
-  rows.reduce((most, { number }) => {
-    const one = BigInt(String(number ?? 0))
-    return one > most ? one : most
+  rows.reduce((max, { number }) => {
+    const value = BigInt(String(number ?? 0))
+    return value > max ? value : max
   }, 0n)

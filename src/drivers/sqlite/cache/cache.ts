@@ -121,7 +121,7 @@ export function sqliteCacheEngine(
 
   return {
     capabilities: sqliteCacheCapabilities(durability),
-    async look(keys) {
+    async readMany(keys) {
       const asked = JSON.stringify(keys.map(({ space, key }) => [scope(space), key]))
       const statements = [bound(LOOK, ...clockParameters(reading()), asked)]
       const [found] = await run({ statements, mode: 'read' })

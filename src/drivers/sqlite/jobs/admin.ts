@@ -5,8 +5,8 @@ import { type JobAdmin, lingerMs } from '../../../ports/jobs/job-admin.ts'
 import { tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import type { EndStatus } from '../../../ports/jobs/stored-job.ts'
 import type { SqlRow, SqlStatement, SqlValue } from '../../../runtime/sql.ts'
-import { bucketOf, rangeSql, rangeValues } from '../../shared/jobs/history-rows.ts'
-import { textOrAbsent } from '../../shared/jobs/job-rows.ts'
+import { rangeSql, rangeValues, toHistoryBucket } from '../../shared/jobs/history-rows.ts'
+import { optionalText } from '../../shared/jobs/job-rows.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { now, nowToReaders } from '../counter.ts'
 import { addingHistory } from './history.ts'
@@ -100,7 +100,7 @@ export function sqliteJobAdmin(
         id: String(row.id),
         lease: String(row.lease),
         attempt: Number(row.attempt),
-        progress: textOrAbsent(row.progress),
+        progress: optionalText(row.progress),
       })),
     async trim(name, status, keep) {
       // Counting `keep` jobs takes time, so it does not hold the file's write lock.
@@ -115,7 +115,7 @@ export function sqliteJobAdmin(
     async history(range) {
       if (!(await opensTables())) return []
       const sql = `${rangeSql(range, (at) => `?${at + 3}`)} AND ${NO_CLOCK}`
-      return (await read(sql, ...rangeValues(namespace, range))).map(bucketOf)
+      return (await read(sql, ...rangeValues(namespace, range))).map(toHistoryBucket)
     },
   }
 }

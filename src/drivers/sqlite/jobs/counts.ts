@@ -4,7 +4,7 @@
  */
 import { endStatuses } from '../../../ports/jobs/stored-job.ts'
 import { type Outages, unreported } from '../../shared/connection/outages.ts'
-import { unendedStatuses } from '../../shared/jobs/counts.ts'
+import { unfinishedStatuses } from '../../shared/jobs/counts.ts'
 import { nowToReaders } from '../counter.ts'
 import { expiredCounts, type JobTables } from './admin.ts'
 
@@ -37,7 +37,7 @@ export const countTable: readonly string[] = [
 const afterWatermark = (scope: string, status: string): string => `
   holdfast_job INDEXED BY holdfast_job_listed WHERE scope = ${scope} AND status = ${status}
     AND changed >= coalesce((SELECT watermark FROM holdfast_job_count WHERE scope = ${scope} AND status = ${status}), 0)`
-const statuses = [...unendedStatuses, ...endStatuses]
+const statuses = [...unfinishedStatuses, ...endStatuses]
 const eachStatus = `json_each('${JSON.stringify(statuses)}') AS one`
 
 // Reads take the clock as ?1 to ?3, and the scope as ?4.

@@ -9,7 +9,7 @@ import {
 } from '../../../ports/jobs/job-history.ts'
 import type { SqlStatement } from '../../../runtime/sql.ts'
 import {
-  addingCounts,
+  addCountsSql,
   bucketColumns,
   bucketsJson,
   countColumns,
@@ -27,7 +27,7 @@ export const historyTable: readonly string[] = [
 const ADD = `
   INSERT INTO holdfast_job_history (namespace, ${bucketColumns.join(', ')})
   SELECT ?1, ${bucketColumns.map((column) => `value ->> '$.${column}'`).join(', ')} FROM json_each(?2) WHERE true
-  ON CONFLICT DO UPDATE SET ${addingCounts((column) => `excluded.${column}`, 'max')}`
+  ON CONFLICT DO UPDATE SET ${addCountsSql((column) => `excluded.${column}`, 'max')}`
 const DELETE_OLD = `
   DELETE FROM holdfast_job_history WHERE namespace = ?1 AND width = ?2 AND (start_ms, name) IN (
     SELECT start_ms, name FROM holdfast_job_history WHERE namespace = ?1 AND width = ?2 AND start_ms < ${now} - ?3 LIMIT ${tendedMax})`

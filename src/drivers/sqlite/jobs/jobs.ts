@@ -14,10 +14,16 @@ import type {
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
 import type { SqlFile, SqlRow, SqlValue } from '../../../runtime/sql.ts'
-import { countsOf, entryOf, listingOf, pageStart, storedJobOf } from '../../shared/jobs/job-rows.ts'
-import { byName, withSingleName } from '../../shared/jobs/single-name.ts'
+import {
+  pageStart,
+  toJobCounts,
+  toJobListing,
+  toJournalEntry,
+  toStoredJob,
+} from '../../shared/jobs/job-rows.ts'
+import { groupByName, withSingleName } from '../../shared/jobs/single-name.ts'
 import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
-import { possibleHints } from '../../shared/jobs/write-rules.ts'
+import { possibleNotifications } from '../../shared/jobs/write-rules.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { advanced, nowToReaders } from '../counter.ts'
 import { clockParameters, dueClock } from '../due-clock.ts'
@@ -100,7 +106,7 @@ export function sqliteJobs(
   // The file has one lock, so no item is locked alone.
   const batch: JobBatchStore = {
     async add(jobs) {
-      const { names, groups, inOrder } = byName(jobs)
+      const { names, groups, inOrder } = groupByName(jobs)
       const plans = names.map((name, at) => adding(scope(name), groups[at] ?? [], nextMark()))
       const hints = names.map((name) => topic(name, 'ready'))
       return inOrder(await change(inSequence(plans), hints))
@@ -110,7 +116,7 @@ export function sqliteJobs(
         exchanging(scope(name), exchange, nextMark),
       )
       const hints = requests.flatMap(({ name, exchange }) =>
-        [...possibleHints(exchange.writes)].map((hint) => topic(name, hint)),
+        [...possibleNotifications(exchange.writes)].map((hint) => topic(name, hint)),
       )
       // A power cut ends the leases of this machine anyway.
       const isOnlyLeases = requests.every(({ exchange }) =>
@@ -146,9 +152,9 @@ export function sqliteJobs(
       file.run({ ...batch, durability: 'relaxed' }).catch(() => {}) // workers poll, too
     },
     get: async (name, ids, includesExpired) =>
-      (await read(getSql(includesExpired), scope(name), JSON.stringify(ids))).map(storedJobOf),
+      (await read(getSql(includesExpired), scope(name), JSON.stringify(ids))).map(toStoredJob),
     journal: async (name, id, after, limit) =>
-      (await read(JOURNAL, scope(name), id, after, limit)).map(entryOf),
+      (await read(JOURNAL, scope(name), id, after, limit)).map(toJournalEntry),
     output: async (name, id, after, limit) =>
       (await read(OUTPUT, scope(name), id, after, limit)).map(({ value }) => String(value)),
     async list(name, page) {
@@ -156,7 +162,7 @@ export function sqliteJobs(
         return listByTags(tagIndex(read, scope(name), page), page, page.tags)
       const { status, group = null, isNewestFirst, fromMs, toMs, limit } = page
       const bounds = [...pageStart(page), isNewestFirst ? fromMs : toMs]
-      return listingOf(
+      return toJobListing(
         await read(listSql(page), scope(name), status, group, ...bounds, limit),
         page,
       )
@@ -167,7 +173,7 @@ export function sqliteJobs(
         read(LOAD, scope(name)),
       ])
       if (statuses.some(({ live }) => Number(live) >= storedMin)) advanceCounts(scope(name))
-      return countsOf(statuses, load)
+      return toJobCounts(statuses, load)
     },
     admin: sqliteJobAdmin(namespace, { tables, opensTables, read, change }),
     watch: (name, hint, wake) => file.listen(topic(name, hint), wake),

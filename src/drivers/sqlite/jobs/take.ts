@@ -13,7 +13,7 @@ import {
 } from '../../../ports/jobs/job-exchange.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import type { SqlResult, SqlStatement } from '../../../runtime/sql.ts'
-import { storedJobOf, textOrAbsent } from '../../shared/jobs/job-rows.ts'
+import { optionalText, toStoredJob } from '../../shared/jobs/job-rows.ts'
 import { now } from '../counter.ts'
 import { deleteExpired, nextDeletion } from './admin.ts'
 import type { Plan } from './plan.ts'
@@ -48,7 +48,7 @@ export function maintaining(
       const next = results.at(-1)?.rows[0]
       const dueMs = Number(next?.due ?? neverMs)
       return {
-        unreported: results[0]?.rows.map(storedJobOf) ?? [],
+        unreported: results[0]?.rows.map(toStoredJob) ?? [],
         nextInMs: dueMs >= neverMs ? undefined : Math.max(0, dueMs - Number(next?.now)),
         hasMoreDue: Number(results[1]?.changes) === tendedMax,
       }
@@ -117,7 +117,7 @@ function takeResultOf(results: readonly SqlResult[]): TakeResult {
       const [place, uncounted, ready]: [number, number, number] = JSON.parse(String(row.mark))
       return {
         place,
-        job: storedJobOf({ ...row, attempt: Number(row.attempt) + uncounted, ready }),
+        job: toStoredJob({ ...row, attempt: Number(row.attempt) + uncounted, ready }),
       }
     })
     .sort((a, b) => a.place - b.place)
@@ -170,12 +170,12 @@ export function surveying(scope: string, survey: Survey): Plan<SurveyResult | un
         gate: Number(row.gate),
         nowMs: Number(row.now),
         running: Number(row.running),
-        rate: textOrAbsent(row.rate),
+        rate: optionalText(row.rate),
         groups: (groups?.rows ?? []).map((one) => ({
           group: String(one.grp),
           waiting: Number(one.waiting),
           running: Number(one.running),
-          rate: textOrAbsent(one.rate),
+          rate: optionalText(one.rate),
         })),
       }
     },

@@ -9,12 +9,12 @@ import {
 } from '../../../ports/jobs/job-exchange.ts'
 import { type JobState, neverMs, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { SqlRow, SqlStatement, SqlValue } from '../../../runtime/sql.ts'
-import { textOrAbsent } from '../../shared/jobs/job-rows.ts'
+import { optionalText } from '../../shared/jobs/job-rows.ts'
 import {
+  decideOutcome,
   keepsLaterEntries,
-  outcomeOf,
   repeatKeyOf,
-  statesBefore,
+  statesByMove,
 } from '../../shared/jobs/write-rules.ts'
 import { now } from '../counter.ts'
 import type { Plan } from './plan.ts'
@@ -71,7 +71,7 @@ const changes = Object.fromEntries(
         status = ${status}, changed = iif(status = ${status}, changed, ${now}), pinned = ?13 IS NOT NULL OR (pinned AND ${isKept}),
         receipt = coalesce(?5, receipt), mark = ?8, entries = iif(?9 = 2, entries - ?7, iif(?9, 0, entries)) + ?10,
         progress = coalesce(?11, iif(${isKept}, progress, NULL)), attempt = coalesce(?12, attempt)
-      WHERE ${conditions(statesBefore[to === 'none' ? 'wake' : (to as JobMove['to'])])}
+      WHERE ${conditions(statesByMove[to === 'none' ? 'wake' : (to as JobMove['to'])])}
       RETURNING state, status, entries`
     return [to, sql]
   }),
@@ -151,8 +151,8 @@ export function writing(scope: string, write: JobWrite, mark: string): Plan<Writ
       if (applied !== undefined) return { outcome: 'applied', ...placeOf(applied) }
       const row = explained?.rows[0]
       if (row === undefined) return { outcome: 'absent' }
-      const held = { lease: textOrAbsent(row.lease), receipt: textOrAbsent(row.receipt) }
-      const outcome = outcomeOf(write, { ...placeOf(row), ...held, hasKey: row.keyed === 1 })
+      const held = { lease: optionalText(row.lease), receipt: optionalText(row.receipt) }
+      const outcome = decideOutcome(write, { ...placeOf(row), ...held, hasKey: row.keyed === 1 })
       return { outcome, ...placeOf(row) }
     },
   }

@@ -5,7 +5,7 @@
 import type { Lease, LeaseRequest } from '../../../ports/lease-store.ts'
 import type { Clock } from '../../../runtime/clock.ts'
 import type { SqlFile, SqlResult, SqlStatement } from '../../../runtime/sql.ts'
-import { splitOnRefusal, turnBatch } from '../../shared/turn-batch.ts'
+import { createBatcher, splitOnRefusal } from '../../shared/turn-batch.ts'
 import {
   beginTurns,
   freeAllLeases,
@@ -87,7 +87,7 @@ export function lockBatch({ file, clock, tokens, keyOf, wake }: LockBatchOptions
   const entryOf = ({ name, attemptId, holder = '', ttlMs }: LeaseRequest) =>
     [keyOf(name), attemptId, holder, ttlMs] as const
 
-  const answer = turnBatch<Question, number | undefined>({
+  const answer = createBatcher<Question, number | undefined>({
     sizeMax: 256,
     inFlightMax: 2,
     // Answers arrive together, and who was answered asks again a few microtasks later.

@@ -14,7 +14,7 @@ import type {
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlResult, SqlRow } from '../../../runtime/sql.ts'
 import { type Outages, unreported } from '../../shared/connection/outages.ts'
-import { answerOf, renewedLease } from '../../shared/lease-answers.ts'
+import { toLeaseAnswer, toRenewedLease } from '../../shared/lease-answers.ts'
 import {
   isShared,
   requireAttempt,
@@ -87,7 +87,7 @@ export async function sqliteLeases(
   )
 
   function granted(request: LeaseRequest, sentMs: number, token: number, ms: number): LeaseAnswer {
-    const answer = answerOf(request, sentMs, { token: BigInt(token), ms })
+    const answer = toLeaseAnswer(request, sentMs, { token: BigInt(token), ms })
     if (!answer.lease) return answer
     line.leave(request.attemptId)
     sweep(keyOf(request.name))
@@ -136,7 +136,7 @@ export async function sqliteLeases(
       const statement = renewLease(keyOf(lease.name), Number(lease.token), nowMs, ttlMs)
       const { results } = await file.run({ statements: [statement], durability: 'relaxed' })
       const untilMs = Number(results[0]?.rows[0]?.until_ms ?? nowMs)
-      return renewedLease(lease, nowMs, untilMs - nowMs)
+      return toRenewedLease(lease, nowMs, untilMs - nowMs)
     },
 
     async release(lease, next) {

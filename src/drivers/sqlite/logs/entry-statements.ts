@@ -3,7 +3,7 @@
  */
 import type { LogEntry } from '../../../ports/log-store.ts'
 import type { SqlStatement } from '../../../runtime/sql.ts'
-import type { PageQuestion, PlacedEntry } from '../../shared/logs/log-engine.ts'
+import type { PageRequest, PlacedEntry } from '../../shared/logs/log-engine.ts'
 import { now } from '../counter.ts'
 
 const NUMBERS = `
@@ -66,7 +66,7 @@ function columns({ id, key, headers, body }: LogEntry): (string | null)[] {
 /** Two statements: what lies before the first entry of all, and the page. */
 export function readStatements(
   log: number,
-  { partition, limit }: PageQuestion,
+  { partition, limit }: PageRequest,
   after: number,
 ): readonly SqlStatement[] {
   return [

@@ -3,7 +3,7 @@
  * the machine's monotonic clock; what another boot has left is over.
  */
 import type { SqlStatement } from '../../../runtime/sql.ts'
-import type { Attendance, Holding } from '../../shared/logs/log-engine.ts'
+import type { HeartbeatRequest, PartitionClaim } from '../../shared/logs/log-engine.ts'
 import type { ClockReading } from '../due-clock.ts'
 
 const GROUP = '(SELECT id FROM holdfast_log_group WHERE log = ?1 AND name = ?2)'
@@ -79,14 +79,14 @@ const STATS = `
   FROM behind b CROSS JOIN holdfast_log_entry e
     ON e.log = ?1 AND e.partition = b.partition AND e.number = b.first`
 
-const listOf = (holdings: readonly Holding[]): string =>
+const listOf = (holdings: readonly PartitionClaim[]): string =>
   JSON.stringify(holdings.map(({ number, epoch }) => [number, epoch]))
 
 /** The last three results: kept, taken, share. */
 export function attendStatements(
   log: number,
   group: string,
-  { member, ttlMs, begin, keeps, ends }: Attendance,
+  { member, ttlMs, begin, keeps, ends }: HeartbeatRequest,
   { monotonicMs, bootId }: ClockReading,
 ): readonly SqlStatement[] {
   const own = [log, group]
@@ -108,7 +108,7 @@ export function attendStatements(
 export function commitStatement(
   log: number,
   group: string,
-  { number, epoch }: Holding,
+  { number, epoch }: PartitionClaim,
   position: number,
 ): SqlStatement {
   return { sql: COMMIT, parameters: [log, group, number, epoch, position] }
@@ -117,7 +117,7 @@ export function commitStatement(
 export function releaseStatement(
   log: number,
   group: string,
-  holdings: readonly Holding[],
+  holdings: readonly PartitionClaim[],
 ): SqlStatement {
   return { sql: RELEASE, parameters: [log, group, listOf(holdings)] }
 }

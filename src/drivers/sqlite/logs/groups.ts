@@ -27,7 +27,7 @@ export function sqliteLogGroups(
     await file.run({ statements: [statement], durability: 'relaxed', hints })
   }
   return {
-    async attend(log, group, attendance) {
+    async heartbeat(log, group, attendance) {
       const { id } = await names.log(log)
       const statements = attendStatements(id, group, attendance, reading())
       const isNew = !known.has(attendance.member)

@@ -4,8 +4,8 @@
  */
 import type { QueueAdmin } from '../../../ports/data/queue-admin.ts'
 import type { SqlRow, SqlValue } from '../../../runtime/sql.ts'
-import { foundMax, namesMax, queueAdmin, type Segment } from '../../shared/queue-admin/admin.ts'
-import { type ListedRow, listedOf, pageOfRows } from '../../shared/queue-admin/rows.ts'
+import { matchesMax, namesMax, queueAdmin, type Segment } from '../../shared/queue-admin/admin.ts'
+import { type ListedRow, readMessagePage, toListedMessage } from '../../shared/queue-admin/rows.ts'
 import { nowToReaders } from '../counter.ts'
 import { clockParameters } from '../due-clock.ts'
 import { LAST, type SqliteInspectionOptions } from './inspection.ts'
@@ -69,7 +69,7 @@ const LIST: Readonly<Record<Segment, string>> = {
 }
 
 const FIND = `${select('holdfast_queue_message', '0')}
-  WHERE s.queue = ${named} AND s.id = ?6 ORDER BY s.number LIMIT ${foundMax}`
+  WHERE s.queue = ${named} AND s.id = ?6 ORDER BY s.number LIMIT ${matchesMax}`
 
 const NAMES = `SELECT name FROM holdfast_queue WHERE namespace = ?1 ORDER BY name LIMIT ${namesMax}`
 
@@ -124,10 +124,10 @@ export function sqliteQueueAdmin(options: SqliteInspectionOptions, namespace: st
   return queueAdmin({
     names: async () => (await read(NAMES, [namespace])).map(({ name }) => String(name)),
     read: (queue, query) =>
-      pageOfRows(query, ({ segment, place, rowId, fromMs, toMs, limit }) =>
+      readMessagePage(query, ({ segment, place, rowId, fromMs, toMs, limit }) =>
         messages(LIST[segment], queue, [BigInt(place), BigInt(rowId), fromMs, toMs, limit]),
       ),
-    find: async (queue, id) => (await messages(FIND, queue, [id])).map(listedOf),
+    find: async (queue, id) => (await messages(FIND, queue, [id])).map(toListedMessage),
     async discard(name, ids) {
       const queue = await queueId(name)
       if (ids !== 'all') return discard(queue, ids, 0)

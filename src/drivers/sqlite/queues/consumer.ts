@@ -10,7 +10,7 @@ import type { Delivery } from '../../../ports/queue-store.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlResult } from '../../../runtime/sql.ts'
-import type { ExchangeAnswer, ExchangeRequest, InflowSource } from '../../shared/inflow/inflow.ts'
+import type { ExchangeRequest, ExchangeResponse, InflowSource } from '../../shared/inflow/inflow.ts'
 import { advanced } from '../counter.ts'
 import type { ClockReading } from '../due-clock.ts'
 import { claimed, claimStatements, sweepInMs } from './claim.ts'
@@ -109,7 +109,7 @@ export function sqliteConsumer(options: SqliteConsumerOptions): InflowSource {
     queue: number,
     { settlements, take }: ExchangeRequest,
     early: readonly Delivery[],
-  ): Promise<ExchangeAnswer> {
+  ): Promise<ExchangeResponse> {
     const now = reading()
     const room = Math.max(0, take - early.length)
     const { wakes, at, ...batch } = exchangeBatch({
@@ -155,7 +155,7 @@ export function sqliteConsumer(options: SqliteConsumerOptions): InflowSource {
         return { isAlive: true, deliveries: early }
       }
       try {
-        return await new Promise<ExchangeAnswer>((resolve, reject) => {
+        return await new Promise<ExchangeResponse>((resolve, reject) => {
           turn.exchange(() => void send(queue, request, early).then(resolve, reject))
         })
       } catch (error) {
@@ -164,7 +164,7 @@ export function sqliteConsumer(options: SqliteConsumerOptions): InflowSource {
         throw error
       }
     },
-    rest: (timeoutMs, signal) => woken.wait({ timeoutMs, signal, background: true }),
+    waitForWork: (timeoutMs, signal) => woken.wait({ timeoutMs, signal, background: true }),
     async leave() {
       await stopWaiting()
       stopListening?.()

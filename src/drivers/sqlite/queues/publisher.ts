@@ -6,7 +6,7 @@ import { UnavailableError } from '../../../errors.ts'
 import type { Published, QueueMessage } from '../../../ports/queue-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlResult, SqlStatement } from '../../../runtime/sql.ts'
-import { isRefusedValue, splitOnRefusal, turnBatch } from '../../shared/turn-batch.ts'
+import { createBatcher, isRefusedValue, splitOnRefusal } from '../../shared/turn-batch.ts'
 import { advanced } from '../counter.ts'
 import type { ClockReading } from '../due-clock.ts'
 import { published, publishStatements } from './publish.ts'
@@ -135,7 +135,7 @@ export function sqlitePublisher(
     }
   }
 
-  return turnBatch<QueueMessage, Published>({
+  return createBatcher<QueueMessage, Published>({
     defer: turn.publish,
     sizeMax: batchMax,
     inFlightMax: 2, // the file keeps their order

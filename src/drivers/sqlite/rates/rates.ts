@@ -6,7 +6,7 @@ import type { RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-s
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlResult } from '../../../runtime/sql.ts'
 import { capacityOf, type RateState } from '../../shared/rates/rate-left.ts'
-import { type RateEngine, rateStore, type TakenRates } from '../../shared/rates/rate-store.ts'
+import { type RateEngine, type RateTakeResult, rateStore } from '../../shared/rates/rate-store.ts'
 import { convertRate, stateAt } from '../../shared/rates/stored-rate.ts'
 import { advanced, now } from '../counter.ts'
 import { dueClock } from '../due-clock.ts'
@@ -89,7 +89,7 @@ function valuesOf(ask: RateAsk): readonly (string | number)[] {
   return [key, letterOf[algorithm], count, everyMs, capacityOf(ask), cost]
 }
 
-function takenOf(asks: readonly RateAsk[], result: SqlResult | undefined): TakenRates {
+function takenOf(asks: readonly RateAsk[], result: SqlResult | undefined): RateTakeResult {
   const rows = new Map((result?.rows ?? []).map((row) => [row.key, row]))
   const states = asks.map((ask) => stateOf(ask, rows.get(ask.key) ?? {}))
   return { allowed: result?.rows[0]?.allowed === 1, states }

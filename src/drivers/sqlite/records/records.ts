@@ -22,7 +22,7 @@ import {
   requireWrite,
   retainMsDefault,
 } from '../../shared/record-arguments.ts'
-import { splitOnRefusal, turnBatch } from '../../shared/turn-batch.ts'
+import { createBatcher, splitOnRefusal } from '../../shared/turn-batch.ts'
 import { advancedReturning } from '../counter.ts'
 import { dueClock } from '../due-clock.ts'
 import { topicOf } from '../topic.ts'
@@ -94,7 +94,7 @@ export function sqliteRecords(file: SqlFile, options: SqliteRecordsOptions): Rec
       return answer
     })
   }
-  const askTogether = turnBatch({
+  const askTogether = createBatcher({
     defer: runtime.timers.defer,
     sizeMax: batchMax,
     inFlightMax: 4,

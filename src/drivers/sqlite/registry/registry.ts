@@ -8,7 +8,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlOutcome, SqlStatement } from '../../../runtime/sql.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { requireName } from '../../shared/names.ts'
-import { type RegistryCalls, registryOfCalls } from '../../shared/registry-calls.ts'
+import { createRegistry, type RegistryEngine } from '../../shared/registry-calls.ts'
 import { topicOf } from '../topic.ts'
 import {
   closeStatements,
@@ -45,7 +45,7 @@ export interface SqliteRegistryOptions extends SqliteRegistryCallsOptions {
 /** The file must have `registryTables` among its migrations. Whoever opened it closes it. */
 export function sqliteRegistry(file: SqlFile, options: SqliteRegistryOptions): Registry {
   const { runtime } = options
-  return registryOfCalls(
+  return createRegistry(
     runtime,
     sqliteRegistryCalls(file, options),
     capabilities,
@@ -58,7 +58,7 @@ export function sqliteRegistry(file: SqlFile, options: SqliteRegistryOptions): R
 export function sqliteRegistryCalls(
   file: SqlFile,
   { namespace, runtime: { clock } }: SqliteRegistryCallsOptions,
-): RegistryCalls {
+): RegistryEngine {
   requireName('namespace', namespace, 100)
   const topic = topicOf('registry-change', namespace, '')
   const moment = (): RegistryMoment => ({ boot: clock.bootId, nowMs: clock.monotonicMs() })

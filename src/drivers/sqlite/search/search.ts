@@ -17,9 +17,9 @@ import type { SqlFile, SqlStatement, SqlValue } from '../../../runtime/sql.ts'
 import { scopeOf } from '../../shared/names.ts'
 import {
   batchedApply,
-  changeOf,
   queryTerms,
   requireLayout,
+  toShardChange,
 } from '../../shared/search/inverted-index.ts'
 import {
   catalogTables,
@@ -132,7 +132,7 @@ function sqliteShard(file: SqlFile, id: string, options: SqliteSearchOptions): S
       async changes(after, limit) {
         const sql = `SELECT position, id, version, body, words, fields FROM ${table}
           WHERE position > ?1 ORDER BY position LIMIT ?2 + 0`
-        return (await read<Record<string, SqlValue>>(sql, after, limit)).map(changeOf)
+        return (await read<Record<string, SqlValue>>(sql, after, limit)).map(toShardChange)
       },
       async checkpoints() {
         const [row] = await read<{ checkpoints: string }>(`SELECT checkpoints FROM ${ownRow}`)

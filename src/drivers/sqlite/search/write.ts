@@ -5,7 +5,7 @@
 import type { IndexedDocument } from '../../../ports/search/search-store.ts'
 import type { SqlStatement, SqlValue } from '../../../runtime/sql.ts'
 import {
-  postingsOf,
+  buildPostings,
   tombstoneHorizon,
   type WordTally,
   wordsColumn,
@@ -63,7 +63,7 @@ function insertsInto(table: string) {
         const parameters: SqlValue[] = []
         for (const document of documents.slice(start, start + length)) {
           const { id, version, values, body, words } = document
-          const { repeats, terms } = postingsOf(document, tally)
+          const { repeats, terms } = buildPostings(document, tally)
           let repeated = ''
           for (const [word, count] of repeats) repeated += ` ${word}:${count}`
           parameters.push(id, version, JSON.stringify(values), body, words.length, repeated)

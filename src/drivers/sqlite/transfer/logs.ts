@@ -7,7 +7,7 @@ import { type LogWriter, logCollection } from '../../shared/transfer/logs.ts'
 import {
   type LogQueries,
   numberedPositions,
-  ownerRow,
+  readOwnerRow,
   sqlLogReader,
 } from '../../shared/transfer/message-tables.ts'
 import { sqliteLogNames } from '../logs/names.ts'
@@ -47,7 +47,7 @@ export function sqliteLogTransfer(context: SqliteTransferContext): Collection<Lo
   const writer: LogWriter = {
     create: sqliteLogNames(file, namespace, 'full').declare,
     async add(log, { partition, start, entries, last, checkpoints }) {
-      const { id } = await ownerRow(tables, 'log', log)
+      const { id } = await readOwnerRow(tables, 'log', log)
       const beforeFirst = start && Number(start.position) - Number(start.hasRemoved)
       const groups = JSON.stringify(
         checkpoints.map(({ group, position }) => [group, position && Number(position)]),

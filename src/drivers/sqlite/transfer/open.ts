@@ -47,7 +47,7 @@ export async function sqliteTransfer(path: string, context: DriverContext): Prom
         ? [{ what: 'a process that has the file open', id: 'file' }]
         : [],
     nowMs: async () => Math.floor(runtime.clock.wallMs()),
-    highestNumber: async () => highestOf(await store.ask(HIGHEST, [runtime.clock.bootId])),
+    highestNumber: async () => highestOf(await store.query(HIGHEST, [runtime.clock.bootId])),
     additions: sqlAdditions(store, 'holdfast_document_addition', 'forget_ms'),
     leftovers: () => sqlLeftovers(store),
     ...sqlMark(store, 'holdfast_document'),
@@ -61,11 +61,11 @@ export async function sqliteTransfer(path: string, context: DriverContext): Prom
   }
 }
 
-async function namespacesOf({ ask, askIfExists }: SqlStore): Promise<readonly string[]> {
-  const spaces = await ask('SELECT DISTINCT space FROM holdfast_document')
+async function namespacesOf({ query, queryIfExists }: SqlStore): Promise<readonly string[]> {
+  const spaces = await query('SELECT DISTINCT space FROM holdfast_document')
   const found = spaces.flatMap(({ space }) => namespaceOfScope(String(space)) ?? [])
   for (const table of ['holdfast_queue', 'holdfast_log', 'holdfast_job_name']) {
-    const rows = await askIfExists(table, `SELECT DISTINCT namespace FROM ${table}`)
+    const rows = await queryIfExists(table, `SELECT DISTINCT namespace FROM ${table}`)
     found.push(...rows.map(({ namespace }) => String(namespace)))
   }
   return [...new Set(found)]

@@ -6,10 +6,10 @@ import type { Collection } from '../../../ports/transfer/collection.ts'
 import type { MessageItem, QueueItem } from '../../../ports/transfer/queue-items.ts'
 import type { SqlStatement } from '../../../runtime/sql.ts'
 import {
-  keyRows,
-  ownerRow,
   type QueueQueries,
+  readOwnerRow,
   sqlQueueReader,
+  toKeyRows,
 } from '../../shared/transfer/message-tables.ts'
 import { type QueueWriter, queueCollection } from '../../shared/transfer/queues.ts'
 import { advancedReturning } from '../counter.ts'
@@ -86,12 +86,12 @@ export function sqliteQueueTransfer(context: SqliteTransferContext): Collection<
       ] satisfies Offsets)
     },
     async addMessages(queue, messages, state) {
-      const { id } = await ownerRow(tables, 'queue', queue)
+      const { id } = await readOwnerRow(tables, 'queue', queue)
       await file.run({ statements: messageStatements(id, messages, JSON.parse(state) as Offsets) })
       return state
     },
     async addIds(queue, ids) {
-      const { id } = await ownerRow(tables, 'queue', queue)
+      const { id } = await readOwnerRow(tables, 'queue', queue)
       const rows = ids.map((one) => [one.isCancelled ? -id : id, one.id, 0, one.expiresAtMs])
       const statements = [replacing('holdfast_queue_seen', 'queue, id, number, until_ms', rows)]
       await file.run({ statements })
@@ -154,7 +154,7 @@ function messageStatements(
     replacing(
       'holdfast_queue_parked',
       'queue, key, reason',
-      keyRows(messages).flatMap(({ lane, parked }) =>
+      toKeyRows(messages).flatMap(({ lane, parked }) =>
         parked === undefined ? [] : [[queue, lane, parked]],
       ),
     ),

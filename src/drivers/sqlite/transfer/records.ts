@@ -37,7 +37,7 @@ export function sqliteStore({ file, database, namespace }: SqliteTransferContext
     return results[0] ?? { rows: [], changes: 0 }
   }
   return sqlStore(database, namespace, {
-    ask: async (text, values) => (await run('read', text, values)).rows,
+    query: async (text, values) => (await run('read', text, values)).rows,
     change: async (text, values) => (await run('write', text, values)).changes,
   })
 }

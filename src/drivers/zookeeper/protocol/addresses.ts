@@ -2,7 +2,7 @@
  * The servers of an ensemble, and the chroot that may follow their addresses: `zk-1:2181/apps/shop`.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
-import { shownServer } from '../../shared/credentials.ts'
+import { formatServer } from '../../shared/credentials.ts'
 import type { Server } from './connection.ts'
 
 export interface Ensemble {
@@ -20,7 +20,7 @@ export function requireEnsemble(addresses: readonly string[]): Ensemble {
     if (host === '' || Number(port) === 0 || Number(port) > 65_535) {
       const expected = 'expected host:port or host:port/chroot'
       throw new InvalidArgumentError(
-        `a server of zookeeper() is ${shownServer(address)}; ${expected}`,
+        `a server of zookeeper() is ${formatServer(address)}; ${expected}`,
       )
     }
     const chroot = path.replace(/\/$/, '')
@@ -43,6 +43,6 @@ const isName = (name: string): boolean =>
 function requireChroot(chroot: string): string {
   if (chroot.slice(1).split('/').every(isName)) return chroot
   throw new InvalidArgumentError(
-    `the chroot of zookeeper() is ${shownServer(chroot)}; expected one path after the last server, such as /apps/shop`,
+    `the chroot of zookeeper() is ${formatServer(chroot)}; expected one path after the last server, such as /apps/shop`,
   )
 }

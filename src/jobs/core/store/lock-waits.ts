@@ -2,7 +2,11 @@
  * Batches whose items share a round trip but no failure. An item that the server refuses gets its own error, and one that meets a
  * locked row leaves the batch and waits alone.
  */
-import { type SendBatch, splitOnRefusal, turnBatch } from '../../../drivers/shared/turn-batch.ts'
+import {
+  createBatcher,
+  type SendBatch,
+  splitOnRefusal,
+} from '../../../drivers/shared/turn-batch.ts'
 import { UnavailableError } from '../../../errors.ts'
 import type { BatchOptions, Locked } from '../../../ports/jobs/job-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -92,7 +96,7 @@ export function isolatedBatch<Item, Result extends { readonly outcome: string }>
     })
   }
 
-  const send = turnBatch<Item, Result>({
+  const send = createBatcher<Item, Result>({
     defer: timers.defer,
     inFlightMax: 1,
     sizeMax: options.sizeMax,
@@ -136,7 +140,7 @@ function retrier<Item, Result>(
   // Half of a batch, because a poll can take one more key when it is almost full.
   const shareOf = (item: Item): number =>
     Math.max(2 / options.sizeMax, (2 * options.lengthOf(item)) / requestLengthMax)
-  const poll = turnBatch({
+  const poll = createBatcher({
     defer: runtime.timers.defer,
     inFlightMax: 1,
     sizeMax: options.sizeMax,

@@ -1,7 +1,7 @@
 /**
  * The columns in which features keep encrypted values beside the user's data, by kind.
  */
-import { behind, type ValueColumn } from '../../../drivers/shared/stored-values/table-scan.ts'
+import { stripPrefix, type ValueColumn } from '../../../drivers/shared/stored-values/table-scan.ts'
 
 /** The key of an idempotency result is `LENGTH:NAME/ID`. Anything else after `shop/` belongs to a namespace such as `shop/eu`. */
 function isAnswerKey(key: string): boolean {
@@ -16,13 +16,13 @@ export function featureColumns(
   const inNamespace =
     (place: (path: string, name: string, ...rest: string[]) => readonly string[]) =>
     (path: string, ...rest: string[]) => {
-      const name = behind(`${namespace}/`, path)
+      const name = stripPrefix(`${namespace}/`, path)
       return name === undefined ? undefined : place(path, name, ...rest)
     }
   const byPath = (kind: string) => inNamespace((path, _, ...rest) => [kind, path, ...rest])
   const byName = (kind: string) => inNamespace((_, name, ...rest) => [kind, name, ...rest])
   const answerPlace: ValueColumn['placeOf'] = (id, request) =>
-    isAnswerKey(behind(`${namespace}/`, id) ?? '') ? ['answer', id, request] : undefined
+    isAnswerKey(stripPrefix(`${namespace}/`, id) ?? '') ? ['answer', id, request] : undefined
   const column = (
     table: string,
     name: string,

@@ -7,7 +7,7 @@ import {
   bucketKeptMs,
   bucketWidthsMs,
 } from '../../../../ports/jobs/job-history.ts'
-import { addingCounts, bucketColumns, countColumns } from '../../../shared/jobs/history-rows.ts'
+import { addCountsSql, bucketColumns, countColumns } from '../../../shared/jobs/history-rows.ts'
 import { type Definition, longText, procedure, textOf } from '../../procedure.ts'
 import { jsonRows, nowMs } from '../sql.ts'
 
@@ -50,7 +50,7 @@ const add = procedure({
   for one in (select * from ${buckets.table} order by width, start_ms, name) do
     insert into holdfast_job_history (namespace, ${bucketColumns.join(', ')})
       values (in_namespace, ${bucketColumns.map((column) => `one.${column}`).join(', ')})
-      on duplicate key update ${addingCounts((column) => `one.${column}`)};
+      on duplicate key update ${addCountsSql((column) => `one.${column}`)};
   end for;${bucketWidthsMs.map(deleteOld).join('')}`,
 })
 

@@ -3,7 +3,7 @@
  */
 import type { JobCounts } from '../../../../ports/jobs/job-store.ts'
 import type { Clock } from '../../../../runtime/clock.ts'
-import { countsOf } from '../../../shared/jobs/job-rows.ts'
+import { toJobCounts } from '../../../shared/jobs/job-rows.ts'
 import type { Query } from '../admin.ts'
 import { nowMs } from '../tables.ts'
 
@@ -49,7 +49,7 @@ export function createJobCounter(
       await query(ADVANCE_WATERMARKS, [scope])
     }
     const rows = await query(COUNTS, [scope])
-    return countsOf(
+    return toJobCounts(
       rows.filter(({ status }) => status !== null),
       rows[0],
     )

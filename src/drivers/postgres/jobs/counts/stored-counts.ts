@@ -6,7 +6,7 @@
  * may be moving. A reader sees both in one snapshot, applies the corrections before the watermark, and ignores the others.
  */
 import { endStatuses } from '../../../../ports/jobs/stored-job.ts'
-import { unendedStatuses, watermarkLagMs } from '../../../shared/jobs/counts.ts'
+import { unfinishedStatuses, watermarkLagMs } from '../../../shared/jobs/counts.ts'
 import { vacuumed } from '../../queue/tables.ts'
 import { nowMs, plannerSettings } from '../tables.ts'
 
@@ -123,7 +123,7 @@ declare
   v_from bigint;
   v_jobs bigint;
 begin
-  foreach v_status in array ${toSqlArray([...unendedStatuses, ...endStatuses])} loop
+  foreach v_status in array ${toSqlArray([...unfinishedStatuses, ...endStatuses])} loop
     select watermark, jobs - (select coalesce(sum(removed), 0) from holdfast_job_correction ${whereStatus} and changed < watermark)
     into v_from, v_jobs from holdfast_job_count ${whereStatus}
       and not exists (select from holdfast_job_correction ${whereStatus} and removed is null);
