@@ -117,7 +117,7 @@ export const areas = {
           ...(name === 'data' ? ['drivers/shared/cache'] : []),
           // Spark's executors start a program of the package.
           ...(name === 'compute' ? ['runtime/nodejs/package-files'] : []),
-          ...(name === 'jobs' ? ['drivers/shared/turn-batch', 'compat/workflows'] : []),
+          ...(name === 'jobs' ? ['drivers/shared/batcher', 'compat/workflows'] : []),
           // The output of an input schema is stored in the lossless encoding.
           ...(name === 'transactions' || name === 'jobs' ? ['codecs'] : []),
         ],

@@ -17,7 +17,7 @@ import {
   postgresStoreSchema,
   searchSchema,
 } from '../drivers/postgres/server/schema.ts'
-import { branchSchema } from '../drivers/shared/branches/branch-notes.ts'
+import { branchSchema } from '../drivers/shared/branches/branch-markers.ts'
 import { sqliteJobSchema } from '../drivers/sqlite/jobs/tables.ts'
 import { sqliteStoreSchema } from '../drivers/sqlite/schema.ts'
 import { workflowStepSchema } from '../jobs/workflow/transactions/step-notes.ts'

@@ -5,7 +5,7 @@
 
 import { leaseDriftMargin } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { keepSessionAlive } from '../shared/kept-session.ts'
+import { keepSessionAlive } from '../shared/session-keep-alive.ts'
 import type { EtcdClient } from './client.ts'
 
 export interface EtcdSession {

@@ -6,8 +6,8 @@
 import { ClosedError, UnavailableError } from '../../errors.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { awaitResponse } from '../shared/answer-within.ts'
 import { processHold } from '../shared/connection/process-hold.ts'
+import { awaitResponse } from '../shared/response-timeout.ts'
 import {
   type Access,
   answerWithinMs,

@@ -4,7 +4,7 @@
 import { ConfigurationError } from '../../errors.ts'
 import type { BranchId, BranchStore } from '../../ports/database-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { RunSql } from '../shared/branches/branch-notes.ts'
+import type { RunSql } from '../shared/branches/branch-markers.ts'
 import { sqlBranches } from '../shared/branches/sql-branches.ts'
 import { type Mysql2Pool, mariadbError } from './client.ts'
 import { type Mysql2Transaction, mariadbSession } from './database.ts'

@@ -9,7 +9,6 @@ import type {
   LeaseStore,
 } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { toLeaseAnswer, toRenewedLease } from '../shared/lease-answers.ts'
 import {
   requireAttempt,
   requireLeaseName,
@@ -17,6 +16,7 @@ import {
   requireRequest,
   requireTtl,
 } from '../shared/lease-arguments.ts'
+import { toLeaseAnswer, toRenewedLease } from '../shared/lease-replies.ts'
 import { scopeOf } from '../shared/names.ts'
 import { leasePolls } from '../shared/polling/lease-polls.ts'
 import { leaseSweeps } from '../shared/polling/sweeps.ts'

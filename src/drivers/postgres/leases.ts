@@ -11,8 +11,8 @@ import type {
   LeaseStore,
 } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { createBatcher, splitOnRefusal } from '../shared/batcher.ts'
 import { isolateBlocked } from '../shared/connection/blocked-requests.ts'
-import { toLeaseAnswer, toRenewedLease } from '../shared/lease-answers.ts'
 import {
   isShared,
   requireAttempt,
@@ -21,10 +21,10 @@ import {
   requireRequest,
   requireTtl,
 } from '../shared/lease-arguments.ts'
+import { toLeaseAnswer, toRenewedLease } from '../shared/lease-replies.ts'
 import { leaseWakes } from '../shared/lease-wakes.ts'
 import { scopeOf } from '../shared/names.ts'
 import { leaseSweeps } from '../shared/polling/sweeps.ts'
-import { createBatcher, splitOnRefusal } from '../shared/turn-batch.ts'
 import type { PostgresConnection } from './client.ts'
 import { isLockTimeout } from './connection/local-settings.ts'
 import { leaseHeartbeats } from './lease-heartbeats.ts'

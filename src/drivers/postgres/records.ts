@@ -12,8 +12,8 @@ import type {
   Taken,
 } from '../../ports/record-store.ts'
 import type { Timers } from '../../runtime/clock.ts'
+import { createBatcher } from '../shared/batcher.ts'
 import { isolateBlocked } from '../shared/connection/blocked-requests.ts'
-import { subscribeWithRetry } from '../shared/kept-subscription.ts'
 import { requireName, scopeOf } from '../shared/names.ts'
 import { recordSweeps } from '../shared/polling/sweeps.ts'
 import {
@@ -24,7 +24,7 @@ import {
   requireWrite,
   retainMsDefault,
 } from '../shared/record-arguments.ts'
-import { createBatcher } from '../shared/turn-batch.ts'
+import { subscribeWithRetry } from '../shared/subscribe-with-retry.ts'
 import type { PostgresConnection, PostgresStatements } from './client.ts'
 import { isLockTimeout } from './connection/local-settings.ts'
 import {

@@ -11,7 +11,7 @@ import type {
   LeaseStore,
 } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { toLeaseAnswer, toRenewedLease } from '../shared/lease-answers.ts'
+import { createBatcher } from '../shared/batcher.ts'
 import {
   isShared,
   requireAttempt,
@@ -20,9 +20,9 @@ import {
   requireRequest,
   requireTtl,
 } from '../shared/lease-arguments.ts'
+import { toLeaseAnswer, toRenewedLease } from '../shared/lease-replies.ts'
 import { leaseWakes } from '../shared/lease-wakes.ts'
 import { scopeOf } from '../shared/names.ts'
-import { createBatcher } from '../shared/turn-batch.ts'
 import type { RedisConnection } from './client.ts'
 import { redisLeaseInspection } from './lease-inspection.ts'
 import {

@@ -17,6 +17,7 @@ import type {
   QueueSettings,
 } from '../../ports/queue-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { createBatcher } from '../shared/batcher.ts'
 import { type ClosableQueueStore, openInflows } from '../shared/inflow/inflows.ts'
 import {
   queueDefaults,
@@ -25,7 +26,6 @@ import {
   requireQueue,
   requireSettings,
 } from '../shared/queue-arguments.ts'
-import { createBatcher } from '../shared/turn-batch.ts'
 import type { RedisConnection } from './client.ts'
 import { type StoredSettings, storedSettings } from './namespace/settings.ts'
 import { redisQueueAdmin } from './queue/admin.ts'

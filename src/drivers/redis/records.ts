@@ -6,7 +6,6 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
 import type { RecordCapabilities, RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import type { Timers } from '../../runtime/clock.ts'
-import { subscribeWithRetry } from '../shared/kept-subscription.ts'
 import { requireName, scopeOf } from '../shared/names.ts'
 import {
   requireAddition,
@@ -16,6 +15,7 @@ import {
   requireWrite,
   retainMsDefault,
 } from '../shared/record-arguments.ts'
+import { subscribeWithRetry } from '../shared/subscribe-with-retry.ts'
 import type { RedisConnection } from './client.ts'
 import {
   addScript,

@@ -3,9 +3,9 @@
  */
 import type { Registry, RegistryCapabilities } from '../../ports/registry.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { subscribeWithRetry } from '../shared/kept-subscription.ts'
 import { scopeOf } from '../shared/names.ts'
-import { createRegistry, type RegistryEngine } from '../shared/registry-calls.ts'
+import { createRegistry, type RegistryEngine } from '../shared/registry-store.ts'
+import { subscribeWithRetry } from '../shared/subscribe-with-retry.ts'
 import type { RedisConnection } from './client.ts'
 import { registryKeys, registryScript } from './registry-script.ts'
 

@@ -8,8 +8,8 @@ import { requireInteger, requireLength } from '../../ports/arguments.ts'
 import type { Session, SessionOptions } from '../../ports/registry.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { keepSessionAlive } from './kept-session.ts'
 import { requireName, requireNoNul } from './names.ts'
+import { keepSessionAlive } from './session-keep-alive.ts'
 
 export interface SessionCalls {
   /**

@@ -6,7 +6,11 @@ import type { LastResource } from '../../ports/database-store.ts'
 import { topicSubscribers } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { isInTransaction, runSync, type SyncSqlite } from '../../runtime/sqlite/sqlite.ts'
-import { createBranchMarkers, insertMarker, type RunSql } from '../shared/branches/branch-notes.ts'
+import {
+  createBranchMarkers,
+  insertMarker,
+  type RunSql,
+} from '../shared/branches/branch-markers.ts'
 import { databaseOfConnection } from './database.ts'
 import { guardedConnection } from './transactions/guarded-connection.ts'
 

@@ -7,7 +7,7 @@ import type { Registry, RegistryCapabilities, RegistryEntry } from '../../ports/
 import type { Runtime } from '../../runtime/runtime.ts'
 import { requireNoNul } from '../shared/names.ts'
 import { registrySession, requireSession } from '../shared/registry-session.ts'
-import { watchRegistry } from '../shared/watch-states.ts'
+import { watchRegistry } from '../shared/registry-watch.ts'
 import type { ZookeeperClient } from './client.ts'
 import { remove } from './line.ts'
 import { createBelow, decoded, encoded, ensure, rootOf } from './names.ts'

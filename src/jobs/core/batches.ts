@@ -1,7 +1,7 @@
 /**
  * The calls of one name that travel in batches: begins and writes with those of all names, lookups with each other.
  */
-import { createBatcher } from '../../drivers/shared/turn-batch.ts'
+import { createBatcher } from '../../drivers/shared/batcher.ts'
 import type { JobWrite, WriteResult } from '../../ports/jobs/job-exchange.ts'
 import type { AddResult, JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'

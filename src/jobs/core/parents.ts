@@ -3,7 +3,7 @@
  * the parent's journal, and then the child's move from `reporting` to `ended`. Both are safe to repeat, and the store hands a
  * child that stays `reporting` to a worker.
  */
-import { isRefusedValue } from '../../drivers/shared/turn-batch.ts'
+import { isRefusedValue } from '../../drivers/shared/batcher.ts'
 import { errorFields } from '../../errors/describe-error.ts'
 import type { JobStore } from '../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'

@@ -2,7 +2,7 @@
  * One attempt of a job: reads its input, calls the handler, and stores what follows from the answer.
  */
 
-import { isRefusedValue } from '../../drivers/shared/turn-batch.ts'
+import { isRefusedValue } from '../../drivers/shared/batcher.ts'
 import {
   DeadlineExceededError,
   isRefusal,

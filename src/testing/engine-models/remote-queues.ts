@@ -5,6 +5,7 @@
 import { followHints } from '../../drivers/cluster/connection/change-notifications.ts'
 import type { Link } from '../../drivers/cluster/connection/client-connection.ts'
 import { errorOf, type WireError } from '../../drivers/cluster/connection/error-codec.ts'
+import { createBatcher } from '../../drivers/shared/batcher.ts'
 import type { ExchangeResponse, InflowSource } from '../../drivers/shared/inflow/inflow.ts'
 import { type ClosableQueueStore, openInflows } from '../../drivers/shared/inflow/inflows.ts'
 import {
@@ -15,7 +16,6 @@ import {
   requireRedrive,
   requireSettings,
 } from '../../drivers/shared/queue-arguments.ts'
-import { createBatcher } from '../../drivers/shared/turn-batch.ts'
 import type {
   DeadLetter,
   Published,

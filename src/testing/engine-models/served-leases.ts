@@ -6,7 +6,7 @@ import type {
   SentRequest,
   ServedLeases,
 } from '../../drivers/cluster/connection/remote-leases.ts'
-import type { LeaseReply } from '../../drivers/shared/lease-answers.ts'
+import type { LeaseReply } from '../../drivers/shared/lease-replies.ts'
 import { LimitExceededError } from '../../errors.ts'
 import {
   type Lease,

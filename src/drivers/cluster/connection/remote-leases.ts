@@ -12,7 +12,6 @@ import type {
   LeaseStore,
 } from '../../../ports/lease-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { type LeaseReply, toLeaseAnswer, toRenewedLease } from '../../shared/lease-answers.ts'
 import {
   requireAttempt,
   requireLeaseName,
@@ -20,6 +19,7 @@ import {
   requireRequest,
   requireTtl,
 } from '../../shared/lease-arguments.ts'
+import { type LeaseReply, toLeaseAnswer, toRenewedLease } from '../../shared/lease-replies.ts'
 import { leaseWakes } from '../../shared/lease-wakes.ts'
 import { followChanges } from './change-notifications.ts'
 import type { Link } from './client-connection.ts'

@@ -4,8 +4,8 @@
  */
 import type { RateAsk } from '../../../ports/rate-store.ts'
 import type { RecordStore, RecordWrite, StoredRecord } from '../../../ports/record-store.ts'
-import { availableShares, type RateState } from '../../shared/rates/rate-left.ts'
 import type { RateEngine, RateTakeResult } from '../../shared/rates/rate-store.ts'
+import { availableShares, type RateState } from '../../shared/rates/remaining.ts'
 import {
   convertRate,
   isFromBucket,

@@ -3,7 +3,7 @@
  */
 import type { Registry, RegistryCapabilities, RegistryEntry } from '../../../ports/registry.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { createRegistry, type RegistryEngine } from '../../shared/registry-calls.ts'
+import { createRegistry, type RegistryEngine } from '../../shared/registry-store.ts'
 import { followHints } from './change-notifications.ts'
 import type { Link } from './client-connection.ts'
 import type { LinkService } from './server-connection.ts'

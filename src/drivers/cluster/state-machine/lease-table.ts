@@ -12,7 +12,7 @@ import {
   requireText,
 } from '../../../ports/arguments.ts'
 import type { LeaseInfo } from '../../../ports/lease-store.ts'
-import type { LeaseReply } from '../../shared/lease-answers.ts'
+import type { LeaseReply } from '../../shared/lease-replies.ts'
 import type { LeaseName, SentRequest } from '../connection/remote-leases.ts'
 import { timeIndex } from './expiry-index.ts'
 import { clusterLimits, lineMax, turnMs } from './limits.ts'

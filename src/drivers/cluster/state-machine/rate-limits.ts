@@ -4,8 +4,8 @@
  */
 import { LimitExceededError } from '../../../errors.ts'
 import type { RateAsk } from '../../../ports/rate-store.ts'
-import { availableShares } from '../../shared/rates/rate-left.ts'
 import { type RateTakeResult, requireRateRules } from '../../shared/rates/rate-store.ts'
+import { availableShares } from '../../shared/rates/remaining.ts'
 import { type StoredRate, stateAt } from '../../shared/rates/stored-rate.ts'
 import { clusterLimits } from './limits.ts'
 import { type RecordTable, yearsMs } from './record-table.ts'

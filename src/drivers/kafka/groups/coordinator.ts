@@ -5,8 +5,8 @@
 import { ClosedError } from '../../../errors.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { awaitResponse } from '../../shared/answer-within.ts'
 import { processHold } from '../../shared/connection/process-hold.ts'
+import { awaitResponse } from '../../shared/response-timeout.ts'
 import { answerWithinMs } from '../client.ts'
 import { subscribedTopics } from './assignor.ts'
 import {

@@ -13,7 +13,7 @@ import { backoffMs } from '../../../runtime/backoff.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { awaitResponse } from '../../shared/answer-within.ts'
+import { awaitResponse } from '../../shared/response-timeout.ts'
 import {
   answerWithinMs,
   type Batches,

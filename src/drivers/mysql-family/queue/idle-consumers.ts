@@ -2,8 +2,8 @@
  * The polls and heartbeats of the idle queue consumers of a store. Those of one turn share their statements.
  */
 import type { Runtime } from '../../../runtime/runtime.ts'
+import { createBatcher } from '../../shared/batcher.ts'
 import { type AlignedWait, alignedWaits } from '../../shared/sql-queue/aligned-waits.ts'
-import { createBatcher } from '../../shared/turn-batch.ts'
 import type { MariadbConnection } from '../client.ts'
 import {
   emptyConsumersStatement,

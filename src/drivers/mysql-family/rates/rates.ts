@@ -3,10 +3,10 @@
  */
 import type { RateAsk, RateStore } from '../../../ports/rate-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
+import { splitOnRefusal } from '../../shared/batcher.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { capacityOf } from '../../shared/rates/rate-left.ts'
 import { type RateEngine, rateStore } from '../../shared/rates/rate-store.ts'
-import { splitOnRefusal } from '../../shared/turn-batch.ts'
+import { capacityOf } from '../../shared/rates/remaining.ts'
 import type { MariadbConnection } from '../client.ts'
 
 type Answer = [allowed: boolean, ...states: [used: number, previous: number][]]

@@ -1,6 +1,6 @@
 /**
  * Table and procedure of rates in MariaDB. A call first makes and locks all its rows in the order of their keys, so that
- * no two callers wait for each other. `shared/rates/rate-left.ts` explains the three numbers of a limit.
+ * no two callers wait for each other. `shared/rates/remaining.ts` explains the three numbers of a limit.
  */
 import { type Definition, longText, nowUs, procedure, textOf } from '../procedure.ts'
 

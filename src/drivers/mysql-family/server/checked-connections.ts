@@ -16,13 +16,13 @@ import {
   UnavailableError,
 } from '../../../errors.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { awaitResponse } from '../../shared/answer-within.ts'
 import {
   cancelUntilEnded,
   confirmTimeoutMs,
   trackStatements,
 } from '../../shared/connection/cancellation.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
+import { awaitResponse } from '../../shared/response-timeout.ts'
 import { errnoOf, mariadbError, type Product } from './errors.ts'
 import { isInTransaction, queryKiller, type ServerThread, serverIdentity } from './kill-query.ts'
 import { coreConnection, type Mysql2Pool, type Mysql2PoolConnection, rowsOf } from './mysql2.ts'

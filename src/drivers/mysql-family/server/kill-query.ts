@@ -3,7 +3,7 @@
  * threads.
  */
 import type { Timers } from '../../../runtime/clock.ts'
-import { awaitResponse } from '../../shared/answer-within.ts'
+import { awaitResponse } from '../../shared/response-timeout.ts'
 import { errnoOf } from './errors.ts'
 import { type Mysql2PoolConnection, rowsOf } from './mysql2.ts'
 import type { Checkout } from './spare-connections.ts'

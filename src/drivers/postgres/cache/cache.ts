@@ -7,8 +7,8 @@ import type { CacheAnswer, CacheCapabilities, CacheStore } from '../../../ports/
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { type CacheEngine, cacheStore, valueMaxBytes } from '../../shared/cache/cache-store.ts'
-import { subscribeWithRetry } from '../../shared/kept-subscription.ts'
 import { scopeOf } from '../../shared/names.ts'
+import { subscribeWithRetry } from '../../shared/subscribe-with-retry.ts'
 import type { PostgresArgument, PostgresConnection } from '../client.ts'
 
 const capabilities: CacheCapabilities = {

@@ -4,8 +4,8 @@
  */
 import type { Socket } from 'node:net'
 import type { Timers } from '../../../runtime/clock.ts'
-import { awaitResponse } from '../../shared/answer-within.ts'
 import { unref } from '../../shared/connection/process-hold.ts'
+import { awaitResponse } from '../../shared/response-timeout.ts'
 import type { PgPoolClient } from '../server/client-types.ts'
 
 /** The part of pg's `Connection` used here. */

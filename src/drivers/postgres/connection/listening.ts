@@ -4,8 +4,8 @@
  */
 import { UnavailableError } from '../../../errors.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { awaitResponse } from '../../shared/answer-within.ts'
 import { checkLiveness } from '../../shared/connection/liveness.ts'
+import { awaitResponse } from '../../shared/response-timeout.ts'
 import type { SessionEvents, SessionSource } from './sessions.ts'
 
 export interface Listening {

@@ -4,9 +4,9 @@
  */
 import type { Position, StoredEntry } from '../../../ports/log-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { subscribeWithRetry } from '../../shared/kept-subscription.ts'
 import type { LogEntries } from '../../shared/logs/log-engine.ts'
 import { parseNotifications } from '../../shared/logs/log-notifications.ts'
+import { subscribeWithRetry } from '../../shared/subscribe-with-retry.ts'
 import type { PostgresConnection } from '../client.ts'
 import { appendNotifier } from './append-notifier.ts'
 import type { PostgresLogNames } from './names.ts'

@@ -4,9 +4,9 @@
  */
 import { outcomeOf } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
+import { type BatcherOptions, createBatcher } from '../../shared/batcher.ts'
 import { lockTimeoutsMs } from '../../shared/connection/blocked-requests.ts'
 import type { SqlQueue } from '../../shared/sql-queue/engine.ts'
-import { type BatcherOptions, createBatcher } from '../../shared/turn-batch.ts'
 import { sqlStateOf } from '../server/errors.ts'
 
 export interface QueueRequest {

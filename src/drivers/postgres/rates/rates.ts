@@ -6,8 +6,8 @@ import type { RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-s
 import type { Timers } from '../../../runtime/clock.ts'
 import { isolateBlocked } from '../../shared/connection/blocked-requests.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { capacityOf } from '../../shared/rates/rate-left.ts'
 import { type RateEngine, type RateTakeResult, rateStore } from '../../shared/rates/rate-store.ts'
+import { capacityOf } from '../../shared/rates/remaining.ts'
 import type { PostgresConnection } from '../client.ts'
 import { isLockTimeout, withLockTimeout } from '../connection/local-settings.ts'
 

@@ -4,7 +4,7 @@
  */
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { settledWithin, sleep } from '../../../runtime/sleep.ts'
-import { createBatcher } from '../../shared/turn-batch.ts'
+import { createBatcher } from '../../shared/batcher.ts'
 import { type AmqpChannel, type AmqpMessage, answered, closeChannel } from '../client.ts'
 
 /** `reject` leaves the message to the dead-letter exchange of its queue. */

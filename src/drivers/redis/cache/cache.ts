@@ -15,8 +15,8 @@ import {
   valueMaxBytes,
 } from '../../shared/cache/cache-store.ts'
 import { changesMax } from '../../shared/cache/change-log.ts'
-import { subscribeWithRetry } from '../../shared/kept-subscription.ts'
 import { scopeOf } from '../../shared/names.ts'
+import { subscribeWithRetry } from '../../shared/subscribe-with-retry.ts'
 import type { RedisConnection } from '../client.ts'
 import { whenFull } from '../server/when-full.ts'
 

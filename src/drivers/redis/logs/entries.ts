@@ -6,7 +6,7 @@
  */
 import type { Position, StoredEntry } from '../../../ports/log-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { subscribeWithRetry } from '../../shared/kept-subscription.ts'
+import { createBatcher } from '../../shared/batcher.ts'
 import type {
   LogEntries,
   PageRequest,
@@ -14,7 +14,7 @@ import type {
   PlacedEntry,
 } from '../../shared/logs/log-engine.ts'
 import { parseNotifications } from '../../shared/logs/log-notifications.ts'
-import { createBatcher } from '../../shared/turn-batch.ts'
+import { subscribeWithRetry } from '../../shared/subscribe-with-retry.ts'
 import type { RedisConnection } from '../client.ts'
 import { decodeMessage, encodeMessage } from '../queue/message.ts'
 import type { RedisLogKeys } from './keys.ts'

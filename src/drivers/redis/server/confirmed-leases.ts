@@ -5,8 +5,8 @@
 
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Lease, LeaseStore } from '../../../ports/lease-store.ts'
+import { createBatcher } from '../../shared/batcher.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { createBatcher } from '../../shared/turn-batch.ts'
 import type { RedisConnection } from '../client.ts'
 import { isFull } from './errors.ts'
 import { whenFull } from './when-full.ts'

@@ -12,10 +12,10 @@ import type { Branch, BranchId, BranchOutcome, BranchStore } from '../../../port
 import type { DatabaseSession, SqlDialect } from '../../../ports/transaction.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { inSchema } from '../../../runtime/text/sql-schema-names.ts'
-import { awaitResponse } from '../answer-within.ts'
+import { awaitResponse } from '../response-timeout.ts'
 import { revocable } from '../transactions/revocable.ts'
-import { createBranchMarkers, insertMarker, type RunSql } from './branch-notes.ts'
-import { acquirePoolPermit } from './pool-share.ts'
+import { createBranchMarkers, insertMarker, type RunSql } from './branch-markers.ts'
+import { acquirePoolPermit } from './pool-permits.ts'
 
 export interface BranchEngine<Tx> {
   readonly dialect: SqlDialect

@@ -12,9 +12,9 @@ import {
 } from '../../../ports/arguments.ts'
 import type { CacheAnswer, CacheClaim, CacheStore } from '../../../ports/data/cache-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
+import { createBatcher, splitOnRefusal } from '../batcher.ts'
 import { type Outages, unreported } from '../connection/outages.ts'
 import { requireName, requireNoNul } from '../names.ts'
-import { createBatcher, splitOnRefusal } from '../turn-batch.ts'
 import { type ChangeLog, followChangeLog } from './change-log.ts'
 
 export interface CacheKey {

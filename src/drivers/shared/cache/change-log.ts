@@ -8,7 +8,7 @@ import type { Timers } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { awaitResponse } from '../answer-within.ts'
+import { awaitResponse } from '../response-timeout.ts'
 
 export interface Changes {
   readonly position: string

@@ -3,7 +3,7 @@
  * timeout and split until the blocked request is alone. That one is retried on the side, on a bounded number of connections.
  */
 import type { Timers } from '../../../runtime/clock.ts'
-import { isRefusedValue, type SendBatch } from '../turn-batch.ts'
+import { isRefusedValue, type SendBatch } from '../batcher.ts'
 
 export interface BlockedRequestsOptions<Request, Response> {
   readonly timers: Timers

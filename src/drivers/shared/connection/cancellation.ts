@@ -4,7 +4,7 @@
  */
 import type { Timers } from '../../../runtime/clock.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
-import { awaitResponse } from '../answer-within.ts'
+import { awaitResponse } from '../response-timeout.ts'
 
 /** How long a caller waits, after its timeout, for the server to confirm the cancellation. */
 export const confirmTimeoutMs = 1_000

@@ -4,7 +4,7 @@
  */
 import type { JoinOptions, Partition, Position } from '../../../ports/log-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
-import { createBatcher } from '../turn-batch.ts'
+import { createBatcher } from '../batcher.ts'
 import type { HeldPartition } from './held-partitions.ts'
 import { requirePosition, requireReadPage } from './log-arguments.ts'
 import { type LogEngine, oldestPosition, type PartitionClaim } from './log-engine.ts'

@@ -7,7 +7,7 @@ import { isHoldfastError, outcomeOf, UnavailableError } from '../../../errors.ts
 import type { Position, ReadPage, StoredEntry } from '../../../ports/log-store.ts'
 import { notifier, subscribers } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { createBatcher } from '../turn-batch.ts'
+import { createBatcher } from '../batcher.ts'
 import type { LogEngine, PageRequest, PageResponse } from './log-engine.ts'
 import type { LogNotifications } from './log-notifications.ts'
 

@@ -13,7 +13,7 @@ import type {
 } from '../../../ports/log-store.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { createBatcher, splitOnRefusal } from '../turn-batch.ts'
+import { createBatcher, splitOnRefusal } from '../batcher.ts'
 import {
   partitionOf,
   requireGroup,

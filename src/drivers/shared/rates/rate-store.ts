@@ -5,9 +5,9 @@ import { InvalidArgumentError } from '../../../errors.ts'
 import { requireInteger, requireList, requireOneOf } from '../../../ports/arguments.ts'
 import type { RateAnswer, RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
+import { createBatcher } from '../batcher.ts'
 import { requireName } from '../names.ts'
-import { createBatcher } from '../turn-batch.ts'
-import { capacityOf, computeRemaining, type RateState } from './rate-left.ts'
+import { capacityOf, computeRemaining, type RateState } from './remaining.ts'
 
 export interface RateEngine {
   readonly capabilities: RateCapabilities

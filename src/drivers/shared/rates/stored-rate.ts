@@ -3,7 +3,7 @@
  * up to the rule's capacity. The scripts and SQL of the engines do the same.
  */
 import type { RateAsk } from '../../../ports/rate-store.ts'
-import { capacityOf, type RateState } from './rate-left.ts'
+import { capacityOf, type RateState } from './remaining.ts'
 
 export type StoredRate = readonly [atMs: number, used: number, previous: number, everyMs: number]
 

@@ -13,8 +13,8 @@ import type {
   ShardDefinition,
 } from '../../../ports/search/search-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
+import { createBatcher } from '../batcher.ts'
 import { escapeName } from '../names.ts'
-import { createBatcher } from '../turn-batch.ts'
 
 /** A term that every document has. No word contains `_`. */
 const anyTerm = '_'

@@ -6,6 +6,7 @@
  */
 import type { Delivery } from '../../../ports/queue-store.ts'
 import type { Clock } from '../../../runtime/clock.ts'
+import { isRefusedValue } from '../batcher.ts'
 import { lockTimeoutsMs } from '../connection/blocked-requests.ts'
 import type {
   ExchangeRequest,
@@ -13,7 +14,6 @@ import type {
   InflowSource,
   SettledDelivery,
 } from '../inflow/inflow.ts'
-import { isRefusedValue } from '../turn-batch.ts'
 import {
   type SqlExchange,
   type SqlExchangeResult,

@@ -4,9 +4,9 @@
  */
 import type { Published, QueueMessage } from '../../../ports/queue-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
+import { createBatcher } from '../batcher.ts'
 import { isolateBlocked } from '../connection/blocked-requests.ts'
 import { reportSweep } from '../connection/outages.ts'
-import { createBatcher } from '../turn-batch.ts'
 import {
   idsPurgedPerPublish,
   type SqlQueue,

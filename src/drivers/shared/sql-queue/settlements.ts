@@ -2,8 +2,8 @@
  * Finds the settlements that a SQL server refuses, so that the others and the heartbeat go through.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
+import { isRefusedValue } from '../batcher.ts'
 import type { SettledDelivery } from '../inflow/inflow.ts'
-import { isRefusedValue } from '../turn-batch.ts'
 
 const reasonLengthMax = 4_096
 

@@ -5,7 +5,7 @@
 import type { Lease, LeaseRequest } from '../../../ports/lease-store.ts'
 import type { Clock } from '../../../runtime/clock.ts'
 import type { SqlFile, SqlResult, SqlStatement } from '../../../runtime/sql.ts'
-import { createBatcher, splitOnRefusal } from '../../shared/turn-batch.ts'
+import { createBatcher, splitOnRefusal } from '../../shared/batcher.ts'
 import {
   beginTurns,
   freeAllLeases,

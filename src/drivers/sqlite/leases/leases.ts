@@ -14,7 +14,6 @@ import type {
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlResult, SqlRow } from '../../../runtime/sql.ts'
 import { type Outages, unreported } from '../../shared/connection/outages.ts'
-import { toLeaseAnswer, toRenewedLease } from '../../shared/lease-answers.ts'
 import {
   isShared,
   requireAttempt,
@@ -23,6 +22,7 @@ import {
   requireRequest,
   requireTtl,
 } from '../../shared/lease-arguments.ts'
+import { toLeaseAnswer, toRenewedLease } from '../../shared/lease-replies.ts'
 import { requireName, scopeOf } from '../../shared/names.ts'
 import { leaseSweeps } from '../../shared/polling/sweeps.ts'
 import { leaseLine } from './lease-line.ts'

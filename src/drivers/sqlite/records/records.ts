@@ -13,6 +13,7 @@ import type {
 } from '../../../ports/record-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlResult, SqlRow, SqlStatement } from '../../../runtime/sql.ts'
+import { createBatcher, splitOnRefusal } from '../../shared/batcher.ts'
 import { requireName, scopeOf } from '../../shared/names.ts'
 import {
   requireAddition,
@@ -22,7 +23,6 @@ import {
   requireWrite,
   retainMsDefault,
 } from '../../shared/record-arguments.ts'
-import { createBatcher, splitOnRefusal } from '../../shared/turn-batch.ts'
 import { advancedReturning } from '../counter.ts'
 import { dueClock } from '../due-clock.ts'
 import { topicOf } from '../topic.ts'

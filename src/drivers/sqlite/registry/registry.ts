@@ -8,7 +8,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlOutcome, SqlStatement } from '../../../runtime/sql.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { requireName } from '../../shared/names.ts'
-import { createRegistry, type RegistryEngine } from '../../shared/registry-calls.ts'
+import { createRegistry, type RegistryEngine } from '../../shared/registry-store.ts'
 import { topicOf } from '../topic.ts'
 import {
   closeStatements,

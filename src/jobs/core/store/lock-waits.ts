@@ -2,11 +2,7 @@
  * Batches whose items share a round trip but no failure. An item that the server refuses gets its own error, and one that meets a
  * locked row leaves the batch and waits alone.
  */
-import {
-  createBatcher,
-  type SendBatch,
-  splitOnRefusal,
-} from '../../../drivers/shared/turn-batch.ts'
+import { createBatcher, type SendBatch, splitOnRefusal } from '../../../drivers/shared/batcher.ts'
 import { UnavailableError } from '../../../errors.ts'
 import type { BatchOptions, Locked } from '../../../ports/jobs/job-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'

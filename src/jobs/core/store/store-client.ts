@@ -2,7 +2,7 @@
  * The calls that all names of a node share on one store: begins, writes and heartbeats of one turn of the event loop are one
  * round trip each. On a store without `batch`, each name has a client of its own.
  */
-import { createBatcher, splitOnRefusal } from '../../../drivers/shared/turn-batch.ts'
+import { createBatcher, splitOnRefusal } from '../../../drivers/shared/batcher.ts'
 import type { JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import type {
   AddResult,

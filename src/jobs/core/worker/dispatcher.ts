@@ -2,7 +2,7 @@
  * Sends the exchanges of all workers of a node together. A worker is in at most one round trip, which carries its results and
  * brings as many jobs as it has free slots. So batches grow with the load, and nothing is prefetched.
  */
-import { splitOnRefusal } from '../../../drivers/shared/turn-batch.ts'
+import { splitOnRefusal } from '../../../drivers/shared/batcher.ts'
 import type { Exchange } from '../../../ports/jobs/job-exchange.ts'
 import type { BatchExchangeResult, NamedExchange } from '../../../ports/jobs/job-store.ts'
 import { type Deadline, deadlineOf, deadlines } from '../../../runtime/lifecycle/deadlines.ts'

@@ -1,7 +1,7 @@
 /**
  * The jobs that one worker has leased: their slots, their start, and what they have to write next.
  */
-import { isRefusedValue } from '../../../drivers/shared/turn-batch.ts'
+import { isRefusedValue } from '../../../drivers/shared/batcher.ts'
 import { errorFields } from '../../../errors/describe-error.ts'
 import { outcomeOf } from '../../../errors.ts'
 import { handlerTurnsOf } from '../../../messaging/dispatch/handler-turns.ts'

@@ -2,7 +2,7 @@
  * A worker of one name. From `start()` until `stop()` it gives the dispatcher its requests: the writes of its leased jobs, and
  * what its fetch planner wants.
  */
-import { isRefusedValue } from '../../../drivers/shared/turn-batch.ts'
+import { isRefusedValue } from '../../../drivers/shared/batcher.ts'
 import { outcomeOf } from '../../../errors.ts'
 import { requireInteger } from '../../../ports/arguments.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'

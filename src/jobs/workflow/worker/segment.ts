@@ -3,7 +3,7 @@
  * workflow function catch up, checks that it fits the history, and only then starts what it has asked for. The function is never
  * told of a suspension or a cancel: its promises just do not settle.
  */
-import { isRefusedValue } from '../../../drivers/shared/turn-batch.ts'
+import { isRefusedValue } from '../../../drivers/shared/batcher.ts'
 import { errorFields, errorText } from '../../../errors/describe-error.ts'
 import { CancelledError, DeadlineExceededError } from '../../../errors.ts'
 import type { JobError } from '../../core/contract.ts'

@@ -3,7 +3,7 @@ import { UnavailableError } from '../../errors.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { inVirtualTime } from '../../testing/index.ts'
-import { keepSessionAlive, type LiveSession } from './kept-session.ts'
+import { keepSessionAlive, type LiveSession } from './session-keep-alive.ts'
 
 const ttlMs = 3_000
 

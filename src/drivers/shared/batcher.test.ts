@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { createBatcher } from './turn-batch.ts'
+import { createBatcher } from './batcher.ts'
 
 interface Sent {
   readonly questions: readonly string[]

@@ -8,7 +8,7 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { type Outages, unreported } from './connection/outages.ts'
 import { requireNoNul } from './names.ts'
 import { registrySession, requireSession } from './registry-session.ts'
-import { watchRegistry } from './watch-states.ts'
+import { watchRegistry } from './registry-watch.ts'
 
 /** A session is identified by its incarnation. */
 export interface RegistryEngine {
