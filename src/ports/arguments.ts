@@ -1,24 +1,33 @@
 /**
- * Argument limits: bad input is refused at the door, in one wording that names the option, the value and
- * what is expected. Whatever comes in, even what the types forbid, the answer is an `InvalidArgumentError`.
+ * Argument validation. Every check throws an `InvalidArgumentError` that names the option, its value and what was expected,
+ * also for values that the types forbid.
  */
 import { InvalidArgumentError } from '../errors.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { HoldfastNode, Page, StopOptions } from './node.ts'
 
-/** Keeps the first argument of every feature what `holdfast()` returns. @throws {InvalidArgumentError} */
+/**
+ * Checks that a feature's first argument is a node.
+ * @throws {InvalidArgumentError}
+ */
 export function requireNode(node: Pick<HoldfastNode, 'observer'>): void {
   if (typeof node?.observer?.event === 'function') return
   throw refused('node', node, 'what holdfast() returns')
 }
 
-/** For what needs no node. @throws {InvalidArgumentError} */
+/**
+ * Checks the first argument of a function that takes a runtime instead of a node.
+ * @throws {InvalidArgumentError}
+ */
 export function requireRuntime(runtime: Pick<Runtime, 'clock'>): void {
   if (typeof runtime?.clock?.monotonicMs === 'function') return
   throw refused('runtime', runtime, 'what nodeRuntime() returns')
 }
 
-/** Keeps options an object, or absent, and their `signal` an AbortSignal. @throws {InvalidArgumentError} */
+/**
+ * Checks that the options are an object or absent, and that any `signal` is an AbortSignal.
+ * @throws {InvalidArgumentError}
+ */
 export function requireOptions(subject: string, options: object | undefined): void {
   if (options === undefined) return
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {
@@ -29,7 +38,10 @@ export function requireOptions(subject: string, options: object | undefined): vo
   throw refused('signal', signal, 'an AbortSignal')
 }
 
-/** The same for options of which some have no default. @throws {InvalidArgumentError} */
+/**
+ * Like `requireOptions`, but the object must be present.
+ * @throws {InvalidArgumentError}
+ */
 export function requireGiven(subject: string, options: object): void {
   if (options === undefined) throw refused(subject, options, 'an object')
   requireOptions(subject, options)
@@ -41,7 +53,8 @@ export function requireFunction(subject: string, value: unknown): void {
 }
 
 /**
- * For a function whose return counts as done. A generator function returns before its body has run.
+ * Checks a function whose return marks its work as done. It rejects generator functions, which return before their body has
+ * run.
  * @throws {InvalidArgumentError}
  */
 export function requireWork(subject: string, value: unknown): void {
@@ -58,7 +71,7 @@ export function requireBoolean(subject: string, value: unknown): void {
   if (typeof value !== 'boolean') throw refused(subject, value, 'true or false')
 }
 
-/** @throws {InvalidArgumentError} no list, or not of 1 to `lengthMax` items. */
+/** @throws {InvalidArgumentError} the value is not an array of 1 to `lengthMax` items. */
 export function requireList(subject: string, value: unknown, lengthMax: number): void {
   const expected = `a list of 1 to ${lengthMax}`
   if (!Array.isArray(value)) throw refused(subject, value, expected)
@@ -67,7 +80,10 @@ export function requireList(subject: string, value: unknown, lengthMax: number):
   }
 }
 
-/** Keeps `limit` and `after` of a list within what keys and pages may be. @throws {InvalidArgumentError} */
+/**
+ * Checks the pagination options `after` and `limit`.
+ * @throws {InvalidArgumentError}
+ */
 export function requirePage(page: Page | undefined): void {
   requireOptions('options of the list', page)
   const { after, limit } = page ?? {}
@@ -75,7 +91,10 @@ export function requirePage(page: Page | undefined): void {
   if (limit !== undefined) requireInteger('limit', limit, 1, 1_000)
 }
 
-/** How long work in flight may go on when something stops. @throws {InvalidArgumentError} */
+/**
+ * Validates the options of `stop`, and returns the grace period for work in flight.
+ * @throws {InvalidArgumentError}
+ */
 export function drainMsOf(options: StopOptions | undefined): number {
   requireOptions('options of stop', options)
   const { drainMs = 10_000 } = options ?? {}
@@ -83,32 +102,47 @@ export function drainMsOf(options: StopOptions | undefined): number {
   return drainMs
 }
 
-/** Keeps a number within whole bounds. @throws {InvalidArgumentError} */
+/**
+ * Checks for a safe integer from `min` to `max`.
+ * @throws {InvalidArgumentError}
+ */
 export function requireInteger(subject: string, value: number, min: number, max: number): void {
   if (Number.isSafeInteger(value) && value >= min && value <= max) return
   throw refused(subject, value, `a whole number from ${min} to ${max}`, { min, max })
 }
 
-/** Keeps a number within bounds; `max` may be `Infinity`. @throws {InvalidArgumentError} */
+/**
+ * Checks for a number from `min` to `max`, which may be `Infinity`.
+ * @throws {InvalidArgumentError}
+ */
 export function requireNumber(subject: string, value: number, min: number, max: number): void {
   if (typeof value === 'number' && value >= min && value <= max) return
   throw refused(subject, value, `a number from ${min} to ${max}`, { min, max })
 }
 
-/** Keeps a 64-bit value from `min` to 2^63 − 1. @throws {InvalidArgumentError} */
+/**
+ * Checks for a bigint from `min` to 2^63 − 1.
+ * @throws {InvalidArgumentError}
+ */
 export function requireBigint(subject: string, value: bigint, min: bigint): void {
   if (typeof value === 'bigint' && value >= min && value < 2n ** 63n) return
   throw refused(subject, value, `a bigint from ${min} to 2^63 - 1`)
 }
 
-/** Keeps a choice within what there is to choose from. @throws {InvalidArgumentError} */
+/**
+ * Checks that the value is one of `choices`.
+ * @throws {InvalidArgumentError}
+ */
 export function requireOneOf(subject: string, value: unknown, choices: readonly string[]): void {
   if (typeof value === 'string' && choices.includes(value)) return
   const listed = choices.map((choice) => JSON.stringify(choice))
   throw refused(subject, value, listed.join(' or '))
 }
 
-/** Keeps a name within a length and not blank. @throws {InvalidArgumentError} */
+/**
+ * Checks for a well-formed, non-blank string of at most `lengthMax` characters.
+ * @throws {InvalidArgumentError}
+ */
 export function requireText(subject: string, value: string, lengthMax: number): void {
   if (typeof value !== 'string' || value.length > lengthMax || value.trim() === '') {
     const expected = `1 to ${lengthMax} characters, not only white space`
@@ -117,13 +151,19 @@ export function requireText(subject: string, value: string, lengthMax: number): 
   requireWellFormed(subject, value)
 }
 
-/** Keeps a text within a length; empty is allowed. @throws {InvalidArgumentError} */
+/**
+ * Checks for a string of 0 to `lengthMax` characters.
+ * @throws {InvalidArgumentError}
+ */
 export function requireLength(subject: string, value: string, lengthMax: number): void {
   if (typeof value === 'string' && value.length <= lengthMax) return
   throw refused(subject, value, `at most ${lengthMax} characters`, { lengthMax })
 }
 
-/** Half a surrogate pair has no UTF-8: it would come back as another text. @throws {InvalidArgumentError} */
+/**
+ * Rejects lone surrogates, which do not survive a round trip through UTF-8.
+ * @throws {InvalidArgumentError}
+ */
 export function requireWellFormed(subject: string, value: string): void {
   if (value.isWellFormed()) return
   throw new InvalidArgumentError(`${subject} has half a surrogate pair; expected valid Unicode`)
@@ -143,7 +183,7 @@ function refused(
 
 const shownLengthMax = 60
 
-/** Any value in a few words; never throws, and costs nothing however large the value is. */
+/** Formats any value briefly for an error message. It never throws, and its cost does not depend on the value's size. */
 export function shownValue(value: unknown): string {
   switch (typeof value) {
     case 'string':

@@ -1,13 +1,11 @@
 /**
- * DatabaseStore is the user's own database, seen by what runs by itself: relays that send what transactions have left
- * there, and whoever forgets old notes.
+ * Gives background work access to the user's database, for example an outbox relay or the cleanup of old deduplication rows.
  *
- * Guaranteed: a statement sees what was committed before it was asked, and nothing else. Not guaranteed: anything over
- * two statements, since each is a transaction of its own.
+ * Guaranteed: a statement sees exactly what was committed before it. Not guaranteed: anything across two statements, because
+ * each is a transaction of its own.
  *
- * Besides the errors named, `run` throws `UnavailableError` or `StoreBusyError` (nothing happened),
- * `OutcomeUnknownError` (it may have happened), `InvalidArgumentError` (the database refused the statement) or
- * `ClosedError`.
+ * `run` throws `UnavailableError` or `StoreBusyError` (nothing happened), `OutcomeUnknownError` (it may have happened),
+ * `InvalidArgumentError` (the database rejected the statement) or `ClosedError`.
  */
 import type { Runtime } from '../runtime/runtime.ts'
 import type { DatabaseSession, PartAnswer, PartStatement, SqlDialect } from './transaction.ts'
@@ -20,15 +18,18 @@ export interface DatabaseStore {
   readonly schema?: string | undefined
   /** One connection, until it is released. Migrations on MySQL use it for their lock and lock timeout. */
   readonly session?: () => Promise<DatabaseSession<unknown>>
-  /** `changed` counts what the statement returns; in MariaDB, where most return nothing, what it changed. */
+  /**
+   * `changed` is the number of rows returned. On MariaDB, where most statements return none, it is the number of rows
+   * affected.
+   */
   run(statement: PartStatement): Promise<PartAnswer>
   /**
-   * Calls `wake` after `notify`, by any process where the engine can tell others, else by this one. A hint: it can be
+   * Calls `wake` after a `notify` from this process or, if the engine supports it, from any process. Notifications can be
    * lost. The callback must not throw.
-   * @returns stops listening.
+   * @returns a function that stops listening.
    */
   listen(topic: string, wake: () => void): () => void
-  /** Never fails: who listens looks by itself now and then. */
+  /** Best effort, and never throws. Listeners also poll. */
   notify(topic: string): void
   /**
    * On Postgres: `notify` when the transaction with this `txid_current()` has ended. Once the result has settled, that happens even
@@ -49,17 +50,17 @@ export type BranchOutcome = 'committed' | 'rolled-back'
 export interface BranchId {
   /** Unique. At most 63 characters. */
   readonly key: string
-  /** For people and for recovery. At most 64 characters; may be empty. */
+  /** For display and for recovery. 0 to 64 characters. */
   readonly label: string
 }
 
-/** Write-once notes beside the user's data. Errors as in `DatabaseStore`; every call ends in bounded time. */
+/** Write-once records beside the user's data. Errors are as in `DatabaseStore`, and every call ends in bounded time. */
 export interface BranchNotes {
   /** Checks the server and makes the table, once. @throws {ConfigurationError} names the setting. */
   check(): Promise<void>
   /** Writes the value unless the key has one. @returns the first value. */
   note(key: string, value: string): Promise<string>
-  /** Deletes notes that were written before this wall time, but never the one named `identity`. */
+  /** Deletes records that were written before this wall time, except the one named `identity`. */
   forget(beforeMs: number): Promise<void>
 }
 
@@ -94,6 +95,6 @@ export interface Branch<Tx> {
 /** A database that cannot prepare. It commits last, and its commit is the decision. */
 export interface LastResource<Tx> extends BranchNotes {
   readonly prepares: false
-  /** Commits the synchronous work together with the note that it returns. Fails if the key has a note. */
+  /** Commits the synchronous work together with a record of the value that it returns. Fails if the key already has a record. */
   commit(key: string, work: (tx: Tx) => string): Promise<void>
 }

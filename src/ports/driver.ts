@@ -1,6 +1,5 @@
 /**
- * A driver is an engine ready to be opened: `holdfast({ leases: redis(client) })`. What it offers is part of its
- * type, so that a port it does not have does not compile.
+ * The interface between a node and an engine, as in `holdfast({ leases: redis(client) })`.
  */
 
 import type { Observer } from '../observability/observer.ts'
@@ -25,7 +24,7 @@ export interface Stores {
   readonly registry: Registry
   readonly records: RecordStore
   readonly queues: QueueStore
-  /** The database whose transactions features join: what runs by itself finds there what they have left. */
+  /** The database whose transactions features join. Background work reads what those transactions have written. */
   readonly database: DatabaseStore
   readonly logs: LogStore
   readonly cache: CacheStore
@@ -42,9 +41,9 @@ export interface DriverContext {
   readonly observer: Observer
   /** As on the node. */
   readonly strict?: boolean | undefined
-  /** What the node will ask this driver for. Default: all that it offers. */
+  /** The ports that the node will use. Default: all that the driver offers. */
   readonly ports?: readonly Port[]
-  /** The node's records, for what an engine cannot keep itself. Never await it within `open`. */
+  /** The node's record store, for state that the engine cannot hold. Never await it within `open`. */
   records?(): Promise<RecordStore>
 }
 
@@ -53,7 +52,7 @@ export interface DriverContext {
  * compile.
  */
 export interface Driver<Offered extends Port> {
-  /** For messages: `sqlite`. */
+  /** The name in messages, such as `sqlite`. */
   readonly name: string
   readonly offers: { readonly [Name in Offered]: true }
   /** The Postgres schema of its tables, if one was chosen. */
@@ -75,7 +74,7 @@ export interface Driver<Offered extends Port> {
   transfer?(context: DriverContext): Promise<Transfer>
 }
 
-/** What an opened driver gives: the stores it offers, closed together. */
+/** The stores of an open driver, which are closed together. */
 export type DriverStores<Offered extends Port = never> = {
   readonly [Name in Offered]: Stores[Name]
 } & {

@@ -1,30 +1,30 @@
 /**
- * Durable operations: what outlives the process that began it, and goes on in another. Sagas and the other ways to
- * commit, and whatever else runs long, have these five verbs.
+ * The methods shared by durable operations, such as sagas. A durable operation survives the process that started it, and
+ * continues in another.
  */
 import type { Waiting } from './node.ts'
 
 export interface Durable<Input, End> {
   /**
-   * Begins it, or joins the one with this id, and waits for its end. Aborting ends the wait only: then the error is
-   * `outcome-unknown`, since it goes on.
+   * Starts the operation, or joins the one with this id, and waits for its result. Aborting ends only the wait, with the error
+   * `outcome-unknown`, and the operation continues.
    */
   run(input: Input, options?: BeginOptions & Waiting): Promise<End>
-  /** The same without the wait: once this returns, it will end. */
+  /** Starts the operation without waiting. Once this resolves, the operation will run to its end. */
   begin(input: Input, options?: BeginOptions): Promise<{ readonly id: string }>
-  /** Waits for its end wherever it runs, and for its beginning if need be. */
+  /** Waits for the result, whichever process runs the operation, even if it has not started yet. */
   wait(id: string, options?: Waiting): Promise<End>
-  /** `undefined`: nothing is known of this id, or not any more. */
+  /** Returns the state of the operation, or `undefined` if the id is unknown or has expired. */
   find(id: string): Promise<DurableView<End> | undefined>
   /**
-   * Asks it to turn back; `wait` tells whether it did. An id that was never seen is ended before it can begin.
-   * `false`: too late.
+   * Requests a rollback; `wait` reports whether it happened. Cancelling an unknown id prevents it from starting.
+   * @returns `false` if it is too late.
    */
   cancel(id: string, reason: string): Promise<boolean>
 }
 
 export interface BeginOptions {
-  /** 1 to 200 characters. Sent again, it takes effect once. Default: a random one, so a repeat begins another. */
+  /** The idempotency key, 1 to 200 characters. The default is random, so a repeated call starts another operation. */
   readonly id?: string
 }
 
@@ -36,9 +36,9 @@ export interface DurableView<End> {
     readonly name: string
     readonly status: string
     readonly attempts: number
-    /** Milliseconds since 1970, by the clock of the process that had it then. */
+    /** Milliseconds since 1970, by the clock of the process that ran the step. */
     readonly startedAtMs?: number
-    /** Of its last attempt, or of its undoing. */
+    /** When its last attempt or its compensation ended. */
     readonly endedAtMs?: number
     /** The last failure. */
     readonly error?: string
@@ -50,7 +50,7 @@ export interface DurableView<End> {
   readonly end?: End
 }
 
-/** One ending for all that can be undone. `mixed`: an operator or a partition left it half done. */
+/** The result of an operation that can be rolled back. `mixed` means that an operator or a partition left it half done. */
 export type End<Results = undefined> =
   | { readonly status: 'committed'; readonly results: Results }
   | { readonly status: 'rolled-back'; readonly reason: string }

@@ -20,10 +20,10 @@ export interface LeaseStore {
   readonly capabilities: LeaseCapabilities
 
   /**
-   * Takes the name if the leases on it leave room for this request. Never waits for a holder. Repeating
-   * a request with the same `attemptId` returns the lease that the first one got, its end not moved, so
-   * an unknown outcome is settled by asking again. After a release, use a new `attemptId`.
-   * @throws {LimitExceededError} the line of this name is as long as the store allows.
+   * Acquires the name if its current leases allow it, without waiting. Repeating a request with the same `attemptId` returns
+   * the original lease with its expiry unchanged, so a retry resolves an unknown outcome. After a release, use a new
+   * `attemptId`.
+   * @throws {LimitExceededError} the wait queue of this name is full.
    */
   acquire(request: LeaseRequest): Promise<LeaseAnswer>
 
@@ -48,13 +48,10 @@ export interface LeaseStore {
    */
   withdraw(name: string, attemptId: string): Promise<void>
 
-  /** Who holds the name now, latest lease first; empty if free. For observers: old when it arrives. */
+  /** Returns the current holders, newest first. It is for monitoring only, because the result may already be stale. */
   read(name: string): Promise<readonly LeaseInfo[]>
 
-  /**
-   * For operators. Absent where the engine cannot look over all names: features then refuse `list` and
-   * `evict` by name.
-   */
+  /** For operators. Absent if the engine cannot scan its names, in which case features reject `list` and `evict`. */
   readonly inspection?: LeaseInspection
 }
 
@@ -69,7 +66,7 @@ export interface LeaseRequest {
   readonly ttlMs: number
   /** Names this attempt, 1 to 64 characters of `A-Z a-z 0-9 _ -`, unique (use `random.id`). */
   readonly attemptId: string
-  /** Who asks, for people; at most 200 characters. */
+  /** A description of the caller for display, at most 200 characters. */
   readonly holder?: string
   /**
    * How many may hold the name at once, 1 (the default) to 1_000. All requests for a name must agree:
@@ -77,8 +74,8 @@ export interface LeaseRequest {
    */
   readonly capacity?: number
   /**
-   * `true`: a reader, who shares the name with other readers. `false`: a writer, alone. Needs `capacity`
-   * absent. Their line is always fair, so that no reader overtakes a writer who stands in it.
+   * `true` requests a read lease, which is shared with other readers, and `false` an exclusive write lease. `capacity` must be
+   * absent. The wait queue is then always fair, so that no reader overtakes a waiting writer.
    */
   readonly shared?: boolean
   /** Joins or stays in the wait queue if the request is refused. Without it, the caller is not woken. */
@@ -101,15 +98,15 @@ export interface PlaceInLine {
 export type LeaseAnswer =
   | { readonly lease: Lease }
   /**
-   * Refused, which is an answer. Ask again after this many milliseconds if no wake came: when the answer
-   * can first have changed unheard, or how often to look where a store has no wakes.
+   * The name is not available. Retry after `askAgainInMs` unless woken earlier. That is the earliest time at which the result
+   * can change without a notification, or the poll interval of a store without notifications.
    */
   | { readonly lease?: undefined; readonly askAgainInMs: number }
 
 export interface Released {
   /** `false`: the lease was already gone, and the protected work may have overlapped with another's. */
   readonly held: boolean
-  /** The answer to `next`. */
+  /** The result of the request `next`. */
   readonly next?: LeaseAnswer
 }
 
@@ -130,15 +127,15 @@ export interface Lease {
 export interface LeaseInfo {
   readonly token?: bigint
   readonly holder: string
-  /** By the store's clock, 0 or more; absent where only the holder's session knows. */
+  /** 0 or more, by the store's clock. Absent if only the holder's session knows it. */
   readonly remainingMs?: number
 }
 
 export interface LeaseInspection {
   /**
-   * Some of the names held now that start with `prefix`, in no order, each at least once over all pages
-   * if it is held throughout. `after` is the `next` of the page before; a page may be empty and have a
-   * `next`. Costs the engine a look at all its names, not only at those that match.
+   * Returns a page of the held names that start with `prefix`, in any order. A name that is held throughout appears at least
+   * once. `after` is the `next` of the previous page, and an empty page may have a `next`. The engine scans all its names, not
+   * only those that match.
    */
   list(
     prefix: string,
@@ -164,24 +161,24 @@ export interface LeaseCapabilities {
    * (`leased`). With `none` there is no wait queue, and the first request after a release wins.
    */
   readonly line: 'session' | 'leased' | 'none'
-  /** How long a dead process at the head of the line can keep a free name from the next. */
+  /** How long a crashed process at the head of the wait queue can block a free name. */
   readonly turnMs: number
   /**
-   * Does each lease end alone, or all of one session together? Then a lease that is no longer renewed
-   * lives as long as its process: release what you give up.
+   * Whether leases expire individually or with their session. With `session`, a lease that is no longer renewed lasts as long
+   * as its process, so always release it.
    */
   readonly ttlScope: 'lease' | 'session'
   readonly ttlMinMs: number
   /** Times to live are rounded up to a multiple of this. */
   readonly ttlStepMs: number
-  /** 1: no semaphores. */
+  /** 1 if the store does not support semaphores. */
   readonly capacityMax: number
   readonly shared: boolean
-  /** Can a lease that was granted be forgotten before its end? `never`, or by which event. */
+  /** Which events can make the store lose a lease before it expires. */
   readonly forgets: 'never' | 'on-failover' | 'on-restart' | 'at-any-time'
-  /** The same in words, with the settings that it depends on: for the documentation. */
+  /** Describes these capabilities and the settings that they depend on, for the documentation. */
   readonly notes: string
 }
 
-/** Share of a time to live that the local deadline gives up for clocks that run at different rates. */
+/** The fraction of a TTL that is subtracted from the local deadline to allow for clock drift. */
 export const leaseDriftMargin: number = 0.01

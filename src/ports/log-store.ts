@@ -1,18 +1,19 @@
 /**
- * LogStore keeps what happened, in order, for everybody who wants to read it: now, later, or again.
- * A queue forgets a message when one consumer is done with it; a log forgets nothing before its time,
- * and each group of readers remembers by itself how far it has come.
+ * Partitioned, append-only logs with consumer groups. Unlike a queue, a log keeps its entries until their retention ends, and
+ * each group has its own checkpoints.
  *
- * Guaranteed: once `append` has resolved, every reader of that partition meets the entry, and none is
- * passed over, also while other writers are still at work; all readers meet them in the same order;
- * entries of one key lie in one partition, in the order appended; a partition belongs to one member of a
- * group at a time, and who lost it can no longer commit.
- * Not guaranteed: that an entry is there once, or read once. It may be appended again after an unknown
- * outcome, and what was read but not committed is read again. Its `id` tells. Nor an order across
- * partitions, or between transactions that overlapped.
- * Nor does a log know failed attempts, delays or dead letters: topics add them over records and a queue.
+ * Guaranteed:
+ * - Once `append` has resolved, every reader of the partition sees the entry. None is skipped, even with concurrent writers.
+ * - All readers see the same order. Entries with the same key are in one partition, in append order.
+ * - A partition belongs to one member of a group at a time, and a member that has lost it can no longer commit.
  *
- * Durations are whole milliseconds; text and errors are as in `QueueStore`.
+ * Not guaranteed:
+ * - That an entry is stored or read only once. It may be appended again after an unknown outcome, and uncommitted entries are
+ *   read again. Use its `id` to detect duplicates.
+ * - Order across partitions, or between overlapping transactions.
+ *
+ * A log has no retries, delays or dead letters; topics add them with records and a queue. Durations are whole milliseconds.
+ * Text and errors are as in `QueueStore`.
  */
 
 import type { OutageReports } from './data/outage-reports.ts'
@@ -22,17 +23,17 @@ export interface LogStore extends HoldsValues {
   readonly capabilities: LogCapabilities
 
   /**
-   * Makes the log if there is none, and moves its settings towards `wanted`; what is absent stays as it is.
-   * Idempotent. The number of partitions of an existing log is not changed: that would tear keys from their history.
-   * @returns the shape that holds now.
+   * Creates the log if needed, and applies the given settings. Omitted ones stay unchanged. Idempotent. The partition count of
+   * an existing log never changes, because keys would move to other partitions.
+   * @returns the settings in effect.
    */
   declare(log: string, wanted: Partial<LogShape>): Promise<LogShape>
 
   /**
-   * Adds one entry. Calls made in one turn of the event loop travel together, and keep their order
-   * within a key, awaited or not, as long as none of them fails.
-   * @returns its position. `undefined` where the engine does not tell.
-   * @throws {OutcomeUnknownError} it may be there. Append it again with the same id; readers drop the second.
+   * Appends an entry. Calls in one tick of the event loop are batched, and keep their order within a key, awaited or not, as
+   * long as none fails.
+   * @returns its position, or `undefined` if the engine does not report it.
+   * @throws {OutcomeUnknownError} it may be stored. Append it again with the same id, so that readers can drop the duplicate.
    */
   append(log: string, entry: LogEntry): Promise<Position | undefined>
 
@@ -49,19 +50,19 @@ export interface LogStore extends HoldsValues {
   ): Promise<LogPage>
 
   /**
-   * Finds a moment in a partition, to read again from there.
-   * @param time by the store's clock. One that is still to come counts as now.
-   * @returns the position before the first entry that was appended at `time` or later; it may lie earlier by what
-   * transactions that overlapped took, never later.
+   * Finds the position of a point in time, for a replay.
+   * @param time by the store's clock. A future time counts as now.
+   * @returns the position before the first entry appended at `time` or later. It may be earlier by the duration of overlapping
+   * transactions, but never later.
    */
   at(log: string, partition: number, time: Date): Promise<Position>
 
   /**
-   * Shares out the partitions among all members of `group`, as evenly as their number allows, and rebalances
-   * whenever a member joins, leaves or misses its heartbeats.
-   * @param work is called for each partition given to this member, in parallel. When `part.revoked`
-   * aborts it should commit what is done and return: another member waits for that, though no longer
-   * than `ttlMs`. If it returns or throws by itself, the partition is reassigned, after a pause.
+   * Joins a consumer group. Partitions are assigned as evenly as possible, and rebalanced whenever a member joins, leaves or
+   * misses its heartbeats.
+   * @param work is called concurrently for each assigned partition. When `partition.revoked` aborts, it should commit its
+   * progress and return; the next owner waits up to `ttlMs` for that. If it returns or throws earlier, the partition is
+   * reassigned after a pause.
    */
   join(
     log: string,
@@ -86,18 +87,18 @@ export interface LogStore extends HoldsValues {
   /** Whether the driver maps this log to one that other programs own. Its entries are not encrypted. */
   isExisting?(log: string): boolean
 
-  /** How far a group is behind. On every engine: alerts and scaling stand on it. */
+  /** Returns the lag of a group. Every engine must support it, because alerts and autoscaling use it. */
   stats(log: string, group: string): Promise<GroupStats>
 }
 
 /**
- * Where an entry lies in its partition. Text that sorts as the entries do, and means nothing else: a
- * padded offset, a time with a number, a transaction with a number. At most 100 characters.
+ * The position of an entry in its partition: an opaque string of at most 100 characters that sorts in entry order, such as a
+ * zero-padded offset.
  */
 export type Position = string
 
 export interface LogShape {
-  /** 1 to 1_000. Default 16. As many members of a group can work at the same time. */
+  /** Limits how many members of a group can work concurrently. 1 to 1_000. Default 16. */
   readonly partitions: number
   /**
    * How long entries are kept at least. A reader that comes later misses them. 1_000 to 315_576_000_000 (ten years).
@@ -112,7 +113,7 @@ export interface LogShape {
 }
 
 export interface LogEntry {
-  /** 1 to 200 characters. For readers that must tell a repetition. */
+  /** Lets readers detect duplicates. 1 to 200 characters. */
   readonly id: string
   /** Entries of one key keep their order. 1 to 200 characters. Absent: any partition, the same for the same id. */
   readonly key?: string
@@ -124,14 +125,14 @@ export interface LogEntry {
 
 export interface StoredEntry extends LogEntry {
   readonly position: Position
-  /** Wall time of the store. Close to when it was appended, and no order: that is the position's. */
+  /** The approximate time of the append, by the store's clock. Use `position` for ordering. */
   readonly appendedAtMs: number
   /** Its positions on the engines from which `holdfast move` has brought it. */
   readonly formerPositions?: readonly Position[]
 }
 
 export interface ReadPage {
-  /** Entries at most, 1 to 1_000. */
+  /** The maximum number of entries, 1 to 1_000. */
   readonly limit: number
   /** If there is nothing yet, wait this long for the first entry. 0 to 30_000. Default 0. */
   readonly waitMs?: number
@@ -142,38 +143,38 @@ export interface ReadPage {
 export interface LogPage {
   readonly entries: readonly StoredEntry[]
   /**
-   * Pass it as `after` to go on. Never before `after`, and never after an entry that is not in a page yet.
-   * It can move without entries, past what was removed.
+   * Pass it as `after` to continue. It never moves back or skips an unread entry, but an empty page can advance it past
+   * removed entries.
    */
   readonly next: Position
   /** Entries between `after` and the first one here had outlived `retainMs` or `lengthMax`, and are gone. */
   readonly missed: boolean
-  /** The page is empty, but entries wait behind an open transaction or a quota. Said only of reads without `waitMs`. */
+  /** The page is empty, but entries wait behind an open transaction or a quota. It is set only for reads without `waitMs`. */
   readonly isHeldBack?: boolean
 }
 
 export interface JoinOptions {
-  /** How long a silent member keeps its partitions. `ttlMinMs` to 86_400_000. */
+  /** How long a member keeps its partitions without a heartbeat. `ttlMinMs` to 86_400_000. */
   readonly ttlMs: number
   /** Where a new group begins; a `Date` as `at` finds it. Default `oldest`. */
   readonly begin?: 'oldest' | 'newest' | Date
-  /** Is told when heartbeats fail or get no answer, and when they work again. */
+  /** Notified when heartbeats fail or hang, and when they recover. */
   readonly outage?: OutageReports | undefined
 }
 
 export interface Partition {
   readonly number: number
-  /** Aborts when the partition is wanted elsewhere, or lost, or `leave` was called: finish what you have begun. */
+  /** Aborts when the partition is being reassigned or is lost, or after `leave`. Finish the work in progress. */
   readonly revoked: AbortSignal
-  /** Aborts when others may have the partition: stop what you have begun. Never before `revoked`. */
+  /** Aborts when another member may own the partition, and never before `revoked`. Abandon the work in progress. */
   readonly lost: AbortSignal
-  /** The next page of this partition: at first after the last commit, then after the page before. */
+  /** Reads the next page. The first read starts after the group's checkpoint. */
   read(page: ReadPage): Promise<LogPage>
   /**
-   * Moves the checkpoint of the whole group: all up to `position` is done. Moves forward only. Repeating is safe.
-   * After a breakdown of the engine itself the checkpoint may be a few moments old.
-   * @returns `false` if the partition is no longer this member's: nothing was changed, and another one
-   * repeats what was not committed.
+   * Advances the group's checkpoint to `position`. It is idempotent and never moves back. A crash of the engine may lose the
+   * latest commits.
+   * @returns `false` if this member has lost the partition. Nothing was changed, and the next owner repeats the uncommitted
+   * entries.
    */
   commit(position: Position): Promise<boolean>
 }
@@ -186,7 +187,7 @@ export interface Membership {
 }
 
 export interface GroupStats {
-  /** Entries after the group's checkpoints. May cost what they are many. */
+  /** The number of entries after the group's checkpoints. Counting them may take linear time. */
   readonly waiting: number
   /** How long the oldest of them has been there. 0 if there is none. */
   readonly oldestMs: number
@@ -196,12 +197,12 @@ export interface GroupStats {
 export interface LogCapabilities {
   readonly ttlMinMs: number
   /**
-   * What an open transaction does to readers. `own`: nothing. `all`: they wait at its beginning, so that
-   * they pass nothing over; watch its age.
+   * Which entries an open transaction holds back. With `own`, readers are not delayed. With `all`, readers wait where it began
+   * so that they skip nothing; monitor its age.
    */
   readonly openTransactions: 'own' | 'all'
   /** `refused`: the engine cannot count entries, so `declare` refuses a `lengthMax`. Absent: it can. */
   readonly lengthMax?: 'refused'
-  /** What a resolved `append` survives, for people. */
+  /** Describes the failures that a resolved `append` survives. */
   readonly durability: string
 }

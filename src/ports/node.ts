@@ -1,6 +1,6 @@
 /**
- * The node is what `holdfast()` returns and every feature takes first: it gives clocks, stores and events, and
- * starts and stops what belongs to it. Features of strangers stand on this contract on the same terms as ours.
+ * The node, which `holdfast()` returns and every feature takes as its first argument. It provides clocks, stores and events,
+ * and starts and stops its features. Third-party features use the same interface as the built-in ones.
  */
 
 import type { Observer } from '../observability/observer.ts'
@@ -26,7 +26,7 @@ export interface StopOptions {
   readonly drainMs?: number
 }
 
-/** What a feature gives to the node. */
+/** An instance of a feature, such as one queue or consumer, that the node starts and stops. */
 export interface Part extends Running {
   /** Opens the ports that it needs, checks their capabilities, and starts its background work. */
   start?(): Promise<void>
@@ -58,7 +58,7 @@ export interface HoldfastNode extends Running {
   /** Listens to an event. @returns A function that removes the listener. */
   on<Name extends keyof Events>(name: Name, listener: (event: Events[Name]) => void): () => void
 
-  // For features, ours and yours:
+  // The members below are for authors of features.
 
   /** Clocks, timers, random ids, network and disk. In the simulator a seed drives them. */
   readonly runtime: Runtime
@@ -66,13 +66,13 @@ export interface HoldfastNode extends Running {
   readonly observer: Observer
   /** For values that a feature stores outside the ports. */
   readonly encryption: Encryption
-  /** Where services listen, the address that others are told, and the certificates between nodes. */
+  /** The listening address of services, their advertised address, and the certificates between nodes. */
   readonly endpoint: {
     readonly listen: string
     readonly advertise: string | undefined
     readonly tls?: MutualTls | undefined
   }
-  /** The snapshots and commands that were offered to `observer`. */
+  /** The snapshots and commands that were registered with `observer`. */
   readonly publications: Publications
   /**
    * Runs a command of `observer.command` in this process, or in another of the namespace if both have called `inspectable(node)`.
@@ -87,9 +87,9 @@ export interface HoldfastNode extends Running {
   ): Promise<unknown>
   /** Calls the listeners of `on`. Add your own events to `Events`. */
   emit<Name extends keyof Events>(name: Name, event: Events[Name]): void
-  /** The store behind a port, opened when first asked for. */
+  /** Returns the store behind a port, and opens it on first use. */
   port<Name extends Port>(name: Name): Promise<Stores[Name]>
-  /** Was an engine that offers this port configured? Opens nothing. */
+  /** Whether an engine that offers this port is configured. It opens nothing. */
   hasEngine(name: Port): boolean
   /**
    * The store behind a port, if all processes that share the registry share it too: it is on the registry's engine, or on a
@@ -105,18 +105,18 @@ export interface HoldfastNode extends Running {
     claim(kind: string, name: string, driver?: Driver<never>): Promise<void> | undefined
     /** For calls in a transaction, which cannot wait. Throws if the claim was refused, and starts it if necessary. */
     assert(kind: string, name: string, driver?: Driver<never>): void
-    /** Claims nothing. */
+    /** Whether another namespace owns the name. It does not claim it. */
     isForeign(kind: string, name: string): Promise<boolean>
   }
   /** The Postgres schema of the tables that join your transactions: the option `schema` of the node's `database`. */
   readonly databaseSchema?: string | undefined
   /**
-   * The part of this kind and name: made once, started and stopped with the node.
-   * @param options other ones under the same name are `invalid-argument`. Plain options are compared by value,
-   * functions and objects of a class by identity.
+   * Returns the part of this kind and name. The node creates it on the first call, and starts and stops it.
+   * @param options must equal those of the first call, or it throws `invalid-argument`. Plain options are compared by value,
+   * and functions and class instances by identity.
    */
   part<Made extends Part>(kind: string, name: string, options: object, make: () => Made): Made
-  /** The part of this kind and name, if this process has defined it: for work that names it in what is stored. */
+  /** Returns the part of this kind and name if this process has defined it. Use it to resolve a name from stored data. */
   findPart(kind: string, name: string): Part | undefined
 }
 
@@ -137,7 +137,7 @@ export interface Page extends Waiting {
 export interface Observed<State> {
   /** The last known state, without waiting. Filled by `node.start()`. */
   current(): State
-  /** The present state, then each later one. What did not last may be skipped. */
+  /** Yields the current state, and then each change. Short-lived states may be skipped. */
   watch(options?: Waiting): AsyncIterable<State>
 }
 
@@ -151,9 +151,12 @@ export interface Events {
     readonly procedure: string
     readonly caller: string
   }
-  /** Ten refusals of one caller within a minute; at most once a minute. It has the last of them. */
+  /**
+   * One caller was refused ten times within a minute. It is emitted at most once a minute, with the fields of the last
+   * refusal.
+   */
   readonly callerRefusedOften: Events['callerRefused']
-  /** `process` is the id of a copy. Only the process whose supervisor leads hears this and the next. */
+  /** `process` is the id of a replica. Only the process of the leading supervisor emits this event and the next. */
   readonly failurePredicted: { readonly process: string; readonly reason: string }
   readonly workloadQuarantined: { readonly name: string; readonly restarts: number }
   /** Its last attempt has failed, or was refused. The process that ran it emits this. */

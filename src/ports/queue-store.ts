@@ -1,19 +1,22 @@
 /**
- * QueueStore gives each message to one consumer, and to another one if the first dies with it.
+ * Work queues. Each message goes to one consumer, and is redelivered if that consumer crashes.
  *
- * Guaranteed: once `publish` has resolved, a message is delivered at least once, until somebody settles
- * it as done or dead; a consumer never has more in flight than it asked for; a delivery that was lost can
- * no longer change the message (but see `QueueCapabilities.receipts`); deliveries are counted, so a
- * message that kills its consumers is found out.
- * Not guaranteed: exactly one delivery. Make the effect idempotent, or write it in one transaction with
- * the message's id. Nor an order, except between messages of one key.
+ * Guaranteed:
+ * - Once `publish` has resolved, the message is delivered at least once, until it is settled as done or dead.
+ * - A consumer never has more deliveries in flight than it requested.
+ * - A lost delivery can no longer change the message (but see `QueueCapabilities.receipts`).
+ * - Deliveries are counted, so a message that crashes its consumers is detected.
  *
- * There is nothing to renew: a consumer shows signs of life by itself, one for all it has in flight.
+ * Not guaranteed:
+ * - Exactly-once delivery. Make the effect idempotent, or write it in one transaction with the message's id.
+ * - Order, except between messages with the same key.
  *
- * Durations are whole milliseconds. Text has neither NUL nor lone surrogates; JSON never has. Besides
- * the errors named, every method throws `UnavailableError` or `StoreBusyError` (nothing happened),
- * `OutcomeUnknownError` (it may have happened), `InvalidArgumentError` (out of range),
- * `CapabilityMissingError` (asked for what the engine refuses) or `ClosedError`, and nothing else.
+ * Callers renew nothing: the store sends one heartbeat for all deliveries of a consumer.
+ *
+ * Durations are whole milliseconds. Text must not contain NUL or lone surrogates, which JSON never does. Besides the errors
+ * that it names, a method throws only `UnavailableError` or `StoreBusyError` (nothing happened), `OutcomeUnknownError` (it may
+ * have happened), `InvalidArgumentError` (out of range), `CapabilityMissingError` (the engine does not support it) or
+ * `ClosedError`.
  */
 
 import type { OutageReports } from './data/outage-reports.ts'
@@ -25,49 +28,46 @@ export interface QueueStore extends HoldsValues {
   readonly capabilities: QueueCapabilities
 
   /**
-   * Makes the queue if there is none, and moves its settings towards `wanted`; what is absent stays as
-   * it is. Idempotent. Call it once before the queue is used: senders with nothing wanted, the owner
-   * with its settings.
-   * @returns the settings that hold now. An engine may round, or refuse to change an existing queue.
+   * Creates the queue if needed, and applies the given settings. Omitted ones stay unchanged. Idempotent. Call it once before
+   * using the queue: senders pass no settings, and the owner passes its own.
+   * @returns the settings in effect. An engine may round them, or refuse to change an existing queue.
    */
   declare(queue: string, wanted: Partial<QueueSettings>): Promise<QueueSettings>
 
   /**
-   * Stores one message. Each stands alone: a neighbour's failure says nothing about this one. Calls made
-   * in one turn of the event loop travel together, so sending a thousand at once costs few round trips.
-   * Messages of one key keep the order of these calls, awaited or not, as long as none of them fails.
+   * Stores a message. Calls in one tick of the event loop are batched, but each succeeds or fails independently. Messages with
+   * the same key keep the order of the calls, awaited or not, as long as none fails.
    * @throws {OutcomeUnknownError} it may be stored. Publish it again with the same id and `once: 'remembered'`.
    */
   publish(queue: string, message: QueueMessage): Promise<Published>
 
   /**
-   * Begins to receive. Reconnects by itself, until it is stopped.
-   * @param receiver is called from a turn of its own, never within a call of this port, and must not
-   * throw.
+   * Starts a subscription, which reconnects automatically until it is stopped.
+   * @param receiver must not throw. It is never called synchronously within a call of this port.
    */
   receive(queue: string, options: ReceiveOptions, receiver: Receiver): Inflow
 
-  /** How much waits, and for how long. On every engine: alerts and scaling stand on it. */
+  /** Returns the size and age of the backlog. Every engine must support it, because alerts and autoscaling use it. */
   stats(queue: string): Promise<QueueStats>
 
   /**
-   * Takes back a message that waits: ready, delayed, or behind another one of its key. Of two with one
-   * id it takes the older. It forgets the id, so that a new message with it is stored.
-   * @returns `false` once it was delivered, or if it is unknown.
+   * Removes a waiting message, whether it is ready, delayed or blocked by its key. If two have the id, it removes the older.
+   * It also clears the id from deduplication, so that it can be published again.
+   * @returns `false` if the message was already delivered, or is unknown.
    * @throws {CapabilityMissingError} where `capabilities.cancel` is `refused`.
    */
   cancel(queue: string, id: string): Promise<boolean>
 
   /**
-   * How long ago a message with this id was cancelled, for a sender that may be repeating an older publication. Known for
-   * `retainMs`, or until the id is published again. Absent where the engine keeps no such note.
+   * Returns how long ago a message with this id was cancelled, for a sender that may be repeating an earlier publish. That is
+   * known for `retainMs`, or until the id is published again. Absent if the engine does not record cancellations.
    */
   cancelledAgoMs?(queue: string, id: string): Promise<number | undefined>
 
   /** Whether the driver maps this queue to one that other programs own. Its messages are not encrypted. */
   isExisting?(queue: string): boolean
 
-  /** Looks at dead letters without receiving them. Absent where the engine cannot. */
+  /** Reads dead letters without consuming them. Absent if the engine cannot. */
   readonly inspection?: QueueInspection
 
   /** Lists, finds and discards messages, and pauses queues. Absent on brokers that can only deliver. */
@@ -75,8 +75,8 @@ export interface QueueStore extends HoldsValues {
 }
 
 /**
- * `full`: the queue is at its limit and took nothing; a sender that waits for capacity asks again. `duplicate`: it
- * has this id already.
+ * The result of `publish`. With `full`, the queue is at its limit and stored nothing, and the sender may retry. With
+ * `duplicate`, it already has this id.
  */
 export type Published = 'stored' | 'duplicate' | 'full'
 
@@ -96,15 +96,15 @@ export interface QueueSettings {
 export type { QueueMessage }
 
 export interface ReceiveOptions {
-  /** Deliveries in flight at most: delivered and not yet settled, the lost ones included. 1 to 10_000. */
+  /** The maximum number of unsettled deliveries, including lost ones. 1 to 10_000. */
   readonly inFlightMax: number
   /**
-   * How long a consumer may be silent before others get what it has in flight. Shorter: faster recovery,
-   * more heartbeats, and less tolerance for a blocked event loop. An engine with one lease for the
-   * whole queue takes the longest that was asked for. `ttlMinMs` to 86_400_000.
+   * The visibility timeout: how long after a consumer's last heartbeat its messages are redelivered. A lower value recovers
+   * faster, but needs more heartbeats and tolerates less blocking of the event loop. An engine with one timeout for the whole
+   * queue uses the longest requested. `ttlMinMs` to 86_400_000.
    */
   readonly ttlMs: number
-  /** Is told when the engine fails or stops answering, and when it works again. A driver may report that by itself instead. */
+  /** Notified when the engine fails or hangs, and when it recovers. A driver may report outages itself instead. */
   readonly outage?: OutageReports | undefined
 }
 
@@ -119,11 +119,11 @@ export interface Receiver {
 
 export interface Inflow {
   /**
-   * Ends a delivery and frees capacity, so that the next message can come along with the answer.
-   * Call it once for each delivery, also for a lost one. It is retried until the store has answered or
-   * the delivery is lost, and rejects only what is out of range.
-   * @returns `lost` if it is known to have changed nothing: another consumer has the message, or will.
-   * After `settled` it may still be redelivered, if the engine crashes at that moment.
+   * Acknowledges or rejects a delivery and frees its slot, so that the response can carry the next message. Call it once for
+   * each delivery, also for a lost one. It retries until the store responds or the delivery is lost, and rejects only invalid
+   * arguments.
+   * @returns `lost` if it is known to have changed nothing, and the message is redelivered. After `settled`, it may still be
+   * redelivered if the engine crashes at that moment.
    */
   settle(receipt: string, how: Settlement): Promise<'settled' | 'lost'>
 
@@ -134,30 +134,27 @@ export interface Inflow {
    */
   limit?(count: number): void
 
-  /**
-   * Takes no more. What is in flight can still be settled, and must be.
-   * Resolves when nothing is in flight. Safe to repeat.
-   */
+  /** Stops fetching, and resolves when the caller has settled every delivery in flight. Idempotent. */
   stop(): Promise<void>
 }
 
 export interface Delivery {
-  /** Its `id`, `body`, `headers` and `key`; how it was to be stored is no longer told. */
+  /** Has `id`, `body`, `headers` and `key`, but not the options that it was published with. */
   readonly message: QueueMessage
-  /** Names this delivery of this message, and no other. */
+  /** Uniquely identifies this delivery. */
   readonly receipt: string
   /**
    * How often the message was delivered, this time included, so 1 at first. It may be too high
    * by deliveries whose handler never started, and too low after a crash of the engine itself.
    */
   readonly attempt: number
-  /** Wall time of the sender, for people and for measures. */
+  /** By the sender's wall clock. It is for display and metrics. */
   readonly publishedAtMs: number
 }
 
 export type Settlement =
   | { readonly outcome: 'done' }
-  /** Back to the queue, not before `delayMs` from now; its place in the order of its key kept. */
+  /** Redelivers the message after `delayMs`. It keeps its place within its key. */
   | {
       readonly outcome: 'retry'
       readonly delayMs: number
@@ -166,29 +163,29 @@ export type Settlement =
       /** This consumer cannot read the message. The store may offer it to other consumers before `delayMs`. */
       readonly isForOthers?: boolean
     }
-  /** To the dead letters. */
+  /** Dead-letters the message. */
   | {
       readonly outcome: 'dead'
       /** At most 4_096 characters. */
       readonly reason: string
       /**
-       * `true`: the rest of its key, present and future, follows it to the dead letters with the same reason and
-       * keeps its order, until a `redrive` puts the whole key back. Where `orderByKey` is not refused. Default `false`.
+       * With `true`, all current and future messages of the key are dead-lettered in order, with the same reason, until
+       * `redrive` restores the whole key. It needs `orderByKey`. Default `false`.
        */
       readonly parksKey?: boolean
     }
 
 /**
- * `native`: one step of the engine. `composed`: several steps, of which a crash may repeat one, at a
- * cost that the driver's page prints. `refused`: `CapabilityMissingError`.
+ * How an engine supports a feature. `native` is one atomic operation. `composed` is several, of which a crash may repeat one;
+ * the driver's page states the cost. `refused` throws `CapabilityMissingError`.
  */
 export type Support = 'native' | 'composed' | 'refused'
 
 export interface QueueCapabilities {
   readonly delay: Support
-  /** The longest `delayMs` that is kept to the day. 0 where `delay` is refused. */
+  /** The longest supported `delayMs`, or 0 if `delay` is refused. */
   readonly delayMaxMs: number
-  /** A delayed message comes late by at most this share of its delay, apart from load. 0: only by load. */
+  /** The fraction of its delay by which rounding can make a message late. Load can add to that. */
   readonly delayRounding: number
   readonly urgent: Support
   /** `once: 'remembered'` */
@@ -204,12 +201,15 @@ export interface QueueCapabilities {
    */
   readonly deadLetters: Support
   readonly lengthMax: Support
-  /** `seen`: `stats` goes by what this process has seen, so the oldest message can be older. Absent: it knows. */
+  /**
+   * With `seen`, `stats` reports the age of what this process has seen, so the oldest message can be older. Absent if the
+   * engine knows the age.
+   */
   readonly age?: 'seen'
   readonly ttlMinMs: number
   /**
-   * `timed`: `lost` is called before others can have the message, unless the process stood still.
-   * `connection`: the engine gives it away when the connection breaks, which it may notice first.
+   * With `timed`, `lost` is called before the message can be redelivered, unless the process was paused. With `connection`,
+   * the engine redelivers when the connection breaks, possibly before this process notices.
    */
   readonly lease: 'timed' | 'connection'
   /**
@@ -217,19 +217,19 @@ export interface QueueCapabilities {
    * a process that is paused between that check and the request can settle another consumer's delivery.
    */
   readonly receipts: 'fenced' | 'timed'
-  /** What a resolved `publish` survives, for people: "fsync on one disk", "memory of two of three nodes". */
+  /** Describes the failures that a resolved `publish` survives, such as "fsync on one disk". */
   readonly durability: string
 }
 
-/** What a dead letter says of itself where it is a message of its own. */
+/** The headers that describe a dead letter on engines that store it as an ordinary message. */
 export const deadLetterHeaders = {
   reason: 'x-dead-reason',
   attempts: 'x-dead-attempts',
-  /** 20 digits that sort in the order in which letters died; the first 14 are wall time in milliseconds. */
+  /** 20 digits that sort in dead-lettering order. The first 14 are the wall time in milliseconds. */
   position: 'x-dead-position',
 } as const
 
-/** For operators and tests. Reading costs the queue nothing that grows with its length, except where said. */
+/** For operators and tests. The cost of a read does not grow with the length of the queue, unless stated. */
 export interface QueueInspection {
   /** Dead letters, the oldest first, after `after` (a `position`). `limit`: 1 to 1_000. */
   deadLetters(
@@ -238,17 +238,17 @@ export interface QueueInspection {
   ): Promise<readonly DeadLetter[]>
 
   /**
-   * Puts dead letters back, ids and keys kept, attempts counted from 1 again. Those of one key come back in
-   * the order in which they were published; one letter of a parked key brings the whole key along.
-   * Not sure whether it happened? Do it again: each letter is moved once.
-   * @param ids of messages, 1 to 1_000; of two letters with one id both are moved. `all`: those that lie there now.
+   * Moves dead letters back to the queue with their ids and keys, and resets their attempts. Messages with the same key return
+   * in publish order, and redriving one message of a parked key redrives the whole key. It is safe to retry, because each dead
+   * letter is moved once.
+   * @param ids 1 to 1_000 message ids, or `all` for the current dead letters. If two share an id, both are moved.
    * @returns how many were moved.
    */
   redrive(queue: string, ids: readonly string[] | 'all'): Promise<number>
 }
 
 export interface DeadLetter {
-  /** Sorts as text in the order in which they died. */
+  /** Sorts as text in dead-lettering order. */
   readonly position: string
   readonly message: QueueMessage
   readonly reason: string
@@ -270,5 +270,8 @@ export interface QueueStats {
   readonly dead: number
 }
 
-/** These records tell which namespace uses a joined name in their store. So a move neither copies them, nor deletes them from SQL servers. */
+/**
+ * The record space that says which namespace owns each ambiguous stored name. It describes one store, so a move neither copies
+ * it nor deletes it from SQL servers.
+ */
 export const joinedNamesSpace = 'joined-names'

@@ -1,17 +1,17 @@
 /**
- * RecordStore keeps small documents by key, each with a version that changes on every write, so that
- * compare-and-set is one call, and hands out those that are due. It holds what outlives its process: decisions,
- * sagas, idempotency keys, counters, configuration, the maps
- * of shards, rollouts, the rounds of a barrier.
+ * A key-value store of small versioned documents, with compare-and-set and due times. It holds durable state such as commit
+ * decisions, sagas, idempotency keys, counters, configuration and shard maps.
  *
- * Guaranteed: reads and writes of one record are linearizable; a write that returned is durable as
- * `capabilities` says; versions of one record only grow, also over deletion and re-creation, and those of
- * a new store start above those of the one before it; no two callers of `take` get the same version.
+ * Guaranteed:
+ * - Reads and writes of one record are linearizable, and a completed write is as durable as `capabilities` says.
+ * - The versions of a record only grow, also across deletion, and those of a new store start above those of its predecessor.
+ * - No two callers of `take` get the same version.
+ *
  * Not guaranteed: anything across two records.
  *
- * Errors as in `LeaseStore`. After `OutcomeUnknownError`, read: the version tells whether the write
- * took effect. An `add` with an `id` is repeated instead. Records taken by a `take` whose answer was lost come
- * back after `holdMs`. Where `capabilities.due` is `false`, `take` and `dueInMs` throw `CapabilityMissingError`.
+ * Errors are as in `LeaseStore`. After `OutcomeUnknownError`, read the record: its version shows whether the write took
+ * effect. An `add` with an `id` can simply be retried. If the response to a `take` is lost, its records are due again after
+ * `holdMs`. Where `capabilities.due` is `false`, `take` and `dueInMs` throw `CapabilityMissingError`.
  */
 export interface RecordStore {
   readonly capabilities: RecordCapabilities
@@ -25,11 +25,10 @@ export interface RecordStore {
   put(write: RecordWrite): Promise<bigint | undefined>
 
   /**
-   * Adds to a number, in one step on the engine: many callers of one key do not make each other try again.
-   * The record's value is the number in decimal digits, below 2^63 either way; without a record it is 0.
-   * The record gets a new version; its due time and its end stay as they are.
-   * @returns the new number, or `undefined` if it would leave the range: nothing changed, no `id` is remembered.
-   * @throws {InvalidArgumentError} the record holds something else.
+   * Atomically adds to a number on the engine, so that concurrent callers need no retries. The value is a decimal integer of
+   * magnitude below 2^63, and a missing record counts as 0. The record gets a new version, and keeps its due time and expiry.
+   * @returns the new number, or `undefined` if it would leave the range. Then nothing changes, and the `id` is not remembered.
+   * @throws {InvalidArgumentError} the value is not a number.
    */
   add(space: string, key: string, addition: Addition): Promise<bigint | undefined>
 
@@ -46,12 +45,15 @@ export interface RecordStore {
     page: { readonly after?: string; readonly limit: number },
   ): Promise<readonly StoredRecord[]>
 
-  /** Calls `wake` after a write with `wakes`: a hint that can be lost, late or spurious. @returns stops. */
+  /**
+   * Calls `wake` after a write with `wakes`. The notification can be lost, late or spurious.
+   * @returns a function that stops the watch.
+   */
   watch(space: string, wake: () => void): () => void
 }
 
 export interface RecordWrite {
-  /** The feature's own area, 1 to 100 characters. */
+  /** The collection, which belongs to one feature. 1 to 100 characters. */
   readonly space: string
   /** 1 to 512 characters. */
   readonly key: string
@@ -76,7 +78,10 @@ export interface RecordWrite {
   readonly expiresInMs?: number
   /** Notifies other processes at once. Without it, they find the change at their next poll. */
   readonly wakes?: boolean
-  /** A worker cannot go on without this small record, and there are few like it: a full store creates it if it can. */
+  /**
+   * Asks a full store to create the record if it can. Use it only for the few small records that workers need to make
+   * progress.
+   */
   readonly evenIfFull?: boolean
 }
 
@@ -87,9 +92,8 @@ export interface Addition {
   readonly min?: number
   readonly max?: number
   /**
-   * Takes effect once for this key within `retainMs`: a repeat changes nothing and gets the first answer, also
-   * after the record was deleted. 1 to 200 characters. Kept apart from the record, so that a much used one does
-   * not grow.
+   * An idempotency key of 1 to 200 characters. A repeat within `retainMs` changes nothing and returns the first result, even
+   * after the record was deleted. Ids are stored separately, so a busy record does not grow.
    */
   readonly id?: string
   /** 1 to 604_800_000 (7 days). Default 86_400_000 (one day). */
@@ -120,13 +124,13 @@ export interface StoredRecord {
 
 export interface RecordCapabilities {
   readonly valueMaxBytes: number
-  /** Can records become due? Not on etcd and ZooKeeper: what needs `take` refuses them by name, at start. */
+  /** Whether due times are supported. They are not on etcd and ZooKeeper, where features that need `take` fail at start. */
   readonly due: boolean
-  /** Due times are kept to this many milliseconds. 0 where `due` is `false`. */
+  /** The resolution of due times, or 0 if `due` is `false`. */
   readonly dueStepMs: number
-  /** Can a record change in the same transaction as the user's own rows? */
+  /** Whether a record can change in the same transaction as the user's rows. */
   readonly sharesUserTransaction: boolean
-  /** What can lose a write that returned. */
+  /** Which events can lose an acknowledged write. */
   readonly forgets: 'never' | 'on-failover' | 'on-restart'
   readonly notes: string
 }

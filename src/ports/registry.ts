@@ -1,17 +1,17 @@
 /**
- * Lists the running processes: entries bound to the session of a process, which vanish when the
- * process stops sending heartbeats, and watches that notify the others.
+ * Lists the running processes. Each entry belongs to the session of a process, and disappears when its heartbeats stop. Other
+ * processes can watch the entries.
  *
- * Guaranteed: an entry vanishes at the latest when its session ends by the store's clock, plus
- * `capabilities.noticeMs`; only the session that made an entry can change or remove it, so a late
- * deregistration of an old incarnation cannot remove the new one's entry; a watch ends up showing what
- * is there.
- * Not guaranteed: that a listed process still lives, or that a living one is listed; that a watch shows
- * every change. It shows states: what did not last may be skipped, and why something is gone is not
- * said. A process that leaves on purpose writes so into its entry first.
- * What must outlive its process, such as configuration or the map of shards, is a record in `RecordStore`.
+ * Guaranteed:
+ * - An entry disappears at most `capabilities.noticeMs` after its session ends by the store's clock.
+ * - Only the session that created an entry can change or remove it, so an old incarnation cannot deregister a new one.
+ * - A watch eventually shows the current entries.
  *
- * Errors as in `LeaseStore`.
+ * Not guaranteed:
+ * - That a listed process is alive, or that a live one is listed.
+ * - That a watch shows every change, or why an entry is gone. A process that leaves gracefully says so in its entry first.
+ *
+ * State that must outlive its process belongs in `RecordStore`. Errors are as in `LeaseStore`.
  */
 export interface Registry {
   readonly capabilities: RegistryCapabilities
@@ -23,15 +23,14 @@ export interface Registry {
   list(prefix: string): Promise<readonly RegistryEntry[]>
 
   /**
-   * What is there and how it changes, until `signal` aborts; then it ends without error. Never throws
-   * because the registry is unavailable: it reports that, retries, and continues with a new snapshot.
-   * A slow reader gets fewer, larger changes, never a longer queue.
+   * Yields the current entries and then their changes, and ends normally when `signal` aborts. If the registry is unavailable,
+   * it reports that, retries, and continues with a new snapshot. Changes are coalesced for a slow reader.
    */
   watch(prefix: string, signal: AbortSignal): AsyncIterable<RegistryNews>
 }
 
 export type RegistryNews =
-  /** All there is: replace what you had. First of all, and after every gap. */
+  /** All entries, which replace the previous state. It comes first, and again after every gap. */
   | { readonly kind: 'snapshot'; readonly entries: readonly RegistryEntry[] }
   /** The present state of the keys that changed; each key at most once. */
   | {
@@ -45,11 +44,11 @@ export type RegistryNews =
 export interface SessionOptions {
   /** How long after the last heartbeat the entries vanish. `capabilities.ttlMinMs` to 3_600_000. */
   readonly ttlMs: number
-  /** For people; at most 200 characters. */
+  /** A description for display, at most 200 characters. */
   readonly owner: string
 }
 
-/** What a session is asked to do takes effect in the order in which it was asked. */
+/** The operations of a session take effect in call order. */
 export interface Session {
   readonly id: string
   /** Grows with every session of this registry, also when one store replaces another. */

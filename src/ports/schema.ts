@@ -52,11 +52,11 @@ export interface SchemaIssue {
 /** Declared as a method, so that a step can name the type that it takes. */
 type UpgradeStep<Next> = { step(old: unknown): Next }['step']
 
-/** Whatever stores or sends values. */
+/** The options of every feature that stores or sends values. */
 export interface Versioned<Value, Input = unknown> {
   /** Validates values when they are written and when they are read. Writers give its input type; readers get its output. */
   readonly schema?: SchemaOption<Value, Input>
-  /** Of the value's definition. 1 to 1_000_000. Default 1. */
+  /** The version of the value's format, 1 to 1_000_000. Default 1. */
   readonly version?: number
   /**
    * Reads values of older versions. A list is a chain: `[oneToTwo, twoToThree]`. In an object, each function gives the
@@ -67,7 +67,10 @@ export interface Versioned<Value, Input = unknown> {
     | readonly [...UpgradeStep<unknown>[], UpgradeStep<Value>]
 }
 
-/** Lets a schema be absent, and nothing else than a Standard Schema. @throws {InvalidArgumentError} */
+/**
+ * Checks that the option is absent or a Standard Schema.
+ * @throws {InvalidArgumentError}
+ */
 export function requireSchema(subject: string, schema: Schema<unknown> | undefined): void {
   if (schema === undefined || typeof schema?.['~standard']?.validate === 'function') return
   throw new InvalidArgumentError(
@@ -75,7 +78,7 @@ export function requireSchema(subject: string, schema: Schema<unknown> | undefin
   )
 }
 
-/** What a `SchemaMismatchError` is about. It is kept beside the error, so that no log shows the value. */
+/** The value that caused a `SchemaMismatchError`. It is stored outside the error, so that no log shows it. */
 export interface Mismatch {
   readonly value: unknown
   /** The application has asked for the validation itself. */
@@ -84,7 +87,10 @@ export interface Mismatch {
 
 const mismatches = new WeakMap<object, Mismatch>()
 
-/** For a value that another process has validated. Other errors, and those whose value is known, are left alone. */
+/**
+ * Attaches the value to a mismatch that another process reported. It ignores other errors, and those that already have a
+ * value.
+ */
 export function noteMismatch(error: unknown, value: unknown): void {
   if (!isHoldfastError(error) || error.code !== 'schema-mismatch') return
   if (error.outcome === 'invalid' && !mismatches.has(error)) {
@@ -115,7 +121,7 @@ export async function parseForApplication<Output>(
   }
 }
 
-/** The same for Holdfast's own checks. */
+/** Like `parseForApplication`, for validation that Holdfast starts itself. */
 export async function parseWith<Output>(
   schema: Schema<Output> | undefined,
   value: unknown,
@@ -124,7 +130,7 @@ export async function parseWith<Output>(
   return parseSoon(schema, value, subject)
 }
 
-/** The same, with a promise only if the schema needs time: who keeps an order can go on at once. */
+/** Like `parseWith`, but returns a promise only for an asynchronous schema, so that callers that preserve order need not yield. */
 export function parseSoon<Output>(
   schema: Schema<Output> | undefined,
   value: unknown,

@@ -1,8 +1,7 @@
 /**
- * SqlDatabase is the user's own data in SQL, asked in batches: each is one transaction, goes in whole,
- * and is undone unless every statement met the number of rows it expects. That is enough for transfers,
- * reservations and "the effect and its record in one transaction", and it never holds a lock while
- * somebody's event loop is busy.
+ * Runs batches of statements on the user's SQL data. A batch is sent whole and runs as one transaction, which rolls back
+ * unless every statement affects the expected number of rows. That suffices for transfers, reservations and idempotent
+ * effects, and no lock is held while an event loop is busy.
  */
 import type { SqlBatch, SqlOutcome } from '../runtime/sql.ts'
 
@@ -10,7 +9,10 @@ export interface SqlDatabase {
   readonly dialect: 'sqlite' | 'postgres' | 'mysql'
   /** Errors as in `SqlFile.run`. */
   run(batch: SqlBatch): Promise<SqlOutcome>
-  /** Calls `wake` after a commit that carried the topic: a hint. @returns stops listening. */
+  /**
+   * Calls `wake`, best effort, after a commit that carried the topic.
+   * @returns a function that stops listening.
+   */
   listen(topic: string, wake: () => void): () => void
   close(): Promise<void>
 }

@@ -1,7 +1,8 @@
 /**
- * The user's own transaction, and what may take part in it: a part is a generator of statements that hears the answers.
+ * The types with which features join the user's transaction. A feature supplies a `TransactionPart`: a generator that yields
+ * statements and receives their results.
  *
- * A part never connects, begins, commits or retries. So one part serves every client, and is synchronous where the
+ * The generator never connects, begins, commits or retries. It therefore works with every client, and is synchronous if the
  * client is.
  */
 import type { SqlValue } from '../runtime/sql.ts'
@@ -35,13 +36,13 @@ export interface SyncTransaction {
   prepare(text: string): { all(...values: never[]): unknown[] }
 }
 
-/** What joins a synchronous transaction is synchronous, too. */
+/** The result of a call that joins a transaction. It is synchronous if the transaction is. */
 export type Joined<Tx, Result> = Tx extends SyncTransaction ? Result : Promise<Result>
 
 /** `mysql` is MariaDB, too. */
 export type SqlDialect = 'postgres' | 'mysql' | 'sqlite'
 
-/** Yields statements, hears an answer for each, and returns what it was asked for. */
+/** A generator that yields statements, receives the result of each, and returns its own result. */
 export type TransactionPart<Result> = Generator<PartStatement, Result, PartAnswer>
 
 export interface PartStatement {
@@ -54,13 +55,16 @@ export interface PartStatement {
 export type PartValue = SqlValue | boolean
 
 export interface PartAnswer {
-  /** Name columns with one lower-case word, and cast what can pass 2^53 to text: clients differ in the rest. */
+  /**
+   * Clients convert rows differently, so name each column with one lower-case word, and cast numbers that can exceed 2^53 to
+   * text.
+   */
   readonly rows: readonly Readonly<Record<string, unknown>>[]
   /** Rows inserted, updated or deleted, as the client counts them: MySQL counts an upsert in its own way. */
   readonly changed: number
 }
 
-/** The tables that a part needs, as statements to run in this order. Each may run again. */
+/** Idempotent DDL statements that create a feature's tables, in execution order. */
 export type PartTables = Readonly<Record<SqlDialect, readonly string[]>>
 
 export type Isolation = 'read committed' | 'repeatable read' | 'serializable'
@@ -110,7 +114,7 @@ export interface DatabaseTransactionOptions {
 
 export interface DatabaseSession<Tx> {
   readonly tx: Tx
-  /** One statement, with `?` for each value. Errors are those of the client. */
+  /** Runs one statement, with `?` for each value. It throws the client's errors. */
   readonly ask: (text: string, ...values: (string | number)[]) => Promise<PartAnswer['rows']>
   /** @param isClean `false` closes it: the pool must not hand it out again. */
   release(isClean: boolean): void

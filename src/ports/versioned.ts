@@ -1,6 +1,6 @@
 /**
- * Values with a schema and a version: what is stored names the version of its definition, and who reads it brings older
- * ones up to date. So old and new processes run side by side during a rolling deploy.
+ * Values with a schema and a version. Each stored value carries its version, and readers upgrade older ones, so that old and
+ * new processes can run side by side during a rolling deploy.
  */
 import { errorMessage } from '../errors/describe-error.ts'
 import { FormatTooNewError, isHoldfastError, SchemaMismatchError } from '../errors.ts'
@@ -14,7 +14,7 @@ import { requireUpgrade, upgradesOf } from './values/upgrades.ts'
 
 export interface StoredValue {
   readonly version: number
-  /** As JSON has it. */
+  /** A JSON value. */
   readonly value: unknown
   /** The value is in a codec's form, so a process without the codec cannot read it. */
   readonly codec?: true

@@ -1,15 +1,15 @@
 /**
- * BackupEngine is what point-in-time recovery asks of a database: a base backup, the write-ahead log from before its
- * beginning, and a restore from both. Only the engine understands the bytes.
+ * The port for point-in-time recovery. A database provides a base backup and the write-ahead log from before that backup
+ * began, and can be restored from the two. Only the engine interprets the bytes.
  *
- * Moments are whole milliseconds since 1970, by the clock of the database's machine.
+ * Times are whole milliseconds since 1970, by the clock of the database's machine.
  */
 import type { Runtime } from '../../runtime/runtime.ts'
 
 /** Base backups and logs travel in pieces of about this size, so memory does not grow with the database. */
 export const pieceBytes: number = 4 * 2 ** 20
 
-/** What `sqlite()` and `postgres()` give. */
+/** Implemented by `sqlite()` and `postgres()`. */
 export interface BackupSource {
   /** Does not connect: a restore must work when the database is gone. */
   backupEngine(context: BackupContext): Promise<BackupEngine>
@@ -17,12 +17,12 @@ export interface BackupSource {
 
 export interface BackupContext {
   readonly runtime: Runtime
-  /** Tells this backup from others of the same database. */
+  /** Distinguishes this backup from others of the same database. */
   readonly id: string
   readonly scratchFolder: string | undefined
   /** Tables whose rows may be missing after a restore. */
   readonly unloggedTables: readonly string[]
-  /** Told when the server would keep its log for this backup without a limit. */
+  /** Called if the server would retain its log for this backup without a limit. */
   unbounded(setting: string): void
 }
 
@@ -30,26 +30,27 @@ export interface BackupEngine {
   readonly name: string
   /** Throws an `invalid` error that names what cannot be backed up faithfully. */
   check(): Promise<void>
-  /** Which database this is now. */
+  /** Returns the current identity of the database. */
   identify(): Promise<SourceIdentity>
   /** The identity in a position of the log, for archives whose manifests have none. */
   identityAt(position: string): SourceIdentity | undefined
   /**
-   * Tells apart databases of one identity, as servers from one machine image are. `feeds`: it keeps its log for this
-   * generation. `behind`: it has never reached the position. `apart`: neither.
+   * Distinguishes databases with the same identity, such as servers from one machine image.
+   * @returns `feeds` if this one retains its log for the generation, `behind` if it has never reached the position, and
+   * otherwise `apart`.
    */
   relationTo?(generation: number, position: string): Promise<'feeds' | 'behind' | 'apart'>
-  /** Whether that database, which has the id of this one, still exists beside it, and no restore has made this one. */
+  /** Whether `original`, which has the same id, still exists beside this database, and this one was not created by a restore. */
   isCopyOf?(original: SourceIdentity): Promise<boolean>
-  /** Keeps the log from now on, for a new generation. */
+  /** Starts retaining the log for a new generation. */
   begin(generation: number): Promise<LogFollower>
-  /** @returns `undefined` if the database no longer has the log behind `position`. */
+  /** @returns `undefined` if the database no longer has the log after `position`. */
   resume(generation: number, position: string): Promise<LogFollower | undefined>
-  /** Keeps no more log for this generation. Safe to repeat. */
+  /** Stops retaining the log for this generation. Idempotent. */
   release(generation: number): Promise<void>
   /**
-   * All or nothing, and never over existing data. Without a path, into the engine's own database.
-   * @returns the moment reached: each commit that had returned before it is there, and none from `atMs` on.
+   * Restores atomically, and never over existing data. Without a path it restores into the engine's own database.
+   * @returns the time reached. Every commit that had returned before it is present, and none from `atMs` on.
    */
   restore(recovery: Recovery, path: string | undefined): Promise<number>
   /** Restores into a scratch folder, has the database read everything, and deletes it. */
@@ -65,18 +66,18 @@ export interface BackupEngine {
 }
 
 export interface SourceIdentity {
-  /** Stays through failovers and restores, so a physical copy has it too. */
+  /** Unchanged by failovers and restores, so a physical copy has the same id. */
   readonly id: string
   /** Tells a database from its copies. It also changes with a failover or a restore. */
   readonly branch: string
-  /** Of a database that is a file. */
+  /** Set if the database is a file. */
   readonly path?: string
 }
 
-/** Waits until the archive has this moment. Default: one after all commits that have returned. */
+/** Waits until the archive covers `atMs`. The default is a time after all commits that have returned. */
 export type ArchivedMoment = (atMs?: number) => Promise<Recovery>
 
-/** What a restore and the live database were found to agree in. */
+/** How much of a restore was compared with the live database and found equal. */
 export interface Comparison {
   readonly tables: number
   readonly rows: number
@@ -88,8 +89,8 @@ export interface LogFollower {
   /** Copies the database while it is written to. */
   copyBase(write: (piece: Uint8Array) => Promise<void>, signal: AbortSignal): Promise<BaseBackup>
   /**
-   * The next piece; on an idle database, too. One call at a time.
-   * @throws {CorruptDataError} a part of the log is lost, so this generation cannot go on.
+   * Reads the next piece, also on an idle database. Calls must not overlap.
+   * @throws {CorruptDataError} a part of the log is lost, so this generation cannot continue.
    */
   read(): Promise<LogPiece>
   /** The archive has the log up to here, so the database may reuse it. */
@@ -108,9 +109,9 @@ export interface LogPiece {
   readonly bytes: Uint8Array
   /** Where the next piece begins. */
   readonly position: string
-  /** With this piece, the log is enough to restore this moment. 0: no later one than before. */
+  /** The latest time that can be restored with this piece, or 0 if it has not advanced. */
   readonly untilMs: number
-  /** The log is read in rounds, each up to the moment of its first piece. This round has more. */
+  /** The log is read in rounds, each up to the time of its first piece. `true` if this round has more pieces. */
   readonly hasMore: boolean
 }
 

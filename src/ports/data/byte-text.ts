@@ -22,7 +22,7 @@ export function textOfBytes(bytes: Uint8Array): string {
   return text !== undefined && !isBinary(text) ? text : base64TextOf(bytes)
 }
 
-/** The binary form, also of bytes that are text. */
+/** Encodes bytes in the prefixed Base64 form, even if they are valid text. */
 export function base64TextOf(bytes: Uint8Array): string {
   let binary = ''
   for (let start = 0; start < bytes.length; start += chunkBytes) {

@@ -29,16 +29,16 @@ export interface CacheStore {
   /** Releases a lease, so that the next caller need not wait for its expiry. Idempotent. */
   release(right: FillRight): Promise<void>
 
-  /** Stores the value whatever is there. */
+  /** Stores the value unconditionally. */
   put(space: string, key: string, value: string, retainMs: number): Promise<void>
 
-  /** Deletes 1 to 100 keys, each in a step of its own. Safe to repeat. */
+  /** Deletes 1 to 100 keys, not necessarily atomically. Idempotent. */
   drop(space: string, keys: readonly string[]): Promise<void>
 
   /**
-   * Reports the keys of every `drop` and `put`, this process's too. Reports `all` when it has begun to follow, after any
-   * gap, and every few seconds while the engine is unavailable. The callback must not throw.
-   * @returns stops.
+   * Reports the keys of every `drop` and `put`, including those of this process. It reports `all` when the watch starts, after
+   * any gap, and every few seconds while the engine is unavailable. The callback must not throw.
+   * @returns a function that stops the watch.
    */
   watch(space: string, changed: (keys: readonly string[] | 'all') => void): () => void
 }
@@ -58,7 +58,7 @@ export interface CacheAnswer {
   readonly right?: FillRight | undefined
 }
 
-/** Good only at the store that gave it. */
+/** A lease to fill a key. It is valid only at the store that granted it. */
 export interface FillRight {
   readonly space: string
   readonly key: string
@@ -68,10 +68,10 @@ export interface FillRight {
 export interface CacheCapabilities {
   /** In UTF-8. A value is valid Unicode without U+0000. */
   readonly valueMaxBytes: number
-  /** Times are kept to this many milliseconds. A lease may last two steps longer than asked. */
+  /** The resolution of times. A lease may last two steps longer than requested. */
   readonly stepMs: number
-  /** Watchers look this often, and sooner where the engine has change notifications. */
+  /** The poll interval of watchers. They react sooner where the engine has change notifications. */
   readonly watchEveryMs: number
-  /** What can bring a dropped value back, until its time is over. */
+  /** Which failures can bring a deleted value back before its expiry. */
   readonly revives: 'never' | 'on-failover-or-restart' | 'on-power-cut'
 }

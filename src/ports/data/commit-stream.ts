@@ -9,7 +9,7 @@
 import type { Runtime } from '../../runtime/runtime.ts'
 
 export interface CommitStream {
-  /** The stream ends when the database keeps more of its log for it. */
+  /** The stream ends if the database retains more write-ahead log than this for it. */
   readonly walBytesMax: number
   /**
    * Checks and prepares the server.
@@ -21,12 +21,12 @@ export interface CommitStream {
 }
 
 export interface CommitListener {
-  /** As its rows name it. */
+  /** The name of the outbox, as stored in its rows. */
   readonly outbox: string
   readonly signal: AbortSignal
   ready(): void
   /** The `seq` of each row. */
   committed(numbers: readonly string[]): void
-  /** How much of its log the database keeps for this stream now. */
+  /** Reports how much write-ahead log the database retains for this stream. */
   measured(walBytes: number): void
 }

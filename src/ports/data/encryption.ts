@@ -8,7 +8,7 @@
 import { InvalidArgumentError } from '../../errors.ts'
 
 export interface Encryption {
-  /** Are new values encrypted? */
+  /** Whether new values are encrypted. */
   readonly isOn: boolean
   /** @param place the kind of the value and its names: `['record', space, key]`. */
   encrypt(text: string, place: readonly string[]): string
@@ -17,13 +17,13 @@ export interface Encryption {
    * @throws {CorruptDataError} it was changed, comes from another place, or is not encrypted though it must be.
    */
   decrypt(stored: string, place: readonly string[]): string
-  /** Was it written with the first of the secrets? */
+  /** Whether the value was written with the first of the secrets. */
   isCurrent(stored: string): boolean
   /** An HMAC of `text` under the secret that encrypted `stored`. That of a plain value needs no secret. */
   digest(text: string, stored: string): string
 }
 
-/** Begins every encrypted value, and no JSON. The digit is the version of the format. */
+/** The prefix of every encrypted value. No JSON starts with it. The digit is the format version. */
 export const encryptedPrefix = 'hf1.'
 
 export const isEncrypted = (stored: string): boolean => stored.startsWith(encryptedPrefix)
@@ -31,10 +31,10 @@ export const isEncrypted = (stored: string): boolean => stored.startsWith(encryp
 /** Put before the body of a message that fails authentication, so that no handler gets it. */
 export const forged = 'not authentic: '
 
-/** Brokers move the dead letters of `orders` to `orders.dead`, so both are one place. */
+/** Strips `.dead`. Brokers move the dead letters of `orders` to `orders.dead`, so both must be encrypted under one name. */
 export const homeOf = (queue: string): string => queue.replace(/(\.dead)+$/, '')
 
-/** What fits into so many stored bytes: Base64 takes a quarter, and header, nonce and tag less than 100. */
+/** The largest plaintext that fits `storedBytes`. Base64 takes a quarter, and the header, nonce and tag less than 100 bytes. */
 export const plainBytesMax = (storedBytes: number): number => Math.floor(storedBytes * 0.75) - 100
 
 /** In Base64 and together with its headers, a body of this size is within the limit of queues and logs. */
@@ -50,7 +50,10 @@ export function requireEncryptable(subject: string, text: string, bytesMax: numb
   )
 }
 
-/** A page of `RecordStore.list`. A record that the node cannot decrypt then stays encrypted, and does not fail the page. */
+/**
+ * Options of `RecordStore.list`. With `keepsUnreadable`, a record that cannot be decrypted is returned encrypted instead of
+ * failing the page.
+ */
 export interface TolerantPage {
   readonly after?: string
   readonly limit: number

@@ -4,18 +4,18 @@
  * Keys are names between slashes. Not promised: that bytes stay as they were written. Readers need checksums.
  */
 export interface ObjectStore {
-  /** For people, and the same in all processes: `s3://backups`. */
+  /** A display name that is the same in all processes, such as `s3://backups`. */
   readonly location: string
   /** Durable when it returns. @returns `false` if the key is taken, perhaps by an earlier attempt of this call. */
   create(key: string, bytes: Uint8Array): Promise<boolean>
   get(key: string): Promise<Uint8Array | undefined>
-  /** The last names of the keys in a folder without folders, in no order. */
+  /** Lists the base names of the keys in a folder that has no subfolders, in any order. */
   list(folder: string): AsyncIterable<string>
   /** Safe to repeat. */
   delete(key: string): Promise<void>
 }
 
-/** What `s3()` and `files()` give. */
+/** Implemented by `s3()` and `files()`. */
 export interface ObjectStorage {
   objectStore(): Promise<ObjectStore>
 }
@@ -37,7 +37,7 @@ export interface SourceFile {
   readonly revision: string
 }
 
-/** What `s3()` gives. */
+/** Implemented by `s3()`. */
 export interface FileStorage {
   fileSource(): Promise<FileSource>
 }

@@ -7,8 +7,8 @@ export interface OutageReports {
   failed(error: unknown, fields?: Readonly<Record<string, unknown>>): void
   /** Cheap enough for every success. */
   recovered(): void
-  /** Reports a call that gets no answer. */
+  /** Reports an outage if the call hangs. */
   watch<Result>(call: Promise<Result>): Promise<Result>
-  /** As `watch`, and reports how the call ends. */
+  /** Like `watch`, and also reports the success or failure of the call. */
   track<Result>(call: Promise<Result>): Promise<Result>
 }

@@ -38,7 +38,7 @@ export type MessageState = 'ready' | 'blocked' | 'delayed' | 'in-flight' | 'dead
 
 export interface MessageQuery {
   readonly state: MessageState
-  /** Bounds, both included, of the time when a dead letter died or another message was published. */
+  /** Inclusive bounds on the time when a message was dead-lettered or, in other states, published. */
   readonly fromMs?: number | undefined
   readonly toMs?: number | undefined
   /** `next` of the previous page. It stays valid when messages of that page are removed. */
@@ -60,9 +60,9 @@ export interface ListedMessage {
   /** Deliveries so far, including the current one. */
   readonly attempts: number
   readonly publishedAtMs: number
-  /** Of a delayed message. */
+  /** Set for a delayed message. */
   readonly dueAtMs?: number
-  /** Of a dead letter. */
+  /** Set for a dead letter. */
   readonly diedAtMs?: number
   readonly reason?: string
 }

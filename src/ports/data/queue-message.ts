@@ -9,9 +9,10 @@ export interface QueueMessage {
   /** At most 32 pairs, 8_192 characters together. See `isReservedHeader` for the names that engines set. */
   readonly headers?: Readonly<Record<string, string>>
   /**
-   * `remembered`: store it only if no message of this id was published within `retainMs`. Costs a note per message.
-   * `while-waiting`: store it only if no message of this id waits. One that comes while the first is in flight is
-   * kept: the work may have begun too early to see what this one tells. Absent: store it.
+   * Deduplicates by id. Without it, the message is always stored.
+   * - `remembered` drops the message if its id was published within `retainMs`. It costs one stored marker for each message.
+   * - `while-waiting` drops it if a message with its id is waiting. One in flight does not count, because its handler may have
+   *   started too early to see the change that the new message announces.
    */
   readonly once?: 'remembered' | 'while-waiting'
   /**
@@ -19,9 +20,12 @@ export interface QueueMessage {
    * A dead letter lets the next one pass, unless it parks the key. 1 to 200 characters. Absent: no order.
    */
   readonly key?: string
-  /** Not before this long from now, by the store's clock. 0 to `delayMaxMs`. Default 0. Not together with `key`. */
+  /** Delays delivery, by the store's clock. 0 to `delayMaxMs`, default 0. It cannot be combined with `key`. */
   readonly delayMs?: number
-  /** Goes before all that are not. There are two classes because that is what engines have. Not together with `key`. */
+  /**
+   * Delivers the message before all that are not urgent. Engines support only two priorities. It cannot be combined with
+   * `key`.
+   */
   readonly urgent?: boolean
 }
 

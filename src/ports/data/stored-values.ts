@@ -5,7 +5,7 @@
 export interface StoredValue {
   /** As in `Encryption.encrypt`. */
   readonly place: readonly string[]
-  /** `undefined` if it begins with the prefix that was asked for. */
+  /** May be `undefined` if the value starts with the prefix `current`. */
   readonly stored: string | undefined
   /** Stores the text unless the value has changed or is gone. Absent where nothing can be rewritten. */
   readonly replace?: ((text: string) => Promise<unknown>) | undefined
@@ -13,7 +13,7 @@ export interface StoredValue {
 
 /**
  * Yields every value of the namespace that exists during the whole scan.
- * @param current begins the values that need no rotation, whose text may be left out.
+ * @param current the prefix of values that need no rotation. Their text may be omitted.
  */
 export type StoredValues = (current: string | undefined) => AsyncIterable<StoredValue>
 

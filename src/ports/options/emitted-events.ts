@@ -1,5 +1,5 @@
 /**
- * The events of Holdfast that `node.on` hears. All others go only to observers.
+ * The events that Holdfast emits to `node.on`. All others go only to observers.
  */
 import type { Events } from '../node.ts'
 

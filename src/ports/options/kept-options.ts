@@ -1,6 +1,6 @@
 /**
- * Unknown options of values that are made without a node, such as the rules of a policy. They are kept beside the value,
- * and reported by the feature that is given the value.
+ * Defers warnings about unknown options for values that are created without a node, such as the rules of a policy. The feature
+ * that receives the value reports them.
  */
 import { type Misuse, type MisuseContext, reportMisuse } from './misuse.ts'
 import { type OptionNames, unknownOptions } from './option-names.ts'

@@ -42,7 +42,10 @@ export function checkOptionNames(
   }
 }
 
-/** For what is made without a node, such as a policy: keep them, and pass each to `reportMisuse` when it meets one. */
+/**
+ * Lists the unknown options of a value that is created without a node, such as a policy. Pass each to `reportMisuse` once
+ * there is a node.
+ */
 export function unknownOptions(
   subject: string,
   options: object | undefined,

@@ -3,7 +3,7 @@
  */
 import type { IndexedDocument, SearchConditions } from './search-store.ts'
 
-/** Each with its words joined by spaces. */
+/** Returns the passages of a document, each with its words joined by spaces. */
 export function passagesOf(
   document: Pick<IndexedDocument, 'words' | 'breaks' | 'variants'>,
 ): string[] {

@@ -1,17 +1,17 @@
 /**
- * SearchStore keeps the shards of full-text indexes: it finds documents by their words and ranks them by BM25. Cutting
- * text into words, choosing shards and merging their answers are left to the caller.
+ * Stores the shards of full-text indexes, finds documents by their words, and ranks them by BM25. The caller tokenizes text,
+ * chooses shards and merges their results.
  *
- * Guaranteed: of all writes of an id the one with the largest version stands, in whatever order they arrive. A write that
- * has returned is durable, and every later query sees it. A score depends on the document and the query's `ranking` alone.
- * Not guaranteed: that two calls see the same documents. Nor the exact scores, where the engine `distributes`.
+ * Guaranteed: the write of an id with the highest version wins, whatever the order of arrival. A completed write is durable,
+ * and every later query sees it. A score depends only on the document and the query's `ranking`. Not guaranteed: that two
+ * calls see the same documents, or exact scores where the engine `distributes`.
  *
- * Errors as in `QueueStore`. Every call is safe to repeat.
+ * Errors are as in `QueueStore`. Every call is idempotent.
  */
 export interface SearchStore {
   readonly capabilities: SearchCapabilities
   /**
-   * Opens one copy of one shard, and creates it if it is absent. Open it again after a failure.
+   * Opens one replica of a shard, and creates it if needed. Open it again after a failure.
    * @throws {ConfigurationError} the index exists with another `layout`. Nothing was created.
    */
   open(definition: ShardDefinition): Promise<SearchShard>
@@ -19,17 +19,17 @@ export interface SearchStore {
 
 export interface SearchCapabilities {
   /**
-   * The engine spreads an index over shards and copies, and ranks, by itself. Copy 0 of shard 0 then stands for the whole
-   * index, and has neither `statistics` nor `replication`.
+   * The engine shards, replicates and ranks by itself. Replica 0 of shard 0 then represents the whole index, and has neither
+   * `statistics` nor `replication`.
    */
   readonly distributes: boolean
-  /** How many copies of a shard can fail independently. */
+  /** How many replicas of a shard can fail independently. */
   readonly copiesMax: number
 }
 
 export interface ShardDefinition {
   readonly index: string
-  /** All that the processes of an index must agree on, as text for people. */
+  /** A readable description of the settings that all processes of an index must share. */
   readonly layout: string
   readonly shards: number
   readonly copies: number
@@ -40,12 +40,12 @@ export interface ShardDefinition {
 
 export interface SearchShard {
   /**
-   * Writes made in one turn of the event loop travel together.
-   * @returns `undefined` if this write stands now, or else the version that does.
+   * Writes a document. Calls in one tick of the event loop are batched.
+   * @returns `undefined` if this write wins, and otherwise the winning version.
    */
   apply(document: IndexedDocument): Promise<number | undefined>
   statistics?(words: readonly string[]): Promise<ShardStatistics>
-  /** The best ids: by falling score, then by their UTF-8 bytes. */
+  /** Returns the top hits by descending score, and then by the UTF-8 bytes of their ids. */
   query(query: ShardQuery): Promise<ShardAnswer>
   /** In any order, without those that are absent or deleted. */
   fetch(ids: readonly string[]): Promise<readonly StoredDocument[]>
@@ -80,7 +80,7 @@ export interface ShardStatistics {
   readonly documents: number
   /** The words of all documents together. */
   readonly length: number
-  /** For each word that was asked for, the documents that have it. */
+  /** The number of documents that contain each requested word. */
   readonly frequencies: readonly number[]
 }
 
@@ -105,7 +105,7 @@ export interface SearchConditions {
 export interface ShardQuery extends SearchConditions {
   readonly ranking: Ranking
   readonly facets: readonly string[]
-  /** Of a facet with more values, any so many are counted. */
+  /** If a facet has more values, an arbitrary subset of this size is counted. */
   readonly facetValuesMax: number
   readonly limit: number
   /** Only hits that rank behind this one. `total` and facets still count all. */
@@ -127,11 +127,11 @@ export interface ShardAnswer {
   readonly shardsMissing?: number
 }
 
-/** What a copy needs to catch up with another one. Tombstones are kept for ten days. */
+/** Lets a replica catch up with another. Tombstones are kept for ten days. */
 export interface ShardReplication {
-  /** Drawn when the copy is created: one that has lost its data comes back with another id. */
+  /** Generated when the replica is created, so a replica that has lost its data has a new id. */
   readonly id: string
-  /** The writes that stand, in the order in which they took effect here. Positions begin at 1. */
+  /** Returns the winning writes in the order in which this replica applied them. Positions start at 1. */
   changes(after: number, limit: number): Promise<readonly ShardChange[]>
   checkpoints(): Promise<Readonly<Record<string, number>>>
   setCheckpoint(name: string, position: number): Promise<void>

@@ -14,7 +14,7 @@ export interface MoveMark {
 export interface PortMark {
   /** Nodes work on a port that is `open` or `arrived`. */
   readonly state: 'leaving' | 'left' | 'arriving' | 'arrived' | 'open'
-  /** Of the move, the same on both sides. */
+  /** The id of the move, which is the same on both sides. */
   readonly id: string
   /** The other side, without credentials. */
   readonly peer: string

@@ -33,7 +33,7 @@ export interface MessageItem extends TransferItem, LogEntry {
 }
 
 export interface LetterDetails {
-  /** From 1, with gaps, in the order of death. */
+  /** From 1, with gaps, in dead-lettering order. */
   readonly position: number
   readonly reason: string
   /** If its key is parked, the reason that later messages get. Every parked key has a dead letter. */

@@ -18,14 +18,14 @@ export interface Transfer {
   readonly valueBytesMax: { readonly [Kind in CollectionKind]?: number }
   /** Whether it can lose acknowledged writes of records, which some features refuse. Default: `false`. */
   readonly forgetsRecords?: boolean
-  /** All that have data in this store. */
+  /** Lists the namespaces that have data in this store. */
   namespaces(): Promise<readonly string[]>
   /**
    * Only where queues and topics are stored as `namespace:name`, so that `names` may list those of another namespace. `activity`
    * and `clear` skip them.
    */
   foreignTest?(): Promise<ForeignTest>
-  /** What processes of the namespace keep alive. Those that have crashed leave it until it expires. */
+  /** Lists signs of running processes in the namespace. Those of a crashed process remain until they expire. */
   activity(): Promise<readonly Activity[]>
   /** The store's clock. Fencing tokens, record versions and incarnations are at least `numbersPerMs` times this. */
   nowMs(): Promise<number>
@@ -65,7 +65,7 @@ export interface Leftover {
   readonly what: string
   /** At most `leftoversCountedMax`. */
   readonly count: number
-  /** What leaving it means, if it is more than a cold start. */
+  /** The effect of not moving it, if that is more than a cold start. */
   readonly consequence?: string | undefined
 }
 
@@ -86,7 +86,7 @@ export interface RecordItem extends TransferItem {
 }
 
 export interface RememberedAddition {
-  /** Of `additionDigest`. */
+  /** The result of `additionDigest`. */
   readonly digest: string
   readonly answer: string
   readonly expiresAtMs: number

@@ -1,6 +1,6 @@
 /**
- * Encodes a value for writing, and validates it twice if it changes on its way: as given, and as a reader will get it.
- * So a writer cannot store what every reader would reject, such as a `Date` that JSON turns into a string.
+ * Encodes a value for writing. If encoding changes it, both the original and the decoded value are validated, so that a writer
+ * cannot store what every reader would reject, such as a `Date` that JSON turns into a string.
  */
 import { InvalidArgumentError, isHoldfastError, SchemaMismatchError } from '../../errors.ts'
 import { shownValue } from '../arguments.ts'
@@ -77,7 +77,7 @@ export function checkedEncoder(
     try {
       encoded = encode(value)
     } catch (error) {
-      // The schema names the faulty field, so its verdict comes first.
+      // A schema error names the faulty field, so it takes precedence.
       return after(parseSoon(schema, value, subject), () => {
         throw error
       })

@@ -1,6 +1,6 @@
 /**
- * What becomes of a value that is stored or sent. By default it travels as JSON, and `AsJson` is the type that arrives. With
- * a codec, the value itself arrives.
+ * The encoding of stored and sent values. The default is JSON, and readers get `AsJson<Value>`. With a codec, they get the
+ * original type.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../arguments.ts'
@@ -52,7 +52,7 @@ type KeptKey<Value, Key extends keyof Value> = Key extends symbol
         ? never
         : Key
 
-/** The type that arrives, for the type of the option `codec`. */
+/** The type that a reader gets, given the type of the option `codec`. */
 export type Arrived<Value, Chosen> = [Chosen] extends [Codec] ? Value : AsJson<Value>
 
 /**
@@ -65,7 +65,7 @@ export type IfJsonChanges<Value, Then> = unknown extends Value
     ? never
     : Then
 
-/** Options with which values arrive as JSON leaves them. */
+/** Options without a schema or a codec, with which readers get plain JSON. */
 export interface PlainJson {
   readonly schema?: undefined
   readonly codec?: undefined

@@ -1,5 +1,5 @@
 /**
- * The one way from a user's value to stored JSON text and back. Text cannot be mutated, and each `parse` gives a new copy.
+ * Converts a user's value to stored JSON text and back. The text is immutable, and each `parse` returns a new copy.
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import { FormatTooNewError, InvalidArgumentError, SchemaMismatchError } from '../../errors.ts'
