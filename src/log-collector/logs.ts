@@ -8,11 +8,11 @@
 import { wordsOf } from '../data/search/analyzer.ts'
 import { CapabilityMissingError, InvalidArgumentError } from '../errors.ts'
 import {
-  requireGiven,
   requireInteger,
   requireLength,
   requireList,
   requireNode,
+  requireObject,
   requireOneOf,
   requireOptions,
   requirePage,
@@ -116,7 +116,7 @@ export function logs(node: HoldfastNode, name: string, options: LogsOptions): Lo
   requireNode(node)
   requireText('name of the logs', name, 50)
   const of = `of the logs "${name}"`
-  requireGiven(`options ${of}`, options)
+  requireObject(`options ${of}`, options)
   const { files, retainMs, everyMs = 500, machine = node.runtime.identity.machine, otlp } = options
   checkOptionNames(node, `the logs "${name}"`, options, logsNames)
   checkOptionNames(node, `otlp ${of}`, otlp, otlpNames)

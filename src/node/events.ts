@@ -7,7 +7,7 @@ import { closestWord } from '../errors/suggestion.ts'
 import { describeEvent } from '../observability/event-catalogue.ts'
 import type { Observer } from '../observability/observer.ts'
 import { requireFunction, requireText } from '../ports/arguments.ts'
-import { emitted } from '../ports/options/emitted-events.ts'
+import { emittedEvents } from '../ports/options/emitted-events.ts'
 import { type MisuseContext, reportMisuse } from '../ports/options/misuse.ts'
 import { guardedCall } from '../runtime/lifecycle/guarded-call.ts'
 
@@ -52,8 +52,8 @@ const jobEventPattern =
 
 /** Applications emit events of their own, so only a name that resembles one of ours is a likely mistake. */
 function checkEventName({ observer, strict }: MisuseContext, name: string): void {
-  if (Object.hasOwn(emitted, name)) return
-  const suggestion = closestWord(name, Object.keys(emitted))
+  if (Object.hasOwn(emittedEvents, name)) return
+  const suggestion = closestWord(name, Object.keys(emittedEvents))
   const isLogged = describeEvent(name) !== undefined
   const isMistake = isLogged || suggestion !== undefined
   if (!isMistake && !jobEventPattern.test(name)) return

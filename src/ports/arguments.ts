@@ -12,7 +12,7 @@ import type { HoldfastNode, Page, StopOptions } from './node.ts'
  */
 export function requireNode(node: Pick<HoldfastNode, 'observer'>): void {
   if (typeof node?.observer?.event === 'function') return
-  throw refused('node', node, 'what holdfast() returns')
+  throw invalidArgument('node', node, 'what holdfast() returns')
 }
 
 /**
@@ -21,7 +21,7 @@ export function requireNode(node: Pick<HoldfastNode, 'observer'>): void {
  */
 export function requireRuntime(runtime: Pick<Runtime, 'clock'>): void {
   if (typeof runtime?.clock?.monotonicMs === 'function') return
-  throw refused('runtime', runtime, 'what nodeRuntime() returns')
+  throw invalidArgument('runtime', runtime, 'what nodeRuntime() returns')
 }
 
 /**
@@ -31,25 +31,25 @@ export function requireRuntime(runtime: Pick<Runtime, 'clock'>): void {
 export function requireOptions(subject: string, options: object | undefined): void {
   if (options === undefined) return
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {
-    throw refused(subject, options, 'an object')
+    throw invalidArgument(subject, options, 'an object')
   }
   const { signal } = options as { readonly signal?: unknown }
   if (signal === undefined || signal instanceof AbortSignal) return
-  throw refused('signal', signal, 'an AbortSignal')
+  throw invalidArgument('signal', signal, 'an AbortSignal')
 }
 
 /**
  * Like `requireOptions`, but the object must be present.
  * @throws {InvalidArgumentError}
  */
-export function requireGiven(subject: string, options: object): void {
-  if (options === undefined) throw refused(subject, options, 'an object')
+export function requireObject(subject: string, options: object): void {
+  if (options === undefined) throw invalidArgument(subject, options, 'an object')
   requireOptions(subject, options)
 }
 
 /** @throws {InvalidArgumentError} */
 export function requireFunction(subject: string, value: unknown): void {
-  if (typeof value !== 'function') throw refused(subject, value, 'a function')
+  if (typeof value !== 'function') throw invalidArgument(subject, value, 'a function')
 }
 
 /**
@@ -57,7 +57,7 @@ export function requireFunction(subject: string, value: unknown): void {
  * run.
  * @throws {InvalidArgumentError}
  */
-export function requireWork(subject: string, value: unknown): void {
+export function requireHandler(subject: string, value: unknown): void {
   requireFunction(subject, value)
   const kind = (value as { [Symbol.toStringTag]?: unknown })[Symbol.toStringTag]
   if (kind !== 'GeneratorFunction' && kind !== 'AsyncGeneratorFunction') return
@@ -68,15 +68,15 @@ export function requireWork(subject: string, value: unknown): void {
 
 /** @throws {InvalidArgumentError} */
 export function requireBoolean(subject: string, value: unknown): void {
-  if (typeof value !== 'boolean') throw refused(subject, value, 'true or false')
+  if (typeof value !== 'boolean') throw invalidArgument(subject, value, 'true or false')
 }
 
 /** @throws {InvalidArgumentError} the value is not an array of 1 to `lengthMax` items. */
 export function requireList(subject: string, value: unknown, lengthMax: number): void {
   const expected = `a list of 1 to ${lengthMax}`
-  if (!Array.isArray(value)) throw refused(subject, value, expected)
+  if (!Array.isArray(value)) throw invalidArgument(subject, value, expected)
   if (value.length < 1 || value.length > lengthMax) {
-    throw refused(`length of the ${subject}`, value.length, expected)
+    throw invalidArgument(`length of the ${subject}`, value.length, expected)
   }
 }
 
@@ -108,7 +108,7 @@ export function drainMsOf(options: StopOptions | undefined): number {
  */
 export function requireInteger(subject: string, value: number, min: number, max: number): void {
   if (Number.isSafeInteger(value) && value >= min && value <= max) return
-  throw refused(subject, value, `a whole number from ${min} to ${max}`, { min, max })
+  throw invalidArgument(subject, value, `a whole number from ${min} to ${max}`, { min, max })
 }
 
 /**
@@ -117,7 +117,7 @@ export function requireInteger(subject: string, value: number, min: number, max:
  */
 export function requireNumber(subject: string, value: number, min: number, max: number): void {
   if (typeof value === 'number' && value >= min && value <= max) return
-  throw refused(subject, value, `a number from ${min} to ${max}`, { min, max })
+  throw invalidArgument(subject, value, `a number from ${min} to ${max}`, { min, max })
 }
 
 /**
@@ -126,7 +126,7 @@ export function requireNumber(subject: string, value: number, min: number, max: 
  */
 export function requireBigint(subject: string, value: bigint, min: bigint): void {
   if (typeof value === 'bigint' && value >= min && value < 2n ** 63n) return
-  throw refused(subject, value, `a bigint from ${min} to 2^63 - 1`)
+  throw invalidArgument(subject, value, `a bigint from ${min} to 2^63 - 1`)
 }
 
 /**
@@ -135,8 +135,8 @@ export function requireBigint(subject: string, value: bigint, min: bigint): void
  */
 export function requireOneOf(subject: string, value: unknown, choices: readonly string[]): void {
   if (typeof value === 'string' && choices.includes(value)) return
-  const listed = choices.map((choice) => JSON.stringify(choice))
-  throw refused(subject, value, listed.join(' or '))
+  const quoted = choices.map((choice) => JSON.stringify(choice))
+  throw invalidArgument(subject, value, quoted.join(' or '))
 }
 
 /**
@@ -146,7 +146,7 @@ export function requireOneOf(subject: string, value: unknown, choices: readonly 
 export function requireText(subject: string, value: string, lengthMax: number): void {
   if (typeof value !== 'string' || value.length > lengthMax || value.trim() === '') {
     const expected = `1 to ${lengthMax} characters, not only white space`
-    throw refused(subject, value, expected, { lengthMax })
+    throw invalidArgument(subject, value, expected, { lengthMax })
   }
   requireWellFormed(subject, value)
 }
@@ -157,7 +157,7 @@ export function requireText(subject: string, value: string, lengthMax: number): 
  */
 export function requireLength(subject: string, value: string, lengthMax: number): void {
   if (typeof value === 'string' && value.length <= lengthMax) return
-  throw refused(subject, value, `at most ${lengthMax} characters`, { lengthMax })
+  throw invalidArgument(subject, value, `at most ${lengthMax} characters`, { lengthMax })
 }
 
 /**
@@ -169,7 +169,7 @@ export function requireWellFormed(subject: string, value: string): void {
   throw new InvalidArgumentError(`${subject} has half a surrogate pair; expected valid Unicode`)
 }
 
-function refused(
+function invalidArgument(
   subject: string,
   value: unknown,
   expected: string,

@@ -27,7 +27,7 @@ export interface LogStore extends HoldsValues {
    * an existing log never changes, because keys would move to other partitions.
    * @returns the settings in effect.
    */
-  declare(log: string, wanted: Partial<LogShape>): Promise<LogShape>
+  declare(log: string, settings: Partial<LogShape>): Promise<LogShape>
 
   /**
    * Appends an entry. Calls in one tick of the event loop are batched, and keep their order within a key, awaited or not, as
@@ -68,7 +68,7 @@ export interface LogStore extends HoldsValues {
     log: string,
     group: string,
     options: JoinOptions,
-    work: (part: Partition) => Promise<void>,
+    work: (partition: Partition) => Promise<void>,
   ): Membership
 
   /**

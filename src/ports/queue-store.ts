@@ -32,7 +32,7 @@ export interface QueueStore extends HoldsValues {
    * using the queue: senders pass no settings, and the owner passes its own.
    * @returns the settings in effect. An engine may round them, or refuse to change an existing queue.
    */
-  declare(queue: string, wanted: Partial<QueueSettings>): Promise<QueueSettings>
+  declare(queue: string, settings: Partial<QueueSettings>): Promise<QueueSettings>
 
   /**
    * Stores a message. Calls in one tick of the event loop are batched, but each succeeds or fails independently. Messages with
@@ -125,7 +125,7 @@ export interface Inflow {
    * @returns `lost` if it is known to have changed nothing, and the message is redelivered. After `settled`, it may still be
    * redelivered if the engine crashes at that moment.
    */
-  settle(receipt: string, how: Settlement): Promise<'settled' | 'lost'>
+  settle(receipt: string, settlement: Settlement): Promise<'settled' | 'lost'>
 
   /**
    * Takes messages only while fewer than `count` are in flight, from the next request on. 1 to `inFlightMax`.

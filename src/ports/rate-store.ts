@@ -20,7 +20,7 @@ export interface RateStore {
    * Consumes from all these limits, or from none. Calls in one tick of the event loop are batched.
    * @param requests 1 to 20, with different keys.
    */
-  take(asks: readonly RateAsk[]): Promise<RateAnswer>
+  take(requests: readonly RateAsk[]): Promise<RateAnswer>
 }
 
 export interface RateAsk extends RateRule {

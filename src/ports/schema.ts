@@ -91,7 +91,7 @@ const mismatches = new WeakMap<object, Mismatch>()
  * Attaches the value to a mismatch that another process reported. It ignores other errors, and those that already have a
  * value.
  */
-export function noteMismatch(error: unknown, value: unknown): void {
+export function recordMismatch(error: unknown, value: unknown): void {
   if (!isHoldfastError(error) || error.code !== 'schema-mismatch') return
   if (error.outcome === 'invalid' && !mismatches.has(error)) {
     mismatches.set(error, { value, isRequested: false })
@@ -114,7 +114,7 @@ export async function parseForApplication<Output>(
   subject: string,
 ): Promise<Output> {
   try {
-    return await parseSoon(schema, value, subject)
+    return await parseMaybeAsync(schema, value, subject)
   } catch (error) {
     if (isHoldfastError(error)) mismatches.set(error, { value, isRequested: true })
     throw error
@@ -127,11 +127,11 @@ export async function parseWith<Output>(
   value: unknown,
   subject: string,
 ): Promise<Output> {
-  return parseSoon(schema, value, subject)
+  return parseMaybeAsync(schema, value, subject)
 }
 
 /** Like `parseWith`, but returns a promise only for an asynchronous schema, so that callers that preserve order need not yield. */
-export function parseSoon<Output>(
+export function parseMaybeAsync<Output>(
   schema: Schema<Output> | undefined,
   value: unknown,
   subject: string,
@@ -140,9 +140,9 @@ export function parseSoon<Output>(
   try {
     const result = schema['~standard'].validate(value)
     // Not `instanceof Promise`: a schema may bring promises of its own.
-    if (!('then' in result)) return outputOf(result, value, subject)
+    if (!('then' in result)) return unwrapResult(result, value, subject)
     return Promise.resolve(result)
-      .then((settled) => outputOf(settled, value, subject))
+      .then((settled) => unwrapResult(settled, value, subject))
       .catch((error: unknown) => {
         throw schemaFailure(subject, error)
       })
@@ -157,9 +157,13 @@ function schemaFailure(subject: string, cause: unknown): unknown {
   return new SchemaMismatchError(message, { cause })
 }
 
-function outputOf<Output>(result: SchemaResult<Output>, value: unknown, subject: string): Output {
+function unwrapResult<Output>(
+  result: SchemaResult<Output>,
+  value: unknown,
+  subject: string,
+): Output {
   if (result.issues === undefined) return result.value
-  const issues = result.issues.slice(0, 20).map(describe)
+  const issues = result.issues.slice(0, 20).map(formatIssue)
   const error = new SchemaMismatchError(`${subject} does not match its schema: ${issues[0]}`, {
     details: { issues },
   })
@@ -167,7 +171,7 @@ function outputOf<Output>(result: SchemaResult<Output>, value: unknown, subject:
   throw error
 }
 
-function describe({ message, path = [] }: SchemaIssue): string {
+function formatIssue({ message, path = [] }: SchemaIssue): string {
   const steps = path.map((step) => String(typeof step === 'object' ? step.key : step))
   return steps.length === 0 ? message : `${steps.join('.')}: ${message}`
 }

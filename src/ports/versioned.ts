@@ -9,8 +9,8 @@ import type { MisuseContext } from './options/misuse.ts'
 import { parseWith, requireSchema, type Versioned } from './schema.ts'
 import { checkedEncoder } from './values/checked-encoder.ts'
 import { type Codec, requireCodec } from './values/codec.ts'
-import { storedValues } from './values/stored-values.ts'
-import { requireUpgrade, upgradesOf } from './values/upgrades.ts'
+import { createSerializer } from './values/stored-values.ts'
+import { requireUpgrade, resolveUpgrades } from './values/upgrades.ts'
 
 export interface StoredValue {
   readonly version: number
@@ -56,32 +56,37 @@ export function versionedValues(
   subject: string,
   options: VersionedOptions<unknown>,
 ): VersionedValues<unknown> {
-  const { schema, codec, version: present = 1 } = options
-  const upgrades = upgradesOf(context, subject, options)
-  const values = storedValues(context, subject, codec)
+  const { schema, codec, version: currentVersion = 1 } = options
+  const upgrades = resolveUpgrades(context, subject, options)
+  const values = createSerializer(context, subject, codec)
   const encode = checkedEncoder(context, subject, options)
 
-  function upgraded(stored: StoredValue): unknown {
+  function decodeAndUpgrade(stored: StoredValue): unknown {
     const { version, value } = stored
     if (stored.codec && codec === undefined) {
       throw new FormatTooNewError(`${subject} was stored with a codec; set the same codec here`)
     }
-    if (version === present) return values.decode(value)
+    if (version === currentVersion) return values.decode(value)
     const read = upgrades.get(version)
     if (read !== undefined) return read(values.decode(value))
-    const has = `${subject} is stored in version ${version}`
-    if (version > present) throw new FormatTooNewError(`${has}; this process knows ${present}`)
-    throw new SchemaMismatchError(`${has}, and \`upgrade\` has no function for it`)
+    const message = `${subject} is stored in version ${version}`
+    if (version > currentVersion)
+      throw new FormatTooNewError(`${message}; this process knows ${currentVersion}`)
+    throw new SchemaMismatchError(`${message}, and \`upgrade\` has no function for it`)
   }
 
   return {
     async store(value) {
       const { text, needsCodec } = await encode(value)
-      return { version: present, value: JSON.parse(text), ...(needsCodec && { codec: true }) }
+      return {
+        version: currentVersion,
+        value: JSON.parse(text),
+        ...(needsCodec && { codec: true }),
+      }
     },
     async read(stored) {
       try {
-        return await parseWith(schema, upgraded(stored), subject)
+        return await parseWith(schema, decodeAndUpgrade(stored), subject)
       } catch (cause) {
         if (isHoldfastError(cause)) throw cause
         throw new SchemaMismatchError(`${subject} cannot be read: ${errorMessage(cause)}`, {

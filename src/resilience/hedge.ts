@@ -4,8 +4,8 @@
  */
 import { afterPossibleEffect } from '../errors/inner-outcome.ts'
 import { CancelledError, outcomeOf } from '../errors.ts'
-import { requireGiven, requireInteger, requireNumber } from '../ports/arguments.ts'
-import { keepUnknownOptions } from '../ports/options/kept-options.ts'
+import { requireInteger, requireNumber, requireObject } from '../ports/arguments.ts'
+import { deferUnknownOptions } from '../ports/options/kept-options.ts'
 import { optionNames } from '../ports/options/option-names.ts'
 import type { Timer } from '../runtime/clock.ts'
 import { AttemptScope } from './attempt-scope.ts'
@@ -29,11 +29,11 @@ export interface HedgeOptions {
  * the other. The work must be idempotent.
  */
 export function hedge(options: HedgeOptions): Rule {
-  requireGiven('options of hedge', options)
+  requireObject('options of hedge', options)
   requireInteger('delayMs', options.delayMs, 1, 86_400_000)
   if (options.budgetShare !== undefined) requireNumber('budgetShare', options.budgetShare, 0, 1)
   const rule = { rule: 'hedge', options, executor: hedging }
-  return keepUnknownOptions('hedge()', options, names, rule)
+  return deferUnknownOptions('hedge()', options, names, rule)
 }
 
 function hedging(context: RuleContext, { delayMs, budgetShare = 0.1 }: HedgeOptions): Executor {

@@ -17,7 +17,7 @@ import {
   shownValue,
 } from '../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../ports/node.ts'
-import { reportKeptOptions } from '../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../ports/options/kept-options.ts'
 import { optionNames } from '../ports/options/option-names.ts'
 import { checkCallOptions } from '../ports/options/signal-option.ts'
 import { createLifecycle } from '../runtime/lifecycle/lifecycle.ts'
@@ -93,7 +93,7 @@ export function policy(
       `rule ${index + 1} of the policy "${name}" is ${shownValue(rule)}; expected one like timeout({ … })`,
     )
   }
-  reportKeptOptions(node, ...rules)
+  reportDeferredOptions(node, ...rules)
   return node.part('policy', name, { rules }, () => policyPart(node, name, rules))
 }
 

@@ -26,7 +26,7 @@ import {
   requireNumber,
   requireOptions,
 } from '../ports/arguments.ts'
-import { keepUnknownOptions } from '../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../ports/options/kept-options.ts'
 import { optionNames } from '../ports/options/option-names.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { sleep } from '../runtime/sleep.ts'
@@ -93,7 +93,7 @@ export function retry(options: RetryOptions): Rule {
   requireNumber('budgetShare', budgetShare, 0, 1)
   requireBoolean('idempotent', idempotent)
   const rule = { rule: 'retry', options, executor: budgeted }
-  return keepUnknownOptions('retry()', options, names, rule)
+  return deferUnknownOptions('retry()', options, names, rule)
 }
 
 const pauses = { baseMs: 50, capMs: 1_000, jitter: 'full' } as const

@@ -5,7 +5,7 @@
 
 import { CancelledError, DeadlineExceededError } from '../errors.ts'
 import { requireInteger } from '../ports/arguments.ts'
-import { keepUnknownOptions } from '../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../ports/options/kept-options.ts'
 import { optionNames } from '../ports/options/option-names.ts'
 import type { Clock } from '../runtime/clock.ts'
 import { type Deadline, type Deadlines, deadlines } from '../runtime/lifecycle/deadlines.ts'
@@ -28,7 +28,7 @@ export interface TimeoutOptions {
 export function timeout(options: TimeoutOptions): Rule {
   requireInteger('timeoutMs', options?.timeoutMs, 1, 86_400_000)
   const rule = { rule: 'timeout', options, executor: timed }
-  return keepUnknownOptions('timeout()', options, names, rule)
+  return deferUnknownOptions('timeout()', options, names, rule)
 }
 
 function timed({ runtime }: RuleContext, options: TimeoutOptions): Executor {

@@ -2,7 +2,7 @@
  * The client address of a request in any framework.
  */
 import { ConfigurationError } from '../../errors.ts'
-import { requireGiven, requireInteger, requireOptions } from '../../ports/arguments.ts'
+import { requireInteger, requireObject, requireOptions } from '../../ports/arguments.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { forwardedAddress } from '../../services/http/client-address.ts'
 import { checkMiddlewareOptions } from './middleware-options.ts'
@@ -69,7 +69,7 @@ export function nodePeer({ ip, socket, headers }: AddressedRequest): Peer {
  * })
  */
 export function clientAddress(request: AddressedRequest, options?: ClientAddressOptions): string {
-  requireGiven('headers of the request', request?.headers)
+  requireObject('headers of the request', request?.headers)
   requireAddressOptions('clientAddress', options)
   return addressOf(nodePeer(request), options)
 }

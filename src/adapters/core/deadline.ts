@@ -4,7 +4,7 @@
  */
 
 import { DeadlineExceededError, OutcomeUnknownError } from '../../errors.ts'
-import { requireGiven, requireInteger } from '../../ports/arguments.ts'
+import { requireInteger, requireObject } from '../../ports/arguments.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { problemOf } from '../../services/http/problem.ts'
 import { addSignal, jsonReply, type Step, within } from './exchange.ts'
@@ -18,7 +18,7 @@ export interface DeadlineOptions {
 const names = optionNames<DeadlineOptions>({ timeoutMs: true })
 
 export function deadlineStep(options: DeadlineOptions): Step {
-  requireGiven('options of deadline', options)
+  requireObject('options of deadline', options)
   checkMiddlewareOptions('deadline', options, names)
   const { timeoutMs } = options
   requireInteger('timeoutMs', timeoutMs, 1, 86_400_000)

@@ -9,7 +9,7 @@ import type { ScheduleEntry, SchedulesOptions } from '../../jobs/schedules/contr
 import type { WorkflowOptions } from '../../jobs/workflow/contract.ts'
 import { workflow } from '../../jobs/workflow/workflow.ts'
 import { type Queue, type QueueOptions, queue } from '../../messaging/queue/queue.ts'
-import { requireFunction, requireGiven } from '../../ports/arguments.ts'
+import { requireFunction, requireObject } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { type FeatureKind, getWorkflowToken, tokenOf } from './tokens.ts'
 
@@ -101,7 +101,7 @@ export function featureModule(
   const newest = new Map<string, number>()
   const imported: NonNullable<DynamicModule['imports']> = []
   for (const registration of registrations) {
-    if (typeof registration !== 'string') requireGiven(`registration of a ${kind}`, registration)
+    if (typeof registration !== 'string') requireObject(`registration of a ${kind}`, registration)
     const given = typeof registration === 'string' ? { name: registration } : registration
     const {
       name,
@@ -143,7 +143,7 @@ function requireMade(
   version: number,
   made: WorkflowOptions,
 ): void {
-  requireGiven(`what useFactory of ${kind} "${name}" returns`, made)
+  requireObject(`what useFactory of ${kind} "${name}" returns`, made)
   if (kind !== 'workflow' || (made.version ?? version) === version) return
   throw new ConfigurationError(
     `useFactory of workflow "${name}" returns a version; expected it beside the name`,

@@ -15,8 +15,8 @@ import {
   drainMsOf,
   requireBoolean,
   requireFunction,
-  requireGiven,
   requireNode,
+  requireObject,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, StopOptions } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
@@ -111,7 +111,7 @@ export class HoldfastModule {
 
   /** As `forRoot`, with options from a factory that can inject providers such as `ConfigService`. */
   static forRootAsync<Data>(options: HoldfastModuleAsyncOptions<Data>): DynamicModule {
-    requireGiven('options of HoldfastModule.forRootAsync', options)
+    requireObject('options of HoldfastModule.forRootAsync', options)
     const { useFactory } = options
     requireFunction('useFactory of HoldfastModule.forRootAsync', useFactory)
     return rootModule({
@@ -163,7 +163,7 @@ export class HoldfastModule {
 }
 
 function checkedOptions(options: Options): Options {
-  requireGiven('options of HoldfastModule', options)
+  requireObject('options of HoldfastModule', options)
   const { node, problems = true, traced = false, autoStart = true, workers = true } = options
   requireNode(node)
   checkOptionNames(node, 'HoldfastModule', options, names)

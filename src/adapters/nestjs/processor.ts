@@ -7,7 +7,7 @@ import type { JobConsumeOptions, JobHandler } from '../../jobs/job/contract.ts'
 import type { AnySignals, Flow } from '../../jobs/workflow/flow-contract.ts'
 import type { ConsumeOptions } from '../../messaging/queue/consume-options.ts'
 import type { Handler } from '../../messaging/queue/handler.ts'
-import { requireGiven, requireOptions, requireText } from '../../ports/arguments.ts'
+import { requireObject, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { Running } from '../../ports/node.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { load } from './packages.ts'
@@ -36,7 +36,7 @@ export function optionsOf(
   provider: unknown,
 ): ProcessorOptions {
   const options = typeof given === 'function' ? given(provider as never) : given
-  requireGiven(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options)
   if (!('then' in options)) return options as ProcessorOptions
   throw new ConfigurationError(
     `options of ${subject} are a promise; expected an object. Load them in onModuleInit`,

@@ -6,7 +6,7 @@ import type { DynamicModule } from '@nestjs/common'
 import { ConfigurationError } from '../../errors.ts'
 import type { Schedules } from '../../jobs/schedules/contract.ts'
 import { schedules } from '../../jobs/schedules/schedules.ts'
-import { requireGiven, requireOptions, requireText } from '../../ports/arguments.ts'
+import { requireObject, requireOptions, requireText } from '../../ports/arguments.ts'
 import { type Features, featuresToken, type SchedulesRegistration } from './features.ts'
 import { getJobToken, getSchedulesToken, getWorkflowToken } from './tokens.ts'
 
@@ -14,7 +14,7 @@ class HoldfastSchedulesModule {}
 
 export function schedulesModule(registrations: readonly SchedulesRegistration[]): DynamicModule {
   const providers = registrations.map((registration) => {
-    requireGiven('registration of schedules', registration)
+    requireObject('registration of schedules', registration)
     const { name, to, entries } = registration
     const provide = getSchedulesToken(name)
     requireText(`to of schedules "${name}"`, to, 200)

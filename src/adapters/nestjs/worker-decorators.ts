@@ -10,7 +10,7 @@ import type { ConsumeOptions } from '../../messaging/queue/consume-options.ts'
 import type { Queue } from '../../messaging/queue/queue.ts'
 import {
   requireFunction,
-  requireGiven,
+  requireObject,
   requireOptions,
   requireText,
 } from '../../ports/arguments.ts'
@@ -68,7 +68,7 @@ export function Consume(
     })
   }
   requireFunction('consume of the queue', source?.consume)
-  if (!('begin' in source)) requireGiven('options of Consume', options as object)
+  if (!('begin' in source)) requireObject('options of Consume', options as object)
   return marking(({ application: { runsWorkers, workers }, call }) => {
     if (runsWorkers) workers.push(source.consume(call as never, options as never))
   })

@@ -4,7 +4,7 @@
  */
 import { isLabelKey, isLabelValue, toObjectName } from '../../compute/workload/kubernetes/names.ts'
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireGiven, requireInteger, requireOptions, shownValue } from '../../ports/arguments.ts'
+import { requireInteger, requireObject, requireOptions, shownValue } from '../../ports/arguments.ts'
 import { type Allow, allowList, isTokenEntry } from '../../services/access/allow-list.ts'
 import type { Procedures } from '../../services/rpc/service.ts'
 
@@ -28,7 +28,7 @@ export function networkPolicies(
   { allow, pods = {} }: AccessModule,
   options: PolicyOptions,
 ): string {
-  requireGiven('the export "allow"', allow)
+  requireObject('the export "allow"', allow)
   requireInteger('number of services in "allow"', Object.keys(allow).length, 1, 10_000)
   requireOptions('the export "pods"', pods)
   requireInteger('--port', options.port, 1, 65_535)

@@ -3,7 +3,7 @@
  */
 import { requireInteger } from '../../ports/arguments.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
-import { storedValues } from '../../ports/values/stored-values.ts'
+import { createSerializer } from '../../ports/values/stored-values.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type * as current from '../../transactions/saga/contract.ts'
 import * as plans from '../../transactions/saga/definition.ts'
@@ -35,7 +35,7 @@ export function sagaEngine(
     register<Input, Results>(definition: SagaDefinition<Input, Results>) {
       const { name } = definition
       const steps = definition.steps.map((step) => currentStep({ observer }, name, step))
-      const inputValues = storedValues({ observer }, `input of saga "${name}"`)
+      const inputValues = createSerializer({ observer }, `input of saga "${name}"`)
       const plan = { ...definition, steps, inputValues, shape: steps.map(plans.letterOf).join('') }
       const handle = engine.register(plan as unknown as plans.SagaDefinition<Input, Results>)
       return {
@@ -72,7 +72,7 @@ function currentStep(observed: MisuseContext, saga: string, step: PlannedStep): 
     // 0.1 requires a step to give one answer for its key, and has no way to roll back a parked pivot.
     refusalIsFinal: true,
     trustsErrorOutcome: true,
-    resultValues: storedValues(observed, `the result of step "${name}" of saga "${saga}"`),
+    resultValues: createSerializer(observed, `the result of step "${name}" of saga "${saga}"`),
     run: (input, context) => run(input, plain(context)),
     compensate:
       compensate &&

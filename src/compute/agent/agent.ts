@@ -9,11 +9,11 @@
 import { CapabilityMissingError, LimitExceededError } from '../../errors.ts'
 import {
   drainMsOf,
-  requireGiven,
   requireInteger,
   requireLength,
   requireList,
   requireNode,
+  requireObject,
   requireOptions,
   requireText,
 } from '../../ports/arguments.ts'
@@ -93,7 +93,7 @@ export function agent(node: HoldfastNode, name: string, options: AgentOptions): 
   requireNode(node)
   requireText('name of the agent', name, 100)
   const of = `of the agent "${name}"`
-  requireGiven(`options ${of}`, options)
+  requireObject(`options ${of}`, options)
   const { allow, offers = {}, environment = {}, ttlMs = defaultTtlMs } = options
   checkOptionNames(node, `the agent "${name}"`, options, agentNames)
   checkOptionNames(node, `offers ${of}`, offers, offersNames)

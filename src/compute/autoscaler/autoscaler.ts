@@ -8,16 +8,16 @@
 import { type ErrorFields, errorFields } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import {
-  requireGiven,
   requireInteger,
   requireList,
   requireNode,
   requireNumber,
+  requireObject,
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
-import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { controller, defaultTtlMs, type Rounds, type Term } from '../workload/controller.ts'
@@ -87,13 +87,13 @@ export function autoscaler(node: HoldfastNode, name: string, options: Autoscaler
   requireNode(node)
   requireText('name of the autoscaler', name, 100)
   const of = `of the autoscaler "${name}"`
-  requireGiven(`options ${of}`, options)
+  requireObject(`options ${of}`, options)
   const { copiesMin, copiesMax, everyMs = 5_000, stabilizationMs = 300_000 } = options
   const shared = requireWorkload(`workload ${of}`, options.workload)
   const workload = options.workload.name
   const loads = loadsOf(`target ${of}`, options.target)
   checkOptionNames(node, `the autoscaler "${name}"`, options, autoscalerNames)
-  reportKeptOptions(node, ...loads)
+  reportDeferredOptions(node, ...loads)
   const fewest = loads.every(({ isOfCopies }) => isOfCopies) ? 1 : 0
   requireInteger(`copiesMin ${of}`, copiesMin, fewest, limits.copiesMax)
   requireInteger(`copiesMax ${of}`, copiesMax, Math.max(1, copiesMin), limits.copiesMax)

@@ -3,8 +3,13 @@
  * is stuck asks for the same number again and never for more and more.
  */
 
-import { requireFunction, requireGiven, requireNumber, requireText } from '../../ports/arguments.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import {
+  requireFunction,
+  requireNumber,
+  requireObject,
+  requireText,
+} from '../../ports/arguments.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { ScalingMetric } from '../workload/kubernetes/metrics.ts'
 import type { CopyReport } from '../workload/records.ts'
@@ -49,7 +54,7 @@ const customNames = optionNames<CustomLoadOptions>({ read: true, perCopy: true }
  * @param options `share` is the part of `needs.cpu` that a ready replica should use, 0.01 to 10.
  */
 export function cpuLoad(options: { readonly share: number }): Load {
-  requireGiven('options of cpuLoad', options)
+  requireObject('options of cpuLoad', options)
   const { share } = options
   requireNumber('share of cpuLoad', share, 0.01, 10)
   const meter: Meter = async ({ copies, wanted, cpu }) => {
@@ -66,7 +71,7 @@ export function cpuLoad(options: { readonly share: number }): Load {
   }
   const metric: ScalingMetric = { kind: 'cpu', share }
   const load: MeasuredLoad = { load: 'cpu', isOfCopies: true, metric, meter: () => meter }
-  return keepUnknownOptions('cpuLoad()', options, cpuNames, load)
+  return deferUnknownOptions('cpuLoad()', options, cpuNames, load)
 }
 
 export interface CustomLoadOptions {
@@ -82,7 +87,7 @@ export interface CustomLoadOptions {
  */
 export function customLoad(name: string, options: CustomLoadOptions): Load {
   requireText('name of the load', name, 100)
-  requireGiven(`options of the load "${name}"`, options)
+  requireObject(`options of the load "${name}"`, options)
   const { read, perCopy } = options
   requireFunction(`read of the load "${name}"`, read)
   requireNumber(`perCopy of the load "${name}"`, perCopy, 0.001, 1e12)
@@ -94,5 +99,5 @@ export function customLoad(name: string, options: CustomLoadOptions): Load {
   }
   const metric: ScalingMetric = { kind: 'custom', name, perCopy }
   const load: MeasuredLoad = { load: name, isOfCopies: false, metric, meter: () => meter }
-  return keepUnknownOptions('customLoad()', options, customNames, load)
+  return deferUnknownOptions('customLoad()', options, customNames, load)
 }

@@ -6,11 +6,11 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireFunction,
-  requireGiven,
   requireInteger,
   requireNumber,
+  requireObject,
 } from '../../ports/arguments.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Load, MeasuredLoad, Meter } from './loads.ts'
 
@@ -56,9 +56,9 @@ const queueLoadNames = optionNames<{ oldestMs: number }>({ oldestMs: true })
  * @param options `oldestMs` is the longest that a message should wait, 1 to 86_400_000.
  */
 export function queueLoad(source: QueueSource, options: { readonly oldestMs: number }): Load {
-  requireGiven('source of queueLoad', source)
+  requireObject('source of queueLoad', source)
   requireFunction('stats of the source of queueLoad', source.stats)
-  requireGiven('options of queueLoad', options)
+  requireObject('options of queueLoad', options)
   const { oldestMs } = options
   requireInteger('oldestMs of queueLoad', oldestMs, 1, 86_400_000)
   const isJob = 'begin' in source
@@ -73,14 +73,14 @@ export function queueLoad(source: QueueSource, options: { readonly oldestMs: num
     metric: { kind: isJob ? 'job' : 'queue', name: source.name, oldestMs },
     meter: () => queueMeter(source, oldestMs),
   }
-  return keepUnknownOptions('queueLoad()', options, queueLoadNames, load)
+  return deferUnknownOptions('queueLoad()', options, queueLoadNames, load)
 }
 
 async function readSource(
   source: QueueSource,
 ): Promise<{ backlog: number; inFlight: number; oldestMs: number }> {
   const stats = await source.stats()
-  requireGiven('result of stats() for queueLoad', stats)
+  requireObject('result of stats() for queueLoad', stats)
   function checked(field: string, value: number): number {
     requireNumber(`${field} of stats() for queueLoad`, value, 0, Number.MAX_SAFE_INTEGER)
     return value

@@ -9,7 +9,7 @@ import {
   UnavailableError,
 } from '../../errors.ts'
 import { requireOptions, requireText } from '../../ports/arguments.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { effectsOf } from '../sql/effects.ts'
 import { notify } from '../sql/listeners.ts'
@@ -48,7 +48,7 @@ export function duckdb(instance: DuckdbInstance, options: DuckdbOptions = {}): S
   requireOptions('options of duckdb()', options)
   const { timeZone = 'UTC' } = options
   requireText('timeZone of duckdb()', timeZone, 100)
-  return keepUnknownOptions<SqlEngine>('duckdb()', options, duckdbNames, {
+  return deferUnknownOptions<SqlEngine>('duckdb()', options, duckdbNames, {
     query: (statement, queryOptions = {}) => query(instance, timeZone, statement, queryOptions),
   })
 }

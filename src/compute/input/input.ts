@@ -13,7 +13,7 @@ import {
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { encodingNamed } from '../../runtime/reading/encoding.ts'
 import type { CsvOptions, InputOptions, JsonLinesOptions, ParquetOptions } from './options.ts'
@@ -158,7 +158,7 @@ function inputOf(format: Input['format'], files: string, options: InputOptions):
       chosen[name] = check(`${name} of ${format}()`, value as never) ?? value
   }
   const input = { format, files, skipMax, splitBytes, ...chosen }
-  return keepUnknownOptions(`${format}()`, options, names, input)
+  return deferUnknownOptions(`${format}()`, options, names, input)
 }
 
 /** @returns the input in its normal form. @throws {InvalidArgumentError} */

@@ -3,7 +3,7 @@
  * with their line, until there are more than may be skipped.
  */
 import type { FileSource } from '../../ports/data/object-store.ts'
-import { parseSoon, type Schema } from '../../ports/schema.ts'
+import { parseMaybeAsync, type Schema } from '../../ports/schema.ts'
 import type { Disk } from '../../runtime/disk.ts'
 import { Ambiguity, BadRecord, type Batch, isRecord } from './bad-record.ts'
 import { misspelling, watched } from './column-names.ts'
@@ -164,7 +164,7 @@ async function checked(
     const turn = pause()
     if (turn) await turn
     try {
-      const parsed = parseSoon(schema, batch[index], 'the record')
+      const parsed = parseMaybeAsync(schema, batch[index], 'the record')
       batch[index] = parsed instanceof Promise ? await parsed : parsed
     } catch (error) {
       batch[index] = new BadRecord(error)

@@ -4,8 +4,8 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireGiven, requireInteger } from '../../ports/arguments.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { requireInteger, requireObject } from '../../ports/arguments.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { indexOfLeast, type Learner, type Step } from './learner.ts'
 import { featuresMax, fractionOf, groupsMax, type Statistics, termsMax } from './statistics.ts'
@@ -31,14 +31,14 @@ const kMeansNames = optionNames<{ clusters: number }>({ clusters: true }, { k: '
  * @param options `clusters` is 1 to 100. Clusters times features is at most 12_000.
  */
 export function kMeans(options: { readonly clusters: number }): Learner<number, Clusters> {
-  requireGiven('options of kMeans()', options)
+  requireObject('options of kMeans()', options)
   const { clusters } = options
   requireInteger('clusters of kMeans()', clusters, 1, groupsMax)
   const learner = {
     ...{ learner: 'kMeans', clusters, add, step, predict },
     featuresMax: Math.min(featuresMax, Math.floor(termsMax / clusters)),
   }
-  return keepUnknownOptions('kMeans()', options, kMeansNames, learner)
+  return deferUnknownOptions('kMeans()', options, kMeansNames, learner)
 }
 
 function add(into: Statistics, centroids: Centroids | undefined, features: Vector): void {

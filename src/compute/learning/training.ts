@@ -10,7 +10,7 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Input } from '../input/input.ts'
 import { requireSynchronous } from '../input/synchronous.ts'
@@ -75,7 +75,7 @@ export function training<Item, Prediction, Parameters>(
   const { learner, features, label, roundsMax = 50 } = options
   const of = `of the training "${name}"`
   checkOptionNames(node, `the training "${name}"`, options, trainingNames)
-  reportKeptOptions(node, learner)
+  reportDeferredOptions(node, learner)
   if (typeof learner?.step !== 'function') {
     throw new InvalidArgumentError(
       `learner ${of} is ${shownValue(learner)}; expected kMeans(…), logisticRegression(), linearRegression() or naiveBayes()`,

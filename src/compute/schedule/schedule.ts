@@ -8,12 +8,12 @@
  */
 
 import {
-  requireGiven,
+  requireHandler,
   requireInteger,
   requireNode,
+  requireObject,
   requireOneOf,
   requireText,
-  requireWork,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
@@ -100,13 +100,13 @@ export function schedule(node: HoldfastNode, name: string, options: ScheduleOpti
   requireNode(node)
   requireText('name of the schedule', name, 100)
   const of = `of the schedule "${name}"`
-  requireGiven(`options ${of}`, options)
+  requireObject(`options ${of}`, options)
   checkOptionNames(node, `schedule "${name}"`, options, scheduleNames)
   const { cron, timeZone, run, missed = 'once', overlap = 'forbid' } = options
   const { timeoutMs, ttlMs = 30_000, crashesMax = 5 } = options
   requireText(`cron ${of}`, cron, 200)
   requireText(`timeZone ${of}`, timeZone, 100)
-  requireWork(`run ${of}`, run)
+  requireHandler(`run ${of}`, run)
   requireOneOf(`missed ${of}`, missed, ['skip', 'once', 'all'])
   requireOneOf(`overlap ${of}`, overlap, ['allow', 'forbid', 'replace'])
   if (timeoutMs !== undefined) requireInteger(`timeoutMs ${of}`, timeoutMs, 1, 86_400_000)

@@ -5,7 +5,7 @@
 import { errorMessage } from '../../errors/describe-error.ts'
 import { ConfigurationError, InvalidArgumentError } from '../../errors.ts'
 import type { ObjectStorage } from '../../ports/data/object-store.ts'
-import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import type { StoredInput } from '../input/input.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import { type Split, splitsOf } from '../input/splits.ts'
@@ -66,7 +66,7 @@ export function onSpark<Work extends object, End>(
       `map of ${subject} is a function, which cannot be sent to Spark; expected the URL of a module that exports map and reduce`,
     )
   }
-  reportKeptOptions(definition.node, engine)
+  reportDeferredOptions(definition.node, engine)
   const mixed = () =>
     new ConfigurationError(
       `only some processes of ${subject} have the option engine; expected a new version when it is added or removed`,

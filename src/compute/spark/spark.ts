@@ -3,7 +3,7 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireOptions, requireText, shownValue } from '../../ports/arguments.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { type ClientTls, type Reloadable, requireTls } from '../../runtime/tls/credentials.ts'
 import type { SqlEngine } from '../sql/sql-engine.ts'
@@ -88,7 +88,7 @@ export function spark(url: string, options: SparkOptions = {}): SparkEngine {
     clientType: parsed.userAgent ?? 'holdfast',
     isSessionGiven: parsed.sessionId !== undefined,
   }
-  return keepUnknownOptions<SparkEngine>('spark()', options, sparkNames, {
+  return deferUnknownOptions<SparkEngine>('spark()', options, sparkNames, {
     executorNode,
     async *query(statement, queryOptions = {}) {
       requireStatement(statement)

@@ -4,7 +4,7 @@
  */
 import { ConfigurationError, InvalidArgumentError } from '../../errors.ts'
 import type { ObjectStorage } from '../../ports/data/object-store.ts'
-import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import type { Split } from '../input/splits.ts'
@@ -69,7 +69,7 @@ export function withQueryInput<
   const { node, kind, name } = definition
   const subject = `the ${kind} "${name}"`
   if (engine !== undefined) requireEngine(`engine of ${subject}`, engine)
-  reportKeptOptions(node, engine)
+  reportDeferredOptions(node, engine)
   requireShuffle(`shuffle of ${subject}`, shuffle)
   const { discard, sweep } = rowCleaner(node, shuffle)
   function engineForQuery(): SqlEngine {

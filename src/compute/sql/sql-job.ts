@@ -7,7 +7,7 @@
  */
 import type { ObjectStorage } from '../../ports/data/object-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import { blockStore } from '../map-reduce/block-store.ts'
@@ -98,7 +98,7 @@ export function sqlJob<Row = SqlRow>(
   const { engine, shuffle } = options
   checkOptionNames(node, `the sql-job "${name}"`, options, sqlJobNames)
   requireEngine(`engine of the sql-job "${name}"`, engine)
-  reportKeptOptions(node, engine)
+  reportDeferredOptions(node, engine)
   requireShuffle(`shuffle of the sql-job "${name}"`, shuffle)
   return node.part('sql-job', name, options, () =>
     jobsPart<QueryWork, StoredResults, SqlResults<Row>, string | SqlJobStatement>(

@@ -7,11 +7,11 @@
  */
 
 import {
-  requireGiven,
   requireInteger,
   requireList,
   requireNode,
   requireNumber,
+  requireObject,
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
@@ -74,7 +74,7 @@ export function supervisor(node: HoldfastNode, name: string, options: Supervisor
   requireNode(node)
   requireText('name of the supervisor', name, 100)
   const of = `of the supervisor "${name}"`
-  requireGiven(`options ${of}`, options)
+  requireObject(`options ${of}`, options)
   checkOptionNames(node, `the supervisor "${name}"`, options, supervisorNames)
   const { workloads, restartsMax, everyMs, sickShareMax = 0.5 } = options
   requireList(`workloads ${of}`, workloads, limits.workloadsMax)

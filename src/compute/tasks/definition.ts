@@ -4,9 +4,9 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireKeyName } from '../../messaging/webhook/destination-url.ts'
 import {
-  requireGiven,
   requireInteger,
   requireNode,
+  requireObject,
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
@@ -36,7 +36,7 @@ export function jobDefinition(
   requireText(`name of the ${kind}`, name, 80)
   requireKeyName(`name of the ${kind}`, name)
   const of = `of the ${kind} "${name}"`
-  requireGiven(`options ${of}`, options)
+  requireObject(`options ${of}`, options)
   const { schema, from, version = 1, concurrency = 1 } = options
   const { ttlMs = 10_000, timeoutMs = dayMs, retainMs = dayMs } = options
   requireSchema(`schema ${of}`, schema)

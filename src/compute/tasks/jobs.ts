@@ -7,7 +7,7 @@ import { CancelledError, KeyReusedError, OutcomeUnknownError, outcomeOf } from '
 import { requireFunction, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { BeginOptions } from '../../ports/durable.ts'
 import type { Part } from '../../ports/node.ts'
-import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { completionWaiters } from '../../primitives/decision/completion-waiters.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
@@ -109,7 +109,7 @@ export function jobsPart<Work, Stored extends InputCounts, End, Given = Input>(
     const input = program.queryOf?.(given) ?? checkedInput(given as Input)
     requireOptions(`options for the ${subject}`, options)
     checkOptionNames(node, `a job of the ${subject}`, options, callNames)
-    reportKeptOptions(node, given)
+    reportDeferredOptions(node, given)
     const { id = runtime.random.id('job-id') } = options
     const earlier = (await read(keyOf(id))) ?? (await create(id, input))
     const stored = storedForm(input).input

@@ -11,14 +11,14 @@ import { type ClosedError, InvalidArgumentError, outcomeOf } from '../../errors.
 import type { Group } from '../../messaging/topic/group.ts'
 import { internalsOf, type Topic, topic } from '../../messaging/topic/topic.ts'
 import {
-  requireGiven,
   requireInteger,
   requireNode,
   requireNumber,
+  requireObject,
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
-import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Schema } from '../../ports/schema.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
@@ -152,9 +152,9 @@ export function aggregation<Event, Value, Result>(
   requireNode(node)
   requireText('name of the aggregation', name, 70)
   const subject = `the aggregation "${name}"`
-  requireGiven(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options)
   checkOptionNames(node, subject, options, aggregationNames)
-  reportKeptOptions(node, options.window)
+  reportDeferredOptions(node, options.window)
   const {
     at,
     key = () => '',

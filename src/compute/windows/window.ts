@@ -3,8 +3,8 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireGiven, requireInteger, shownValue } from '../../ports/arguments.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { requireInteger, requireObject, shownValue } from '../../ports/arguments.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 
 export type Window = FixedWindow | { readonly window: 'session'; readonly gapMs: number }
@@ -38,8 +38,8 @@ const sessionNames = optionNames<{ gapMs: number }>({ gapMs: true })
 
 /** Fixed windows that do not overlap: each event is in exactly one. */
 export function tumbling(options: TumblingOptions): Window {
-  requireGiven('options of tumbling', options)
-  return keepUnknownOptions(
+  requireObject('options of tumbling', options)
+  return deferUnknownOptions(
     'tumbling()',
     options,
     tumblingNames,
@@ -52,8 +52,8 @@ export function tumbling(options: TumblingOptions): Window {
  * `sizeMs`.
  */
 export function sliding(options: TumblingOptions & { readonly everyMs: number }): Window {
-  requireGiven('options of sliding', options)
-  return keepUnknownOptions(
+  requireObject('options of sliding', options)
+  return deferUnknownOptions(
     'sliding()',
     options,
     slidingNames,
@@ -63,10 +63,10 @@ export function sliding(options: TumblingOptions & { readonly everyMs: number })
 
 /** A window for each burst of a key's events. It ends `gapMs` after the last of them. */
 export function sessionWindow(options: { readonly gapMs: number }): Window {
-  requireGiven('options of sessionWindow', options)
+  requireObject('options of sessionWindow', options)
   requireInteger('gapMs of sessionWindow', options.gapMs, 1, durationMsMax)
   const made: Window = { window: 'session', gapMs: options.gapMs }
-  return keepUnknownOptions('sessionWindow()', options, sessionNames, made)
+  return deferUnknownOptions('sessionWindow()', options, sessionNames, made)
 }
 
 function fixed(

@@ -5,11 +5,11 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireBoolean,
-  requireGiven,
   requireInteger,
   requireLength,
   requireList,
   requireNumber,
+  requireObject,
   requireOptions,
   requireText,
   shownValue,
@@ -87,7 +87,7 @@ export const limits = { workloadsMax: 100, copiesMax: 1_000, agentsMax: 500 } as
 
 /** @param of such as `of the workload "resizer"`. @throws {InvalidArgumentError} */
 export function specificationOf(of: string, options: CopyOptions): Specification {
-  requireGiven(`options ${of}`, options)
+  requireObject(`options ${of}`, options)
   const { command, health, priority = 0, fence = false, drainMs = 10_000, steadyMs } = options
   requireCommand(`command ${of}`, command)
   requireResources('needs', of, options.needs)

@@ -6,7 +6,7 @@ import type { Configuration } from '../../coordination/configuration/configurati
 import type { Candidate } from '../../coordination/election/candidate.ts'
 import { CapabilityMissingError, InvalidArgumentError, refuse } from '../../errors.ts'
 import type { Queue } from '../../messaging/queue/queue.ts'
-import { requireGiven, requireList, requireOneOf, requireText } from '../../ports/arguments.ts'
+import { requireList, requireObject, requireOneOf, requireText } from '../../ports/arguments.ts'
 import type { Durable } from '../../ports/durable.ts'
 import type { HoldfastNode, Pausable } from '../../ports/node.ts'
 import type { ListedLetter, NodeFacts } from './sections.ts'
@@ -107,7 +107,7 @@ export function offerOperatorCommands(node: HoldfastNode): (() => void)[] {
     ),
     ...Object.entries({ ...reading, ...changing }).map(([command, run]) =>
       observer.command(command, { access: 'act' }, async (input) => {
-        requireGiven(`input of "${command}"`, input as object)
+        requireObject(`input of "${command}"`, input as object)
         const output = await run(node, input as never)
         const { name, action, id } = Object(input)
         if (command in changing) observer.event('operatorActed', { command, name, action, id })

@@ -3,7 +3,7 @@
  * (`?file=page.js`, `?api=stream`), so it works under any prefix, whether or not a framework or proxy strips it.
  */
 import { errorFields } from '../../errors/describe-error.ts'
-import { requireFunction, requireGiven, requireNode } from '../../ports/arguments.ts'
+import { requireFunction, requireNode, requireObject } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
@@ -56,7 +56,7 @@ export function dashboard<Native = unknown>(
   options: DashboardOptions<Native>,
 ): Dashboard {
   requireNode(node)
-  requireGiven('options of dashboard()', options)
+  requireObject('options of dashboard()', options)
   checkOptionNames(node, 'dashboard()', options, names)
   const { allow } = options
   requireFunction('allow of dashboard()', allow)

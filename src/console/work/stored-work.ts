@@ -7,9 +7,9 @@ import { historyPeriods } from '../../jobs/core/history/reader.ts'
 import { requireTags } from '../../jobs/core/options.ts'
 import { type CommandFailure, commandFailure } from '../../observability/publications.ts'
 import {
-  requireGiven,
   requireInteger,
   requireList,
+  requireObject,
   requireOneOf,
   requireText,
 } from '../../ports/arguments.ts'
@@ -150,7 +150,7 @@ export function storedWork(node: HoldfastNode, sources: WorkSources = workSource
     },
     async act(request, user) {
       // Its `signal` is not an AbortSignal.
-      requireGiven('the action', request && { ...request, signal: undefined })
+      requireObject('the action', request && { ...request, signal: undefined })
       const { kind, name, action } = request
       const source = await sourceOf(kind)
       requireKey('name', name)
@@ -219,7 +219,7 @@ function checkedTarget(source: WorkSource, request: ActRequest): WorkTarget {
 }
 
 function requireFilter(kind: WorkKind, source: WorkSource, filter: WorkFilter): void {
-  requireGiven('filter', filter)
+  requireObject('filter', filter)
   const { status, fromMs, toMs, text, tags, group, input, error } = filter
   const statuses = source.statuses.map((each) => each.status)
   requireOneOf('status', status, source.isSearchable ? [...statuses, anyStatus] : statuses)

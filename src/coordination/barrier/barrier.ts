@@ -9,9 +9,9 @@
 
 import { type ClosedError, ConfigurationError, LeaseLostError } from '../../errors.ts'
 import {
-  requireGiven,
   requireInteger,
   requireNode,
+  requireObject,
   requireOptions,
   requireText,
 } from '../../ports/arguments.ts'
@@ -62,7 +62,7 @@ const retainMs = 604_800_000
 export function barrier(node: HoldfastNode, name: string, options: BarrierOptions): Barrier {
   requireNode(node)
   requireText('name of the barrier', name, 100)
-  requireGiven(`options of the barrier "${name}"`, options)
+  requireObject(`options of the barrier "${name}"`, options)
   const { parties, ttlMs } = options
   requireInteger(`parties of the barrier "${name}"`, parties, 1, 100)
   requireInteger(`ttlMs of the barrier "${name}"`, ttlMs, 1, 3_600_000)

@@ -4,9 +4,9 @@
  */
 
 import {
-  requireGiven,
   requireInteger,
   requireNode,
+  requireObject,
   requireOptions,
   requireText,
 } from '../../ports/arguments.ts'
@@ -69,7 +69,7 @@ const pollMs = 5_000
 export function latch(node: HoldfastNode, name: string, options: LatchOptions): Latch {
   requireNode(node)
   requireText('name of the latch', name, 100)
-  requireGiven(`options of the latch "${name}"`, options)
+  requireObject(`options of the latch "${name}"`, options)
   const { parties, retainMs = weekMs } = options
   requireInteger(`parties of the latch "${name}"`, parties, 1, 1_000)
   requireInteger(`retainMs of the latch "${name}"`, retainMs, 1_000, 31_536_000_000)
@@ -89,7 +89,7 @@ export function latch(node: HoldfastNode, name: string, options: LatchOptions): 
     return {
       async countDown(key: string, given: { readonly id: string }) {
         const at = recordKey(key)
-        requireGiven('options of countDown', given)
+        requireObject('options of countDown', given)
         checkCallOptions(node, `countDown() of ${subject}`, given, countNames)
         const { id } = given
         requireText('id', id, 100)

@@ -7,8 +7,8 @@ import { escapedError, withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import { InvalidArgumentError, isHoldfastError, StoreBusyError } from '../../errors.ts'
 import {
   requireFunction,
-  requireGiven,
   requireNode,
+  requireObject,
   requireOptions,
   requireText,
 } from '../../ports/arguments.ts'
@@ -132,7 +132,7 @@ export function configuration<Value>(
 ): Configuration<Value> {
   requireNode(node)
   requireText('name of the configuration', name, 100)
-  requireGiven(`options of the configuration "${name}"`, options)
+  requireObject(`options of the configuration "${name}"`, options)
   if (options.initial === undefined) {
     throw new InvalidArgumentError(
       `initial of the configuration "${name}" is undefined; expected JSON`,

@@ -8,9 +8,9 @@
 
 import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import { LimitExceededError } from '../../errors.ts'
-import { requireGiven, requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
+import { requireNode, requireObject, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
-import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Versioned } from '../../ports/schema.ts'
@@ -77,11 +77,11 @@ export function consensus<Value>(
   requireNode(node)
   requireText('name of the consensus', name, 60)
   const subject = `the consensus "${name}"`
-  requireGiven(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options)
   requireVersioned(subject, options)
   const protocol = checkedProtocol(subject, options.protocol)
   checkOptionNames(node, subject, options, names)
-  reportKeptOptions(node, options.protocol)
+  reportDeferredOptions(node, options.protocol)
   return node.part('consensus', name, options, (): Consensus<Value> & Part => {
     const values = versionedValues(node, `a value of ${subject}`, { ...options, codec: undefined })
     const initial = JSON.stringify({ count: 0, size: 0, chosen: {} })

@@ -4,14 +4,14 @@
 
 import { InvalidArgumentError } from '../../errors.ts'
 import {
-  requireGiven,
   requireInteger,
   requireList,
+  requireObject,
   requireOneOf,
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { BootstrapPolicy } from '../../protocol-hosts/raft/contract.ts'
 
@@ -64,19 +64,19 @@ export interface Protocol
  * leadership.
  */
 export function raft(options: RaftProtocolOptions): Protocol {
-  return keepUnknownOptions('raft()', options, raftNames, protocolOf('raft', options))
+  return deferUnknownOptions('raft()', options, raftNames, protocolOf('raft', options))
 }
 
 /** Selects Multi-Paxos for `stateMachine` or `consensus`. A command has at most 10 KiB. */
 export function paxos(options: ProtocolOptions): Protocol {
-  return keepUnknownOptions('paxos()', options, names, protocolOf('paxos', options))
+  return deferUnknownOptions('paxos()', options, names, protocolOf('paxos', options))
 }
 
 /** Of the commands in one entry of the log. With their ids and encrypted, they are within the limit of the host. */
 export const entryBytesMax = { raft: 262_144, paxos: 10_240 } as const
 
 function protocolOf(protocol: Protocol['protocol'], options: RaftProtocolOptions): Protocol {
-  requireGiven(`options of ${protocol}`, options)
+  requireObject(`options of ${protocol}`, options)
   const { members, folder = '.holdfast', timeoutMs = 10_000 } = options
   requireMembers(members)
   requireText('folder', folder, 1_000)

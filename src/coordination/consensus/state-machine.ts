@@ -9,15 +9,15 @@
 import { InvalidArgumentError, type Refusal } from '../../errors.ts'
 import {
   requireFunction,
-  requireGiven,
   requireInteger,
   requireNode,
+  requireObject,
   requireOneOf,
   requireOptions,
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
-import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkCallOptions } from '../../ports/options/signal-option.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
@@ -110,7 +110,7 @@ export function stateMachine<State, Command, Result>(
   requireNode(node)
   requireText('name of the state machine', name, 60)
   const subject = `the state machine "${name}"`
-  requireGiven(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options)
   const { apply, version = 1, idsMax = 100_000 } = options
   const protocol = checkedProtocol(subject, options.protocol)
   const initial = exactJson(`initial of ${subject}`, options.initial)
@@ -123,7 +123,7 @@ export function stateMachine<State, Command, Result>(
   requireInteger(`version of ${subject}`, version, 1, 1_000_000)
   requireInteger(`idsMax of ${subject}`, idsMax, 1, 1_000_000)
   checkOptionNames(node, subject, options, names)
-  reportKeptOptions(node, options.protocol)
+  reportDeferredOptions(node, options.protocol)
   const definition = {
     kind: 'state-machine',
     name,

@@ -9,11 +9,11 @@
 
 import { ClosedError } from '../../errors.ts'
 import {
-  requireGiven,
+  requireHandler,
   requireInteger,
   requireNode,
+  requireObject,
   requireText,
-  requireWork,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Observed, Part, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
@@ -76,7 +76,7 @@ export interface Election extends Observed<Leader | undefined> {
 export function election(node: HoldfastNode, name: string, options: ElectionOptions): Election {
   requireNode(node)
   requireText('name of the election', name, 100)
-  requireGiven(`options of the election "${name}"`, options)
+  requireObject(`options of the election "${name}"`, options)
   const { ttlMs } = options
   requireInteger(`ttlMs of the election "${name}"`, ttlMs, 100, 3_600_000)
   checkOptionNames(node, `the election "${name}"`, options, names)
@@ -92,7 +92,7 @@ function electionPart(node: HoldfastNode, name: string, ttlMs: number): Election
   })
   return Object.assign(part, {
     lead(work: (right: Held) => unknown): Running {
-      requireWork(`work of the leader "${name}"`, work)
+      requireHandler(`work of the leader "${name}"`, work)
       return node.part('candidate', name, { work }, () =>
         candidate(node, { name, prefix, ttlMs, work }),
       )

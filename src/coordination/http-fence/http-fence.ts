@@ -9,7 +9,7 @@
  */
 import { escapedError } from '../../errors/inner-outcome.ts'
 import { isHoldfastError, StoreBusyError } from '../../errors.ts'
-import { requireBigint, requireFunction, requireGiven, shownValue } from '../../ports/arguments.ts'
+import { requireBigint, requireFunction, requireObject, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
@@ -54,7 +54,7 @@ const space = 'http-fence'
 
 /** Returns the `Fencing-Token` header that `httpFence` checks: `fetch(url, { headers: fenceHeaders(held) })`. */
 export function fenceHeaders(held: { readonly token: bigint }): Record<string, string> {
-  requireGiven('the held lock', held)
+  requireObject('the held lock', held)
   requireBigint('token', held.token, 1n)
   return { [header]: String(held.token) }
 }
@@ -79,7 +79,7 @@ export function httpFence(node: HoldfastNode, name: string, options: HttpFenceOp
 
     const handle: HttpFence['handle'] = async (key, request, next) => {
       requireKey(name, key)
-      requireGiven('headers of the request', request?.headers)
+      requireObject('headers of the request', request?.headers)
       requireFunction('next', next)
       const token = tokenOf(request)
       if (typeof token !== 'bigint') return token

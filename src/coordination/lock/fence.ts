@@ -20,7 +20,7 @@
  */
 
 import { LeaseLostError } from '../../errors.ts'
-import { requireBigint, requireGiven, requireText } from '../../ports/arguments.ts'
+import { requireBigint, requireObject, requireText } from '../../ports/arguments.ts'
 import type {
   Joined,
   PartTables,
@@ -89,7 +89,7 @@ export function fence<Tx extends Transaction>(
   ...all: readonly [Fenced, ...Fenced[]]
 ): Joined<Tx, void> {
   for (const fenced of all) {
-    requireGiven('the fence', fenced)
+    requireObject('the fence', fenced)
     const { space, name, token } = fenced
     requireText('space', space, 100)
     requireText('name', name, 512)

@@ -8,9 +8,9 @@ import { CapabilityMissingError, type ClosedError } from '../../errors.ts'
 import {
   requireBoolean,
   requireFunction,
-  requireGiven,
   requireInteger,
   requireNode,
+  requireObject,
   requireOptions,
   requireText,
 } from '../../ports/arguments.ts'
@@ -163,7 +163,7 @@ export function requireRights(
   requireNode(node)
   requireText(`name of the ${kind}`, name, 100)
   const of = `of the ${kind} "${name}"`
-  requireGiven(`options ${of}`, options)
+  requireObject(`options ${of}`, options)
   const { ttlMs, holdMaxMs, fair, fence } = options
   requireInteger(`ttlMs ${of}`, ttlMs, 1, 86_400_000)
   if (holdMaxMs !== undefined) requireInteger(`holdMaxMs ${of}`, holdMaxMs, 1, 31_536_000_000)

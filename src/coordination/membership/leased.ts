@@ -4,9 +4,9 @@
  */
 
 import { ClosedError } from '../../errors.ts'
-import { requireGiven, requireInteger } from '../../ports/arguments.ts'
+import { requireInteger, requireObject } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { RegistryEntry } from '../../ports/registry.ts'
 import { desiredState } from '../../primitives/registration/desired-state.ts'
@@ -44,11 +44,11 @@ const ownMax = 1_000
  * converge on one list.
  */
 export function leased(options: LeasedOptions): Detector {
-  requireGiven('options of leased()', options)
+  requireObject('options of leased()', options)
   const { ttlMs } = options
   requireInteger('ttlMs of leased()', ttlMs, 100, 3_600_000)
   const detector: LeasedDetector = { detector: 'leased', ttlMs, group }
-  return keepUnknownOptions('leased()', options, names, detector)
+  return deferUnknownOptions('leased()', options, names, detector)
 }
 
 // One function for all, so that the same detector, named twice, is the same option.

@@ -6,9 +6,9 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireGiven, requireNode, requireText, shownValue } from '../../ports/arguments.ts'
+import { requireNode, requireObject, requireText, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode, Observed, Part, Running } from '../../ports/node.ts'
-import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { type Followed, observedPart } from '../../primitives/registration/observed-part.ts'
 import { requireMetadata } from './metadata.ts'
@@ -73,7 +73,7 @@ export function membership(
 ): Membership {
   requireNode(node)
   requireText('name of the membership', name, 100)
-  requireGiven(`options of the membership "${name}"`, options)
+  requireObject(`options of the membership "${name}"`, options)
   const { detector } = options
   if (typeof detector?.group !== 'function') {
     const shown = shownValue(detector)
@@ -82,7 +82,7 @@ export function membership(
     )
   }
   checkOptionNames(node, `the membership "${name}"`, options, names)
-  reportKeptOptions(node, detector)
+  reportDeferredOptions(node, detector)
   return node.part('membership', name, options, () => membershipPart(node, name, detector))
 }
 

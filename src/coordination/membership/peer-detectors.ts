@@ -6,7 +6,7 @@
 import { ClosedError } from '../../errors.ts'
 import { requireInteger, requireNumber, requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { PhiTuning } from '../../protocols/phi-accrual/phi-accrual.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
@@ -53,7 +53,7 @@ const loadHost = lazyModule(() => import('./detector-host.ts'))
  * does not grow with the group.
  */
 export function swim(options: SwimOptions = {}): Detector {
-  return keepUnknownOptions('swim()', options, swimNames, peerDetector('swim', options))
+  return deferUnknownOptions('swim()', options, swimNames, peerDetector('swim', options))
 }
 
 /**
@@ -70,7 +70,7 @@ export function phiAccrual(options: PhiAccrualOptions = {}): Detector {
   check('samplesMax', 2, 10_000)
   check('deviationMinMs', 1, 60_000)
   check('firstIntervalMs', 1, 600_000)
-  return keepUnknownOptions('phiAccrual()', options, phiNames, { ...options, ...detector })
+  return deferUnknownOptions('phiAccrual()', options, phiNames, { ...options, ...detector })
 }
 
 function peerDetector(detector: string, options: SwimOptions): PeerDetector {

@@ -5,7 +5,7 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireOneOf, shownValue } from '../../ports/arguments.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
-import { jsonLossOf } from '../../ports/values/json-loss.ts'
+import { findJsonLoss } from '../../ports/values/json-loss.ts'
 import { checkJson } from '../../ports/values/stored-values.ts'
 import type { GlobalSnapshot } from '../../protocols/chandy-lamport/messages.ts'
 import { localCharactersMax } from '../../protocols/chandy-lamport/snapshot-machine.ts'
@@ -48,7 +48,7 @@ function jsonOf(
   }
   if (text !== undefined && text.length <= charactersMax) {
     // A restore replaces the live state, so a loss there is more than a warning.
-    const loss = subject === 'state' ? jsonLossOf(value, text) : undefined
+    const loss = subject === 'state' ? findJsonLoss(value, text) : undefined
     if (loss !== undefined) {
       throw new InvalidArgumentError(
         `state has ${loss.what} at ${loss.path || 'its root'}, which JSON turns into ${loss.becomes}; convert it in record and restore`,

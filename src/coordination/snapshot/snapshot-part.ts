@@ -12,8 +12,8 @@ import {
   OutcomeUnknownError,
 } from '../../errors.ts'
 import {
-  requireGiven,
   requireInteger,
+  requireObject,
   requireOneOf,
   requireOptions,
 } from '../../ports/arguments.ts'
@@ -112,7 +112,7 @@ export function snapshotPart<State, Message>(
       flushSoon()
     },
     async take(given) {
-      requireGiven('options of take', given)
+      requireObject('options of take', given)
       checkOptionNames(node, `take() of the snapshot "${name}"`, given, requestNames)
       return cutOf(await request(undefined, given.timeoutMs, given.signal))
     },

@@ -14,10 +14,10 @@ import {
   databaseIdentity,
 } from '../../messaging/outbox/database-identity.ts'
 import {
-  requireGiven,
   requireInteger,
   requireLength,
   requireNode,
+  requireObject,
   requireOptions,
   requirePage,
   requireText,
@@ -209,7 +209,7 @@ function checkpointNumber(checkpoint: string): number {
 }
 
 function entryText(entry: Readonly<Record<string, string>>): string {
-  requireGiven('entry', entry)
+  requireObject('entry', entry)
   const fields = Object.entries(entry)
   requireInteger('number of fields of the entry', fields.length, 1, 100)
   for (const [field, value] of fields) {

@@ -9,8 +9,8 @@
 import { lock } from '../../coordination/lock/lock.ts'
 import { CancelledError, InvalidArgumentError, outcomeOf } from '../../errors.ts'
 import {
-  requireGiven,
   requireNode,
+  requireObject,
   requireOptions,
   requireText,
   shownValue,
@@ -226,7 +226,7 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
       running ??= new Promise((resolve) => tasks.spawn('backup', () => run().finally(resolve)))
     },
     async restore(options) {
-      requireGiven('options of restore', options)
+      requireObject('options of restore', options)
       checkOptionNames(node, `restore() of ${subject}`, options, restoreNames)
       const { into } = options
       if (typeof into === 'string') requireText('into', into, 4_096)

@@ -3,9 +3,9 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import {
-  requireGiven,
   requireInteger,
   requireList,
+  requireObject,
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
@@ -63,7 +63,7 @@ const yearMs = 366 * 86_400_000
 export function settingsOf(name: string, options: BackupOptions): BackupSettings {
   requireText('name of the backup', name, 80)
   const of = `of the backup "${name}"`
-  requireGiven(`options ${of}`, options)
+  requireObject(`options ${of}`, options)
   const { to, logEveryMs = 5_000, ttlMs = 15_000, scratchFolder, unloggedTables } = options
   requireSource(`from ${of}`, options.from)
   if (typeof to?.objectStore !== 'function') {

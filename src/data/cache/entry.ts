@@ -6,7 +6,7 @@
 
 import { SchemaMismatchError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { parseSoon } from '../../ports/schema.ts'
+import { parseMaybeAsync } from '../../ports/schema.ts'
 import { type StoredValue, type VersionedValues, versionedValues } from '../../ports/versioned.ts'
 import type { Settings } from './options.ts'
 
@@ -108,7 +108,7 @@ export function entriesOf<Value>(node: HoldfastNode, settings: Settings<Value>):
       if (json === undefined || json === null) return entryOf(stored, json as Value)
       const value =
         version === present && codec === undefined && !needsCodec
-          ? parseSoon(schema, json, subject)
+          ? parseMaybeAsync(schema, json, subject)
           : values.read({ version, value: json, ...(needsCodec && { codec: true }) })
       if (value instanceof Promise) return value.then((later) => entryOf(stored, later))
       return entryOf(stored, value)

@@ -5,8 +5,8 @@
 
 import { LRUCache } from 'lru-cache'
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireGiven, requireInteger, shownValue } from '../../ports/arguments.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { requireInteger, requireObject, shownValue } from '../../ports/arguments.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { frequencySketch } from './frequency-sketch.ts'
 
@@ -35,10 +35,10 @@ export function lfu(options: EvictionOptions): Eviction {
 }
 
 function evictionOf(eviction: Eviction['eviction'], options: EvictionOptions): Eviction {
-  requireGiven(`options of ${eviction}`, options)
+  requireObject(`options of ${eviction}`, options)
   const made = { eviction, entriesMax: options.entriesMax }
   requireEviction(eviction, made)
-  return keepUnknownOptions(`${eviction}()`, options, evictionNames, made)
+  return deferUnknownOptions(`${eviction}()`, options, evictionNames, made)
 }
 
 /** @throws {InvalidArgumentError} */

@@ -5,13 +5,13 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireBoolean,
-  requireGiven,
+  requireHandler,
   requireInteger,
+  requireObject,
   requireOneOf,
-  requireWork,
 } from '../../ports/arguments.ts'
 import type { Waiting } from '../../ports/node.ts'
-import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Versioned } from '../../ports/schema.ts'
@@ -141,9 +141,9 @@ export function settingsOf<Value>(
   options: GivenOptions<Value>,
 ): Settings<Value> {
   const subject = `the cache "${name}"`
-  requireGiven(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options)
   checkOptionNames(node, subject, options, cacheNames)
-  reportKeptOptions(node, options.near)
+  reportDeferredOptions(node, options.near)
   requireVersioned(subject, options)
   const { freshMs, near, load, save, saveEveryMs } = options
   requireInteger(`freshMs of ${subject}`, freshMs, 1, retainMaxMs)
@@ -157,8 +157,8 @@ export function settingsOf<Value>(
   if (near !== undefined) requireEviction(`near of ${subject}`, near)
   if (saveEveryMs !== undefined)
     requireInteger(`saveEveryMs of ${subject}`, saveEveryMs, 1, 86_400_000)
-  if (save !== undefined || saveEveryMs !== undefined) requireWork(`save of ${subject}`, save)
-  if (load !== undefined || save !== undefined) requireWork(`load of ${subject}`, load)
+  if (save !== undefined || saveEveryMs !== undefined) requireHandler(`save of ${subject}`, save)
+  if (load !== undefined || save !== undefined) requireHandler(`load of ${subject}`, load)
   if (load === undefined && staleMs > 0) {
     throw new InvalidArgumentError(`staleMs of ${subject} is ${staleMs}; expected 0 without load`)
   }

@@ -9,9 +9,9 @@
 import { CancelledError, InvalidArgumentError, isRefusal, type Refusal } from '../../errors.ts'
 import {
   requireFunction,
-  requireGiven,
   requireInteger,
   requireNode,
+  requireObject,
   requireOptions,
   requireText,
   shownValue,
@@ -105,7 +105,7 @@ export function aggregate<State, Event>(
   requireNode(node)
   requireText('name of the aggregate', name, 100)
   const subject = `the aggregate "${name}"`
-  requireGiven(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options)
   checkOptionNames(node, subject, options, aggregateNames)
   const { initial, apply, snapshotVersion = 1 } = options
   requireFunction(`apply of ${subject}`, apply)

@@ -9,9 +9,9 @@
 import { type ClosedError, ConfigurationError, InvalidArgumentError } from '../../errors.ts'
 import {
   requireFunction,
-  requireGiven,
   requireInteger,
   requireNode,
+  requireObject,
   requireOptions,
   requireText,
   shownValue,
@@ -123,7 +123,7 @@ export function projection<Tx, State, Event, Table extends string = never>(
   requireNode(node)
   requireText('name of the projection', name, 100)
   const subject = `the projection "${name}"`
-  requireGiven(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options)
   checkOptionNames(node, subject, options, projectionNames)
   const { from, into, apply, tables = {}, version = 1, ttlMs = 10_000, renamedFrom } = options
   const store = storeOf(`from of ${subject}`, from)

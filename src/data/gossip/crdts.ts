@@ -6,7 +6,7 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireText, shownValue } from '../../ports/arguments.ts'
 import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
-import { jsonLossOf } from '../../ports/values/json-loss.ts'
+import { findJsonLoss } from '../../ports/values/json-loss.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
 import { LwwMapReplica, OrSetReplica, PnCounterReplica } from '../../protocols/crdt/crdts.ts'
 import { keyLengthMax, valueLengthMax } from '../../protocols/crdt/entry.ts'
@@ -74,7 +74,7 @@ function crdtOf<Kind extends Replica, State>(
 
 function textOf(subject: string, value: unknown, lengthMax: number): string {
   const text = canonicalJson(subject, value, lengthMax)
-  const loss = jsonLossOf(value, text, true)
+  const loss = findJsonLoss(value, text, true)
   if (loss !== undefined && text !== 'null') {
     const found = loss.path === '' ? `is ${loss.what}` : `has ${loss.what} at ${loss.path}`
     throw new InvalidArgumentError(

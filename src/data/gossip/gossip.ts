@@ -9,9 +9,9 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   drainMsOf,
-  requireGiven,
   requireInteger,
   requireNode,
+  requireObject,
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
@@ -71,7 +71,7 @@ export function gossip<State>(
   requireNode(node)
   requireText('name of the gossip', name, 100)
   const subject = `gossip "${name}"`
-  requireGiven(`options of the ${subject}`, options)
+  requireObject(`options of the ${subject}`, options)
   checkOptionNames(node, subject, options, gossipNames)
   const { everyMs = 200, retainMs = 7 * dayMs } = options
   const crdt = options.state as ReplicatedCrdt<State>

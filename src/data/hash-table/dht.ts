@@ -9,10 +9,10 @@
 
 import { DeadlineExceededError, LimitExceededError, OutcomeUnknownError } from '../../errors.ts'
 import {
-  requireGiven,
   requireInteger,
   requireLength,
   requireNode,
+  requireObject,
   requireOptions,
   requireText,
 } from '../../ports/arguments.ts'
@@ -89,7 +89,7 @@ export function dht<Value>(
   requireNode(node)
   requireText('name of the hash table', name, 100)
   const subject = `the hash table "${name}"`
-  requireGiven(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options)
   checkOptionNames(node, subject, options, dhtNames)
   const { copies, retainMs = 86_400_000 } = options
   requireInteger(`copies of ${subject}`, copies, 1, 16)

@@ -10,10 +10,10 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireFunction,
-  requireGiven,
   requireInteger,
   requireLength,
   requireNode,
+  requireObject,
   requireOneOf,
   requireOptions,
   requireText,
@@ -144,7 +144,7 @@ export function keyspace<Value>(
   requireNode(node)
   requireText('name of the keyspace', name, 60)
   const subject = `the keyspace "${name}"`
-  requireGiven(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options)
   checkOptionNames(node, subject, options, keyspaceNames)
   checkOptionNames(node, `quorum of ${subject}`, options.quorum, quorumNames)
   const placement = placementOf(subject, options)

@@ -7,10 +7,10 @@
 
 import {
   requireFunction,
-  requireGiven,
   requireInteger,
   requireList,
   requireNode,
+  requireObject,
   requireOptions,
   requireText,
 } from '../../ports/arguments.ts'
@@ -99,7 +99,7 @@ export function readWriteSplit<Tx>(
   requireNode(node)
   requireText('name of the read-write split', name, 100)
   const of = `of the read-write split "${name}"`
-  requireGiven(`options ${of}`, options)
+  requireObject(`options ${of}`, options)
   checkOptionNames(node, `the read-write split "${name}"`, options, splitNames)
   const { primary, replicas, lagMaxMs = 1_000, primaryReadsMax = 1_000 } = options
   requireServer(`primary ${of}`, primary, ['postgres', 'mysql'])

@@ -7,9 +7,9 @@
 
 import { InvalidArgumentError } from '../../errors.ts'
 import {
-  requireGiven,
   requireInteger,
   requireNode,
+  requireObject,
   requireOneOf,
   requireOptions,
   requireText,
@@ -75,10 +75,10 @@ export function replication<Tx>(
   requireNode(node)
   requireText('name of the replication', name, 80)
   const of = `of the replication "${name}"`
-  requireGiven(`options ${of}`, options)
+  requireObject(`options ${of}`, options)
   checkOptionNames(node, `the replication "${name}"`, options, replicationNames)
   const { servers, ttlMs, addresses = {}, rejoin } = options
-  requireGiven(`servers ${of}`, servers)
+  requireObject(`servers ${of}`, servers)
   const names = Object.keys(servers).sort()
   requireInteger(`number of servers ${of}`, names.length, 2, 9)
   for (const [server, database] of Object.entries(servers)) {

@@ -5,9 +5,9 @@
 
 import { InvalidArgumentError, KeyReusedError, OutcomeUnknownError } from '../../errors.ts'
 import {
-  requireGiven,
   requireInteger,
   requireList,
+  requireObject,
   requireOneOf,
   requireOptions,
   requireText,
@@ -180,7 +180,7 @@ const targetOf = ({ databases, placement }: ReshardingState): string =>
   placement === undefined ? String(databases) : `${databases} by ${placement}`
 
 async function firstState(set: ShardSet, input: ReshardingInput): Promise<ReshardingState> {
-  requireGiven('input of the resharding', input)
+  requireObject('input of the resharding', input)
   const { pauseMaxMs = 1_000 } = input
   requireList('databases of the resharding', input.databases, 64)
   for (const name of input.databases)

@@ -3,10 +3,10 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import {
-  requireGiven,
   requireLength,
   requireList,
   requireNumber,
+  requireObject,
   requireOneOf,
   requireOptions,
   requireWellFormed,
@@ -34,7 +34,7 @@ const numberMax = Number.MAX_VALUE
 
 /** Sorted by name. @throws {InvalidArgumentError} */
 export function fieldsOf(subject: string, fields: object): Fields {
-  requireGiven(`fields of ${subject}`, fields)
+  requireObject(`fields of ${subject}`, fields)
   const entries = Object.entries(fields).sort(([one], [other]) => (one < other ? -1 : 1))
   requireList(`fields of ${subject}`, entries, 64)
   for (const [name, kind] of entries) {

@@ -8,10 +8,10 @@
 import { outcomeOf } from '../../errors.ts'
 import {
   requireBoolean,
-  requireGiven,
   requireInteger,
   requireLength,
   requireNode,
+  requireObject,
   requireOneOf,
   requireOptions,
   requireText,
@@ -197,7 +197,7 @@ export function searchIndex<Document>(
   requireNode(node)
   requireName('name of the search index', name, 60)
   const subject = `the search index "${name}"`
-  requireGiven(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options)
   checkOptionNames(node, subject, options, indexNames)
   requireVersioned(subject, options)
   const fields = fieldsOf(subject, options.fields)

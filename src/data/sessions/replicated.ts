@@ -3,9 +3,9 @@
  * has it. So a failover forgets no logout, and the small side of a split answers `unavailable`.
  */
 
-import { requireGiven, requireText } from '../../ports/arguments.ts'
+import { requireObject, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { copiesOf } from '../keyspace/copies.ts'
 import { type CopiesOptions, placementOf } from '../keyspace/placement.ts'
@@ -27,11 +27,11 @@ const replicatedNames = optionNames<ReplicatedOptions>({
  * three tolerate the loss of one member, and two tolerate none.
  */
 export function replicated(options: ReplicatedOptions): SessionStore {
-  requireGiven('options of replicated()', options)
+  requireObject('options of replicated()', options)
   const placement = placementOf('replicated()', options)
   requireText('folder of replicated()', options.folder, 1_000)
   const made = { ...central(), ...placement, folder: options.folder, store: 'replicated', storage }
-  return keepUnknownOptions('replicated()', options, replicatedNames, made)
+  return deferUnknownOptions('replicated()', options, replicatedNames, made)
 }
 
 /** A method and no closure, so that two stores with equal options are equal. */

@@ -8,14 +8,14 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireFunction,
-  requireGiven,
   requireInteger,
   requireNode,
+  requireObject,
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { AsJson, IfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
@@ -72,9 +72,9 @@ export function sessions<Data>(
   requireNode(node)
   requireText('name of the sessions', name, 60)
   const subject = `the sessions "${name}"`
-  requireGiven(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options)
   checkOptionNames(node, subject, options, sessionsNames)
-  reportKeptOptions(node, options.store)
+  reportDeferredOptions(node, options.store)
   requireInteger(`idleMs of ${subject}`, options.idleMs, 1_000, lifeMsMax)
   const { ageMaxMs = Math.max(30 * dayMs, options.idleMs), owner, store = central() } = options
   requireInteger(`ageMaxMs of ${subject}`, ageMaxMs, 1_000, lifeMsMax)

@@ -8,8 +8,8 @@ import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
 import type { CryptoKey, JWTPayload } from 'jose'
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireGiven, requireList, requireText } from '../../ports/arguments.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { requireList, requireObject, requireText } from '../../ports/arguments.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { StoredValue } from '../../ports/versioned.ts'
 import type { Claims, SessionStore } from './session-store.ts'
@@ -46,7 +46,7 @@ function jose(): Promise<typeof import('jose')> {
  * A session store that keeps the data in an encrypted cookie (AES-256-GCM). The client can neither read nor change it.
  */
 export function sealedCookie(options: SealedCookieOptions): SessionStore {
-  requireGiven('options of sealedCookie', options)
+  requireObject('options of sealedCookie', options)
   const keys = keyRing(options.secrets, (secret) => {
     const key = derived(secret, 'sealed cookie', 32)
     return crypto.subtle.importKey('raw', key, 'AES-GCM', false, ['encrypt', 'decrypt'])
@@ -56,7 +56,7 @@ export function sealedCookie(options: SealedCookieOptions): SessionStore {
     keyManagementAlgorithms: [header.alg],
     contentEncryptionAlgorithms: [header.enc],
   }
-  return keepUnknownOptions('sealedCookie()', options, sealedNames, {
+  return deferUnknownOptions('sealedCookie()', options, sealedNames, {
     store: 'sealedCookie',
     carriesData: true,
     async encode(claims, { audience }) {
@@ -81,7 +81,7 @@ export function sealedCookie(options: SealedCookieOptions): SessionStore {
  * was issued.
  */
 export function jwt(options: JwtOptions): SessionStore {
-  requireGiven('options of jwt', options)
+  requireObject('options of jwt', options)
   const { issuer } = options
   requireText('issuer', issuer, 200)
   const keys = keyRing(options.secrets, (secret) => {
@@ -90,7 +90,7 @@ export function jwt(options: JwtOptions): SessionStore {
   })
   const header = { alg: 'HS256', typ, kid: keys.newest } as const
   const accepted = { algorithms: [header.alg], issuer, typ, requiredClaims: ['exp', 'nbf'] }
-  return keepUnknownOptions('jwt()', options, jwtNames, {
+  return deferUnknownOptions('jwt()', options, jwtNames, {
     store: 'jwt',
     carriesData: true,
     async encode(claims, { audience, nowMs, lifeMs }) {

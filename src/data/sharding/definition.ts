@@ -4,9 +4,9 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireFunction,
-  requireGiven,
   requireInteger,
   requireList,
+  requireObject,
   requireOneOf,
   requireText,
   shownValue,
@@ -66,7 +66,7 @@ export function definitionOf(
   given: { readonly tables: TablesOption; readonly broadcast?: readonly string[] },
   keyColumns: number | undefined,
 ): Definition {
-  requireGiven(`tables ${subject}`, given.tables)
+  requireObject(`tables ${subject}`, given.tables)
   requireList(`tables ${subject}`, Object.keys(given.tables), 100)
   const logicalTables = new Map<string, readonly string[]>()
   const tableShards = new Map<string, TableShards>()
@@ -109,7 +109,7 @@ function tableShardsOf(
   options: TableShardsOptions,
 ): TableShards {
   const subject = `tableShards of ${table}`
-  requireGiven(subject, options)
+  requireObject(subject, options)
   checkOptionNames(node, subject, options, tableShardsNames)
   const { count, key = shardKey, by = 'hash', name = (index) => `${table}_${index}` } = options
   requireInteger(`count in ${subject}`, count, 1, 256)

@@ -5,14 +5,14 @@
 
 import { InvalidArgumentError } from '../../errors.ts'
 import {
-  requireGiven,
   requireInteger,
   requireLength,
   requireList,
+  requireObject,
   requireOneOf,
   shownValue,
 } from '../../ports/arguments.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 import { hashRing } from '../../services/hashing/hash-ring.ts'
@@ -45,7 +45,7 @@ const hashNames = optionNames<{ buckets: number }>({ buckets: true }, { shards: 
  * @param options `buckets` is 1 to 4_096, and cannot be changed later.
  */
 export function byHash(options: { readonly buckets: number }): ShardPlacement {
-  requireGiven('options of byHash()', options)
+  requireObject('options of byHash()', options)
   const { buckets } = options
   requireInteger('buckets of byHash()', buckets, 1, bucketsMax)
   const made = hashed(buckets, (databases, present) => {
@@ -62,7 +62,7 @@ export function byHash(options: { readonly buckets: number }): ShardPlacement {
     const kept = Array.from({ length: buckets }, (_, bucket) => take(present[bucket]))
     return kept.map((owner) => owner ?? fullestFirst.find(take) ?? '')
   })
-  return keepUnknownOptions('byHash()', options, hashNames, made)
+  return deferUnknownOptions('byHash()', options, hashNames, made)
 }
 
 /**
@@ -155,7 +155,7 @@ export function byPrefix(prefixes: Lists): ShardPlacement {
 }
 
 function listsOf(subject: string, lists: Lists): [string, readonly string[]][] {
-  requireGiven(`databases of ${subject}`, lists)
+  requireObject(`databases of ${subject}`, lists)
   const entries = Object.entries(lists)
   requireList(`databases of ${subject}`, entries, 64)
   for (const [database, list] of entries) {

@@ -9,16 +9,16 @@ import { tool } from '../../coordination/ids/tool.ts'
 import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
 import {
   requireFunction,
-  requireGiven,
   requireInteger,
   requireList,
   requireNode,
+  requireObject,
   requireOneOf,
   requireOptions,
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
-import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Database, DatabaseTransactionOptions } from '../../ports/transaction.ts'
@@ -157,9 +157,9 @@ export function shards<Tx>(
   requireNode(node)
   requireName('name of the shards', name, /^[\w.-]+$/, 100)
   const subject = `of the shards "${name}"`
-  requireGiven(`options ${subject}`, options)
+  requireObject(`options ${subject}`, options)
   checkOptionNames(node, `the shards "${name}"`, options, shardsNames)
-  reportKeptOptions(node, options.placement)
+  reportDeferredOptions(node, options.placement)
   const { databases, moverDatabases, rowsMax = 10_000, timeoutMs = 30_000 } = options
   requireDatabases(subject, databases)
   if (moverDatabases !== undefined) requireMoverDatabases(subject, databases, moverDatabases)
@@ -290,7 +290,7 @@ function tablesOf(
 }
 
 function requireDatabases(subject: string, databases: ShardsOptions<unknown>['databases']): void {
-  requireGiven(`databases ${subject}`, databases)
+  requireObject(`databases ${subject}`, databases)
   requireList(`databases ${subject}`, Object.keys(databases), 64)
   let allowed = Object.keys(dialects)
   for (const [name, database] of Object.entries(databases)) {

@@ -4,7 +4,12 @@
  */
 
 import { isHoldfastError } from '../../errors.ts'
-import { requireGiven, requireInteger, requireRuntime, requireText } from '../../ports/arguments.ts'
+import {
+  requireInteger,
+  requireObject,
+  requireRuntime,
+  requireText,
+} from '../../ports/arguments.ts'
 import type { Driver } from '../../ports/driver.ts'
 import type { LeaseCapabilities, LeaseStore } from '../../ports/lease-store.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
@@ -141,7 +146,7 @@ export function clusterStores(
 
 /** @throws {InvalidArgumentError | ConfigurationError} */
 function requireCluster(options: ClusterOptions): void {
-  requireGiven('options of the cluster', options)
+  requireObject('options of the cluster', options)
   requireMembers(options.members, options)
   const { callTimeoutMs = 10_000, connectTimeoutMs = 1_000, answerTimeoutMs = 2_000 } = options
   requireInteger('callTimeoutMs', callTimeoutMs, 1, 60_000)

@@ -5,7 +5,7 @@
 
 import type { Observer } from '../../observability/observer.ts'
 import { silentObserver } from '../../observability/observer.ts'
-import { requireGiven, requireRuntime, requireText } from '../../ports/arguments.ts'
+import { requireObject, requireRuntime, requireText } from '../../ports/arguments.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type {
   BootstrapPolicy,
@@ -144,7 +144,7 @@ export async function startMember(
   trial: MemberTrialParts,
 ): Promise<ClusterMember> {
   requireRuntime(runtime)
-  requireGiven('options of the member', options)
+  requireObject('options of the member', options)
   checkCredentialNames(
     { observer: options.observer ?? silentObserver },
     'clusterMember()',

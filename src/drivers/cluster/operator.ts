@@ -4,7 +4,7 @@
  */
 
 import { CorruptDataError, isHoldfastError, UnavailableError } from '../../errors.ts'
-import { requireGiven, requireRuntime } from '../../ports/arguments.ts'
+import { requireObject, requireRuntime } from '../../ports/arguments.ts'
 import type { ChangeOptions } from '../../protocol-hosts/raft/contract.ts'
 import { crc32c } from '../../protocol-hosts/wal/checksum.ts'
 import type { ConfigurationChange } from '../../protocols/raft/contract.ts'
@@ -78,7 +78,7 @@ const upgradeCode = lazyModule(() => import('../../compat/data/cluster/convert.t
  */
 export function clusterOperator(runtime: Runtime, options: OperatorOptions): ClusterOperator {
   requireRuntime(runtime)
-  requireGiven('options of the operator', options)
+  requireObject('options of the operator', options)
   requireMembers(options.members, options)
   return operatorOver(runtime, options)
 }

@@ -3,8 +3,8 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import {
-  requireGiven,
   requireInteger,
+  requireObject,
   requireOneOf,
   requireOptions,
   shownValue,
@@ -91,7 +91,7 @@ export function isSubject(value: unknown): value is string {
 }
 
 function requireExisting(of: string, given: NatsExisting): void {
-  requireGiven(of, given)
+  requireObject(of, given)
   const { stream, subject, consumer, groups, domain } = given
   requireName(`stream of ${of}`, stream)
   if (consumer !== undefined) requireName(`consumer of ${of}`, consumer)

@@ -3,7 +3,7 @@
  */
 
 import { CapabilityMissingError } from '../../errors.ts'
-import { requireGiven, requireInteger } from '../../ports/arguments.ts'
+import { requireInteger, requireObject } from '../../ports/arguments.ts'
 import type { Driver } from '../../ports/driver.ts'
 import { type MigrateOption, migrateOption } from '../../ports/options/migrate-option.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
@@ -66,7 +66,7 @@ export function redis(
       'a client of ioredis or node-redis, or a redis:// URL',
     )
   }
-  requireGiven('options of redis()', options)
+  requireObject('options of redis()', options)
   const { confirmedBy = 0 } = options
   requireInteger('confirmedBy', confirmedBy, 0, 100)
   const migrate = migrateOption(options)

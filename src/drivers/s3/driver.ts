@@ -3,7 +3,12 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireGiven, requireInteger, requireOptions, requireText } from '../../ports/arguments.ts'
+import {
+  requireInteger,
+  requireObject,
+  requireOptions,
+  requireText,
+} from '../../ports/arguments.ts'
 import type { FileStorage, ObjectStorage } from '../../ports/data/object-store.ts'
 import type { Driver } from '../../ports/driver.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
@@ -92,6 +97,6 @@ function borrowed(client: S3Client, options: Partial<S3Options> | undefined): Bu
       '`new S3(…)` of @aws-sdk/client-s3, or an s3:// URL',
     )
   requireS3Client('client of s3()', client)
-  requireGiven('options of s3()', options as object)
+  requireObject('options of s3()', options as object)
   return { bucket: undefined, open: async () => ({ client, close() {} }) }
 }

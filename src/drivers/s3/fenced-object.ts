@@ -15,9 +15,9 @@ import {
 } from '../../errors.ts'
 import {
   requireBigint,
-  requireGiven,
   requireInteger,
   requireLength,
+  requireObject,
   requireText,
 } from '../../ports/arguments.ts'
 import { isDenied, requireS3Client, type S3Client, s3Objects } from './client.ts'
@@ -55,7 +55,7 @@ const triesMax = 10
  */
 export function fencedObject(client: S3Client, options: FencedObjectOptions): FencedObject {
   requireS3Client('client of fencedObject()', client)
-  requireGiven('options of fencedObject()', options)
+  requireObject('options of fencedObject()', options)
   const { bucket, key, token, timeoutMs = 30_000 } = options
   requireText('bucket', bucket, 255)
   requireText('key', key, 1_024)

@@ -5,8 +5,8 @@
 
 import { InvalidArgumentError } from '../../errors.ts'
 import {
-  requireGiven,
   requireNode,
+  requireObject,
   requireRuntime,
   requireText,
   shownValue,
@@ -74,7 +74,7 @@ export async function openDatabase(
 }
 
 function checkDatabase(options: SqliteDatabaseOptions): void {
-  requireGiven('options of the database', options)
+  requireObject('options of the database', options)
   const { path, migrations } = options
   requireText('path', path, 4_096)
   if (Array.isArray(migrations) && migrations.every((one) => typeof one === 'string')) return

@@ -5,8 +5,8 @@
 
 import {
   requireBoolean,
-  requireGiven,
   requireInteger,
+  requireObject,
   requireRuntime,
 } from '../../ports/arguments.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -75,7 +75,7 @@ export function zookeeperClient(
   options: ZookeeperOptions,
 ): ZookeeperClient {
   requireRuntime(runtime)
-  requireGiven('options of zookeeperClient()', options)
+  requireObject('options of zookeeperClient()', options)
   const { sessionMs, orLess = false, ...credentials } = options
   requireBoolean('orLess', orLess)
   requireServers('zookeeper', servers)

@@ -3,8 +3,8 @@
  */
 import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
 import {
-  requireGiven,
   requireInteger,
+  requireObject,
   requireOneOf,
   requireOptions,
   requireText,
@@ -14,7 +14,7 @@ import {
 import type { JobAdmin } from '../../ports/jobs/job-admin.ts'
 import type { JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import type { JobTags } from '../../ports/jobs/stored-job.ts'
-import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { type Backoff, checkJitter } from '../../resilience/backoff.ts'
@@ -130,7 +130,7 @@ function checkLimits(
   requireInteger(`permits of ${subject}`, permits, 1, 1_000_000)
   if (rate === undefined) return
   requireRate(`rate of ${subject}`, rate)
-  reportKeptOptions(context, rate)
+  reportDeferredOptions(context, rate)
 }
 
 export function retainMsOf(options: SharedOptions, status: JobEnd<unknown>['status']): number {
@@ -256,13 +256,13 @@ export function checkBeginOptions(
   checkTiming(subject, options)
   if (tags !== undefined) requireTags(`tags of ${subject}`, tags)
   if (unique !== undefined) {
-    requireGiven(`unique of ${subject}`, unique)
+    requireObject(`unique of ${subject}`, unique)
     checkOptionNames(context, `unique of ${subject}`, unique, uniqueNames)
     requireKey(`unique.key of ${subject}`, unique.key, hashedKeyLengthMax)
     requireOneOf(`unique.until of ${subject}`, unique.until ?? 'ended', ['ended', 'started'])
   }
   if (debounce === undefined) return
-  requireGiven(`debounce of ${subject}`, debounce)
+  requireObject(`debounce of ${subject}`, debounce)
   checkOptionNames(context, `debounce of ${subject}`, debounce, debounceNames)
   requireKey(`debounce.key of ${subject}`, debounce.key)
   requireInteger(`debounce.delayMs of ${subject}`, debounce.delayMs, 1, durationMaxMs)
@@ -294,7 +294,7 @@ export function checkAttemptOptions(
       `backoff of ${subject} is a function, which cannot be stored; expected { baseMs, capMs }, or pass the function to consume()`,
     )
   }
-  requireGiven(`backoff of ${subject}`, backoff)
+  requireObject(`backoff of ${subject}`, backoff)
   checkOptionNames(context, `backoff of ${subject}`, backoff, backoffNames)
   requireInteger(`backoff.baseMs of ${subject}`, backoff.baseMs, 0, durationMaxMs)
   requireInteger(`backoff.capMs of ${subject}`, backoff.capMs, backoff.baseMs, durationMaxMs)

@@ -4,7 +4,7 @@
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import { OutcomeUnknownError, outcomeOf } from '../../errors.ts'
-import { requireGiven, requireList, requireOptions } from '../../ports/arguments.ts'
+import { requireList, requireObject, requireOptions } from '../../ports/arguments.ts'
 import type { JobKind, NewJob } from '../../ports/jobs/job-store.ts'
 import type { Waiting } from '../../ports/node.ts'
 import {
@@ -12,7 +12,7 @@ import {
   type OptionNames,
   optionNames,
 } from '../../ports/options/option-names.ts'
-import { parseSoon, type Schema } from '../../ports/schema.ts'
+import { parseMaybeAsync, type Schema } from '../../ports/schema.ts'
 import type { Joined, Transaction } from '../../ports/transaction.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { type BegunInTransaction, isSynchronous, joining } from './begin-in.ts'
@@ -78,7 +78,7 @@ export function producer(core: JobCore, { schema, version, timeoutMs }: Producer
   /** The schema sees what a worker will see, and a copy, so that it cannot change the caller's value. */
   function checked(input: unknown, options: BeginOptions, extras = {}): readonly [NewJob, unknown] {
     const job = core.prepare(input, options, { version, timeoutMs, ...extras })
-    return [job, schema && parseSoon(schema, values.readInput(job), `input of ${subject}`)]
+    return [job, schema && parseMaybeAsync(schema, values.readInput(job), `input of ${subject}`)]
   }
   const prepare: Target['prepare'] = (input, options, extras) => {
     const [job, verdict] = checked(input, options, extras)
@@ -102,7 +102,7 @@ export function producer(core: JobCore, { schema, version, timeoutMs }: Producer
       if (Array.isArray(jobs) && jobs.length === 0) return []
       requireList(`jobs of ${ofAll}`, jobs, 1_000_000)
       const prepared = jobs.map((one) => {
-        requireGiven(`a job of ${ofAll}`, one)
+        requireObject(`a job of ${ofAll}`, one)
         named(ofAll, one, beginAllNames)
         const job = prepare(one.input, one)
         catchRejection(job, () => {}) // the caller gets the first failure, also if a later one throws at once

@@ -12,7 +12,7 @@ import {
 } from '../../errors.ts'
 import { messageAttributes } from '../../observability/tracing/conventions.ts'
 import { causedBy } from '../../observability/tracing/propagation.ts'
-import { parseSoon } from '../../ports/schema.ts'
+import { parseMaybeAsync } from '../../ports/schema.ts'
 import { spreadMs } from '../../runtime/backoff.ts'
 import { deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
 import type { Claim, JobCore } from '../core/core-contract.ts'
@@ -119,14 +119,18 @@ function called(
     try {
       // An asynchronous schema may have called something that is unavailable for now.
       final = 'invalid'
-      const parsed = parseSoon(definition.schema, input, `input of ${core.subject}`)
+      const parsed = parseMaybeAsync(definition.schema, input, `input of ${core.subject}`)
       const payload = parsed instanceof Promise ? await parsed : parsed
       final = undefined
       const returned = await handler(payload, context)
       if (isRefusal(returned) || laterMsOf(returned) !== undefined) throw returned
       // The work is done, and doing it again would give a result of the same kind.
       final = 'unknown'
-      const checked = parseSoon(definition.resultSchema, returned, `result of ${core.subject}`)
+      const checked = parseMaybeAsync(
+        definition.resultSchema,
+        returned,
+        `result of ${core.subject}`,
+      )
       const result = checked instanceof Promise ? await checked : checked
       return { end: core.values.end(id, { status: 'completed', result }), result }
     } catch (error) {

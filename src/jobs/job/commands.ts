@@ -1,7 +1,7 @@
 /**
  * What other processes can do to a stored job. It needs no handler, so a console can offer it.
  */
-import { requireGiven, requireOneOf, requireOptions } from '../../ports/arguments.ts'
+import { requireObject, requireOneOf, requireOptions } from '../../ports/arguments.ts'
 import type { JobMove } from '../../ports/jobs/job-exchange.ts'
 import type { StoredJob, StoredStatus } from '../../ports/jobs/stored-job.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
@@ -76,7 +76,7 @@ async function moveOf(
   changes: RescheduleOptions<unknown>,
 ): Promise<Reschedule> {
   const subject = `${method}() of ${core.subject}`
-  requireGiven(`changes of ${subject}`, changes)
+  requireObject(`changes of ${subject}`, changes)
   checkOptionNames(
     core.options.node,
     subject,

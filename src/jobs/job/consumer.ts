@@ -3,10 +3,10 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireInteger, requireOptions, requireWork } from '../../ports/arguments.ts'
+import { requireHandler, requireInteger, requireOptions } from '../../ports/arguments.ts'
 import type { Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { upgradesOf } from '../../ports/values/upgrades.ts'
+import { resolveUpgrades } from '../../ports/values/upgrades.ts'
 import { deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import type { JobCore } from '../core/core-contract.ts'
 import { attemptAliases, attemptNames, checkAttemptOptions } from '../core/options.ts'
@@ -47,7 +47,7 @@ export function jobConsumer(
   }
   // Not `instanceof`: a URL can come from another realm, such as Jest's.
   const isModule = typeof given === 'object' && typeof given?.href === 'string'
-  if (!isModule) requireWork(`handler of ${subject}`, given)
+  if (!isModule) requireHandler(`handler of ${subject}`, given)
   requireOptions(`options of consume() of ${subject}`, options)
   checkOptionNames(node, `consume() of ${subject}`, options, names)
   const { concurrency = 1, attemptsMax = 10, ttlMs = 30_000, timeoutMs } = options
@@ -61,7 +61,7 @@ export function jobConsumer(
   const threads = isModule ? handlerThreads(node, core.options.name, given as URL) : undefined
   const handler = threads ?? (given as JobHandler<unknown, unknown>)
   const timeouts = deadlines(clock, timers, { areFixed: true })
-  const upgrades = upgradesOf(core.options.node, `input of ${core.subject}`, definition)
+  const upgrades = resolveUpgrades(core.options.node, `input of ${core.subject}`, definition)
   const plan: AttemptPlan = {
     core,
     definition,

@@ -7,7 +7,7 @@ import { requireNode, requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { requireSchema } from '../../ports/schema.ts'
-import { upgradesOf } from '../../ports/values/upgrades.ts'
+import { resolveUpgrades } from '../../ports/values/upgrades.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { jobCore } from '../core/core.ts'
@@ -81,11 +81,11 @@ function jobPart(
   const events = jobEmitter(core)
   const cancel: Job<unknown>['cancel'] = (id, given) => cancelJob(core, id, given)
   let consumers = 0
-  let upgrades: ReturnType<typeof upgradesOf> | undefined
+  let upgrades: ReturnType<typeof resolveUpgrades> | undefined
 
   function upgrade(input: unknown, version: number): unknown {
     if (version === (options.version ?? 1)) return input
-    upgrades ??= upgradesOf(node, `input of ${core.subject}`, options)
+    upgrades ??= resolveUpgrades(node, `input of ${core.subject}`, options)
     const read = upgrades.get(version)
     if (read !== undefined) return read(input)
     throw new SchemaMismatchError(

@@ -4,9 +4,9 @@
 
 import { CapabilityMissingError, InvalidArgumentError, StoreBusyError } from '../../errors.ts'
 import {
-  requireGiven,
   requireInteger,
   requireNode,
+  requireObject,
   requireOneOf,
   requirePage,
   requireText,
@@ -100,7 +100,7 @@ export function schedules(
   requireNode(node)
   requireText('name of the schedules', name, 80)
   const subject = `schedules "${name}"`
-  requireGiven(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options)
   checkOptionNames(node, subject, options, names)
   const { to, missed = 'once', overlap = 'forbid' } = options
   const target = targetOf(`to of ${subject}`, to)
@@ -245,7 +245,7 @@ async function wantedOf(
   { node, subject, target, timesOf }: RunnerPlan,
   entry: ScheduleEntry<unknown>,
 ): Promise<StoredSchedule> {
-  requireGiven(`a schedule of ${subject}`, entry)
+  requireObject(`a schedule of ${subject}`, entry)
   checkOptionNames(node, `set() of ${subject}`, entry, entryNames)
   const nowMs = Math.floor(node.runtime.clock.wallMs())
   const timing = checkedTiming({ subject, timesOf }, entry, nowMs)

@@ -4,12 +4,12 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import {
-  requireGiven,
+  requireHandler,
   requireInteger,
   requireNode,
+  requireObject,
   requireOptions,
   requireText,
-  requireWork,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
@@ -142,8 +142,8 @@ export function workflow(
   requireNode(node)
   requireJobName('name of the workflow', name)
   const subject = `workflow "${name}"`
-  requireGiven(`options of ${subject}`, options)
-  requireWork(`function of ${subject}`, run)
+  requireObject(`options of ${subject}`, options)
+  requireHandler(`function of ${subject}`, run)
   checkOptionNames(node, subject, options, names)
   checkSharedOptions(node, subject, options)
   const {

@@ -3,7 +3,7 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import {
-  requireGiven,
+  requireObject,
   requireOneOf,
   requireOptions,
   requireText,
@@ -25,7 +25,7 @@ export interface OtlpTarget {
 }
 
 export function requireOtlpTarget(subject: string, target: OtlpTarget): void {
-  requireGiven(subject, target)
+  requireObject(subject, target)
   const { url, headers = {}, protocol } = target
   requireText(`url of ${subject}`, url, 2_048)
   if (!/^https?:\/\//.test(url) || !URL.canParse(url)) {

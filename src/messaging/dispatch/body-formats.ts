@@ -11,7 +11,7 @@ import {
   nullBody,
   textOfBytes,
 } from '../../ports/data/byte-text.ts'
-import { forged, isEncrypted } from '../../ports/data/encryption.ts'
+import { forgedPrefix, isEncrypted } from '../../ports/data/encryption.ts'
 import { type ByteCodec, isByteCodec } from '../../ports/values/byte-codec.ts'
 import type { Codec } from '../../ports/values/codec.ts'
 import { requireVersioned, type VersionedOptions } from '../../ports/versioned.ts'
@@ -54,7 +54,7 @@ export function readJson(body: string): unknown {
 /** Returns a promise only if the codec does. Its rejection is `not-applied`, so the message is retried. */
 export function readBytes(subject: string, codec: ByteCodec, body: string): unknown {
   if (body === nullBody) return null
-  if (body.startsWith(forged)) throw new Error('it is not authentic')
+  if (body.startsWith(forgedPrefix)) throw new Error('it is not authentic')
   const value = codec.deserialize(bufferOf(body))
   if (!(value instanceof Promise)) return value
   return value.catch((cause: unknown) => {
@@ -95,7 +95,7 @@ function bodyOf(subject: string, bytes: unknown): string {
   const view = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const text = textOfBytes(view)
   // Encryption knows its own bodies by these beginnings.
-  return isEncrypted(text) || text.startsWith(forged) ? base64TextOf(view) : text
+  return isEncrypted(text) || text.startsWith(forgedPrefix) ? base64TextOf(view) : text
 }
 
 /** A codec can mark a failure as final by rejecting with an `invalid` error. */

@@ -26,7 +26,7 @@ import {
 import type { CommitStream } from '../../ports/data/commit-stream.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode, Page, Part } from '../../ports/node.ts'
-import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { Joined, SqlDialect, Transaction, TransactionPart } from '../../ports/transaction.ts'
@@ -142,7 +142,7 @@ export function outbox(node: HoldfastNode, name: string, options: OutboxOptions 
       `from of the outbox "${name}" is ${shownValue(from)}; expected logicalDecoding(pool)`,
     )
   }
-  if (from !== undefined) reportKeptOptions(node, from)
+  if (from !== undefined) reportDeferredOptions(node, from)
   return node.part('outbox', name, options, () => outboxPart(node, name, options))
 }
 

@@ -3,7 +3,7 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireGiven, requireInteger, requireWork } from '../../ports/arguments.ts'
+import { requireHandler, requireInteger, requireObject } from '../../ports/arguments.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import {
   checkOptionNames,
@@ -114,14 +114,14 @@ export function checkConsumer(
   handler: unknown,
   options: ConsumerOptions,
 ): KnownOptions {
-  requireWork(`handler of queue "${queue}"`, handler)
-  requireGiven(`options of the consumer of queue "${queue}"`, options)
+  requireHandler(`handler of queue "${queue}"`, handler)
+  requireObject(`options of the consumer of queue "${queue}"`, options)
   const { ttlMs = 30_000, attemptsMax = 10, holdMaxMs = 900_000, count, everyMs } = options
   const { backoff = { baseMs: 200, capMs: 60_000 } } = options
   requireInteger(`ttlMs of queue "${queue}"`, ttlMs, 100, 86_400_000)
   requireInteger(`attemptsMax of queue "${queue}"`, attemptsMax, 1, 1_000_000)
   requireInteger(`holdMaxMs of queue "${queue}"`, holdMaxMs, 1, 864_000_000)
-  requireGiven(`backoff of queue "${queue}"`, backoff)
+  requireObject(`backoff of queue "${queue}"`, backoff)
   requireBackoff(backoff)
   const known = { ttlMs, attemptsMax, holdMaxMs, backoff }
   if (count === undefined && everyMs === undefined) return { ...known, pace: undefined }

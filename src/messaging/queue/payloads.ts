@@ -9,11 +9,11 @@ import { isBinary } from '../../ports/data/byte-text.ts'
 import { isEncrypted } from '../../ports/data/encryption.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import type { QueueMessage } from '../../ports/queue-store.ts'
-import { parseSoon } from '../../ports/schema.ts'
+import { parseMaybeAsync } from '../../ports/schema.ts'
 import { type ByteCodec, isByteCodec } from '../../ports/values/byte-codec.ts'
-import { checkedEncoder, type Encoded } from '../../ports/values/checked-encoder.ts'
+import { checkedEncoder, type EncodedValue } from '../../ports/values/checked-encoder.ts'
 import type { IfJsonChanges } from '../../ports/values/codec.ts'
-import { upgradesOf } from '../../ports/values/upgrades.ts'
+import { resolveUpgrades } from '../../ports/values/upgrades.ts'
 import type { VersionedOptions } from '../../ports/versioned.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import {
@@ -121,7 +121,7 @@ function jsonEncoders(
   const present = String(version)
   const checked = checkedEncoder(context, subject, options)
   const unchecked = checkedEncoder(context, subject, { codec })
-  const bodyOf = ({ text, needsCodec }: Encoded): Body =>
+  const bodyOf = ({ text, needsCodec }: EncodedValue): Body =>
     new Body(text, needsCodec ? present + codecMark : present)
 
   return {
@@ -135,11 +135,11 @@ function jsonEncoders(
     },
     encodeNow(payload) {
       requireAwaited(subject, payload)
-      const body = bodyOf(unchecked(payload) as Encoded)
+      const body = bodyOf(unchecked(payload) as EncodedValue)
       if (schema === undefined) return { body, checking: undefined }
       try {
         const json: unknown = JSON.parse(body.text)
-        const parsed = parseSoon(schema, codec ? codec.decode(json) : json, subject)
+        const parsed = parseMaybeAsync(schema, codec ? codec.decode(json) : json, subject)
         return { body, checking: parsed instanceof Promise ? parsed : undefined }
       } catch (error) {
         // If JSON is to blame, this throws the same with advice.
@@ -165,7 +165,7 @@ function byteEncoders(
   /** The schema comes first, because it names the faulty field. */
   function written(payload: unknown) {
     requireAwaited(subject, payload)
-    const parsed = parseSoon(schema, payload, subject)
+    const parsed = parseMaybeAsync(schema, payload, subject)
     const checking = parsed instanceof Promise ? parsed : undefined
     catchRejection(checking, () => {}) // the caller awaits it, unless the codec throws first
     return { checking, text: writeBytes(subject, codec, payload) }
@@ -201,7 +201,7 @@ function decoders<Payload>(
   const { schema, codec, version = 1 } = options
   const present = String(version)
   const subject = `payload of ${of}`
-  const upgrades = upgradesOf(context, subject, options)
+  const upgrades = resolveUpgrades(context, subject, options)
   const lacksCodec = (message: Readable): boolean => codec === undefined && needsCodec(message)
 
   function failure({ id }: Readable, cause: unknown): unknown {
@@ -216,7 +216,7 @@ function decoders<Payload>(
 
   function validated(message: Readable, stored: unknown): Payload | Promise<Payload> {
     const read = upgrades.size === 0 ? undefined : upgrades.get(Number(versionOf(message)))
-    return parseSoon(schema, read === undefined ? stored : read(stored), subject)
+    return parseMaybeAsync(schema, read === undefined ? stored : read(stored), subject)
   }
 
   return {

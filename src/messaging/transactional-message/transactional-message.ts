@@ -9,12 +9,12 @@
 
 import { InvalidArgumentError } from '../../errors.ts'
 import {
-  requireGiven,
+  requireHandler,
   requireInteger,
   requireNode,
+  requireObject,
   requireOneOf,
   requireText,
-  requireWork,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Page, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
@@ -182,7 +182,7 @@ export function transactionalMessage(
 ): CheckedMessage<unknown> | TransactionalMessage<unknown> {
   requireNode(node)
   requireKeyName('name of the transactional message', name)
-  requireGiven(`options of the transactional message "${name}"`, options)
+  requireObject(`options of the transactional message "${name}"`, options)
   checkOptionNames(node, `transactional message "${name}"`, options, definitionNames)
   const { to, timeoutMs = 60_000 } = options
   addressOf(node, to)
@@ -202,7 +202,7 @@ function checkBackSettings(
     if (options.checksMax === undefined && options.checkIntervalMs === undefined) return undefined
     throw new InvalidArgumentError(`checksMax and checkIntervalMs of "${name}" need a checkBack`)
   }
-  requireWork(`checkBack of "${name}"`, checkBack)
+  requireHandler(`checkBack of "${name}"`, checkBack)
   requireInteger(`checksMax of "${name}"`, checksMax, 1, 10_000)
   requireInteger(`checkIntervalMs of "${name}"`, checkIntervalMs, 10, 86_400_000)
   return { checkBack, checksMax, checkIntervalMs }
@@ -249,8 +249,8 @@ function sender(
   return {
     async send(payload, work, options) {
       // A generator would return at once, and commit a message whose work has not run.
-      requireWork('work', work)
-      requireGiven('options', options)
+      requireHandler('work', work)
+      requireObject('options', options)
       const { id } = options
       requireText('id', id, 200)
       checkLaterOptions(node, `send() of ${subject}`, to, options)

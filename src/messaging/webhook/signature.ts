@@ -6,7 +6,7 @@
 import { Webhook as Signer } from 'standardwebhooks'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireGiven, requireList } from '../../ports/arguments.ts'
+import { requireList, requireObject } from '../../ports/arguments.ts'
 
 export interface ReceivedWebhook {
   /** The same in every attempt. Deduplicate by it, for example with an inbox. */
@@ -81,7 +81,7 @@ export async function verifyWebhook(
       'request is not a Request; expected an object with headers.get() and text()',
     )
   }
-  requireGiven('options', options)
+  requireObject('options', options)
   const { secrets } = options
   requireSecrets('secrets', secrets)
   const headers = Object.fromEntries(

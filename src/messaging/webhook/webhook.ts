@@ -11,16 +11,16 @@
 import { KeyReusedError } from '../../errors.ts'
 import { creationContext } from '../../observability/tracing/propagation.ts'
 import {
-  requireGiven,
   requireInteger,
   requireLength,
   requireNode,
+  requireObject,
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Page, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { parseSoon, type SchemaOption } from '../../ports/schema.ts'
-import { checkedEncoder, type Encoded } from '../../ports/values/checked-encoder.ts'
+import { parseMaybeAsync, type SchemaOption } from '../../ports/schema.ts'
+import { checkedEncoder, type EncodedValue } from '../../ports/values/checked-encoder.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
 import { decisions, requireRetention } from '../../primitives/decision/decision.ts'
 import type { Decision, Decisions } from '../../primitives/decision/decision-contract.ts'
@@ -133,7 +133,7 @@ export function webhook<Payload = unknown, Input = Payload>(
   requireNode(node)
   requireKeyName('name of the webhook', name)
   const subject = `webhook "${name}"`
-  requireGiven(`options of the ${subject}`, options)
+  requireObject(`options of the ${subject}`, options)
   checkOptionNames(node, subject, options, webhookNames)
   const { secrets, timeoutMs = defaultTimeoutMs, allow } = options
   requireSecrets(`secrets of the ${subject}`, secrets)
@@ -188,8 +188,8 @@ function webhookPart(
   async function jsonOf(payload: unknown): Promise<string> {
     requireAwaited(payloadSubject, payload)
     const [, { text }] = await Promise.all([
-      parseSoon(schema, payload, payloadSubject),
-      new Promise<Encoded>((resolve) => resolve(encode(payload))),
+      parseMaybeAsync(schema, payload, payloadSubject),
+      new Promise<EncodedValue>((resolve) => resolve(encode(payload))),
     ])
     return text
   }
@@ -212,7 +212,7 @@ function webhookPart(
 
   return {
     async send(payload, sendOptions) {
-      requireGiven(`options for the ${subject}`, sendOptions)
+      requireObject(`options for the ${subject}`, sendOptions)
       checkOptionNames(node, sendSubject, sendOptions, sendNames)
       const { to, id } = sendOptions
       requireUrl(to, allow)

@@ -9,10 +9,10 @@ import { errorFields } from '../../errors/describe-error.ts'
 import { outcomeOf } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import {
+  baseQueueName,
   type Encryption,
   encryptedBodyBytesMax,
-  forged,
-  homeOf,
+  forgedPrefix,
   isEncrypted,
   requireEncryptable,
 } from '../../ports/data/encryption.ts'
@@ -51,7 +51,8 @@ function messageCipher(
       if (inner.isExisting?.(name)) return message
       const { body } = message
       // An unreadable message is stored unchanged when a long delay or a redrive publishes it again.
-      if (body.startsWith(forged)) return { ...message, body: body.slice(forged.length) }
+      if (body.startsWith(forgedPrefix))
+        return { ...message, body: body.slice(forgedPrefix.length) }
       if (!encryption.isOn || isEncrypted(body)) return message
       requireEncryptable('body', body, encryptedBodyBytesMax)
       const text = `${JSON.stringify(pickHeaders(message, false))}\n${body}`
@@ -71,7 +72,7 @@ function messageCipher(
         if (outcomeOf(error) !== 'invalid') return message
         // The dead letter of a log is a copy, which must fit into a queue.
         const body = kind === 'log' ? message.body.slice(0, 1_000) : message.body
-        return { ...message, body: forged + body }
+        return { ...message, body: forgedPrefix + body }
       }
     },
   }
@@ -86,14 +87,14 @@ export function encryptedQueues(
   const { capabilities, inspection, admin } = inner
   function decryptReason(queue: string, stored: string): string {
     try {
-      return encryption.decrypt(stored, ['reason', homeOf(queue)])
+      return encryption.decrypt(stored, ['reason', baseQueueName(queue)])
     } catch {
       return stored // engines write plain reasons of their own
     }
   }
   const decryptListed = (queue: string, entry: ListedMessage): ListedMessage => ({
     ...entry,
-    message: cipher.decrypt(homeOf(queue), entry.message),
+    message: cipher.decrypt(baseQueueName(queue), entry.message),
     ...(entry.reason !== undefined && { reason: decryptReason(queue, entry.reason) }),
   })
   return {
@@ -103,9 +104,10 @@ export function encryptedQueues(
     stats: (queue) => inner.stats(queue),
     cancel: (queue, id) => inner.cancel(queue, id),
     cancelledAgoMs: async (queue, id) => inner.cancelledAgoMs?.(queue, id),
-    publish: async (queue, message) => inner.publish(queue, cipher.encrypt(homeOf(queue), message)),
+    publish: async (queue, message) =>
+      inner.publish(queue, cipher.encrypt(baseQueueName(queue), message)),
     receive(queue, options, receiver) {
-      const home = homeOf(queue)
+      const home = baseQueueName(queue)
       const inflow = inner.receive(queue, options, {
         delivered(delivery) {
           let message = cipher.decrypt(home, delivery.message)
@@ -148,7 +150,7 @@ export function encryptedQueues(
         deadLetters: async (queue, page) =>
           (await inspection.deadLetters(queue, page)).map((letter) => ({
             ...letter,
-            message: cipher.decrypt(homeOf(queue), letter.message),
+            message: cipher.decrypt(baseQueueName(queue), letter.message),
             reason: decryptReason(queue, letter.reason),
           })),
         redrive: (queue, ids) => inspection.redrive(queue, ids),

@@ -6,7 +6,7 @@
 import { errorFields, errorMessage } from '../../errors/describe-error.ts'
 import { ClosedError, ConfigurationError, outcomeOf, UnavailableError } from '../../errors.ts'
 import { silentObserver } from '../../observability/observer.ts'
-import { homeOf } from '../../ports/data/encryption.ts'
+import { baseQueueName } from '../../ports/data/encryption.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { Driver, DriverContext, Port, Stores } from '../../ports/driver.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -207,7 +207,7 @@ function joinedName(
   kind: string,
   name: string,
 ): JoinedName | undefined {
-  const home = kind === 'queue' || kind === 'outbox' ? homeOf(name) : name
+  const home = kind === 'queue' || kind === 'outbox' ? baseQueueName(name) : name
   if (kind !== 'queue' && kind !== 'topic') return ifAmbiguous(kind, `${namespace}/${home}`, /\//g)
   if (engine === 'redis') {
     const text = `${namespace}:${kind === 'queue' ? 'queue' : 'log'}:${home}`

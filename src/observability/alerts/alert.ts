@@ -10,10 +10,10 @@ import { errorText } from '../../errors/describe-error.ts'
 import {
   requireBoolean,
   requireFunction,
-  requireGiven,
   requireInteger,
   requireNode,
   requireNumber,
+  requireObject,
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
@@ -120,7 +120,7 @@ export function alert(node: HoldfastNode, name: string, options: AlertOptions): 
   requireNode(node)
   requireText('name of the alert', name, 200)
   const of = `of the alert "${name}"`
-  requireGiven(`options ${of}`, options)
+  requireObject(`options ${of}`, options)
   const { when, above, forMs, notify } = options
   checkOptionNames(node, `the alert "${name}"`, options, alertNames)
   checkOptionNames(node, `notify ${of}`, notify, notifyNames)

@@ -6,14 +6,14 @@
 import { closestWord } from '../../errors/suggestion.ts'
 import {
   requireFunction,
-  requireGiven,
   requireInteger,
   requireNode,
   requireNumber,
+  requireObject,
   requireText,
 } from '../../ports/arguments.ts'
 import type { Events, HoldfastNode } from '../../ports/node.ts'
-import { emitted } from '../../ports/options/emitted-events.ts'
+import { emittedEvents } from '../../ports/options/emitted-events.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { eventSections } from '../event-catalogue.ts'
 
@@ -55,18 +55,18 @@ export function eventCount(
   options: { readonly windowMs: number },
 ): () => number {
   requireNode(node)
-  requireGiven('options of eventCount()', options)
+  requireObject('options of eventCount()', options)
   const events = slidingSum(node, options.windowMs)
   requireText('event of eventCount()', event, 200)
   const known = Object.values(eventSections).flatMap((section) => Object.keys(section))
   const count = (): void => events.add(1)
-  if (known.includes(event) && !Object.hasOwn(emitted, event) && node.publications.onEvent) {
+  if (known.includes(event) && !Object.hasOwn(emittedEvents, event) && node.publications.onEvent) {
     node.publications.onEvent(event, count)
     return () => events.sum(slots)
   }
   node.on(event as keyof Events, count)
   // Applications emit events of their own, so only a name that resembles one of ours is a likely mistake.
-  const meant = Object.hasOwn(emitted, event) ? undefined : closestWord(event, known)
+  const meant = Object.hasOwn(emittedEvents, event) ? undefined : closestWord(event, known)
   if (meant !== undefined) {
     const message = `Holdfast has no event "${event}" for eventCount(); did you mean "${meant}"?`
     reportMisuse(node, { event: 'listenerUnused', key: event, message, fields: { name: event } })
@@ -101,7 +101,7 @@ export interface BurnRateOptions {
  */
 export function burnRate(node: HoldfastNode, options: BurnRateOptions): () => Promise<number> {
   requireNode(node)
-  requireGiven('options of burnRate()', options)
+  requireObject('options of burnRate()', options)
   const { read, failureShareMax, windowMs } = options
   requireFunction('read of burnRate()', read)
   requireNumber('failureShareMax', failureShareMax, 1e-9, 1)

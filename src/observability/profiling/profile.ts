@@ -4,7 +4,7 @@
  * Not promised: worker threads, and a process whose event loop never turns again, because that loop takes the request.
  */
 
-import { requireGiven, requireInteger, requireNode, requireOneOf } from '../../ports/arguments.ts'
+import { requireInteger, requireNode, requireObject, requireOneOf } from '../../ports/arguments.ts'
 import type { HoldfastNode, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { CallTree, ProfileKind } from './call-tree.ts'
@@ -30,7 +30,7 @@ const names = optionNames<ProfileOptions>(
 )
 
 export function durationOf(options: Pick<ProfileOptions, 'forMs'>): number {
-  requireGiven('options of the profile', options)
+  requireObject('options of the profile', options)
   const { forMs = 10_000 } = options
   requireInteger('forMs of the profile', forMs, 10, 300_000)
   return forMs

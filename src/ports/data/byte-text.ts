@@ -8,7 +8,7 @@ const prefix = 'holdfast-base64:'
 /** The body of a message that has none, such as a tombstone in Kafka. Handlers get `null`. No bytes give this text. */
 export const nullBody = 'holdfast-base64:-'
 
-const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 const encoder = new TextEncoder()
 /** Stays below the number of arguments that a call can take. */
 const chunkBytes = 8_192
@@ -18,7 +18,7 @@ export const isBinary = (text: string): boolean => text.startsWith(prefix)
 
 /** `bytesOfText` gives the same bytes back. The result has no NUL and no lone surrogate. */
 export function textOfBytes(bytes: Uint8Array): string {
-  const text = bytes.includes(0) ? undefined : utf8Of(bytes)
+  const text = bytes.includes(0) ? undefined : tryDecodeUtf8(bytes)
   return text !== undefined && !isBinary(text) ? text : base64TextOf(bytes)
 }
 
@@ -33,22 +33,22 @@ export function base64TextOf(bytes: Uint8Array): string {
 
 /** The bytes that `textOfBytes` was given. Any other text gives its UTF-8. */
 export function bytesOfText(text: string): Uint8Array {
-  const binary = isBinary(text) ? base64Of(text.slice(prefix.length)) : undefined
+  const binary = isBinary(text) ? tryDecodeBase64(text.slice(prefix.length)) : undefined
   if (binary === undefined) return encoder.encode(text)
   const bytes = new Uint8Array(binary.length)
   for (let index = 0; index < bytes.length; index++) bytes[index] = binary.charCodeAt(index)
   return bytes
 }
 
-function utf8Of(bytes: Uint8Array): string | undefined {
+function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
   try {
-    return strict.decode(bytes)
+    return strictDecoder.decode(bytes)
   } catch {
     return undefined // not text
   }
 }
 
-function base64Of(text: string): string | undefined {
+function tryDecodeBase64(text: string): string | undefined {
   try {
     return atob(text)
   } catch {

@@ -24,10 +24,10 @@ export interface CacheStore {
    * @returns `false` if the lease was revoked or already used, and nothing was stored. An expired lease may be
    * refused, too.
    */
-  fill(right: FillRight, value: string, retainMs: number): Promise<boolean>
+  fill(lease: FillRight, value: string, retainMs: number): Promise<boolean>
 
   /** Releases a lease, so that the next caller need not wait for its expiry. Idempotent. */
-  release(right: FillRight): Promise<void>
+  release(lease: FillRight): Promise<void>
 
   /** Stores the value unconditionally. */
   put(space: string, key: string, value: string, retainMs: number): Promise<void>
@@ -40,7 +40,7 @@ export interface CacheStore {
    * any gap, and every few seconds while the engine is unavailable. The callback must not throw.
    * @returns a function that stops the watch.
    */
-  watch(space: string, changed: (keys: readonly string[] | 'all') => void): () => void
+  watch(space: string, onChange: (keys: readonly string[] | 'all') => void): () => void
 }
 
 /** Asks for the lease to fill a key. It is granted if it is free and no value has more than `staleMs` left. */

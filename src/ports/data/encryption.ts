@@ -29,10 +29,10 @@ export const encryptedPrefix = 'hf1.'
 export const isEncrypted = (stored: string): boolean => stored.startsWith(encryptedPrefix)
 
 /** Put before the body of a message that fails authentication, so that no handler gets it. */
-export const forged = 'not authentic: '
+export const forgedPrefix = 'not authentic: '
 
 /** Strips `.dead`. Brokers move the dead letters of `orders` to `orders.dead`, so both must be encrypted under one name. */
-export const homeOf = (queue: string): string => queue.replace(/(\.dead)+$/, '')
+export const baseQueueName = (queue: string): string => queue.replace(/(\.dead)+$/, '')
 
 /** The largest plaintext that fits `storedBytes`. Base64 takes a quarter, and the header, nonce and tag less than 100 bytes. */
 export const plainBytesMax = (storedBytes: number): number => Math.floor(storedBytes * 0.75) - 100

@@ -3,7 +3,7 @@
  */
 import type { Events } from '../node.ts'
 
-export const emitted: Readonly<Record<keyof Events, true>> = {
+export const emittedEvents: Readonly<Record<keyof Events, true>> = {
   alertRaised: true,
   alertCleared: true,
   callerRefused: true,

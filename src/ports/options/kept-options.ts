@@ -5,23 +5,23 @@
 import { type Misuse, type MisuseContext, reportMisuse } from './misuse.ts'
 import { type OptionNames, unknownOptions } from './option-names.ts'
 
-const kept = new WeakMap<object, readonly Misuse[]>()
+const deferred = new WeakMap<object, readonly Misuse[]>()
 
-/** @returns `made`. */
-export function keepUnknownOptions<Made extends object>(
+/** @returns `value`. */
+export function deferUnknownOptions<Value extends object>(
   subject: string,
   options: object | undefined,
   names: OptionNames,
-  made: Made,
-): Made {
+  value: Value,
+): Value {
   const unknown = unknownOptions(subject, options, names)
-  if (unknown.length > 0) kept.set(made, unknown)
-  return made
+  if (unknown.length > 0) deferred.set(value, unknown)
+  return value
 }
 
 /** @throws {InvalidArgumentError} one of the values was made with an unknown option, and the node is strict. */
-export function reportKeptOptions(context: MisuseContext, ...values: readonly unknown[]): void {
+export function reportDeferredOptions(context: MisuseContext, ...values: readonly unknown[]): void {
   for (const value of values) {
-    for (const misuse of kept.get(value as object) ?? []) reportMisuse(context, misuse)
+    for (const misuse of deferred.get(value as object) ?? []) reportMisuse(context, misuse)
   }
 }

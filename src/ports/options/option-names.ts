@@ -36,7 +36,7 @@ export function checkOptionNames(
 ): void {
   if (typeof options !== 'object') return
   for (const name in options) {
-    if (!names.known.has(name) && isGiven(options, name)) {
+    if (!names.known.has(name) && isSet(options, name)) {
       reportMisuse(context, unknownOption(subject, name, names))
     }
   }
@@ -53,11 +53,11 @@ export function unknownOptions(
 ): readonly Misuse[] {
   if (typeof options !== 'object' || options === null) return []
   return Object.keys(options)
-    .filter((name) => !names.known.has(name) && isGiven(options, name))
+    .filter((name) => !names.known.has(name) && isSet(options, name))
     .map((name) => unknownOption(subject, name, names))
 }
 
-function isGiven(options: object, name: string): boolean {
+function isSet(options: object, name: string): boolean {
   return Object.hasOwn(options, name) && (options as Record<string, unknown>)[name] !== undefined
 }
 
@@ -76,14 +76,14 @@ function unknownOption(subject: string, name: string, names: OptionNames): Misus
   }
 }
 
-function suggestionFor(given: string, { known, aliases }: OptionNames): string | undefined {
-  if (Object.hasOwn(aliases, given)) return aliases[given]
-  const words = wordsOf(given)
-  return [...known].find((name) => wordsOf(name) === words) ?? closestWord(given, [...known])
+function suggestionFor(option: string, { known, aliases }: OptionNames): string | undefined {
+  if (Object.hasOwn(aliases, option)) return aliases[option]
+  const words = normalizeName(option)
+  return [...known].find((name) => normalizeName(name) === words) ?? closestWord(option, [...known])
 }
 
 /** `maxAttempts`, `max_attempts` and `attemptsMax` have the same words. Units do not count. */
-function wordsOf(name: string): string {
+function normalizeName(name: string): string {
   return name
     .split(/[-_]|(?<=[a-z])(?=[A-Z])/)
     .map((word) => word.toLowerCase())

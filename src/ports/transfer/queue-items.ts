@@ -29,10 +29,10 @@ export interface MessageItem extends TransferItem, LogEntry {
   readonly attempts: number
   readonly publishedAtMs: number
   /** Only in the state `dead`. */
-  readonly letter?: LetterDetails | undefined
+  readonly letter?: DeadLetterDetails | undefined
 }
 
-export interface LetterDetails {
+export interface DeadLetterDetails {
   /** From 1, with gaps, in dead-lettering order. */
   readonly position: number
   readonly reason: string

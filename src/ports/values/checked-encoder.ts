@@ -5,11 +5,11 @@
 import { InvalidArgumentError, isHoldfastError, SchemaMismatchError } from '../../errors.ts'
 import { shownValue } from '../arguments.ts'
 import type { MisuseContext } from '../options/misuse.ts'
-import { parseSoon, type Schema } from '../schema.ts'
+import { parseMaybeAsync, type Schema } from '../schema.ts'
 import type { Codec } from './codec.ts'
-import { storedValues } from './stored-values.ts'
+import { createSerializer } from './stored-values.ts'
 
-export interface Encoded {
+export interface EncodedValue {
   /** JSON of the value as given. The schema's defaults and transforms are applied by the reader. */
   readonly text: string
   /** The codec has changed the value, so only a reader with the codec can use the text. */
@@ -20,7 +20,7 @@ export interface Encoded {
  * Reads the value within the call, so later mutations do not count. Returns a promise only if the schema does.
  * @throws {SchemaMismatchError | InvalidArgumentError} it does not match, or cannot be encoded.
  */
-export type CheckedEncoder = (value: unknown) => Encoded | Promise<Encoded>
+export type CheckedEncoder = (value: unknown) => EncodedValue | Promise<EncodedValue>
 
 export interface EncoderOptions {
   readonly schema?: Schema<unknown> | undefined
@@ -37,7 +37,7 @@ export function checkedEncoder(
   { schema, codec }: EncoderOptions,
 ): CheckedEncoder {
   let needsCodec = false
-  const watched: Codec | undefined = codec && {
+  const trackingCodec: Codec | undefined = codec && {
     encode(value) {
       const json = codec.encode(value)
       needsCodec = json !== value
@@ -45,16 +45,16 @@ export function checkedEncoder(
     },
     decode: (stored) => codec.decode(stored),
   }
-  const values = storedValues(context, subject, watched)
+  const values = createSerializer(context, subject, trackingCodec)
 
-  function encode(value: unknown): Encoded {
+  function encode(value: unknown): EncodedValue {
     const text = values.stringify(value)
     if (text !== undefined) return { text, needsCodec }
     throw new InvalidArgumentError(`${subject} is ${shownValue(value)}; expected a JSON value`)
   }
   if (schema === undefined) return encode
 
-  function changedOnTheWay(cause: unknown): never {
+  function throwRoundTripMismatch(cause: unknown): never {
     if (!isHoldfastError(cause) || cause.code !== 'schema-mismatch') throw cause
     const advice =
       codec === undefined
@@ -63,33 +63,35 @@ export function checkedEncoder(
     throw new SchemaMismatchError(`${cause.message}. ${advice}`, { cause, details: cause.details })
   }
 
-  function checkArrival(encoded: Encoded): Encoded | Promise<Encoded> {
+  function checkRoundTrip(encoded: EncodedValue): EncodedValue | Promise<EncodedValue> {
     try {
-      const parsed = parseSoon(schema, values.parse(encoded.text), subject)
-      return parsed instanceof Promise ? parsed.then(() => encoded, changedOnTheWay) : encoded
+      const parsed = parseMaybeAsync(schema, values.parse(encoded.text), subject)
+      return parsed instanceof Promise
+        ? parsed.then(() => encoded, throwRoundTripMismatch)
+        : encoded
     } catch (error) {
-      return changedOnTheWay(error)
+      return throwRoundTripMismatch(error)
     }
   }
 
   return (value) => {
-    let encoded: Encoded
+    let encoded: EncodedValue
     try {
       encoded = encode(value)
     } catch (error) {
       // A schema error names the faulty field, so it takes precedence.
-      return after(parseSoon(schema, value, subject), () => {
+      return andThen(parseMaybeAsync(schema, value, subject), () => {
         throw error
       })
     }
     if (!encoded.needsCodec && isPlainJson(value, 0)) {
-      return after(parseSoon(schema, values.parse(encoded.text), subject), () => encoded)
+      return andThen(parseMaybeAsync(schema, values.parse(encoded.text), subject), () => encoded)
     }
-    return after(parseSoon(schema, value, subject), () => checkArrival(encoded))
+    return andThen(parseMaybeAsync(schema, value, subject), () => checkRoundTrip(encoded))
   }
 }
 
-function after(parsed: unknown, next: () => Encoded | Promise<Encoded>) {
+function andThen(parsed: unknown, next: () => EncodedValue | Promise<EncodedValue>) {
   return parsed instanceof Promise ? parsed.then(next) : next()
 }
 

@@ -9,31 +9,33 @@ export function copyValue<Value>(value: Value): Value {
 function copy(value: unknown, copies: Map<object, unknown>): unknown {
   if (typeof value !== 'object' || value === null) return value
   if (copies.has(value)) return copies.get(value)
-  const kept = <Copy>(made: Copy): Copy => {
-    copies.set(value, made)
-    return made
+  const remember = <Copy>(clone: Copy): Copy => {
+    copies.set(value, clone)
+    return clone
   }
   // Not `value.slice()`: that of a Buffer shares its memory.
-  if (value instanceof Uint8Array) return kept(Uint8Array.prototype.slice.call(value))
+  if (value instanceof Uint8Array) return remember(Uint8Array.prototype.slice.call(value))
   const prototype: object | null = Object.getPrototypeOf(value)
-  if (prototype === Date.prototype) return kept(new Date(value as Date))
+  if (prototype === Date.prototype) return remember(new Date(value as Date))
   if (prototype === Map.prototype) {
-    const map = kept(new Map<unknown, unknown>())
+    const map = remember(new Map<unknown, unknown>())
     for (const [key, item] of value as typeof map) map.set(copy(key, copies), copy(item, copies))
     return map
   }
   if (prototype === Set.prototype) {
-    const set = kept(new Set<unknown>())
+    const set = remember(new Set<unknown>())
     for (const item of value as typeof set) set.add(copy(item, copies))
     return set
   }
   const isArray = prototype === Array.prototype
   if (!isArray && prototype !== null && prototype !== Object.prototype) return value
-  const made: object = kept(isArray ? new Array((value as []).length) : Object.create(prototype))
+  const clone: object = remember(
+    isArray ? new Array((value as []).length) : Object.create(prototype),
+  )
   for (const [key, item] of Object.entries(value)) {
     // Not an assignment: the key may be `__proto__`.
     const field = { writable: true, enumerable: true, configurable: true }
-    Object.defineProperty(made, key, { ...field, value: copy(item, copies) })
+    Object.defineProperty(clone, key, { ...field, value: copy(item, copies) })
   }
-  return made
+  return clone
 }

@@ -14,15 +14,15 @@ export interface JsonLoss {
  * @param text `JSON.stringify(value)`. Its success shows that the value has no cycle.
  * @param allowsEmpty accepts empty collections, which lose only their type.
  */
-export function jsonLossOf(
+export function findJsonLoss(
   value: unknown,
   text: string,
   allowsEmpty: boolean = false,
 ): JsonLoss | undefined {
-  return text.includes('{}') || text.includes('null') ? lossIn(value, allowsEmpty) : undefined
+  return text.includes('{}') || text.includes('null') ? findLoss(value, allowsEmpty) : undefined
 }
 
-function lossIn(value: unknown, allowsEmpty: boolean): JsonLoss | undefined {
+function findLoss(value: unknown, allowsEmpty: boolean): JsonLoss | undefined {
   if (typeof value === 'number') {
     return Number.isFinite(value) ? undefined : { path: '', what: `${value}`, becomes: 'null' }
   }
@@ -34,15 +34,15 @@ function lossIn(value: unknown, allowsEmpty: boolean): JsonLoss | undefined {
   }
   if (Array.isArray(value)) {
     for (let index = 0; index < value.length; index += 1) {
-      const loss = lossIn(value[index], allowsEmpty)
-      if (loss !== undefined) return within(`[${index}]`, loss)
+      const loss = findLoss(value[index], allowsEmpty)
+      if (loss !== undefined) return prependPath(`[${index}]`, loss)
     }
     return undefined
   }
   const keys = Object.keys(value)
   for (const key of keys) {
-    const loss = lossIn((value as Record<string, unknown>)[key], allowsEmpty)
-    if (loss !== undefined) return within(key.slice(0, 60), loss)
+    const loss = findLoss((value as Record<string, unknown>)[key], allowsEmpty)
+    if (loss !== undefined) return prependPath(key.slice(0, 60), loss)
   }
   const kind = keys.length === 0 ? kindOf(value) : 'Object'
   if (kind === 'Object' || /^(Number|String|Boolean)$/.test(kind)) return undefined
@@ -56,7 +56,7 @@ function kindOf(value: object): string {
   return Object.prototype.toString.call(value).slice(8, -1)
 }
 
-function within(step: string, loss: JsonLoss): JsonLoss {
+function prependPath(step: string, loss: JsonLoss): JsonLoss {
   const dot = loss.path === '' || loss.path.startsWith('[') ? '' : '.'
   return { ...loss, path: step + dot + loss.path }
 }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { lossless } from '../../codecs/index.ts'
 import { listening } from '../../testing/listening.ts'
-import { storedValues } from './stored-values.ts'
+import { createSerializer } from './stored-values.ts'
 
 const strict = { ...listening(), strict: true }
 
@@ -16,14 +16,14 @@ describe('JSON', () => {
     [{ user: Promise.resolve() }, 'has a Promise at user'],
   ])('warns once of %o, and a strict node refuses it', (value, words) => {
     const { events, observer } = listening()
-    const values = storedValues({ observer }, 'the payload')
+    const values = createSerializer({ observer }, 'the payload')
     expect([values.stringify(value), values.stringify(value)]).toEqual(
       Array(2).fill(JSON.stringify(value)),
     )
     expect(events).toMatchObject([
       { name: 'valueNotJson', message: expect.stringContaining(words) },
     ])
-    expect(() => storedValues(strict, 'the payload').encode(value)).toThrow(words)
+    expect(() => createSerializer(strict, 'the payload').encode(value)).toThrow(words)
   })
 
   it('accepts what keeps its content', () => {
@@ -34,11 +34,11 @@ describe('JSON', () => {
       at: new Date(0),
       own: new (class {})(),
     }
-    expect(storedValues(strict, 'x').stringify(value)).toBe(JSON.stringify(value))
+    expect(createSerializer(strict, 'x').stringify(value)).toBe(JSON.stringify(value))
   })
 
   it('gives copies', () => {
-    const values = storedValues(strict, 'x')
+    const values = createSerializer(strict, 'x')
     const stored = values.encode({ items: [1] })
     values.decode(stored).items.pop()
     expect(values.decode(stored)).toEqual({ items: [1] })
@@ -46,7 +46,7 @@ describe('JSON', () => {
 })
 
 describe('the lossless codec', () => {
-  const values = storedValues(strict, 'the payload', lossless)
+  const values = createSerializer(strict, 'the payload', lossless)
   const cyclic = { list: [] }
   cyclic.list.push(cyclic, cyclic)
 

@@ -5,9 +5,9 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { FormatTooNewError, InvalidArgumentError, SchemaMismatchError } from '../../errors.ts'
 import { type MisuseContext, reportMisuse } from '../options/misuse.ts'
 import type { Codec } from './codec.ts'
-import { jsonLossOf } from './json-loss.ts'
+import { findJsonLoss } from './json-loss.ts'
 
-export interface StoredValues {
+export interface Serializer {
   /**
    * Warns once if JSON would lose a part of the value.
    * @returns `undefined` where `JSON.stringify` does: for `undefined`, a function or a symbol.
@@ -28,7 +28,11 @@ export interface StoredValues {
 }
 
 /** @param subject for messages: `the payload of queue "orders"`. */
-export function storedValues(context: MisuseContext, subject: string, codec?: Codec): StoredValues {
+export function createSerializer(
+  context: MisuseContext,
+  subject: string,
+  codec?: Codec,
+): Serializer {
   function stringify(value: unknown): string | undefined {
     let json: unknown
     let text: string | undefined
@@ -84,14 +88,14 @@ export function checkJson(
   value: unknown,
   text: string,
 ): void {
-  const loss = jsonLossOf(value, text)
+  const loss = findJsonLoss(value, text)
   if (loss === undefined) return
   const { path, what, becomes } = loss
-  const found = path === '' ? `is ${what}` : `has ${what} at ${path}`
+  const problem = path === '' ? `is ${what}` : `has ${what} at ${path}`
   reportMisuse(context, {
     event: 'valueNotJson',
     key: `${subject} ${what}`,
-    message: `${subject} ${found}, which JSON turns into ${becomes}; convert it, or use the lossless codec where the feature has the option codec`,
+    message: `${subject} ${problem}, which JSON turns into ${becomes}; convert it, or use the lossless codec where the feature has the option codec`,
     fields: { subject, path, what },
   })
 }

@@ -15,22 +15,22 @@ export function requireUpgrade(subject: string, version: number, upgrade: unknow
     throw new InvalidArgumentError(`upgrade of ${subject} is ${shownValue(upgrade)}; ${expected}`)
   }
   if (isChain(upgrade)) {
-    if (upgrade.length === version - 1 && [...upgrade].every((one) => typeof one === 'function'))
+    if (upgrade.length === version - 1 && [...upgrade].every((step) => typeof step === 'function'))
       return
     throw new InvalidArgumentError(
       `upgrade of ${subject} is a list of ${upgrade.length}; version ${version} needs a list of ${version - 1} functions, each from one version to the next`,
     )
   }
   for (const [older, read] of Object.entries(upgrade)) {
-    const known = Number(older)
-    const isOlder = Number.isInteger(known) && known >= 1 && known < version
+    const olderVersion = Number(older)
+    const isOlder = Number.isInteger(olderVersion) && olderVersion >= 1 && olderVersion < version
     if (isOlder && typeof read === 'function') continue
     throw new InvalidArgumentError(`upgrade of ${subject} has ${shownValue(older)}; ${expected}`)
   }
 }
 
 /** For each older version that can be read, the function that gives the present form. */
-export function upgradesOf(
+export function resolveUpgrades(
   { observer }: MisuseContext,
   subject: string,
   { upgrade = {}, schema }: Versioned<unknown>,

@@ -2,7 +2,7 @@
  * The hook for any other client that can run SQL.
  */
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireFunction, requireGiven, requireOneOf, shownValue } from '../../ports/arguments.ts'
+import { requireFunction, requireObject, requireOneOf, shownValue } from '../../ports/arguments.ts'
 import type { PartAnswer, SqlDialect, SqlTransaction } from '../../ports/transaction.ts'
 import { returnsRows } from '../../runtime/sqlite/sqlite.ts'
 import { numbered } from '../../runtime/text/sql-text.ts'
@@ -41,7 +41,7 @@ export interface SqlTransactionResult {
  * await outbox(node, 'events').send(joined, queue(node, 'orders'), order)
  */
 export function sqlTransaction(options: SqlTransactionOptions): SqlTransaction {
-  requireGiven('options of sqlTransaction()', options)
+  requireObject('options of sqlTransaction()', options)
   const { dialect } = options
   requireOneOf('dialect of sqlTransaction()', dialect, ['postgres', 'mysql', 'sqlite'])
   requireFunction('query of sqlTransaction()', options.query)

@@ -4,8 +4,8 @@
  */
 
 import { HoldfastError } from '../../errors.ts'
-import { requireGiven, requireInteger, requireNumber } from '../../ports/arguments.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { requireInteger, requireNumber, requireObject } from '../../ports/arguments.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
 import { type CallEnd, type Gate, gated } from '../gate.ts'
@@ -76,7 +76,7 @@ export interface CircuitBreakerOptions {
  * `circuit-open` for `openMs`, and then admits a few probes. Its state is local to the process.
  */
 export function circuitBreaker(options: CircuitBreakerOptions): Rule {
-  requireGiven('options of circuitBreaker', options)
+  requireObject('options of circuitBreaker', options)
   const { failureShareMax, openMs, count, everyMs, callsMin, slowMs, slowShareMax, probes } =
     options
   requireNumber('failureShareMax', failureShareMax, 0, 1)
@@ -88,7 +88,7 @@ export function circuitBreaker(options: CircuitBreakerOptions): Rule {
   if (slowShareMax !== undefined) requireNumber('slowShareMax', slowShareMax, 0, 1)
   if (probes !== undefined) requireInteger('probes', probes, 1, 1_000)
   const rule = { rule: 'circuitBreaker', options, executor: breaking }
-  return keepUnknownOptions('circuitBreaker()', options, names, rule)
+  return deferUnknownOptions('circuitBreaker()', options, names, rule)
 }
 
 function breaking(context: RuleContext, options: CircuitBreakerOptions): Executor {

@@ -4,7 +4,7 @@
  */
 
 import { requireInteger, requireOptions } from '../../ports/arguments.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
 import { type CallEnd, type Gate, gated } from '../gate.ts'
@@ -45,7 +45,7 @@ export function adaptiveLimit(options: AdaptiveLimitOptions = {}): Rule {
   requireInteger('concurrencyMin', concurrencyMin, 1, concurrencyMax)
   requireInteger('waitMs', waitMs, 0, 86_400_000)
   const rule = { rule: 'adaptiveLimit', options, executor: adapting }
-  return keepUnknownOptions('adaptiveLimit()', options, names, rule)
+  return deferUnknownOptions('adaptiveLimit()', options, names, rule)
 }
 
 function adapting(context: RuleContext, options: AdaptiveLimitOptions): Executor {

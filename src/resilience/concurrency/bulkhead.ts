@@ -2,8 +2,8 @@
  * Bulkhead: at most so many calls at a time, so that one slow service cannot take all of a process.
  */
 
-import { requireGiven, requireInteger } from '../../ports/arguments.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { requireInteger, requireObject } from '../../ports/arguments.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
 import { gated } from '../gate.ts'
@@ -31,11 +31,11 @@ export interface BulkheadOptions {
  * A slot is freed when the work ends, not when an outer timeout stops waiting. A nested call needs a slot of its own.
  */
 export function bulkhead(options: BulkheadOptions): Rule {
-  requireGiven('options of bulkhead', options)
+  requireObject('options of bulkhead', options)
   requireInteger('concurrency', options.concurrency, 1, 100_000)
   if (options.waitMs !== undefined) requireInteger('waitMs', options.waitMs, 0, 86_400_000)
   const rule = { rule: 'bulkhead', options, executor: bounded }
-  return keepUnknownOptions('bulkhead()', options, names, rule)
+  return deferUnknownOptions('bulkhead()', options, names, rule)
 }
 
 function bounded({ runtime }: RuleContext, { concurrency, waitMs = 0 }: BulkheadOptions): Executor {

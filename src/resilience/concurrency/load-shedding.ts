@@ -4,8 +4,8 @@
  */
 
 import { DeadlineExceededError, LimitExceededError } from '../../errors.ts'
-import { requireGiven, requireInteger } from '../../ports/arguments.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { requireInteger, requireObject } from '../../ports/arguments.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Attempt, Executor, Rule, RuleContext } from '../executor.ts'
 import { type CallEnd, type Gate, gated } from '../gate.ts'
@@ -25,10 +25,10 @@ export interface LoadSheddingOptions {
  * `deadline-exceeded` when less time is left than a call usually takes.
  */
 export function loadShedding(options: LoadSheddingOptions): Rule {
-  requireGiven('options of loadShedding', options)
+  requireObject('options of loadShedding', options)
   requireInteger('delayMsMax', options.delayMsMax, 1, 60_000)
   const rule = { rule: 'loadShedding', options, executor: shedding }
-  return keepUnknownOptions('loadShedding()', options, names, rule)
+  return deferUnknownOptions('loadShedding()', options, names, rule)
 }
 
 function shedding(context: RuleContext, { delayMsMax }: LoadSheddingOptions): Executor {

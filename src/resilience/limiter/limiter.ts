@@ -7,17 +7,17 @@
 
 import { InvalidArgumentError } from '../../errors.ts'
 import {
-  requireGiven,
   requireInteger,
   requireList,
   requireNode,
+  requireObject,
   requireOneOf,
   requireOptions,
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
-import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkCallOptions } from '../../ports/options/signal-option.ts'
 import type { RateAsk, RateLeft } from '../../ports/rate-store.ts'
@@ -101,14 +101,14 @@ export interface Limiter {
 export function limiter(node: HoldfastNode, name: string, options: LimiterOptions): Limiter {
   requireNode(node)
   requireText('name of the limiter', name, 60)
-  requireGiven(`options of the limiter "${name}"`, options)
+  requireObject(`options of the limiter "${name}"`, options)
   const { rate, outage } = options
   requireRate(`rate of the limiter "${name}"`, rate)
   if (typeof outage !== 'object' || outage?.outage !== 'localShare') {
     requireOneOf(`outage of the limiter "${name}"`, outage, ['allow', 'refuse'])
   }
   checkOptionNames(node, `the limiter "${name}"`, options, names)
-  reportKeptOptions(node, rate, outage)
+  reportDeferredOptions(node, rate, outage)
   return node.part('limiter', name, options, () => limiterPart(node, name, options))
 }
 

@@ -2,8 +2,8 @@
  * What a limiter answers while its store is out of reach: everything passes, nothing does, or each process gives its share.
  */
 
-import { requireGiven, requireInteger } from '../../ports/arguments.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { requireInteger, requireObject } from '../../ports/arguments.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { RateLeft } from '../../ports/rate-store.ts'
 import { capacityOf, type Rate } from './rate.ts'
@@ -27,10 +27,10 @@ export interface LocalShare {
  * the rate.
  */
 export function localShare(options: { readonly processes: number }): LocalShare {
-  requireGiven('options of localShare', options)
+  requireObject('options of localShare', options)
   requireInteger('processes', options.processes, 1, 10_000)
   const share: LocalShare = { outage: 'localShare', processes: options.processes }
-  return keepUnknownOptions('localShare()', options, names, share)
+  return deferUnknownOptions('localShare()', options, names, share)
 }
 
 /** How long to wait before asking again, for callers and for ourselves. */

@@ -2,7 +2,7 @@
  * RateLimit header fields, which tell HTTP clients how much they have left and when to come back
  * (draft-ietf-httpapi-ratelimit-headers, and `Retry-After` of RFC 9110).
  */
-import { requireBoolean, requireGiven, requireText } from '../../ports/arguments.ts'
+import { requireBoolean, requireObject, requireText } from '../../ports/arguments.ts'
 import type { Allowance, Limiter } from './limiter.ts'
 import { requireRate } from './rate.ts'
 
@@ -14,8 +14,8 @@ export function rateLimitHeaders(
   limiter: Pick<Limiter, 'name' | 'rate'>,
   allowance: Allowance,
 ): Readonly<Record<string, string>> {
-  requireGiven('limiter', limiter)
-  requireGiven('allowance', allowance)
+  requireObject('limiter', limiter)
+  requireObject('allowance', allowance)
   const { name, rate } = limiter
   const { allowed, counted, remaining, retryAfterMs } = allowance
   requireText('name of the limiter', name, 60)

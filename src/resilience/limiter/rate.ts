@@ -3,8 +3,8 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireGiven, requireInteger, shownValue } from '../../ports/arguments.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { requireInteger, requireObject, shownValue } from '../../ports/arguments.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { RateRule } from '../../ports/rate-store.ts'
 
@@ -43,7 +43,7 @@ export function tokenBucket(options: RateOptions & { readonly burst?: number }):
   const { count, everyMs } = checked('tokenBucket', options)
   const { burst = count } = options
   requireInteger('burst', burst, 1, 1_000_000)
-  return keepUnknownOptions<Rate>('tokenBucket()', options, bucketNames, {
+  return deferUnknownOptions<Rate>('tokenBucket()', options, bucketNames, {
     rate: 'tokenBucket',
     rule: { algorithm: 'bucket', count, everyMs, burst },
   })
@@ -52,7 +52,7 @@ export function tokenBucket(options: RateOptions & { readonly burst?: number }):
 /** A leaky bucket for `limiter`: calls are evenly spaced, at least `everyMs / count` apart. */
 export function leakyBucket(options: RateOptions): Rate {
   const { count, everyMs } = checked('leakyBucket', options)
-  return keepUnknownOptions<Rate>('leakyBucket()', options, names, {
+  return deferUnknownOptions<Rate>('leakyBucket()', options, names, {
     rate: 'leakyBucket',
     rule: { algorithm: 'bucket', count, everyMs, burst: 1 },
   })
@@ -63,7 +63,7 @@ export function leakyBucket(options: RateOptions): Rate {
  * windows.
  */
 export function fixedWindow(options: RateOptions): Rate {
-  return keepUnknownOptions<Rate>('fixedWindow()', options, names, {
+  return deferUnknownOptions<Rate>('fixedWindow()', options, names, {
     rate: 'fixedWindow',
     rule: { algorithm: 'fixed-window', ...checked('fixedWindow', options) },
   })
@@ -74,14 +74,14 @@ export function fixedWindow(options: RateOptions): Rate {
  * calls were evenly spread.
  */
 export function slidingWindow(options: RateOptions): Rate {
-  return keepUnknownOptions<Rate>('slidingWindow()', options, names, {
+  return deferUnknownOptions<Rate>('slidingWindow()', options, names, {
     rate: 'slidingWindow',
     rule: { algorithm: 'sliding-window', ...checked('slidingWindow', options) },
   })
 }
 
 function checked(subject: string, options: RateOptions): RateOptions {
-  requireGiven(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options)
   const { count, everyMs } = options
   requireInteger('count', count, 1, 1_000_000)
   requireInteger('everyMs', everyMs, 1, 2_592_000_000)

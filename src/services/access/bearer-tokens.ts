@@ -6,9 +6,9 @@
  */
 
 import type { JWTVerifyGetKey } from 'jose'
-import { requireGiven, requireText } from '../../ports/arguments.ts'
+import { requireObject, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { asymmetricAlgorithms, identityOf, staticKeys, verifiedClaims } from './verify-jwt.ts'
 
@@ -59,7 +59,7 @@ export interface TokenIdentity {
  * serve(node, till, { buy() {} }, { tokens, allow: { buy: ['scope:buy'] } })
  */
 export function bearerTokens(options: BearerTokensOptions): BearerTokens {
-  requireGiven('options of bearerTokens', options)
+  requireObject('options of bearerTokens', options)
   const { issuer, audience, keys } = options
   requireText('issuer of bearerTokens', issuer, 1_000)
   requireText('audience of bearerTokens', audience, 1_000)
@@ -69,7 +69,7 @@ export function bearerTokens(options: BearerTokensOptions): BearerTokens {
       : staticKeys('keys of bearerTokens', keys, '{ keys: [jwk] } or createRemoteJWKSet(url)')
   const rules = { issuer, audience, algorithms: asymmetricAlgorithms }
 
-  return keepUnknownOptions<BearerTokens>('bearerTokens()', options, names, {
+  return deferUnknownOptions<BearerTokens>('bearerTokens()', options, names, {
     async verify(authorization, wallMs) {
       const found = await verifiedClaims(authorization, wallMs, findKey, rules)
       if ('reason' in found) return found

@@ -5,16 +5,16 @@
 import type { JWTPayload } from 'jose'
 import { InvalidArgumentError } from '../../errors.ts'
 import {
-  requireGiven,
   requireInteger,
   requireList,
+  requireObject,
   requireOneOf,
   requireOptions,
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { BearerTokens, TokenIdentity } from './bearer-tokens.ts'
 import { type KeyCache, keyCache } from './key-cache.ts'
@@ -112,7 +112,7 @@ const names = optionNames<JwksOptions>(
  * serve(node, till, { buy() {} }, { tokens, allow: { buy: ['scope:buy'] } })
  */
 export function jwks(options: JwksOptions): JwksTokens {
-  requireGiven('options of jwks', options)
+  requireObject('options of jwks', options)
   const { issuer, audienceClaim = 'aud', claims = {} } = options
   const { algorithms: pinned = ['RS256', 'ES256'], scopeClaims: named = ['scope', 'scp'] } = options
   requireText('issuer of jwks', issuer, 1_000)
@@ -131,7 +131,7 @@ export function jwks(options: JwksOptions): JwksTokens {
     return required.find(([name, value]) => claimAt(payload, name) !== value)?.[0]
   }
 
-  return keepUnknownOptions<JwksTokens>('jwks()', options, names, {
+  return deferUnknownOptions<JwksTokens>('jwks()', options, names, {
     async verify(authorization, wallMs, node) {
       const found = await verifiedClaims(authorization, wallMs, keysAt(wallMs, node), rules)
       if ('reason' in found) return found

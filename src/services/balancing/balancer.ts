@@ -4,7 +4,7 @@
  */
 
 import { requireNumber, requireOptions } from '../../ports/arguments.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { networkOf } from '../http/client-address.ts'
@@ -114,7 +114,7 @@ export function consistentHash(options: ConsistentHashOptions = {}): Balancer {
   if (loadMax !== undefined) requireNumber('loadMax of consistentHash()', loadMax, 1.05, 10)
   const bound = loadMax === undefined ? {} : { loadMax }
   const made = { balancer: 'consistent-hash', ...bound, picker: byKey } as Balancer
-  return keepUnknownOptions('consistentHash()', options, hashNames, made)
+  return deferUnknownOptions('consistentHash()', options, hashNames, made)
 }
 
 /** Consistent hashing for keys that are IP addresses. An IPv6 address counts as its /64 network. */

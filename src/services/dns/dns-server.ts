@@ -4,7 +4,7 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireGiven, requireInteger, requireNode, requireText } from '../../ports/arguments.ts'
+import { requireInteger, requireNode, requireObject, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { desiredState } from '../../primitives/registration/desired-state.ts'
@@ -63,7 +63,7 @@ export function dnsServer(node: HoldfastNode, zone: string, options: DnsServerOp
   if (!isName(zone)) {
     throw new InvalidArgumentError(`zone of the DNS server is "${zone}"; expected shop.internal`)
   }
-  requireGiven(`options of the DNS server of "${zone}"`, options)
+  requireObject(`options of the DNS server of "${zone}"`, options)
   const { listen, ttlMs = 5_000 } = options
   requireText(`listen of the DNS server of "${zone}"`, listen, 255)
   if (!/^(\[[^\]]+\]|[^:]+):\d{1,5}$/.test(listen)) {

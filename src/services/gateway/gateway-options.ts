@@ -3,7 +3,7 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireGiven, requireInteger, requireList, requireText } from '../../ports/arguments.ts'
+import { requireInteger, requireList, requireObject, requireText } from '../../ports/arguments.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { ServiceRoute } from '../doors/service-route.ts'
@@ -97,7 +97,7 @@ export const defaultTimeoutMs: number = 30_000
 /** @throws {InvalidArgumentError} */
 export function requireGateway(name: string, options: GatewayOptions): void {
   const subject = `of the gateway "${name}"`
-  requireGiven(`options ${subject}`, options)
+  requireObject(`options ${subject}`, options)
   const { listen, routes, health, tls, hosts, slowStartMs = 0, proxyHops = 0 } = options
   const { requestsMax = 1, connectionsMax = 1, bodyBytesMax = 1, idleMs = 100 } = options
   requireText(`listen ${subject}`, listen, 255)
@@ -107,7 +107,7 @@ export function requireGateway(name: string, options: GatewayOptions): void {
   requireRoutes(name, routes)
   requireCors(subject, options.cors)
   if (health !== undefined) {
-    requireGiven(`health ${subject}`, health)
+    requireObject(`health ${subject}`, health)
     if (typeof health.path !== 'string' || !/^\/[!-~]{0,999}$/.test(health.path)) {
       throw unexpected(`health.path ${subject}`, health.path, '/health')
     }

@@ -6,14 +6,14 @@ import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireBoolean,
   requireFunction,
-  requireGiven,
   requireInteger,
   requireList,
+  requireObject,
   requireOneOf,
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
-import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
@@ -151,13 +151,13 @@ export function checkRouteNames(node: MisuseContext, gateway: string, routes: Ro
     checkOptionNames(node, `cors of ${subject}`, route.cors || undefined, corsNames)
     if ('service' in route) {
       checkOptionNames(node, subject, route, serviceRouteNames)
-      reportKeptOptions(node, route.tokens)
+      reportDeferredOptions(node, route.tokens)
       reportServiceOptions(node, route.service)
     } else {
       checkOptionNames(node, subject, route, routeNames)
       checkOptionNames(node, `retry of ${subject}`, route.retry, retryNames)
       checkOptionNames(node, `tls of ${subject}`, tlsOf(route), tlsNames)
-      reportKeptOptions(node, route.balancer)
+      reportDeferredOptions(node, route.balancer)
     }
   }
 }
@@ -167,7 +167,7 @@ export function tlsOf({ tls }: Route): UpstreamTls | undefined {
 }
 
 function requireRoute(subject: string, route: Route | ServiceRoute): void {
-  requireGiven(subject, route)
+  requireObject(subject, route)
   const { timeoutMs = 1, limiter } = route
   requireInteger(`timeoutMs of ${subject}`, timeoutMs, 1, 3_600_000)
   if (limiter !== undefined) requireFunction(`limiter.take of ${subject}`, limiter?.take)

@@ -3,10 +3,10 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import {
-  requireGiven,
   requireInteger,
   requireList,
   requireNumber,
+  requireObject,
   requireText,
 } from '../../ports/arguments.ts'
 
@@ -41,11 +41,11 @@ const weightRange = { min: 0.1, max: 100 }
 
 /** In the order given. @throws {InvalidArgumentError} */
 export function nodesOf(subject: string, options: HashNodes): readonly WeightedNode[] {
-  requireGiven(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options)
   const { nodes, seed } = options
   if (seed !== undefined) requireText(`seed of ${subject}`, seed, 1_000)
   const isList = Array.isArray(nodes)
-  if (!isList) requireGiven(`nodes of ${subject}`, nodes)
+  if (!isList) requireObject(`nodes of ${subject}`, nodes)
   const weighted: [string, number][] = isList
     ? nodes.map((name: string) => [name, 1])
     : Object.entries(nodes)

@@ -4,9 +4,9 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireBoolean,
-  requireGiven,
   requireInteger,
   requireList,
+  requireObject,
   shownValue,
 } from '../../ports/arguments.ts'
 import { type OptionNames, optionNames } from '../../ports/options/option-names.ts'
@@ -79,7 +79,7 @@ const originForm = /^(?:\*|[a-z][a-z\d+.-]{0,30}:\/\/[a-z\d_.:[\]-]{1,260})$/
 /** @param subject `of the gateway "front"`. @throws {InvalidArgumentError} */
 export function requireCors(subject: string, cors: CorsOptions | undefined): void {
   if (cors === undefined) return
-  requireGiven(`cors ${subject}`, cors)
+  requireObject(`cors ${subject}`, cors)
   const { origins, credentials = false, maxAgeMs = 0 } = cors
   requireEach(`cors.origins ${subject}`, origins, originForm, 'https://shop.example, or *')
   requireBoolean(`cors.credentials ${subject}`, credentials)

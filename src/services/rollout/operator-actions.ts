@@ -2,7 +2,7 @@
  * An operator's actions on a rollout, as the console sends them.
  */
 import { refuse } from '../../errors.ts'
-import { requireGiven, requireInteger, requireOneOf, requireText } from '../../ports/arguments.ts'
+import { requireInteger, requireObject, requireOneOf, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { RolloutPart } from './rollout-part.ts'
 import type { OperatorRequest } from './rollout-state.ts'
@@ -15,7 +15,7 @@ export type RolloutAction = { readonly name: string; readonly id: string } & (
 
 /** @param asked comes from outside, unchecked. @throws a refusal if nothing was changed. */
 export async function operateRollout(node: HoldfastNode, asked: RolloutAction): Promise<void> {
-  requireGiven('the request', asked)
+  requireObject('the request', asked)
   requireOneOf('action', asked.action, ['begin', 'hold', 'resume', 'promote', 'roll-back'])
   requireText('name', asked.name, 100)
   const part = node.findPart('rollout', asked.name) as RolloutPart | undefined

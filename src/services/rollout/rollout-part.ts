@@ -3,7 +3,7 @@
  */
 
 import { KeyReusedError, OutcomeUnknownError } from '../../errors.ts'
-import { requireGiven, requireOptions, requireText } from '../../ports/arguments.ts'
+import { requireObject, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { BeginOptions, Durable, End } from '../../ports/durable.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
@@ -113,7 +113,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
 
   const verbs: RolloutPart['verbs'] = {
     async begin(input, options) {
-      requireGiven(`input of the rollout "${name}"`, input)
+      requireObject(`input of the rollout "${name}"`, input)
       requireText('release', input.release, 200)
       requireOptions('options', options)
       checkCallOptions(node, `begin() or run() of ${subject}`, options, runNames)

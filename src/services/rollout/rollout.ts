@@ -9,11 +9,11 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireFunction,
-  requireGiven,
   requireInteger,
   requireList,
   requireNode,
   requireNumber,
+  requireObject,
   shownValue,
 } from '../../ports/arguments.ts'
 import type { Durable, End } from '../../ports/durable.ts'
@@ -75,7 +75,7 @@ export function rollout(node: HoldfastNode, name: string, options: RolloutOption
   requireNode(node)
   requireSegment('name of the rollout', name)
   const subject = `of the rollout "${name}"`
-  requireGiven(`options ${subject}`, options)
+  requireObject(`options ${subject}`, options)
   const { service, percents, everyMs, callsMin = 200 } = options
   if (typeof service === 'string') requireSegment(`service ${subject}`, service)
   else requireService(service)

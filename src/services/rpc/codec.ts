@@ -5,7 +5,7 @@
 import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { type MisuseContext, reportMisuse } from '../../ports/options/misuse.ts'
-import { type JsonLoss, jsonLossOf } from '../../ports/values/json-loss.ts'
+import { findJsonLoss, type JsonLoss } from '../../ports/values/json-loss.ts'
 import { encodeWithPrefix, takeBytes } from './framing/buffer-pool.ts'
 
 export interface Codec {
@@ -79,7 +79,7 @@ export const jsonCodec: Codec = {
       text = stringifyWithBigints(value, cause)
     }
     if (text === undefined) throw new InvalidArgumentError(`a ${typeof value} is not JSON`)
-    const loss = damaged && jsonLossOf(value, text)
+    const loss = damaged && findJsonLoss(value, text)
     if (loss !== undefined) damaged?.(loss)
     return encodeWithPrefix(mode, text)
   },

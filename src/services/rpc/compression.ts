@@ -5,7 +5,7 @@
 
 import { LimitExceededError } from '../../errors.ts'
 import { requireFunction, requireInteger, requireOptions } from '../../ports/arguments.ts'
-import { keepUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { type Codec, payloadFormat, withFormat } from './codec.ts'
 
@@ -54,7 +54,7 @@ export function gzip(zlib: Zlib, options: GzipOptions = {}): Compression {
   const { sizeBytesMin = 1_024, level = 1 } = options
   requireInteger('sizeBytesMin of gzip()', sizeBytesMin, 1, 4_194_304)
   requireInteger('level of gzip()', level, 1, 9)
-  return keepUnknownOptions<Compression>('gzip()', options, names, {
+  return deferUnknownOptions<Compression>('gzip()', options, names, {
     name: 'gzip',
     sizeBytesMin,
     compress: (bytes) => zlib.gzipSync(bytes, { level }),

@@ -1,6 +1,6 @@
 /** A payload on arrival: decoded, then held against its schema. Whatever comes is a stranger's. */
 import { isHoldfastError, SchemaMismatchError } from '../../errors.ts'
-import { parseSoon, type Schema } from '../../ports/schema.ts'
+import { parseMaybeAsync, type Schema } from '../../ports/schema.ts'
 import type { Codec } from './codec.ts'
 
 /**
@@ -20,5 +20,5 @@ export function readPayload(
     const why = isHoldfastError(cause) ? `: ${cause.message}` : ''
     throw new SchemaMismatchError(`${subject} cannot be decoded${why}`, { cause })
   }
-  return parseSoon(schema, value, subject)
+  return parseMaybeAsync(schema, value, subject)
 }

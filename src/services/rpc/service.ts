@@ -11,7 +11,7 @@ import {
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
-import { keepUnknownOptions, reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions, reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { requireSchema, type Schema, type SchemaOption } from '../../ports/schema.ts'
@@ -119,7 +119,7 @@ export function procedure(
     )
   }
   const made = { input, output, idempotent, oneWay, ...(ordered && { ordered }) }
-  return keepUnknownOptions('procedure()', options, procedureNames, made)
+  return deferUnknownOptions('procedure()', options, procedureNames, made)
 }
 
 export type Procedures = Readonly<Record<string, Procedure<unknown, unknown>>>
@@ -228,12 +228,12 @@ export function service(
   requireMade(`codec of the service "${name}"`, codec, msgpackName, 'msgpack(msgpackr)')
   requireMade(`compression of the service "${name}"`, compression, 'gzip', 'gzip(zlib)')
   const made = { name, version, procedures, codec, compression }
-  return keepUnknownOptions(`the service "${name}"`, options, serviceNames, made)
+  return deferUnknownOptions(`the service "${name}"`, options, serviceNames, made)
 }
 
 /** Reports the unknown options of a service and of what it was made from. */
 export function reportServiceOptions(node: MisuseContext, given: Service<Procedures>): void {
-  reportKeptOptions(node, given, given.compression, ...Object.values(given.procedures))
+  reportDeferredOptions(node, given, given.compression, ...Object.values(given.procedures))
 }
 
 function requireMade(

@@ -15,11 +15,11 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
-import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkCallOptions } from '../../ports/options/signal-option.ts'
-import { noteMismatch } from '../../ports/schema.ts'
+import { recordMismatch } from '../../ports/schema.ts'
 import { isReachable } from '../../primitives/registration/advertised-address.ts'
 import { nextPauseMs } from '../../resilience/backoff.ts'
 import { inFlight } from '../../resilience/in-flight.ts'
@@ -187,7 +187,7 @@ export function client<P extends Procedures>(
   }
   checkOptionNames(node, `the client of "${service.name}"`, options, names)
   checkOptionNames(node, `health ${subject}`, options.health, healthNames)
-  reportKeptOptions(node, balancer)
+  reportDeferredOptions(node, balancer)
   reportServiceOptions(node, service)
   return node.part('client', registeredName(service), { service, ...options }, () =>
     clientPart(node, service, options),
@@ -281,7 +281,7 @@ function clientPart<P extends Procedures>(
           send(last.input, last, order),
         )
       } catch (error) {
-        noteMismatch(error, input)
+        recordMismatch(error, input)
         throw error
       } finally {
         order?.end()

@@ -12,7 +12,7 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Pausable, Running } from '../../ports/node.ts'
-import { reportKeptOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import {
   advertisedAddress,
@@ -167,7 +167,7 @@ export function serve<P extends Procedures>(
     )
   }
   checkOptionNames(node, `serve() ${subject}`, options, names)
-  reportKeptOptions(node, options.tokens)
+  reportDeferredOptions(node, options.tokens)
   reportServiceOptions(node, service)
   requireAdvertised(node.endpoint)
   const authorize = accessControl(node, {

@@ -1,7 +1,7 @@
 /**
  * `crashAtEveryStep()`: one run without a crash finds the crash points, and one run for each of them follows.
  */
-import { requireFunction, requireGiven, requireOptions } from '../../ports/arguments.ts'
+import { requireFunction, requireObject, requireOptions } from '../../ports/arguments.ts'
 import type { CrashOptions, CrashReport, CrashScenario } from './contract.ts'
 import { Trial } from './crash-test/trial.ts'
 import { startOf } from './test-node.ts'
@@ -52,7 +52,7 @@ async function checked<App, Result>(
   make: MakeScenario<App, Result>,
 ): Promise<CrashScenario<App, Result>> {
   const scenario = await make()
-  requireGiven('the result of the scenario', scenario)
+  requireObject('the result of the scenario', scenario)
   for (const name of ['define', 'run', 'check'] as const)
     requireFunction(`${name} of the scenario`, scenario[name])
   if (scenario.redefine !== undefined)

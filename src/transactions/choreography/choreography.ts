@@ -11,9 +11,9 @@ import { LimitExceededError } from '../../errors.ts'
 import type { Topic } from '../../messaging/topic/topic.ts'
 import {
   requireFunction,
-  requireGiven,
   requireInteger,
   requireNode,
+  requireObject,
   requireOneOf,
   requireOptions,
   requireText,
@@ -96,7 +96,7 @@ export function choreography<Event>(
   requireNode(node)
   requireName('name of the choreography', name)
   const of = `of the choreography "${name}"`
-  requireGiven(`options ${of}`, options)
+  requireObject(`options ${of}`, options)
   checkOptionNames(node, `choreography "${name}"`, options, names)
   const { from, id, end, step, overdue, timeoutMs } = options
   requireFunction(`from.group ${of}`, from?.group)

@@ -7,8 +7,8 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import {
-  requireGiven,
   requireInteger,
+  requireObject,
   requireWellFormed,
   shownValue,
 } from '../../ports/arguments.ts'
@@ -40,11 +40,11 @@ export function compareAndSet<Tx extends Transaction>(
   changes: Readonly<Record<string, PartValue>>,
 ): Joined<Tx, number | undefined> {
   requireName('table', table)
-  requireGiven('row', row)
+  requireObject('row', row)
   const { id, version } = row
   requireRowId(id)
   requireInteger('version', version, 0, Number.MAX_SAFE_INTEGER - 1)
-  requireGiven('changes', changes)
+  requireObject('changes', changes)
   const columns = Object.keys(changes)
   requireInteger('number of changes', columns.length, 1, columnsMax)
   for (const column of columns) requireChange(column, changes[column])

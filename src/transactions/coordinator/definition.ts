@@ -9,12 +9,12 @@ import {
   OutcomeUnknownError,
   outcomeOf,
 } from '../../errors.ts'
-import { requireGiven, requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
+import { requireNode, requireObject, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { Durable, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, type OptionNames } from '../../ports/options/option-names.ts'
 import { requireCodec } from '../../ports/values/codec.ts'
-import { storedValues } from '../../ports/values/stored-values.ts'
+import { createSerializer } from '../../ports/values/stored-values.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
 import type { ResultReader } from '../saga/state.ts'
 import {
@@ -62,7 +62,7 @@ export function coordinated<Step extends object>(
     way,
     name,
     options: { ...options },
-    inputValues: storedValues(node, `input of ${whole}`, codec),
+    inputValues: createSerializer(node, `input of ${whole}`, codec),
     steps: [],
     protocol: protocolOf(),
     isComplete: false,
@@ -80,7 +80,7 @@ export function coordinated<Step extends object>(
       const subject = requireStep(plan, stepName, step)
       checkOptionNames(node, subject, step, names.step)
       const timeoutMs = plan.protocol.add(subject, step as never)
-      const values = storedValues(node, `the result of ${subject}`, codec)
+      const values = createSerializer(node, `the result of ${subject}`, codec)
       plan.steps.push({ name: stepName, timeoutMs, values })
       return made
     },
@@ -129,7 +129,7 @@ function requireStep(plan: CommitPlan, name: string, step: object): string {
   const whole = `${plan.way} "${plan.name}"`
   requireName(`name of a step of ${whole}`, name)
   const subject = `step "${name}" of ${whole}`
-  requireGiven(subject, step)
+  requireObject(subject, step)
   if (plan.isComplete) {
     throw new InvalidArgumentError(
       `cannot add step "${name}" to ${whole} after the node's start or its first run; add all steps first`,

@@ -6,7 +6,7 @@ import { retryAfterMsOf } from '../../errors/retry-after.ts'
 import { outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { parseWith } from '../../ports/schema.ts'
-import type { StoredValues } from '../../ports/values/stored-values.ts'
+import type { Serializer } from '../../ports/values/stored-values.ts'
 import type { Ownership } from '../../primitives/decision/decision-contract.ts'
 import type { Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import { type StepError, stepError, stepErrorFields, withFailure } from '../saga/state.ts'
@@ -29,11 +29,11 @@ export interface RoundPlan {
   readonly way: Way
   readonly name: string
   readonly options: RetainedOptions<unknown>
-  readonly inputValues: StoredValues
+  readonly inputValues: Serializer
   readonly steps: {
     readonly name: string
     readonly timeoutMs: number
-    readonly values: StoredValues
+    readonly values: Serializer
   }[]
 }
 

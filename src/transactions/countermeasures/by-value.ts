@@ -1,7 +1,7 @@
 /**
  * Routing by value: a request with much at stake takes a way to commit with isolation, and all others take a saga.
  */
-import { requireFunction, requireGiven, requireOptions } from '../../ports/arguments.ts'
+import { requireFunction, requireObject, requireOptions } from '../../ports/arguments.ts'
 import type { BeginOptions, Durable } from '../../ports/durable.ts'
 
 export interface ByValueOptions<Input, Risky, Other> {
@@ -15,7 +15,7 @@ export interface ByValueOptions<Input, Risky, Other> {
 export function byValue<Input, Risky, Other>(
   options: ByValueOptions<Input, Risky, Other>,
 ): Pick<Durable<Input, Risky | Other>, 'run' | 'begin' | 'find'> {
-  requireGiven('options of byValue()', options)
+  requireObject('options of byValue()', options)
   const { isRisky, risky, otherwise } = options
   requireFunction('isRisky', isRisky)
   requireFunction('risky.begin', risky?.begin)

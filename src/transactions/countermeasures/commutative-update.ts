@@ -2,7 +2,7 @@
  * Commutative update: adds to a number instead of replacing it, so that the steps and compensations of many sagas give
  * the same sum in any order. It is not idempotent: call it inside `participant.apply` and `undo`.
  */
-import { requireGiven, requireInteger } from '../../ports/arguments.ts'
+import { requireInteger, requireObject } from '../../ports/arguments.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
 import {
@@ -32,7 +32,7 @@ export function commutativeUpdate<Tx extends Transaction>(
   update: CommutativeUpdate,
 ): Joined<Tx, boolean> {
   requireName('table', table)
-  requireGiven('update', update)
+  requireObject('update', update)
   const { id, column, by, min } = update
   requireRowId(id)
   requireName('column', column)

@@ -4,7 +4,7 @@
  * Promised: a row has one holder at a time, and only that one clears the mark. It has no time limit, since a saga
  * ends or is parked. Not promised: anything about those who do not look at the column.
  */
-import { requireGiven, requireText } from '../../ports/arguments.ts'
+import { requireObject, requireText } from '../../ports/arguments.ts'
 import type { Joined, SqlDialect, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
 import {
@@ -70,7 +70,7 @@ function* release(
 
 function checked(table: string, lock: SemanticLock): SemanticLock {
   requireName('table', table)
-  requireGiven('lock', lock)
+  requireObject('lock', lock)
   requireRowId(lock.id)
   requireText('holder', lock.holder, 200)
   return lock

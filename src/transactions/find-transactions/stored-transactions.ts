@@ -3,7 +3,7 @@
  * their definitions.
  */
 import { LimitExceededError } from '../../errors.ts'
-import { requireGiven, requireOneOf, requireText } from '../../ports/arguments.ts'
+import { requireObject, requireOneOf, requireText } from '../../ports/arguments.ts'
 import type { DurableView, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Decision } from '../../primitives/decision/decision-contract.ts'
@@ -78,7 +78,7 @@ export interface OperatorRequest {
 
 /** @returns `false`: nothing of this name and id is parked (at that step). */
 export async function operate(node: HoldfastNode, request: OperatorRequest): Promise<boolean> {
-  requireGiven('request', request)
+  requireObject('request', request)
   const { action, name, id, step, reason = '' } = request
   requireOneOf('action', action, ['retry', 'skip', 'rollBack', 'force'])
   requireText('name', name, 100)

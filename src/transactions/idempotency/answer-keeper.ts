@@ -8,7 +8,7 @@ import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { Driver } from '../../ports/driver.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
-import type { StoredValues } from '../../ports/values/stored-values.ts'
+import type { Serializer } from '../../ports/values/stored-values.ts'
 import { isMissingTable } from '../../primitives/join/join.ts'
 import { spreadMs } from '../../runtime/backoff.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
@@ -40,7 +40,7 @@ export interface AnswerKeeperOptions {
   readonly name: string
   /** The database of the user's transactions. Default: the node's. */
   readonly database: Driver<'database'> | undefined
-  readonly values: StoredValues
+  readonly values: Serializer
   /** Longer than an attempt at the same request can come. */
   readonly keepMs: number
   /** Ends the deleting. */

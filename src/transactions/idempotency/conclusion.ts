@@ -9,7 +9,7 @@ import {
   OutcomeUnknownError,
   type Refusal,
 } from '../../errors.ts'
-import type { StoredValues } from '../../ports/values/stored-values.ts'
+import type { Serializer } from '../../ports/values/stored-values.ts'
 import type { KeyAttempt } from './key-attempt.ts'
 import { isAnswer, type KeptAnswer, keptError, keptResponse } from './key-record.ts'
 
@@ -28,7 +28,7 @@ export interface KeptAnswers {
 }
 
 export interface ConclusionTerms {
-  readonly values: StoredValues
+  readonly values: Serializer
   readonly kept?: KeptAnswers
   readonly refusalIsFinal?: boolean
   readonly answerOf?: typeof keptResponse

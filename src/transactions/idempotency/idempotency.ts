@@ -6,11 +6,11 @@ import { CancelledError, CapabilityMissingError, type Refusal } from '../../erro
 import {
   requireBoolean,
   requireFunction,
+  requireHandler,
   requireInteger,
   requireNode,
   requireOptions,
   requireText,
-  requireWork,
 } from '../../ports/arguments.ts'
 import type { Driver } from '../../ports/driver.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
@@ -23,7 +23,7 @@ import {
   type IfConcrete,
   requireCodec,
 } from '../../ports/values/codec.ts'
-import { type StoredValues, storedValues } from '../../ports/values/stored-values.ts'
+import { createSerializer, type Serializer } from '../../ports/values/stored-values.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type AnswerKeeper, answerKeeper } from './answer-keeper.ts'
@@ -188,7 +188,7 @@ function idempotencyPart(
     },
     close: () => kept.close(),
   })
-  const values = storedValues(node, `a value of idempotency "${name}"`, codec)
+  const values = createSerializer(node, `a value of idempotency "${name}"`, codec)
   const ofRun = `run() of idempotency "${name}"`
   const subject = `the request of idempotency "${name}"`
   const working = new Set<Promise<unknown>>()
@@ -239,7 +239,7 @@ function idempotencyPart(
   ): Promise<IdempotentAnswer<Response>> {
     if (lifecycle.stopping.aborted) throw lifecycle.stopping.reason
     requireText('id', id, 255)
-    requireWork(`work of the idempotency "${name}"`, work)
+    requireHandler(`work of the idempotency "${name}"`, work)
     requireOptions('options', options)
     checkOptionNames(node, ofRun, options, runNames)
     const { waitMs = 0, signal } = options ?? {}
@@ -276,7 +276,7 @@ function handle(
   id: string,
   attempt: KeyAttempt,
   kept: AnswerKeeper,
-  values: StoredValues,
+  values: Serializer,
 ): IdempotentAttempt {
   return {
     id,

@@ -11,7 +11,7 @@ import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import { CancelledError, isHoldfastError, type Refusal } from '../../errors.ts'
 import { type Observer, silentObserver } from '../../observability/observer.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
-import { type StoredValues, storedValues } from '../../ports/values/stored-values.ts'
+import { createSerializer, type Serializer } from '../../ports/values/stored-values.ts'
 import { grownMs, spreadMs } from '../../runtime/backoff.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier, topicSubscribers } from '../../runtime/notifier.ts'
@@ -67,7 +67,7 @@ export interface IdempotentKeysOptions {
   /** What is stored for a response. The API of 0.1 has other limits and error codes. */
   readonly answerOf?: typeof keptResponse
   /** Default: JSON. */
-  readonly values?: StoredValues
+  readonly values?: Serializer
   readonly kept?: KeptAnswers
   /** A refusal also proves that earlier attempts had no effect. Default `false`. */
   readonly refusalIsFinal?: boolean
@@ -108,7 +108,7 @@ export function idempotentKeys(
 ): IdempotentKeys {
   const { clock, timers, random } = runtime
   const { name, observer = silentObserver, holdMs, retainMs } = options
-  const { values = storedValues({ observer }, `a value of idempotency "${name}"`) } = options
+  const { values = createSerializer({ observer }, `a value of idempotency "${name}"`) } = options
   const heartbeats = outage({ runtime, observer }, { task: `heartbeat of idempotency "${name}"` })
   const settings: KeySettings = {
     runtime,

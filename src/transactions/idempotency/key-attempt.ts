@@ -6,7 +6,7 @@
 import { LeaseLostError, outcomeOf } from '../../errors.ts'
 import { leaseDriftMargin } from '../../ports/lease-store.ts'
 import type { RecordStore, RecordWrite, StoredRecord } from '../../ports/record-store.ts'
-import type { StoredValues } from '../../ports/values/stored-values.ts'
+import type { Serializer } from '../../ports/values/stored-values.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { encodeKey, type KeptAnswer, type KeyRecord, keptProgress } from './key-record.ts'
@@ -19,7 +19,7 @@ export interface KeySettings {
   /** Time without a sign of life after which another may take over. */
   readonly holdMs: number
   readonly retainMs: number
-  readonly values: StoredValues
+  readonly values: Serializer
   /** Of the heartbeats. */
   readonly outage: Outage
 }

@@ -14,7 +14,7 @@ import {
   KeyReusedError,
   refuse,
 } from '../../errors.ts'
-import type { StoredValues } from '../../ports/values/stored-values.ts'
+import type { Serializer } from '../../ports/values/stored-values.ts'
 
 export interface KeyRecord {
   /** Stands for what was asked. */
@@ -88,7 +88,7 @@ export function isAnswer(error: unknown): error is HoldfastError {
 }
 
 /** The response as every repeat will get it. The work is done, so what cannot be stored must not make it run again. */
-export function keptResponse(key: string, response: unknown, values: StoredValues): KeptAnswer {
+export function keptResponse(key: string, response: unknown, values: Serializer): KeptAnswer {
   if (response === undefined) return { kind: 'response' }
   try {
     return { kind: 'response', response: encoded(response, values, responseLengthMax) }
@@ -99,7 +99,7 @@ export function keptResponse(key: string, response: unknown, values: StoredValue
 }
 
 /** @throws an error whose message goes on from "it". */
-function encoded(value: unknown, values: StoredValues, lengthMax: number): unknown {
+function encoded(value: unknown, values: Serializer, lengthMax: number): unknown {
   let text: string | undefined
   try {
     text = values.stringify(value)
@@ -121,7 +121,7 @@ export function keptError(error: HoldfastError): KeptAnswer {
 }
 
 /** @throws {InvalidArgumentError} not JSON, or too long. */
-export function keptProgress(key: string, progress: unknown, values: StoredValues): unknown {
+export function keptProgress(key: string, progress: unknown, values: Serializer): unknown {
   if (progress === undefined) return undefined
   try {
     return encoded(progress, values, savedLengthMax)
@@ -134,7 +134,7 @@ export function keptProgress(key: string, progress: unknown, values: StoredValue
 }
 
 /** @throws {HoldfastError} the answer was an error. Only a refusal says that the work had no effect. */
-export function openedAnswer<Response>(answer: KeptAnswer, values: StoredValues): Response {
+export function openedAnswer<Response>(answer: KeptAnswer, values: Serializer): Response {
   if (answer.kind === 'response') {
     try {
       return values.decode(values.requireReadable(answer.response)) as Response

@@ -7,7 +7,7 @@ import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { holdfast } from '../../node/index.ts'
 import type { AsyncTransaction } from '../../ports/transaction.ts'
-import { storedValues } from '../../ports/values/stored-values.ts'
+import { createSerializer } from '../../ports/values/stored-values.ts'
 import {
   type EngineServer,
   engineSuiteWith,
@@ -18,7 +18,7 @@ import { answerTables, keepAnswer } from './transactional-answer.ts'
 
 const node = holdfast({ namespace: 'shop', secrets: ['s'.repeat(32)] })
 const { encryption } = node
-const values = storedValues(node, 'a response', undefined)
+const values = createSerializer(node, 'a response', undefined)
 const engineSuite = engineSuiteWith(describe)
 
 interface Connection {

@@ -14,7 +14,7 @@ import type {
   Transaction,
   TransactionPart,
 } from '../../ports/transaction.ts'
-import type { StoredValues } from '../../ports/values/stored-values.ts'
+import type { Serializer } from '../../ports/values/stored-values.ts'
 import { join } from '../../primitives/join/join.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import { type KeptAnswer, keptResponse } from './key-record.ts'
@@ -72,7 +72,7 @@ export interface AnswerPlace {
 }
 
 export interface KeepingPlace extends AnswerPlace {
-  readonly values: StoredValues
+  readonly values: Serializer
   /** Of the table, on Postgres. */
   readonly schema?: string | undefined
   /** Called with the answer that another attempt has committed, before `keepAnswer` throws. */

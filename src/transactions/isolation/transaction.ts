@@ -17,9 +17,9 @@ import {
 } from '../../errors.ts'
 import {
   requireFunction,
-  requireGiven,
   requireInteger,
   requireNode,
+  requireObject,
   requireOneOf,
   requireOptions,
   requireText,
@@ -93,7 +93,7 @@ export function transaction<Tx>(
   requireNode(node)
   requireText('name of the transaction', name, 100)
   const of = `of the transaction "${name}"`
-  requireGiven(`options ${of}`, options)
+  requireObject(`options ${of}`, options)
   checkOptionNames(node, `transaction "${name}"`, options, names)
   const { database, isolation, attemptsMax = 20, timeoutMs = 30_000 } = options
   if (typeof database?.session !== 'function') {

@@ -13,11 +13,11 @@ import {
 } from '../../errors.ts'
 import {
   requireFunction,
+  requireHandler,
   requireInteger,
   requireNode,
   requireOptions,
   requireText,
-  requireWork,
 } from '../../ports/arguments.ts'
 import type { Driver } from '../../ports/driver.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
@@ -196,7 +196,7 @@ function participantPart(
 
   function inTransaction(verb: Verb, tx: Transaction, id: string, work: () => unknown): unknown {
     requireText('id', id, 400)
-    requireWork(`work of participant "${name}"`, work)
+    requireHandler(`work of participant "${name}"`, work)
     node.nameClaims?.assert('participant', name, database)
     const first = statementRunner(tx)
     const handle = first.handle ?? tx

@@ -12,17 +12,17 @@ import { silentObserver } from '../../observability/observer.ts'
 import {
   requireBoolean,
   requireFunction,
+  requireHandler,
   requireInteger,
   requireOptions,
   requireText,
-  requireWork,
   shownValue,
 } from '../../ports/arguments.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Schema } from '../../ports/schema.ts'
 import { type Codec, requireCodec } from '../../ports/values/codec.ts'
-import { type StoredValues, storedValues } from '../../ports/values/stored-values.ts'
+import { createSerializer, type Serializer } from '../../ports/values/stored-values.ts'
 import { requireRetention } from '../../primitives/decision/decision.ts'
 import type { SagaStep, StepRetry } from '../steps/step.ts'
 import {
@@ -72,7 +72,7 @@ export interface SagaPlan {
   readonly ttlMs: number | undefined
   readonly retainMs?: number | undefined
   readonly input?: Schema<unknown>
-  readonly inputValues: StoredValues
+  readonly inputValues: Serializer
   readonly steps: readonly PlannedStep[]
   /** Stored with each instance, to detect a change without a new version. See `SagaState.shape`. */
   readonly shape: string
@@ -90,7 +90,7 @@ export interface PlannedStep extends Pick<Step, 'run'> {
   readonly refusalIsFinal: boolean
   /** Only in the API of 0.1, where the outcome of a thrown error speaks for the whole step. */
   readonly trustsErrorOutcome?: true
-  readonly resultValues: StoredValues
+  readonly resultValues: Serializer
   readonly compensate: Step['compensate']
 }
 
@@ -149,7 +149,7 @@ export function sagaDefinition<Input = unknown>(
   requireRetention(`of the saga "${name}"`, retainMs)
   requireCodec(`codec of the saga "${name}"`, codec)
   const schema = input === undefined ? {} : { input }
-  const inputValues = storedValues(context, `input of saga "${name}"`, codec)
+  const inputValues = createSerializer(context, `input of saga "${name}"`, codec)
   const settings = { name, version, timeoutMs, concurrency, ttlMs, retainMs, context, codec }
   return extended({ ...settings, ...schema, inputValues, steps: [], shape: '' }, [])
 }
@@ -257,8 +257,8 @@ function planned(
   requireOptions(`retry of ${subject}`, retry)
   checkOptionNames(context, `retry of ${subject}`, retry, retryNames)
   requireBoolean(`refusalIsFinal of ${subject}`, refusalIsFinal)
-  requireWork(`run of ${subject}`, run)
-  if (compensate !== undefined) requireWork(`compensate of ${subject}`, compensate)
+  requireHandler(`run of ${subject}`, run)
+  if (compensate !== undefined) requireHandler(`compensate of ${subject}`, compensate)
   if (typeof pivot !== 'boolean') {
     refuseOrder(`pivot of ${subject} is ${shownValue(pivot)}; expected true or false`)
   }
@@ -274,7 +274,7 @@ function planned(
       kind,
     ),
     refusalIsFinal,
-    resultValues: storedValues(context, `the result of ${subject}`, codec),
+    resultValues: createSerializer(context, `the result of ${subject}`, codec),
     run,
     compensate,
   }

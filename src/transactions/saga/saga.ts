@@ -15,8 +15,8 @@ import {
   type Refusal,
 } from '../../errors.ts'
 import {
-  requireGiven,
   requireNode,
+  requireObject,
   requireOptions,
   requireText,
   shownValue,
@@ -175,7 +175,7 @@ export function saga(node: HoldfastNode, name: string, options: RetainedOptions<
     step: (stepName: string, step: object) =>
       extend(`step "${stepName}"`, () => current.step(stepName, planned(step))),
     parallel(branches) {
-      requireGiven('branches', branches)
+      requireObject('branches', branches)
       const all = Object.entries(branches).map(([branch, step]) => [branch, planned(step)])
       return extend('branches', () => current.parallel(Object.fromEntries(all)))
     },
@@ -277,7 +277,7 @@ function requireBegin(options: BeginOptions | undefined): void {
 
 /** What is no step is refused by the definition. */
 function planned(step: object): SagaStep<unknown, unknown, unknown> | NestedOptions {
-  requireGiven('step', step)
+  requireObject('step', step)
   return 'saga' in step ? nested(step) : (step as SagaStep<unknown, unknown, unknown>)
 }
 

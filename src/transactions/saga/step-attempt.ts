@@ -12,7 +12,7 @@ import {
   isRefusal,
   type Refusal,
 } from '../../errors.ts'
-import type { StoredValues } from '../../ports/values/stored-values.ts'
+import type { Serializer } from '../../ports/values/stored-values.ts'
 import type { Clock } from '../../runtime/clock.ts'
 import type { Deadline, Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import { type SagaOwnership, type SagaState, stepError } from './state.ts'
@@ -30,7 +30,7 @@ export interface AttemptOptions {
   readonly timeoutMs: number
   readonly own: Pick<SagaOwnership, 'heed' | 'stopped'>
   /** Encodes the result. Absent: the result is one of our own, and is plain JSON. */
-  readonly values?: StoredValues | undefined
+  readonly values?: Serializer | undefined
   /** Was it asked for that this attempt be cut short? Looked at when the owner hears of something. */
   isCancelled(): boolean
 }
@@ -149,7 +149,7 @@ function isPromise(value: unknown): value is PromiseLike<unknown> {
 }
 
 /** Later steps see what a step would see after a restart: the result as JSON. */
-function done(value: unknown, values: StoredValues | undefined): Ending {
+function done(value: unknown, values: Serializer | undefined): Ending {
   if (values === undefined || value === null || typeof value === 'boolean') {
     return { kind: 'done', result: value ?? null }
   }

@@ -6,7 +6,7 @@
  */
 
 import { isRefusal } from '../../errors.ts'
-import { requireBoolean, requireInteger, requireWork } from '../../ports/arguments.ts'
+import { requireBoolean, requireHandler, requireInteger } from '../../ports/arguments.ts'
 import type { Durable, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
@@ -136,7 +136,7 @@ function tccProtocol(retainMs: number | undefined): CommitProtocol<Step> {
     add(subject, step) {
       const { parallel = false, timeoutMs = callMsDefault } = step
       for (const verb of ['try', 'confirm', 'cancel'] as const)
-        requireWork(`${verb} of ${subject}`, step[verb])
+        requireHandler(`${verb} of ${subject}`, step[verb])
       requireBoolean(`parallel of ${subject}`, parallel)
       requireInteger(`timeoutMs of ${subject}`, timeoutMs, 1, 86_400_000)
       steps.push(step)

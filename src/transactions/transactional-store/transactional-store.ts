@@ -16,9 +16,9 @@ import {
 } from '../../errors.ts'
 import {
   requireFunction,
-  requireGiven,
   requireInteger,
   requireNode,
+  requireObject,
   requireOptions,
   requireText,
 } from '../../ports/arguments.ts'
@@ -89,7 +89,7 @@ export function transactionalStore<Value = unknown>(
   requireNode(node)
   requireText('name of the store', name, 90)
   const of = `of the store "${name}"`
-  requireGiven(`options ${of}`, options)
+  requireObject(`options ${of}`, options)
   const { control, attemptsMax = 20, timeoutMs = 30_000 } = options
   requireFunction(`control.scheduler ${of}`, control?.scheduler)
   checkOptionNames(node, `store "${name}"`, options, names)

@@ -6,7 +6,7 @@
 import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireWork, shownValue } from '../../ports/arguments.ts'
+import { requireHandler, shownValue } from '../../ports/arguments.ts'
 import type {
   BranchDatabase,
   BranchId,
@@ -67,7 +67,7 @@ export class Resources {
     { allowsLast }: { readonly allowsLast: boolean },
   ): number {
     const refused = (why: string) => new InvalidArgumentError(`${subject} ${why}`)
-    requireWork(`run of ${subject}`, run)
+    requireHandler(`run of ${subject}`, run)
     if (typeof database?.branches !== 'function') {
       throw refused(
         `has the database ${shownValue(database)}; expected postgres(pool), mariadb(pool) or sqlite(connection)`,

@@ -4,7 +4,7 @@
 
 import { requireKey } from '../../../jobs/core/options.ts'
 import { commandFailure } from '../../../observability/publications.ts'
-import { requireGiven, requireOneOf } from '../../../ports/arguments.ts'
+import { requireObject, requireOneOf } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { ActionLog } from '../action-log.ts'
 import type { WorkKind } from '../contract.ts'
@@ -22,13 +22,13 @@ const forms: Readonly<Record<FormName, readonly [Form, ...WorkKind[]]>> = {
 }
 
 function checked(request: FormRequest): readonly [Form, CheckedRequest] {
-  requireGiven('the request', request)
+  requireObject('the request', request)
   const { form, kind, name, fields = {} } = request
   requireOneOf('form', form, Object.keys(forms))
   const [handler, ...kinds] = forms[form]
   requireOneOf(`kind of the form ${form}`, kind, kinds)
   requireKey('name', name)
-  requireGiven('fields', fields)
+  requireObject('fields', fields)
   const isNew = form === 'begin' || form === 'create'
   if (!isNew) requireKey('id', request.id as string)
   return [handler, { form, kind, name, id: isNew ? '' : (request.id as string), fields }]

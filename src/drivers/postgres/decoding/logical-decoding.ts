@@ -6,7 +6,7 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { ConfigurationError, outcomeOf } from '../../../errors.ts'
 import { requireInteger, requireOptions } from '../../../ports/arguments.ts'
 import type { CommitStream } from '../../../ports/data/commit-stream.ts'
-import { keepUnknownOptions } from '../../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../../ports/options/kept-options.ts'
 import { optionNames } from '../../../ports/options/option-names.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { guardClient } from '../../shared/connection/client-errors.ts'
@@ -83,7 +83,7 @@ export function logicalDecoding(
       await follow({ ...opened, client, walBytesMax }, listener)
     },
   }
-  return keepUnknownOptions('logicalDecoding()', options, names, stream)
+  return deferUnknownOptions('logicalDecoding()', options, names, stream)
 }
 
 /** What is needed, and the condition that shows it. */

@@ -8,8 +8,8 @@ import { errorText } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, LeaseLostError, OutcomeUnknownError } from '../../../errors.ts'
 import {
   requireBigint,
-  requireGiven,
   requireList,
+  requireObject,
   requireText,
   shownValue,
 } from '../../../ports/arguments.ts'
@@ -72,7 +72,7 @@ export async function fencedCommands(
       `client is ${shownValue(client)}; expected a client of ioredis or node-redis`,
     )
   }
-  requireGiven('the fence', fence)
+  requireObject('the fence', fence)
   const { key, token } = fence
   requireText('key of the fence', key, 512)
   requireBigint('token', token, 1n)

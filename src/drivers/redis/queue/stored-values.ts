@@ -2,7 +2,7 @@
  * The bodies of messages and the reasons of dead letters in Redis, for key rotation. Each is the end of a value in a hash, and
  * stays in its field whatever the state of the message.
  */
-import { homeOf } from '../../../ports/data/encryption.ts'
+import { baseQueueName } from '../../../ports/data/encryption.ts'
 import type { StoredValue, StoredValues } from '../../../ports/data/stored-values.ts'
 import { whenFull } from '../server/when-full.ts'
 import type { AskQueue } from './ask.ts'
@@ -21,9 +21,12 @@ const hashes = ['messages', 'keys', 'letters'] as const
 
 function valueIn(queue: string, hash: string, text: string): StoredValue {
   if (hash !== 'messages')
-    return { place: ['reason', homeOf(queue)], stored: /^(?:parked|\d+):(.*)$/s.exec(text)?.[1] }
+    return {
+      place: ['reason', baseQueueName(queue)],
+      stored: /^(?:parked|\d+):(.*)$/s.exec(text)?.[1],
+    }
   const { id, key = '', body } = decodeMessage(text).message
-  return { place: ['queue', homeOf(queue), id, key], stored: body }
+  return { place: ['queue', baseQueueName(queue), id, key], stored: body }
 }
 
 export function redisQueueValues(ask: AskQueue, names: QueueNames): StoredValues {

@@ -1,7 +1,7 @@
 /**
  * The columns in which the SQL drivers keep the values of queues, logs and jobs.
  */
-import { homeOf } from '../../../ports/data/encryption.ts'
+import { baseQueueName } from '../../../ports/data/encryption.ts'
 import type { StoredValues } from '../../../ports/data/stored-values.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { Stores } from '../../../ports/driver.ts'
@@ -41,7 +41,7 @@ function queueColumns(dialect: SqlDialect, namespace: string): readonly ValueCol
     (kind: string) =>
     (queue: string, ...rest: string[]) => {
       const name = stripPrefix(namespace + separatorOf(dialect), queue)
-      return name === undefined ? undefined : [kind, homeOf(name), ...rest]
+      return name === undefined ? undefined : [kind, baseQueueName(name), ...rest]
     }
   const isSqlite = dialect === 'sqlite'
   const messages = { table: 'holdfast_queue_message', keys: [isSqlite ? 'number' : 'row_id'] }

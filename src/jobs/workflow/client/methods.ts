@@ -2,8 +2,8 @@
  * The methods of one version of a workflow: they check their arguments, and pass them to the core or to a command.
  */
 import {
-  requireGiven,
   requireInteger,
+  requireObject,
   requireOptions,
   requireText,
 } from '../../../ports/arguments.ts'
@@ -13,7 +13,7 @@ import {
   type OptionNames,
   optionNames,
 } from '../../../ports/options/option-names.ts'
-import { parseSoon } from '../../../ports/schema.ts'
+import { parseMaybeAsync } from '../../../ports/schema.ts'
 import { applyToAll, discarding } from '../../core/bulk.ts'
 import type { BeginOptions } from '../../core/contract.ts'
 import type { JobCore } from '../../core/core-contract.ts'
@@ -103,7 +103,11 @@ export function methodsOf(
     requireAddress(id, own, kind)
     if (message.id !== undefined) requireKey(`id of ${kind} "${own}"`, message.id)
     const schema = (kind === 'signal' ? signals : requests)?.[own]
-    const parsed = parseSoon(schema, message.payload, `payload of ${kind} "${own}" of ${subject}`)
+    const parsed = parseMaybeAsync(
+      schema,
+      message.payload,
+      `payload of ${kind} "${own}" of ${subject}`,
+    )
     return after(parsed, (payload) => messageEntry(core, id, { ...message, payload }))
   }
 
@@ -147,7 +151,7 @@ export function methodsOf(
       yield* readStream(core, idOf(id), stream, options) as AsyncIterable<never>
     },
     async fork(id, options) {
-      requireGiven(`options of fork() of ${subject}`, options)
+      requireObject(`options of fork() of ${subject}`, options)
       const { before, number = 1 } = checked('fork', options, forkNames)
       requireText(`before in fork() of ${subject}`, before as string, nameLengthMax)
       requireInteger(`number in fork() of ${subject}`, number, 1, callsMax)

@@ -5,11 +5,11 @@ import { InvalidArgumentError } from '../../../errors.ts'
 import {
   requireBoolean,
   requireFunction,
+  requireHandler,
   requireInteger,
   requireOneOf,
   requireOptions,
   requireText,
-  requireWork,
   shownValue,
 } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -99,7 +99,7 @@ export function stepPlan(
   if (options === undefined) return {}
   const signal = signalOf(node, subject, options, names)
   const { compensate, pivot = false, attemptsMax, timeoutMs } = options
-  if (compensate !== undefined) requireWork(`compensate of ${subject}`, compensate)
+  if (compensate !== undefined) requireHandler(`compensate of ${subject}`, compensate)
   requireBoolean(`pivot of ${subject}`, pivot)
   if (pivot && compensate !== undefined) {
     throw new InvalidArgumentError(

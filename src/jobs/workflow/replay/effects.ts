@@ -5,7 +5,7 @@
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, isRefusal } from '../../../errors.ts'
-import { requireGiven, requireText } from '../../../ports/arguments.ts'
+import { requireObject, requireText } from '../../../ports/arguments.ts'
 import type { Clock } from '../../../runtime/clock.ts'
 import { encodeValue, type JobValues, jobErrorOf } from '../../core/values.ts'
 import { nameLengthMax } from './call-plans.ts'
@@ -65,7 +65,7 @@ export class Effects {
 
   tag(tags: Readonly<Record<string, string | undefined>>): void {
     this.#once('tags', (effects) => {
-      requireGiven('tags in flow.tag()', tags)
+      requireObject('tags in flow.tag()', tags)
       return { tags: { ...tags }, effects }
     })
   }

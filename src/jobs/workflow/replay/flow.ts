@@ -3,7 +3,12 @@
  * is never thrown, so that the function cannot catch it and try again for ever.
  */
 import { InvalidArgumentError, LimitExceededError } from '../../../errors.ts'
-import { requireGiven, requireOneOf, requireText, requireWork } from '../../../ports/arguments.ts'
+import {
+  requireHandler,
+  requireObject,
+  requireOneOf,
+  requireText,
+} from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { isolations } from '../../../ports/transaction.ts'
 import { continuation } from '../../../runtime/lifecycle/continuation.ts'
@@ -122,13 +127,13 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
     parentId,
     step: (name, work, given) =>
       call('step', 'step', name, (subject) => {
-        requireWork(`work of ${subject}`, work)
+        requireHandler(`work of ${subject}`, work)
         return { work, ...stepPlan(node, subject, given as never, stepNames) }
       }),
     transaction: (name, database, work, given) =>
       call('transaction', 'step', name, (subject) => {
         requireDatabase(subject, database)
-        requireWork(`work of ${subject}`, work)
+        requireHandler(`work of ${subject}`, work)
         const plan = stepPlan(node, subject, given as never, transactionNames)
         const isolation = given?.isolation
         if (isolation !== undefined) requireOneOf(`isolation of ${subject}`, isolation, isolations)
@@ -160,7 +165,7 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
     onCancel(name, handler) {
       const register = (): void => {
         requireText('name in flow.onCancel()', name, nameLengthMax)
-        requireWork(`handler of flow.onCancel("${name}")`, handler)
+        requireHandler(`handler of flow.onCancel("${name}")`, handler)
         if (matcher.isCleanup)
           throw new InvalidArgumentError('flow.onCancel() was called inside an onCancel handler')
         replay.value('onCancel', name, () => true)
@@ -227,7 +232,7 @@ function waitMethods(
   }
 
   function anyPlan(subject: string, key: string, given: WaitForAnyOptions<string, string>) {
-    requireGiven(`options of ${subject}`, given)
+    requireObject(`options of ${subject}`, given)
     const inboxes = [
       ...checkedNames(`signals of ${subject}`, given.signals).map((one) => inbox('signal', one)),
       ...checkedNames(`requests of ${subject}`, given.requests).map((one) => inbox('request', one)),

@@ -3,7 +3,7 @@
  */
 import { columnValues } from '../../../drivers/shared/stored-values/table-scan.ts'
 import { errorMessage } from '../../../errors/describe-error.ts'
-import { homeOf } from '../../../ports/data/encryption.ts'
+import { baseQueueName } from '../../../ports/data/encryption.ts'
 import type { StoredValue, StoredValues } from '../../../ports/data/stored-values.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { Port, Stores } from '../../../ports/driver.ts'
@@ -176,10 +176,11 @@ async function* queuedValues(
         const page = await admin.list(queue, { state, after, limit: 100 })
         for (const { message, reason } of page.messages) {
           yield {
-            place: ['queue', homeOf(queue), message.id, message.key ?? ''],
+            place: ['queue', baseQueueName(queue), message.id, message.key ?? ''],
             stored: message.body,
           }
-          if (reason !== undefined) yield { place: ['reason', homeOf(queue)], stored: reason }
+          if (reason !== undefined)
+            yield { place: ['reason', baseQueueName(queue)], stored: reason }
         }
         after = page.next
       } while (after !== undefined)
