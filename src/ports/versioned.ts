@@ -9,7 +9,7 @@ import type { MisuseContext } from './options/misuse.ts'
 import { parseWith, requireSchema, type Versioned } from './schema.ts'
 import { checkedEncoder } from './values/checked-encoder.ts'
 import { type Codec, requireCodec } from './values/codec.ts'
-import { createSerializer } from './values/stored-values.ts'
+import { createSerializer } from './values/serializer.ts'
 import { requireUpgrade, resolveUpgrades } from './values/upgrades.ts'
 
 export interface StoredValue {

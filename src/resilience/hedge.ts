@@ -5,7 +5,7 @@
 import { afterPossibleEffect } from '../errors/inner-outcome.ts'
 import { CancelledError, outcomeOf } from '../errors.ts'
 import { requireInteger, requireNumber, requireObject } from '../ports/arguments.ts'
-import { deferUnknownOptions } from '../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../ports/options/deferred-warnings.ts'
 import { optionNames } from '../ports/options/option-names.ts'
 import type { Timer } from '../runtime/clock.ts'
 import { AttemptScope } from './attempt-scope.ts'

@@ -17,7 +17,7 @@ import {
   shownValue,
 } from '../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../ports/node.ts'
-import { reportDeferredOptions } from '../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../ports/options/deferred-warnings.ts'
 import { optionNames } from '../ports/options/option-names.ts'
 import { checkCallOptions } from '../ports/options/signal-option.ts'
 import { createLifecycle } from '../runtime/lifecycle/lifecycle.ts'

@@ -26,7 +26,7 @@ import {
   requireNumber,
   requireOptions,
 } from '../ports/arguments.ts'
-import { deferUnknownOptions } from '../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../ports/options/deferred-warnings.ts'
 import { optionNames } from '../ports/options/option-names.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { sleep } from '../runtime/sleep.ts'

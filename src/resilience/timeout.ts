@@ -5,7 +5,7 @@
 
 import { CancelledError, DeadlineExceededError } from '../errors.ts'
 import { requireInteger } from '../ports/arguments.ts'
-import { deferUnknownOptions } from '../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../ports/options/deferred-warnings.ts'
 import { optionNames } from '../ports/options/option-names.ts'
 import type { Clock } from '../runtime/clock.ts'
 import { type Deadline, type Deadlines, deadlines } from '../runtime/lifecycle/deadlines.ts'

@@ -3,7 +3,7 @@
  */
 import { requireInteger } from '../../ports/arguments.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
-import { createSerializer } from '../../ports/values/stored-values.ts'
+import { createSerializer } from '../../ports/values/serializer.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type * as current from '../../transactions/saga/contract.ts'
 import * as plans from '../../transactions/saga/definition.ts'

@@ -17,7 +17,7 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
-import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { controller, defaultTtlMs, type Rounds, type Term } from '../workload/controller.ts'

@@ -9,7 +9,7 @@ import {
   requireObject,
   requireText,
 } from '../../ports/arguments.ts'
-import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { ScalingMetric } from '../workload/kubernetes/metrics.ts'
 import type { CopyReport } from '../workload/records.ts'

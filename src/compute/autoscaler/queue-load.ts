@@ -10,7 +10,7 @@ import {
   requireNumber,
   requireObject,
 } from '../../ports/arguments.ts'
-import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Load, MeasuredLoad, Meter } from './loads.ts'
 

@@ -9,7 +9,7 @@ import {
   UnavailableError,
 } from '../../errors.ts'
 import { requireOptions, requireText } from '../../ports/arguments.ts'
-import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { effectsOf } from '../sql/effects.ts'
 import { notify } from '../sql/listeners.ts'

@@ -13,7 +13,7 @@ import {
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
-import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { encodingNamed } from '../../runtime/reading/encoding.ts'
 import type { CsvOptions, InputOptions, JsonLinesOptions, ParquetOptions } from './options.ts'

@@ -5,7 +5,7 @@
 
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireObject } from '../../ports/arguments.ts'
-import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { indexOfLeast, type Learner, type Step } from './learner.ts'
 import { featuresMax, fractionOf, groupsMax, type Statistics, termsMax } from './statistics.ts'

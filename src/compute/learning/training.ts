@@ -10,7 +10,7 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Input } from '../input/input.ts'
 import { requireSynchronous } from '../input/synchronous.ts'

@@ -5,7 +5,7 @@
 import { errorMessage } from '../../errors/describe-error.ts'
 import { ConfigurationError, InvalidArgumentError } from '../../errors.ts'
 import type { ObjectStorage } from '../../ports/data/object-store.ts'
-import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import type { StoredInput } from '../input/input.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import { type Split, splitsOf } from '../input/splits.ts'

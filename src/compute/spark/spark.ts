@@ -3,7 +3,7 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireOptions, requireText, shownValue } from '../../ports/arguments.ts'
-import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { type ClientTls, type Reloadable, requireTls } from '../../runtime/tls/credentials.ts'
 import type { SqlEngine } from '../sql/sql-engine.ts'

@@ -4,7 +4,7 @@
  */
 import { ConfigurationError, InvalidArgumentError } from '../../errors.ts'
 import type { ObjectStorage } from '../../ports/data/object-store.ts'
-import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import type { Split } from '../input/splits.ts'

@@ -7,7 +7,7 @@
  */
 import type { ObjectStorage } from '../../ports/data/object-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import { blockStore } from '../map-reduce/block-store.ts'

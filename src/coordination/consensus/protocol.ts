@@ -11,7 +11,7 @@ import {
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
-import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { BootstrapPolicy } from '../../protocol-hosts/raft/contract.ts'
 

@@ -6,7 +6,7 @@
 import { ClosedError } from '../../errors.ts'
 import { requireInteger, requireObject } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
-import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { RegistryEntry } from '../../ports/registry.ts'
 import { desiredState } from '../../primitives/registration/desired-state.ts'

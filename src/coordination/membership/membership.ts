@@ -8,7 +8,7 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireNode, requireObject, requireText, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode, Observed, Part, Running } from '../../ports/node.ts'
-import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { type Followed, observedPart } from '../../primitives/registration/observed-part.ts'
 import { requireMetadata } from './metadata.ts'

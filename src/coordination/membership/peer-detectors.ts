@@ -6,7 +6,7 @@
 import { ClosedError } from '../../errors.ts'
 import { requireInteger, requireNumber, requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
-import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { PhiTuning } from '../../protocols/phi-accrual/phi-accrual.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'

@@ -6,7 +6,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { requireOneOf, shownValue } from '../../ports/arguments.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { findJsonLoss } from '../../ports/values/json-loss.ts'
-import { checkJson } from '../../ports/values/stored-values.ts'
+import { checkJson } from '../../ports/values/serializer.ts'
 import type { GlobalSnapshot } from '../../protocols/chandy-lamport/messages.ts'
 import { localCharactersMax } from '../../protocols/chandy-lamport/snapshot-machine.ts'
 

@@ -6,7 +6,7 @@
 import { LRUCache } from 'lru-cache'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireObject, shownValue } from '../../ports/arguments.ts'
-import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { frequencySketch } from './frequency-sketch.ts'
 

@@ -11,7 +11,7 @@ import {
   requireOneOf,
 } from '../../ports/arguments.ts'
 import type { Waiting } from '../../ports/node.ts'
-import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Versioned } from '../../ports/schema.ts'

@@ -5,7 +5,7 @@
 
 import { requireObject, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { copiesOf } from '../keyspace/copies.ts'
 import { type CopiesOptions, placementOf } from '../keyspace/placement.ts'

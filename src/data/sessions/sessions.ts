@@ -15,7 +15,7 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { AsJson, IfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
 import { requireVersioned } from '../../ports/versioned.ts'

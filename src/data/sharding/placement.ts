@@ -12,7 +12,7 @@ import {
   requireOneOf,
   shownValue,
 } from '../../ports/arguments.ts'
-import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 import { hashRing } from '../../services/hashing/hash-ring.ts'

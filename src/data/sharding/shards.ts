@@ -18,7 +18,7 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
-import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Database, DatabaseTransactionOptions } from '../../ports/transaction.ts'

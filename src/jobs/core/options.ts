@@ -14,7 +14,7 @@ import {
 import type { JobAdmin } from '../../ports/jobs/job-admin.ts'
 import type { JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import type { JobTags } from '../../ports/jobs/stored-job.ts'
-import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { type Backoff, checkJitter } from '../../resilience/backoff.ts'

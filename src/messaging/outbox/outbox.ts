@@ -26,7 +26,7 @@ import {
 import type { CommitStream } from '../../ports/data/commit-stream.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode, Page, Part } from '../../ports/node.ts'
-import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { Joined, SqlDialect, Transaction, TransactionPart } from '../../ports/transaction.ts'

@@ -7,7 +7,7 @@ import { shownValue } from '../arguments.ts'
 import type { MisuseContext } from '../options/misuse.ts'
 import { parseMaybeAsync, type Schema } from '../schema.ts'
 import type { Codec } from './codec.ts'
-import { createSerializer } from './stored-values.ts'
+import { createSerializer } from './serializer.ts'
 
 export interface EncodedValue {
   /** JSON of the value as given. The schema's defaults and transforms are applied by the reader. */

@@ -5,7 +5,7 @@
 
 import { HoldfastError } from '../../errors.ts'
 import { requireInteger, requireNumber, requireObject } from '../../ports/arguments.ts'
-import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
 import { type CallEnd, type Gate, gated } from '../gate.ts'

@@ -3,7 +3,7 @@
  */
 
 import { requireInteger, requireObject } from '../../ports/arguments.ts'
-import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
 import { gated } from '../gate.ts'

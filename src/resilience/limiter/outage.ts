@@ -3,7 +3,7 @@
  */
 
 import { requireInteger, requireObject } from '../../ports/arguments.ts'
-import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { RateLeft } from '../../ports/rate-store.ts'
 import { capacityOf, type Rate } from './rate.ts'

@@ -4,7 +4,7 @@
 
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireObject, shownValue } from '../../ports/arguments.ts'
-import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { RateRule } from '../../ports/rate-store.ts'
 

@@ -8,7 +8,7 @@
 import type { JWTVerifyGetKey } from 'jose'
 import { requireObject, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { asymmetricAlgorithms, identityOf, staticKeys, verifiedClaims } from './verify-jwt.ts'
 

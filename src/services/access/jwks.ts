@@ -14,7 +14,7 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { BearerTokens, TokenIdentity } from './bearer-tokens.ts'
 import { type KeyCache, keyCache } from './key-cache.ts'

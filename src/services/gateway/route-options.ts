@@ -13,7 +13,7 @@ import {
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
-import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'

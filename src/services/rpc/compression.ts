@@ -5,7 +5,7 @@
 
 import { LimitExceededError } from '../../errors.ts'
 import { requireFunction, requireInteger, requireOptions } from '../../ports/arguments.ts'
-import { deferUnknownOptions } from '../../ports/options/kept-options.ts'
+import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { type Codec, payloadFormat, withFormat } from './codec.ts'
 

@@ -11,7 +11,10 @@ import {
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
-import { deferUnknownOptions, reportDeferredOptions } from '../../ports/options/kept-options.ts'
+import {
+  deferUnknownOptions,
+  reportDeferredOptions,
+} from '../../ports/options/deferred-warnings.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { requireSchema, type Schema, type SchemaOption } from '../../ports/schema.ts'

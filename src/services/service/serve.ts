@@ -12,7 +12,7 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Pausable, Running } from '../../ports/node.ts'
-import { reportDeferredOptions } from '../../ports/options/kept-options.ts'
+import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import {
   advertisedAddress,

@@ -14,7 +14,7 @@ import type { Durable, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, type OptionNames } from '../../ports/options/option-names.ts'
 import { requireCodec } from '../../ports/values/codec.ts'
-import { createSerializer } from '../../ports/values/stored-values.ts'
+import { createSerializer } from '../../ports/values/serializer.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
 import type { ResultReader } from '../saga/state.ts'
 import {

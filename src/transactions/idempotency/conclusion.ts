@@ -9,7 +9,7 @@ import {
   OutcomeUnknownError,
   type Refusal,
 } from '../../errors.ts'
-import type { Serializer } from '../../ports/values/stored-values.ts'
+import type { Serializer } from '../../ports/values/serializer.ts'
 import type { KeyAttempt } from './key-attempt.ts'
 import { isAnswer, type KeptAnswer, keptError, keptResponse } from './key-record.ts'
 

@@ -6,7 +6,7 @@ import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
 import { requireLength } from '../../ports/arguments.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
-import { checkJson } from '../../ports/values/stored-values.ts'
+import { checkJson } from '../../ports/values/serializer.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
 
 export interface Fingerprint {

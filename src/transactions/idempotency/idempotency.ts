@@ -23,7 +23,7 @@ import {
   type IfConcrete,
   requireCodec,
 } from '../../ports/values/codec.ts'
-import { createSerializer, type Serializer } from '../../ports/values/stored-values.ts'
+import { createSerializer, type Serializer } from '../../ports/values/serializer.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type AnswerKeeper, answerKeeper } from './answer-keeper.ts'

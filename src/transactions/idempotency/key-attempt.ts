@@ -6,7 +6,7 @@
 import { LeaseLostError, outcomeOf } from '../../errors.ts'
 import { leaseDriftMargin } from '../../ports/lease-store.ts'
 import type { RecordStore, RecordWrite, StoredRecord } from '../../ports/record-store.ts'
-import type { Serializer } from '../../ports/values/stored-values.ts'
+import type { Serializer } from '../../ports/values/serializer.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { encodeKey, type KeptAnswer, type KeyRecord, keptProgress } from './key-record.ts'

@@ -14,7 +14,7 @@ import {
   KeyReusedError,
   refuse,
 } from '../../errors.ts'
-import type { Serializer } from '../../ports/values/stored-values.ts'
+import type { Serializer } from '../../ports/values/serializer.ts'
 
 export interface KeyRecord {
   /** Stands for what was asked. */

@@ -7,7 +7,7 @@ import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { holdfast } from '../../node/index.ts'
 import type { AsyncTransaction } from '../../ports/transaction.ts'
-import { createSerializer } from '../../ports/values/stored-values.ts'
+import { createSerializer } from '../../ports/values/serializer.ts'
 import {
   type EngineServer,
   engineSuiteWith,

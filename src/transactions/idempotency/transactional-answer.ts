@@ -14,7 +14,7 @@ import type {
   Transaction,
   TransactionPart,
 } from '../../ports/transaction.ts'
-import type { Serializer } from '../../ports/values/stored-values.ts'
+import type { Serializer } from '../../ports/values/serializer.ts'
 import { join } from '../../primitives/join/join.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import { type KeptAnswer, keptResponse } from './key-record.ts'

@@ -30,7 +30,7 @@ import type {
   TransactionPart,
 } from '../../ports/transaction.ts'
 import type { AsJson, IfConcrete } from '../../ports/values/codec.ts'
-import { checkJson } from '../../ports/values/stored-values.ts'
+import { checkJson } from '../../ports/values/serializer.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
 import type { StatementRunner } from '../../primitives/join/contract.ts'
 import { join, runPart } from '../../primitives/join/join.ts'

@@ -22,7 +22,7 @@ import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Schema } from '../../ports/schema.ts'
 import { type Codec, requireCodec } from '../../ports/values/codec.ts'
-import { createSerializer, type Serializer } from '../../ports/values/stored-values.ts'
+import { createSerializer, type Serializer } from '../../ports/values/serializer.ts'
 import { requireRetention } from '../../primitives/decision/decision.ts'
 import type { SagaStep, StepRetry } from '../steps/step.ts'
 import {

@@ -12,7 +12,7 @@ import {
   isRefusal,
   type Refusal,
 } from '../../errors.ts'
-import type { Serializer } from '../../ports/values/stored-values.ts'
+import type { Serializer } from '../../ports/values/serializer.ts'
 import type { Clock } from '../../runtime/clock.ts'
 import type { Deadline, Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import { type SagaOwnership, type SagaState, stepError } from './state.ts'

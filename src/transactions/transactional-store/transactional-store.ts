@@ -25,7 +25,7 @@ import {
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { checkJson } from '../../ports/values/stored-values.ts'
+import { checkJson } from '../../ports/values/serializer.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { retryConflicts } from '../isolation/conflict-retry.ts'

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { lossless } from '../../codecs/index.ts'
 import { listening } from '../../testing/listening.ts'
-import { createSerializer } from './stored-values.ts'
+import { createSerializer } from './serializer.ts'
 
 const strict = { ...listening(), strict: true }
 
