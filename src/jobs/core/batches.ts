@@ -1,5 +1,6 @@
 /**
- * The calls of one name that travel in batches: begins and writes with those of all names, lookups with each other.
+ * The batched store calls of one job name. Adds and writes share their batches with all names, and lookups only with each
+ * other.
  */
 import { createBatcher } from '../../drivers/shared/batcher.ts'
 import type { JobWrite, WriteResult } from '../../ports/jobs/job-exchange.ts'
@@ -27,7 +28,7 @@ export function batchesOf(
   let opening = 0
   const page = pageSize(200)
 
-  /** No call overtakes those that wait for the store to open. */
+  /** Opens the store first if needed. A call never overtakes earlier calls that are waiting for the store to open. */
   function withClient<Result>(
     call: (client: StoreClient, store: JobStore) => Promise<Result>,
   ): Promise<Result> {

@@ -29,8 +29,8 @@ export interface Joining {
   /** Starts the relay, if jobs and transactions are in different places. Call it from the feature's `start`. */
   start(): Promise<void>
   /**
-   * @param job a promise only for a transaction that is asynchronous.
-   * @param hasOwnId the caller has chosen the id.
+   * @param job may be a promise only if the transaction is asynchronous.
+   * @param hasCustomId whether the caller chose the id.
    */
   beginIn<Tx extends Transaction>(
     tx: Tx,
@@ -104,7 +104,7 @@ export function joining(core: JobCore): Joining {
     },
     beginIn(tx, job, hasOwnId) {
       const known = route.current
-      // At once if possible, so that it comes before a commit that did not await it.
+      // Write synchronously if possible, so that the insert precedes a commit that did not await it.
       if (known !== undefined && !(job instanceof Promise))
         return write(tx, job, known, hasOwnId) as never
       if (!isSynchronous(tx))
@@ -137,7 +137,7 @@ function sendThroughOutbox(
   const id = hasOwnId ? job.id : delivery
   // The ciphertext of a unique job is bound to its id.
   const input = job.unique ? core.values.input(id, core.values.readInput(job)) : job.input
-  // Repeats of one key leave in order, also after a failure, so that the right input wins.
+  // The outbox relays messages with the same key in order, even after a failure, so the right input wins.
   const key = cryptography.hmac(hashKey, `${name}\0${keyed.key}`)
   const aliased: Relayed = { ...relayed, job: { ...job, id, input }, delivery }
   return [id, relayOf(node).send(tx, inlet, aliased, { key })]

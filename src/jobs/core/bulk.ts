@@ -13,11 +13,11 @@ import { merged, pagesOf } from './listing.ts'
 
 export interface BulkCommand {
   readonly method: string
-  /** Those to which it can apply. */
+  /** The statuses to which the command can apply. */
   readonly statuses: readonly StoredStatus[]
-  /** Those to which it applies if the filter names none. Default: `statuses`. */
+  /** The statuses to select if the filter names none. The default is `statuses`. */
   readonly byDefault?: readonly StoredStatus[]
-  /** A job can move from one of the statuses to another while they are read, so those that have moved are read again. */
+  /** Whether to make further passes for jobs that moved from one selected status to another during the listing. */
   readonly followsMoves?: boolean
   /** @param from the statuses of the filter. @returns whether it has changed the job. */
   apply(job: StoredJob, from: readonly StoredStatus[]): Promise<boolean>
@@ -28,7 +28,10 @@ type Filter = ListOptions<StoredStatus>
 const batchMax = 200
 const passesMax = 10
 
-/** @returns how many jobs it has changed. Jobs that are begun meanwhile are left alone. */
+/**
+ * Applies a command to every job that matches the filter, except jobs that are begun meanwhile.
+ * @returns the number of jobs changed.
+ */
 export async function applyToAll(
   core: JobCore,
   filter: Filter | undefined = {},

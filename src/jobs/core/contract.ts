@@ -44,27 +44,28 @@ export interface JobLimits {
 
 export interface SharedOptions extends JobLimits {
   /**
-   * How long one that has ended can be found, and its `id` stays taken. 0 to 3_153_600_000_000 (100 years).
-   * @defaultValue one day, and 14 days for one that has failed
+   * How long a job or run can be found after it has ended. Its `id` stays taken for that time. 0 to 3_153_600_000_000 (100
+   * years).
+   * @defaultValue one day, and 14 days after a failure
    */
   readonly retainMs?: number
   /**
-   * The same for one that has failed.
+   * Overrides `retainMs` for failed jobs and runs.
    * @defaultValue `retainMs` if you give that, otherwise 14 days
    */
   readonly retainFailedMs?: number
   /**
-   * The most that are kept of each of `completed`, `failed` and `cancelled`. The oldest are deleted first, a moment after another has
-   * ended. 0 to 10_000_000.
+   * The maximum number of jobs or runs to keep in each of the statuses `completed`, `failed` and `cancelled`. The oldest are
+   * deleted first, shortly after another has ended. 0 to 10_000_000.
    * @defaultValue no limit
    */
   readonly retainedMax?: number
   /**
-   * The same for those that have failed.
+   * Overrides `retainedMax` for failed jobs and runs.
    * @defaultValue `retainedMax`
    */
   readonly retainedFailedMax?: number
-  /** The same limits for each group. Those without a group form one group. */
+  /** Limits that apply to each group separately. Jobs without a group count as one group. */
   readonly groups?: JobLimits
 }
 
@@ -84,8 +85,8 @@ export interface Unique {
   /** 1 to 8_192 characters. */
   readonly key: string
   /**
-   * Until when a repeat joins. Choose `started` if the handler reads the present state of something, so that a change during its
-   * run is not missed.
+   * Duplicates are dropped until the existing job has reached this point. Choose `started` if the handler reads the current
+   * state of something, so that a change during its run is not missed.
    * @defaultValue 'ended'
    */
   readonly until?: 'started' | 'ended'
@@ -93,8 +94,8 @@ export interface Unique {
 
 export interface BeginOptions {
   /**
-   * Makes the call idempotent: a repeat joins the existing job for as long as that is retained. Another input under the same id
-   * is `id-reused`. 1 to 200 characters.
+   * Makes the call idempotent: a repeated call returns the existing job for as long as that is retained. A different input
+   * under the same id fails with `id-reused`. 1 to 200 characters.
    * @defaultValue a random id
    */
   readonly id?: string
@@ -112,9 +113,15 @@ export interface BeginOptions {
   readonly delayMs?: number
   /** Starts no earlier than this time, in milliseconds since 1970. A time in the past means now. Not together with `delayMs`. */
   readonly dueAtMs?: number
-  /** While the last job of this key has not ended or started, a repeat joins it, and its input and options are dropped. Not together with `debounce`. */
+  /**
+   * Deduplicates by key. Until the last job with this key has ended (or started, see `until`), another call returns that job,
+   * and its own input and options are dropped. Cannot be combined with `debounce`.
+   */
   readonly unique?: Unique
-  /** While a job of this key is delayed, a repeat replaces its input and tags, and restarts the delay. Not together with `delayMs`. */
+  /**
+   * While a job with this key is delayed, another call replaces its input and tags, and restarts the delay. Cannot be combined
+   * with `delayMs`.
+   */
   readonly debounce?: Debounce
   /**
    * Up to 8 pairs by which `list` finds it, such as `{ customer: 'c7' }`. A name has 1 to 50 characters and a value 1 to 200.
@@ -123,7 +130,7 @@ export interface BeginOptions {
   readonly tags?: JobTags
 }
 
-/** They are stored with the job, and override the options of `consume`. */
+/** Retry options for a single job. They are stored with the job, and override the options of `consume`. */
 export interface AttemptOptions {
   /** Attempts before the job fails, including the first and those that end in a crash. 1 to 1_000_000. */
   readonly attemptsMax?: number
@@ -149,15 +156,15 @@ export interface ListOptions<Status> extends Waiting {
   /** @defaultValue all */
   readonly status?: Status | readonly Status[]
   readonly group?: string
-  /** Only those that have all of these tags. They are found through an index. */
+  /** Selects jobs that have all of these tags. The lookup uses an index. */
   readonly tags?: JobTags
-  /** Only those that got their status at this time or later, in milliseconds since 1970. */
+  /** Selects jobs that entered their status at this time or later, in milliseconds since 1970. */
   readonly fromMs?: number
-  /** Only those that got their status at this time or earlier. */
+  /** Selects jobs that entered their status at this time or earlier. */
   readonly toMs?: number
   /** @defaultValue 'newest' */
   readonly order?: 'newest' | 'oldest'
-  /** The `cursor` of the last one that you have seen. */
+  /** Continues a listing after the item with this `cursor`. */
   readonly after?: string
   /** @defaultValue all */
   readonly limit?: number
@@ -194,13 +201,13 @@ export interface JobSummary<Input, Result, Status = JobStatus> extends AttemptOp
   readonly parent?: { readonly name: string; readonly id: string }
 }
 
-/** Lets a test of `status` show that `result` or `error` is there. */
+/** Narrows the type by `status`, so that `result` or `error` is known to be present. */
 export type ByStatus<Result, Status> =
   | Exclude<JobEnd<Result>, { status: 'cancelled' }>
   | { readonly status: Exclude<Status, 'completed' | 'failed'> }
 
 export type Listed<Summary> = Summary & {
-  /** Pass it as `after` to go on from here. */
+  /** Pass this as `after` to continue the listing from here. */
   readonly cursor: string
   /**
    * Present if a stored value cannot be decrypted or decoded, for example because this process lacks its secret. That `input`,
@@ -256,11 +263,11 @@ export interface LiveWorker {
 
 /** The number in each status, and the load on the workers. The figures may be a second old. */
 export type JobStats<Status extends string = JobStatus> = Readonly<Record<Status, number>> & {
-  /** Those that need a worker now: waiting, past their delay or sleep, or left by a worker that crashed. */
+  /** The number of jobs that need a worker now: waiting, past their delay or sleep, or left by a worker that crashed. */
   readonly ready: number
-  /** How long the oldest of `ready` has waited. */
+  /** How long the oldest ready job has waited. */
   readonly oldestMs: number
-  /** Those that a live worker holds. */
+  /** The number of jobs that live workers have leased. */
   readonly inFlight: number
   readonly isPaused: boolean
 }

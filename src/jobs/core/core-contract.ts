@@ -1,5 +1,6 @@
 /**
- * What jobs and workflows are built on: `JobCore` for the stored jobs of one name, and `Claim` for one that a worker holds.
+ * The internal interfaces on which jobs and workflows are built. `JobClient` accesses the stored jobs of one name, and a
+ * `Claim` is one job that a worker has leased.
  */
 import type { JobWrite, WriteResult } from '../../ports/jobs/job-exchange.ts'
 import type { AddResult, JobKind, JobStore, NewJob } from '../../ports/jobs/job-store.ts'
@@ -29,36 +30,36 @@ export interface CoreOptions extends SharedOptions {
   readonly node: HoldfastNode
   readonly name: string
   readonly kind: JobKind
-  /** `false`: it offers no counts to metrics, because this process does not define the name. */
+  /** Set to `false` to leave the counts of this name out of the metrics, because this process does not define it. */
   readonly isPublished?: boolean
 }
 
-/** What a feature adds to the options of a user's `begin`. */
+/** Internal settings that are stored with a new job, in addition to the user's options. */
 export interface BeginExtras {
   readonly version?: number | undefined
   readonly parent?: JobParent | undefined
-  /** Of a run. */
+  /** The timeout of a whole workflow run. */
   readonly timeoutMs?: number | undefined
   readonly forkOf?: string | undefined
-  /** The first entry of the journal, from `values.entry`. It is dropped if the id exists. */
+  /** The first entry of the journal, from `values.encodeEntry`. It is dropped if the id exists. */
   readonly entry?: ((id: string) => JournalEntry) | undefined
 }
 
 export interface JobCore {
   readonly options: CoreOptions
-  /** `job "export"` */
+  /** Names the definition in messages, for example `job "export"`. */
   readonly subject: string
   readonly values: JobValues
   /** Opens the port and declares the name. */
   open(): Promise<JobStore>
   readonly internals: {
     readonly waiters: Waiters
-    /** Hints from this process, which reach its workers sooner than those of the store. */
+    /** Notifications of changes made in this process. They reach its workers sooner than the store's do. */
     readonly localHints: Subscribers<'ready' | 'interrupted'>
     readonly report: Report
     readonly retention: Retention
     readonly recorder: HistoryRecorder
-    /** Set by `notePassedOn`, and announced by the workers of this process. */
+    /** Set by `recordSkippedJob`, and announced by the workers of this process. */
     passedOn?: PassedOn
     /** Aborts when the feature has stopped. */
     readonly closed: AbortSignal
@@ -66,25 +67,34 @@ export interface JobCore {
   }
 
   /**
-   * Checks the options and encodes the input, within the call.
+   * Validates the options and encodes the input synchronously.
    * @throws {InvalidArgumentError} an option is out of range, or the input cannot be stored.
    */
   prepare(input: unknown, options: JobBeginOptions, extras?: BeginExtras): NewJob
-  /** Calls of one turn travel together. @throws {KeyReusedError} the id exists with another input. */
+  /**
+   * Stores a job. Calls in the same tick share a round trip.
+   * @throws {KeyReusedError} the id exists with another input.
+   */
   add(job: NewJob): Promise<Begun>
-  /** What the store's answer means for a job that was added in another way. @throws as `add` does. */
+  /**
+   * Converts the store's result for a job that was added without `add`, and counts it.
+   * @throws as `add` does.
+   */
   begun(job: NewJob, added: AddResult): Begun
-  /** The job was begun in a transaction: for a while, `wait` and `watch` do not take it for unknown. */
+  /** Records that the job was begun in a transaction, so that `wait` and `watch` tolerate its absence for a while. */
   expect(id: string): void
-  /** A write without a lease. Calls of one turn travel together. It is not retried. */
+  /** Changes a job without holding its lease. Calls in the same tick share a round trip, and are not retried. */
   write(write: JobWrite): Promise<WriteResult>
-  /** Ends a job that has one of these statuses as `cancelled`, and tells its parent. */
+  /** Cancels the job if it has one of these statuses, and notifies its parent. */
   cancel(id: string, from: readonly StoredStatus[]): Promise<WriteResult>
-  /** Deletes one that has ended. @returns `false` if it is unknown or has not ended. */
+  /**
+   * Deletes a job that has ended.
+   * @returns `false` if it is unknown or has not ended.
+   */
   discard(id: string): Promise<boolean>
 
   get(id: string): Promise<StoredJob | undefined>
-  /** Reads the journal to its end, without the first `after` entries. Decode them with `values.readEntry`. */
+  /** Reads the whole journal except its first `after` entries. Decode them with `values.decodeEntry`. */
   journal(id: string, after?: number): Promise<readonly JournalEntry[]>
   /** The next page of the job's output, which is empty at its end. */
   output(id: string, after: number): Promise<readonly string[]>
@@ -105,7 +115,7 @@ export interface JobCore {
   /** Yields whenever the job may have changed, and last when it has ended. It throws as `watch` does. */
   changes(id: string, options?: Waiting): AsyncIterable<Seen>
 
-  /** Ends waits. Call it when the feature's part stops, after its workers. */
+  /** Rejects pending waits. Call it when the feature stops, after its workers have stopped. */
   close(reason: Error): Promise<void>
 }
 
@@ -124,16 +134,18 @@ export type ClaimWrite = Pick<
 >
 
 export interface ClaimWriteResult {
-  /** `behind`: `seen` did not hold. Nothing has changed, and the lease is still held. */
+  /** `behind` means that the journal's length differs from `seen`. Nothing has changed, and the lease is still held. */
   readonly outcome: 'applied' | 'behind'
   /** The length of the journal. Entries of other processes can lie before and after those of this write. */
   readonly entries: number
 }
 
 /**
- * A job under lease. Heartbeats are automatic. Writes are applied in the order of the calls, and are retried until the store
- * answers. They reject with `invalid-argument` if the server refuses a value, which changes nothing. Otherwise they reject only
- * with `stopped`, and then this worker must leave the job alone.
+ * A leased job, as the code that executes it sees it. The worker renews the lease automatically.
+ *
+ * Writes are applied in call order, and are retried until the store responds. If the server refuses a value, the write changes
+ * nothing and rejects with `invalid-argument`. Any other rejection is `stopReason`, after which this worker must leave the job
+ * alone.
  */
 export interface Claim {
   readonly job: StoredJob
@@ -142,34 +154,40 @@ export interface Claim {
   readonly attemptsMax: number | undefined
   /** Why the work must stop: the lease was lost, the job was cancelled, or the drain time of a shutdown is over. */
   readonly stopped: Error | undefined
-  /** Aborts with `stopped`. It is created when it is first read. */
+  /** Aborts with `stopReason`. It is created on first use. */
   readonly signal: AbortSignal
-  /** The lease has ended, or the store has given it away: no write can succeed. */
+  /** Whether the lease was released, completed or lost, so that no write can succeed. */
   readonly isGone: boolean
   /** The process is shutting down: release the job at the next opportunity. */
   readonly isDraining: boolean
-  /** The length of the journal as the store last told it. It grows when another process appends. */
+  /** The last length that the store reported. It also grows when another process appends. */
   readonly entries: number
-  /** `stopped === undefined`, by the clock: after a pause of the process, the timer that ends the lease may not have fired yet. */
+  /**
+   * Whether the work may continue. It checks the clock, because the lease's expiry timer may not have fired yet after a pause
+   * of the process.
+   */
   isHeld(): boolean
-  /** Sets the one listener that is called when `stopped`, `isDraining` or `entries` changes. */
+  /** Sets the only listener for changes of `stopReason`, `isDraining` and `journalLength`. */
   onChange(listener: (() => void) | undefined): void
 
   write(write: ClaimWrite): Promise<ClaimWriteResult>
   /**
-   * Gives the job back for `inMs`; `neverMs` means until a write wakes it.
-   * @param requeue it goes behind the other jobs of its group and priority.
+   * Ends the lease, and makes the job due after `inMs`. With `neverMs`, only a write wakes it.
+   * @param requeue moves it behind the other jobs of its group and priority.
    */
   release(inMs: number, write?: ClaimWrite, requeue?: boolean): Promise<ClaimWriteResult>
   /** Lowers `job.attempt` by one. The caller writes the new count. */
   refundAttempt(): void
-  /** Gives back a job that was not started. It costs no attempt, and does not count against a rate limit. */
+  /** Releases the job without counting an attempt, or a start against a rate limit. */
   putBack(inMs: number, requeue?: boolean): Promise<void>
-  /** Ends the job, and tells its parent. @param end from `values.end`. */
+  /**
+   * Stores the job's final status and result, and notifies its parent.
+   * @param end from `values.encodeEnd`.
+   */
   end(end: StoredEnd, write?: ClaimWrite, retainMinMs?: number): Promise<ClaimWriteResult>
 }
 
-/** Stored. What a process without the definition, such as a console, needs to begin a job that this worker can run. */
+/** Stored format. It lets a process without the definition, such as a console, begin a job that this worker can run. */
 export interface AnnouncedDefinition {
   readonly versions: readonly {
     readonly version: number
@@ -184,11 +202,11 @@ export type SharedLimits = {
   readonly [Name in 'permits' | 'rate' | 'groups']?: SharedOptions[Name] | undefined
 }
 
-/** Stored. The latest job that a process left to others, because it lacks its version or cannot read it. */
+/** Stored format. The latest job that this process left to others, because it lacks the job's version or cannot decode it. */
 export interface PassedOn {
   readonly id: string
   readonly atMs: number
-  /** Since when it has been passing jobs on. */
+  /** When the process began to skip jobs. */
   readonly sinceMs: number
   /** The version that it lacks, if that is the cause. */
   readonly version?: number | undefined
@@ -200,37 +218,40 @@ export interface WorkerOptions {
   readonly concurrency: number
   readonly ttlMs: number
   /**
-   * Works on one job, and ends or releases it. Its slot is free from the call of `end` or `release`, unless that is `behind`.
-   * If it throws, that is reported and the job is released with a delay.
+   * Executes one job, and ends or releases it. The slot is free as soon as `end` or `release` is called, unless the outcome is
+   * `behind`. If this throws, the worker reports the error and releases the job with a delay.
    */
   work(claim: Claim): Promise<void>
   /** The last attempt counts only once the worker has confirmed that it starts. */
   readonly attemptsMax?: number | undefined
   /**
    * Runs before `work` if the job may have run before, and may end the job.
-   * @returns if the job may be what crashes its workers: for how long no other such job starts in this process, unless it ends
-   * sooner. Otherwise 0.
+   * @returns how long to isolate the job if it is suspected of crashing its workers (see `crash-isolation.ts`), and otherwise
+   * 0.
    */
   beforeRetry(claim: Claim): number | Promise<number>
-  /** Runs before the first job is taken, and after the last has been given back. */
+  /** `open` runs before the first job is taken, and `close` after the last has been released. */
   readonly open?: (() => Promise<void>) | undefined
   close?(): Promise<void>
 }
 
-/** What `flow.run` and `schedules` need of a job or workflow. Look it up with `targetOf`. */
+/** A job or workflow definition, as `flow.run` and `schedules` use it. Look it up with `getTarget`. */
 export interface Target {
   readonly core: JobCore
   /** Validates the input, and prepares it as `begin` does. */
   prepare(input: unknown, options: JobBeginOptions, extras?: BeginExtras): NewJob | Promise<NewJob>
   /** As the public `cancel`. */
   cancel(id: string): Promise<boolean>
-  /** Of a workflow. */
+  /** Only workflows receive signals. */
   readonly receiver?: {
     /** @throws {InvalidArgumentError} no run can have this id, or get a signal of this name. */
     requireAddress(id: string, name: string): void
     /** As the public `signal`. */
     signal(id: string, name: string, payload: unknown, options: { id: string }): Promise<void>
   }
-  /** Of a job: gives a stored input of that version in the present one. @throws {SchemaMismatchError} it has no such upgrade. */
+  /**
+   * For jobs only: converts a stored input from `version` to the current version.
+   * @throws {SchemaMismatchError} the definition has no such upgrade.
+   */
   upgrade?(input: unknown, version: number): unknown
 }

@@ -1,5 +1,5 @@
 /**
- * The stored jobs of one name, as `job()` and `workflow()` use them: adding, reading, waiting and operators' changes.
+ * The client for the stored jobs of one name. Both `job()` and `workflow()` use it to add, read, change and wait for jobs.
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import {
@@ -41,14 +41,14 @@ export const statusesOf: Readonly<Record<JobKind, readonly StoredStatus[]>> = {
   workflow: [...ofJobs, 'compensating', 'parked'],
 }
 const journalPageMax = 500
-/** How long `wait` takes a missing job for one whose transaction or outbox has not got through, and of how many. */
+/** For how long, and for how many jobs, `wait` assumes that a missing job is still in its transaction or in the outbox. */
 const expected = { forMs: 60_000, countMax: 10_000 } as const
 
 export function jobCore(options: CoreOptions): JobCore {
   const { node, name, kind } = options
   const { runtime, observer } = node
   const subject = `${kind} "${name}"`
-  // Workflow code goes on with the stored copy of a value, so a silent change of its type would be a trap.
+  // A workflow continues with the stored copy of a value, so `toJSON` would silently change its type.
   const encode = kind === 'job' ? encodeWithToJson : encodeValue
   const values = jobValues(node.encryption, name, subject, encode)
   const closed = sharedAbortController()
@@ -132,7 +132,7 @@ export function jobCore(options: CoreOptions): JobCore {
       })
       if (written.outcome !== 'applied') return written
       observer.count(`${kind}sEnded`, { name, status: end.status })
-      // If this fails, a worker tells the parent.
+      // If this fails, a worker notifies the parent later.
       const child = written.state === 'reporting' && (await batches.get(id).catch(() => undefined))
       if (child) await report(child)
       return written
@@ -189,7 +189,7 @@ export function jobCore(options: CoreOptions): JobCore {
     async getIfInstant(id) {
       const job = isInstant ? await batches.getExpired(id) : undefined
       if (job === undefined || !isExpected(id)) return job
-      // An earlier job of this id may still be there.
+      // Ignore an expired job that had the same id before this one was begun.
       const ageMs = runtime.clock.monotonicMs() - (expectedSince.get(id) as number)
       return job.changedAtMs >= Math.floor(runtime.clock.wallMs() - ageMs) ? job : undefined
     },
@@ -198,7 +198,7 @@ export function jobCore(options: CoreOptions): JobCore {
   return core
 }
 
-/** Opens the name, and offers its counts to metrics until `closed` aborts. */
+/** Declares the name, and publishes its counts as metrics until `closed` aborts. */
 async function published(options: CoreOptions, closed: AbortSignal): Promise<JobStore> {
   const { node, name, kind } = options
   const store = await declared(options)
@@ -222,7 +222,7 @@ async function declared({
     adminOf(store, `retainedMax of ${kind} "${name}"`)
   const stored = await store.declare(name, kind).catch((error: unknown) => {
     if (outcomeOf(error) !== 'unknown') throw error
-    // Declaring is idempotent, and nothing of the caller's was sent.
+    // The caller's operation is `not-applied`: it was not sent yet, and declaring is idempotent.
     throw new UnavailableError(`${kind} "${name}" could not be opened: ${errorMessage(error)}`, {
       cause: error,
     })
@@ -251,7 +251,7 @@ function requireSameInput(
   )
 }
 
-/** After an unknown outcome the caller needs the id, also a generated one, to ask or to repeat. */
+/** After an unknown outcome, the caller needs the id (which may be generated) to look the job up or to retry. */
 function withId(error: unknown, id: string): unknown {
   if (!isHoldfastError(error) || error.outcome !== 'unknown') return error
   const message = `"${id}" may have been stored; begin it again with this id: ${error.message}`

@@ -52,7 +52,11 @@ export function positionOf(cursor: string): JobPosition {
   )
 }
 
-/** @param subject `list() of job "export"`. @param known the statuses of this kind. @throws {InvalidArgumentError} */
+/**
+ * Validates the options of `list`, and returns the request for the first page of each status.
+ * @param subject for example `list() of job "export"`.
+ * @throws {InvalidArgumentError}
+ */
 export function pagesOf(
   context: MisuseContext,
   subject: string,
@@ -109,7 +113,7 @@ async function* jobsOf(
   }
 }
 
-/** The order of UTF-8 bytes is that of code points; `<` compares UTF-16 units. */
+/** Compares ids by code point, which matches the stores' UTF-8 byte order. `<` would compare UTF-16 units. */
 export function comparePositions(one: JobPosition, other: JobPosition): number {
   if (one.changedAtMs !== other.changedAtMs) return one.changedAtMs - other.changedAtMs
   for (let at = 0; at < one.id.length || at < other.id.length; at += 1) {
@@ -154,7 +158,7 @@ export function listedOf(
   try {
     return { ...summaryOf(values, job), cursor }
   } catch {
-    return { ...partialSummaryOf(values, job), cursor } // it reads each value again, and keeps the errors
+    return { ...partialSummaryOf(values, job), cursor } // keeps each decoding error
   }
 }
 

@@ -138,7 +138,10 @@ export function retainMsOf(options: SharedOptions, status: JobEnd<unknown>['stat
   return status === 'failed' ? (retainFailedMs ?? retainMs ?? 14 * dayMs) : (retainMs ?? dayMs)
 }
 
-/** A process without the definition, such as a console, must not end a job with a shorter retention than its own. */
+/**
+ * A retention above the default is stored with the job, so that a process without the definition, such as a console, does not
+ * shorten it when it ends the job.
+ */
 export const longRetainMsOf = ({ retainMs = 0 }: SharedOptions): number | undefined =>
   retainMs > dayMs ? retainMs : undefined
 
@@ -149,10 +152,13 @@ export function requireJobName(subject: string, name: string): void {
 }
 
 export const keyLengthMax = 200
-/** Of a unique key, which is hashed if it is longer than `keyLengthMax`. */
+/** The limit for a unique key, which is hashed if it is longer than `keyLengthMax`. */
 const hashedKeyLengthMax = 8_192
 
-/** For an id, a group or a key. No store keeps a NUL character. @throws {InvalidArgumentError} */
+/**
+ * Validates an id, group or key. No store accepts a NUL character.
+ * @throws {InvalidArgumentError}
+ */
 export function requireKey(subject: string, value: string, lengthMax: number = keyLengthMax): void {
   requireText(subject, value, lengthMax)
   requireNoNul(subject, value)
@@ -172,7 +178,7 @@ const tagsMax = { count: 8, nameLength: 50, valueLength: 200 } as const
 
 /** An empty object passes. @param subject `tags of job "export"`. @throws {InvalidArgumentError} */
 export function requireTags(subject: string, tags: unknown): asserts tags is JobTags {
-  // Not by its prototype, which differs between realms.
+  // Check the tag, because the prototype differs between realms.
   if (Object.prototype.toString.call(tags) !== '[object Object]') {
     throw new InvalidArgumentError(
       `${subject} is ${shownValue(tags)}; expected a plain object of strings, such as { customer: 'c7' }`,
@@ -226,7 +232,7 @@ export function requireSupport(store: JobStore, name: string, job: NewJob): void
   if (job.unique !== undefined) adminOf(store, `the option unique of "${name}"`)
 }
 
-/** The last time that a `Date` shows with four digits. A later one is probably in microseconds. */
+/** The end of the year 9999. A greater number is probably in microseconds. */
 const timeMaxMs = 253_402_300_799_999
 
 /** For `begin` and `reschedule`. @throws {InvalidArgumentError} */

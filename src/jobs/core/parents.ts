@@ -1,7 +1,7 @@
 /**
- * Tells a workflow that its child has ended. The two may live on different servers, so this takes two writes: a keyed entry in
- * the parent's journal, and then the child's move from `reporting` to `ended`. Both are safe to repeat, and the store hands a
- * child that stays `reporting` to a worker.
+ * Notifies a workflow run that its child has ended. The two may be on different servers, so this takes two writes: a keyed
+ * entry in the parent's journal, and then the child's move from `reporting` to `ended`. Both are idempotent. If a child stays
+ * `reporting`, the store hands it to a worker, which repeats them.
  */
 import { isRefusedValue } from '../../drivers/shared/batcher.ts'
 import { errorFields } from '../../errors/describe-error.ts'

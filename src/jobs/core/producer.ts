@@ -1,6 +1,6 @@
 /**
- * `begin`, `beginAll`, `beginIn` and `run`, which jobs and workflows have alike: the check of their arguments, and of the input
- * against its schema.
+ * The methods that enqueue a job or workflow run: `begin`, `beginAll`, `beginIn` and `run`. They validate the options and the
+ * input, and build the job that the store adds.
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import { OutcomeUnknownError, outcomeOf } from '../../errors.ts'
@@ -23,10 +23,10 @@ import { attemptAliases, attemptNames, beginAliases, beginNames } from './option
 /** The ways to begin a job or workflow. */
 export interface Beginning<Input, Result, Options = BeginOptions> {
   /**
-   * Stores it and returns at once; a worker in any process runs it. After `outcome-unknown` it may be stored: begin it again
-   * with the same `id`, which is also in `details.id`.
-   * @returns its id. With `unique` or `debounce`, that of the one that it has joined.
-   * @throws {KeyReusedError} the `id` is taken by one with another input.
+   * Enqueues a job or run, and resolves once it is stored. A worker in any process runs it. After `outcome-unknown` it may be
+   * stored: begin it again with the same `id`, which is also in `details.id`.
+   * @returns its id, or with `unique` or `debounce` the id of the existing job.
+   * @throws {KeyReusedError} the `id` exists with another input.
    */
   begin(input: Input, options?: Options): Promise<Begun>
   /**
@@ -75,7 +75,7 @@ export function producer(core: JobCore, { schema, version, timeoutMs }: Producer
   const runOptionNames = namesOf(kind, { signal: true })
   const beginAllNames = namesOf(kind, { input: true }, { data: 'input', payload: 'input' })
 
-  /** The schema sees what a worker will see, and a copy, so that it cannot change the caller's value. */
+  /** The schema validates a decoded copy, so it sees what a worker will see and cannot change the caller's value. */
   function checked(input: unknown, options: BeginOptions, extras = {}): readonly [NewJob, unknown] {
     const job = core.prepare(input, options, { version, timeoutMs, ...extras })
     return [job, schema && parseMaybeAsync(schema, values.readInput(job), `input of ${subject}`)]
@@ -105,7 +105,7 @@ export function producer(core: JobCore, { schema, version, timeoutMs }: Producer
         requireObject(`a job of ${ofAll}`, one)
         named(ofAll, one, beginAllNames)
         const job = prepare(one.input, one)
-        catchRejection(job, () => {}) // the caller gets the first failure, also if a later one throws at once
+        catchRejection(job, () => {}) // not left unhandled if a later item throws
         return job
       })
       const isReady = prepared.every((job) => !(job instanceof Promise))

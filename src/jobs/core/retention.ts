@@ -1,6 +1,6 @@
 /**
- * What a process does about the retention of one name: it enforces `retainedMax` after jobs have ended here, and it keeps expired
- * jobs readable while a caller waits for their ends.
+ * Enforces `retainedMax` for one name after jobs have ended in this process, and keeps expired jobs readable while a caller
+ * waits for their results.
  */
 import { errorFields } from '../../errors/describe-error.ts'
 import { lingerMs } from '../../ports/jobs/job-admin.ts'
@@ -44,13 +44,13 @@ export function retentionOf(
   const limitOf = (status: EndStatus): number | undefined =>
     status === 'failed' ? retainedFailedMax : retainedMax
   const untrimmed = new Set<EndStatus>()
-  /** For each end since the oldest that must still stay: until when it must. */
+  /** When each recently ended job may be trimmed, starting with the oldest job that must still be kept. */
   const recent: number[] = []
   let trimTimer: Timer | undefined
   let trimming: Promise<void> | undefined
   let pauseMs: number = trimPause.minMs
   let trimmedAtMs = Number.NEGATIVE_INFINITY
-  /** The ends since then, as a share of their limit. */
+  /** The number of jobs that have ended since the last trim, as a fraction of their limit. */
   let endedShare = 0
   let readers = 0
   let renewTimer: Timer | undefined

@@ -6,7 +6,7 @@ import { shownValue } from '../../ports/arguments.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import type { Target } from './core-contract.ts'
 
-/** By what `job()` or `workflow()` returned. */
+/** Keyed by the object that `job()` or `workflow()` returned. */
 export const targets: WeakMap<object, Target> = processWide('jobs.targets', () => new WeakMap())
 
 /** @throws {InvalidArgumentError} it is neither a job nor a workflow. */

@@ -11,28 +11,31 @@ import type { Encryption } from '../../ports/data/encryption.ts'
 import type { JournalEntry, StoredJob } from '../../ports/jobs/stored-job.ts'
 import type { AttemptOptions, JobEnd, JobError } from './contract.ts'
 
-/** Of an input, a result or a journal entry, in characters of its encoding. */
+/** The maximum encoded length of an input, result or journal entry, in characters. */
 export const valueLengthMax = 1_048_576
 export const progressLengthMax = 16_384
 
-/** Stored in the clear. */
+/** Stored format: the settings of a job that only workers interpret. It is unencrypted JSON, which is opaque to drivers. */
 export interface JobMeta extends TraceHeaders, AttemptOptions {
-  /** Absent: 1. Read it with `versionOf`: it is negative for a job or run that release 0.3 must leave alone, as it does with unknown versions. */
+  /**
+   * The version of the definition; 1 if absent. Read it with `versionOf`. It is negated if the job has options that release
+   * 0.3 would ignore, because that release skips versions that it does not know.
+   */
   readonly version?: number
-  /** Of a run. Absent if release 0.3 began it. */
+  /** Set on every workflow run, unless release 0.3 began it. */
   readonly isStrict?: true
-  /** Of a run with `timeoutMs`, which limits the whole run. */
+  /** When a run with `timeoutMs` times out. */
   readonly deadlineAtMs?: number
   /** See `Runtime.runSalt`. */
   readonly salt?: string
-  /** Of a forked run: the run and the position from which it was forked. */
+  /** The run and position from which this run was forked. */
   readonly forkOf?: string
   readonly parent?: JobParent
   /** The input may belong to a job of another id, so its ciphertext is not bound to one. */
   readonly isDebounced?: true
   /** The option `retainMs`, if it is longer than a day. */
   readonly retainMs?: number
-  /** Of a run: the option of that name. */
+  /** The option `retainFailedMs`, for runs only. */
   readonly retainFailedMs?: number
   /** The message of the outbox that last set the input of a debounced or unique job. */
   readonly delivery?: string
@@ -52,7 +55,7 @@ export interface ChildEntry {
   readonly type: 'child'
   readonly key: string
   readonly end: JobEnd<unknown>
-  /** When the parent was told. */
+  /** When the parent was notified. */
   readonly atMs: number
 }
 
@@ -63,8 +66,8 @@ export interface StoredEnd {
 }
 
 /**
- * Writing throws `InvalidArgumentError` for a value that cannot be stored. Reading gives a new copy each time, and throws as
- * `Encryption.decrypt` does.
+ * Encodes and decodes the values of one name. Encoding throws `InvalidArgumentError` for a value that cannot be stored.
+ * Decoding returns a new copy each time, and throws as `Encryption.decrypt` does.
  */
 export interface JobValues {
   /** @param id `undefined` for a debounced job. */
@@ -84,8 +87,8 @@ export interface JobValues {
 const entryLengthMax = valueLengthMax + 4_096
 
 /**
- * @param of for errors: `job "export"`.
- * @param encode of inputs and results.
+ * @param owner names the definition in errors, for example `job "export"`.
+ * @param encode serializes inputs and results.
  */
 export function jobValues(
   encryption: Encryption,
@@ -161,7 +164,7 @@ export function encodeWithToJson(subject: string, value: unknown): string {
 }
 
 const depthMax = 64
-/** They have `toJSON`, but the encoding keeps them whole. By tag, because prototypes differ between realms. */
+/** Types that have `toJSON` but are encoded losslessly. They are matched by tag, because prototypes differ between realms. */
 const losslessTags = /^\[object (Date|URL|Uint8Array|Temporal\.\w+)\]$/
 
 function applyToJson(value: unknown, depth: number): unknown {
@@ -182,7 +185,7 @@ export const metaOf = (stored: string): JobMeta => (stored === '{}' ? noMeta : J
 
 export const versionOf = ({ version = 1 }: JobMeta): number => Math.abs(version)
 
-/** What is stored of a thrown value. Never throws. */
+/** Converts a thrown value to its stored form. Never throws. */
 export function jobErrorOf(thrown: unknown, outcome: Outcome = 'unknown'): JobError {
   const described = describeError(thrown)
   if (!isRefusal(thrown)) return { ...described, outcome, ...fieldsOf(thrown) }

@@ -13,7 +13,10 @@ type Events = JobEvents<unknown, unknown>
 
 export interface JobEmitter {
   on(name: keyof Events, listener: (event: never) => unknown): () => void
-  /** Never throws. @param make is called only if there is a listener. */
+  /**
+   * Never throws.
+   * @param make builds the event, and is called only if there is a listener.
+   */
   emit<Name extends keyof Events>(name: Name, make: () => Events[Name]): void
 }
 
@@ -29,7 +32,7 @@ export interface AttemptPlan extends Required<Pick<JobConsumeOptions, 'attemptsM
   readonly timeouts: Deadlines
 }
 
-/** `lacks`: why this process must leave the job to another. */
+/** The decoded input, a reason to leave the job to another process, or an error that fails the job. */
 export type ReadInput =
   | { input: unknown }
   | { lacks: string; version?: number }

@@ -1,5 +1,5 @@
 /**
- * One attempt of a job: reads its input, calls the handler, and stores what follows from the answer.
+ * Runs one attempt of a job: decodes the input, calls the handler, and stores the outcome.
  */
 
 import { isRefusedValue } from '../../drivers/shared/batcher.ts'
@@ -31,7 +31,7 @@ type Answer =
   | { readonly laterMs: number }
   | Failure
 
-/** A job that this process cannot read waits for one that can: half as long as it is old. */
+/** A job that this process cannot decode is delayed by half of its age, in the hope that another process can. */
 const unreadableMs = { min: 1_000, max: 60_000, share: 0.5 } as const
 
 export async function attempt(plan: AttemptPlan, claim: Claim): Promise<void> {
@@ -66,7 +66,7 @@ export async function attempt(plan: AttemptPlan, claim: Claim): Promise<void> {
   if (stop.isRequested) await claim.end(core.values.end(job.id, { status: 'cancelled' }))
   else if ('laterMs' in answer)
     await claim.release(answer.laterMs, { attempt: job.attempt - 1 }, true)
-  // Without an entry, the next worker counts it as a crash.
+  // The release leaves no journal entry, so the next worker counts a crash.
   else if ('error' in answer && isCrash(plan, claim, answer)) await claim.release(0)
   else {
     try {
@@ -117,14 +117,14 @@ function called(
 
   async function call(): Promise<Answer> {
     try {
-      // An asynchronous schema may have called something that is unavailable for now.
+      // `final` applies only to `invalid` errors, because an asynchronous schema can also fail transiently.
       final = 'invalid'
       const parsed = parseMaybeAsync(definition.schema, input, `input of ${core.subject}`)
       const payload = parsed instanceof Promise ? await parsed : parsed
       final = undefined
       const returned = await handler(payload, context)
       if (isRefusal(returned) || laterMsOf(returned) !== undefined) throw returned
-      // The work is done, and doing it again would give a result of the same kind.
+      // An invalid result is not retried: the work is done, and would return the same kind of result again.
       final = 'unknown'
       const checked = parseMaybeAsync(
         definition.resultSchema,

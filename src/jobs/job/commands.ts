@@ -1,5 +1,5 @@
 /**
- * What other processes can do to a stored job. It needs no handler, so a console can offer it.
+ * Cancels, retries and reschedules stored jobs. These commands need no handler, so the console uses them too.
  */
 import { requireObject, requireOneOf, requireOptions } from '../../ports/arguments.ts'
 import type { JobMove } from '../../ports/jobs/job-exchange.ts'
@@ -98,7 +98,7 @@ export async function rescheduleJob(
   changes: RescheduleOptions<unknown>,
 ): Promise<boolean> {
   requireKey(`id of ${core.subject}`, id)
-  // Encoded within the call, so that the caller may change the input afterwards.
+  // Encode synchronously, so that the caller may change the input afterwards.
   const preparing = changes?.input === undefined ? undefined : prepare(changes.input, { id })
   const [next, move] = await Promise.all([preparing, moveOf(core, 'reschedule', changes)])
   if (next === undefined) return reschedule(core, id, move)

@@ -1,5 +1,5 @@
 /**
- * `consume`: checks its options, and makes a worker whose work is one attempt.
+ * Implements `consume`: validates its options, and creates a worker that runs one attempt for each job it leases.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'

@@ -1,6 +1,5 @@
 /**
- * What a handler gets beside its input. There is one for each attempt, so it is light: the signal and the functions exist only
- * if the handler asks for them.
+ * The second argument of a job's handler. Each attempt has its own, so the signal and the functions are created only on use.
  */
 import { errorFields, errorText } from '../../errors/describe-error.ts'
 import { redact } from '../../errors/redact.ts'
@@ -113,7 +112,7 @@ export class AttemptContext implements JobContext {
     return Math.max(0, Math.min(context.#lines, logLinesMax) - context.#claim.job.entries)
   }
 
-  /** From now on, what the handler writes is dropped. With a reason, its signal aborts. */
+  /** Drops the handler's later writes, and aborts its signal if there is a reason. */
   static end(context: AttemptContext, reason?: Error): void {
     context.#isOver = true
     if (reason === undefined || context.#reason !== undefined) return

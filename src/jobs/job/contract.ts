@@ -83,7 +83,7 @@ export interface JobConsumeOptions<Input = unknown> {
    */
   readonly backoff?: Backoff | BackoffFunction<Input>
   /**
-   * If you give it, so many crashes of a job cost no attempt, and the next one fails the job. 0 to 1_000.
+   * How many crashes of a job are not counted as attempts. The next crash fails the job. 0 to 1_000.
    * @defaultValue a crash counts as an attempt
    */
   readonly crashesMax?: number
@@ -116,7 +116,7 @@ export interface JobContext {
   readonly tags: JobTags
   /** Starts at 1. An attempt that crashes its process counts. */
   readonly attempt: number
-  /** The job's own, or else that of `consume`. */
+  /** The limit that was passed to `begin`, or else that of `consume`. */
   readonly attemptsMax: number
   /** Times are milliseconds since 1970, by the store's clock. */
   readonly createdAtMs: number
@@ -175,7 +175,7 @@ export interface RescheduleOptions<Input>
 
 export interface CancelOptions {
   /**
-   * Cancels the job only if it has one of these.
+   * Cancels the job only if it has one of these statuses.
    * @defaultValue all three
    */
   readonly status?: UnendedStatus | readonly UnendedStatus[]
@@ -193,8 +193,8 @@ export interface Job<Payload, Result = unknown, Input = Payload>
    */
   consume(handler: JobHandler<Payload, Result> | URL, options?: JobConsumeOptions<Input>): JobWorker
   /**
-   * Calls the listener for what the workers of this process do. What it throws is logged, and does not affect the job.
-   * @returns removes the listener.
+   * Listens to the events of this process's workers. An error in the listener is logged, and does not affect the job.
+   * @returns a function that removes the listener.
    */
   on<Name extends keyof JobEvents<Input, Result>>(
     name: Name,
@@ -207,11 +207,14 @@ export interface Job<Payload, Result = unknown, Input = Payload>
    * @throws {InvalidArgumentError} there is no such job.
    */
   wait(id: string, options?: Waiting): Promise<JobEnd<Result>>
-  /** Yields the present status and progress, then each change, until the job has ended or `signal` aborts. What did not last may be skipped. */
+  /**
+   * Yields the current status and progress, then each change, until the job has ended or `signal` aborts. Short-lived states
+   * may be skipped.
+   */
   watch(id: string, options?: Waiting): AsyncIterable<JobUpdate<Result>>
   /**
-   * Yields each job of this name that ends, in whichever process, at least once, and the progress of those that run. It reads the
-   * retained jobs, so it skips an end that has expired, or was retried or discarded, before it got there.
+   * Yields each job of this name that ends in any process, at least once, and the progress of running jobs. It reads the
+   * retained jobs, so it misses a job that expires, or is retried or discarded, before it is read.
    */
   watchAll(options?: WatchAllOptions): AsyncIterable<JobChange<Input, Result>>
   /** Lists jobs by the time at which they got their status. One whose status changes meanwhile may be missed or listed twice. */
@@ -245,9 +248,10 @@ export interface Job<Payload, Result = unknown, Input = Payload>
    */
   discard(id: string): Promise<boolean>
   /**
-   * `cancel` for each job that `list` would give. Like the next three, it works in batches and is not atomic.
-   * @returns how many it has changed.
-   * @throws {OutcomeUnknownError} it has stopped part of the way, and `details.count` is the count until then.
+   * Cancels each job that `list` would return. Like `retryAll`, `discardAll` and `rescheduleAll`, it works in batches and is
+   * not atomic.
+   * @returns the number of jobs changed.
+   * @throws {OutcomeUnknownError} it stopped partway, after changing at least `details.count` jobs.
    */
   cancelAll(filter?: ListOptions<JobStatus>): Promise<number>
   /** `retry` for each failed job that `list` would give, and for cancelled ones if `status` names them. */

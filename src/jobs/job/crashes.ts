@@ -1,6 +1,6 @@
 /**
- * What a worker does about a job's crashes before it runs the job again: it records the last one, and decides whether the job must
- * be retried apart from other jobs that have crashed.
+ * Before a worker retries a job, it records the job's last crash, and decides whether to isolate the job from others that have
+ * crashed. A crash is called free if `crashesMax` exempts it from counting as an attempt.
  */
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
 import type { Claim, JobCore } from '../core/core-contract.ts'
@@ -29,7 +29,7 @@ export async function beforeRetry(plan: AttemptPlan, claim: Claim): Promise<numb
   return isolationMsOf(await crashesInARow(core, job), isLast)
 }
 
-/** One crash is usually no job's fault, so it slows nothing down, unless another would fail the job. */
+/** A single crash is rarely the job's fault, so it causes no isolation unless another crash would fail the job. */
 function isolationMsOf(crashes: number, isLast: boolean): number {
   if (crashes < (isLast ? 1 : 2)) return 0
   return isLast ? isolationMaxMs : isolationAfter(crashes)
@@ -42,7 +42,7 @@ async function recordCrash(plan: AttemptPlan, claim: Claim): Promise<void> {
   const read = inputOf(plan, claim)
   if (attempt === 0 || 'lacks' in read || claim.entries >= entriesMax) return
   const earlier = await entriesSinceRetry(core, id)
-  // It has failed in the ordinary way, or an earlier take has recorded the crash.
+  // The attempt failed with an ordinary error, or an earlier worker has recorded the crash.
   if (earlier.some((entry) => endsAttempt(entry) && entry.attempt === attempt)) return
   const isFree = crashesMax !== undefined && freeCrashes(earlier) < crashesMax
   const process = hasLostLease(claim.job) ? processOf(receipt) : undefined
@@ -73,15 +73,15 @@ async function entriesSinceRetry(core: JobCore, id: string, after = 0): Promise<
   }
 }
 
-/** So many of the last entries are read. */
+/** How many entries to read from the end of the journal. */
 const tailLength = 8
 
-/** An attempt that is over and has left no error was lost with its worker. */
+/** A past attempt that left no error in the journal has crashed. */
 async function crashesInARow(core: JobCore, { id, attempt, entries }: StoredJob): Promise<number> {
   if (entries >= entriesMax) return 0
   const after = Math.max(0, entries - tailLength)
   const tail = entries === 0 ? [] : await entriesSinceRetry(core, id, after)
-  // A line of this very attempt: it has run before, and was given back.
+  // A log line of the current attempt means that it ran before and was released, which is no crash.
   if (tail.some((entry) => entry.type === 'log' && entry.attempt >= attempt)) return 0
   return attempt - 1 - (tail.findLast((entry) => entry.type === 'failed')?.attempt ?? 0)
 }

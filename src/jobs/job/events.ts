@@ -44,7 +44,7 @@ export function jobEmitter({ subject, options: { node } }: JobCore): JobEmitter 
         const called = (async () => listener(event as never))().catch((error: unknown) =>
           node.observer.event('listenerFailed', { event: name, ...errorFields(error) }),
         )
-        // As a task, so that a graceful shutdown waits for it.
+        // Run it as a task, so that a graceful shutdown waits for it.
         node.runtime.tasks.spawn(`a listener of ${subject}`, async () => void (await called))
       }
     },

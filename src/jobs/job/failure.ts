@@ -18,7 +18,7 @@ import type { FailedAttemptEvent } from './contract.ts'
 import { asError, eventOf } from './events.ts'
 import { crashError, entriesMax, type JobEntry } from './history.ts'
 
-/** `final`: another attempt would not do better, and this is the outcome of the job. */
+/** If `final` is set, a retry would not help, and the job fails with that outcome. */
 export interface Failure {
   readonly error: unknown
   readonly final?: Outcome | undefined
@@ -100,11 +100,11 @@ function delayMsOf(
 
 function checkedDelay(delayMs: unknown): number {
   if (typeof delayMs === 'number' && delayMs >= 0) return Math.min(delayMs, durationMaxMs)
-  catchRejection(delayMs, () => {}) // the promise itself is reported
+  catchRejection(delayMs, () => {}) // a promise is reported below
   throw new TypeError(`it returned ${shownValue(delayMs)}; expected milliseconds, 0 or more`)
 }
 
-/** No attempt is left: the last one crashed, or `attemptsMax` was lowered after it had failed. */
+/** Fails a job that has no attempt left, because the last one crashed or `attemptsMax` was lowered after it failed. */
 export async function failWithoutAttempt(plan: AttemptPlan, claim: Claim): Promise<void> {
   const { core } = plan
   const { node, name } = core.options
@@ -136,6 +136,6 @@ async function storedErrorOf(core: JobCore, id: string, attempt: number) {
   }
 }
 
-/** An outcome speaks of its own attempt; an earlier one may have taken effect. */
+/** `not-applied` describes only the last attempt. An earlier attempt may have taken effect. */
 const ofWholeJob = (error: JobError, hasRunBefore: boolean): JobError =>
   hasRunBefore && error.outcome === 'not-applied' ? { ...error, outcome: 'unknown' } : error

@@ -23,7 +23,7 @@ export type JobEntry =
   | { readonly type: 'stop'; readonly attempt: number }
 
 export const logLinesMax = 1_000
-/** Beyond it, failed attempts are no longer recorded. The last error is also the job's result. */
+/** Failed attempts are not recorded once the journal has this length. The last error is still stored as the job's result. */
 export const entriesMax = 2_000
 
 export const crashError: JobError = {
@@ -34,7 +34,7 @@ export const crashError: JobError = {
     'the attempt ended without an answer: its process crashed, blocked its event loop or lost its connection',
 }
 
-/** An attempt that is over and left no entry was lost with its worker. */
+/** Builds the attempts and logs that `find` returns. A past attempt that left no entry is shown as a crash. */
 export function historyOf(
   job: StoredJob,
   entries: readonly JobEntry[],

@@ -30,7 +30,7 @@ export class StopListener {
   readonly #core: JobCore
   readonly #claim: Claim
   readonly #context: AttemptContext
-  /** How many entries that are not its log lines were found to be no stop request. */
+  /** How many entries from other writers have been read without finding a stop request. */
   #others = 0
   #isReading = false
   #onLeaseLost: ((error: Error) => void) | undefined
@@ -58,7 +58,7 @@ export class StopListener {
     this.#onLeaseLost = undefined
   }
 
-  /** The handler's own log lines cause no read. */
+  /** Counts the entries appended during this attempt, except the handler's own log lines. */
   #foreignEntries(): number {
     return (
       this.#claim.entries - this.#claim.job.entries - AttemptContext.linesWritten(this.#context)

@@ -27,7 +27,7 @@ export interface ThreadPool {
 interface Member {
   readonly startedAtMs: number
   isLoaded: boolean
-  /** Of a load that no job waits for. */
+  /** Terminates a thread that is still loading while no job waits for it. */
   deadline?: Timer
   destroyed?: Promise<void>
 }
@@ -124,7 +124,7 @@ export function threadPool(node: HoldfastNode, name: string, module: URL): Threa
     })
   }
 
-  /** A loaded one if there is any, or else the one that has been loading longest. */
+  /** Prefers a loaded thread, and otherwise takes the one that has been loading longest. */
   function takeIdle(): HandlerThread | undefined {
     let found: HandlerThread | undefined
     for (const thread of idle) {

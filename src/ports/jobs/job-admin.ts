@@ -1,6 +1,6 @@
 /**
- * What a `JobStore` offers beside running jobs: the live workers, retention and history. A store without it also ignores `unique`,
- * `dueAtMs`, `includesExpired` and the move `reschedule`.
+ * The optional part of a `JobStore`: the registry of live workers, retention and history. A store without it also ignores
+ * `unique`, `dueAtMs`, `includesExpired` and the move `reschedule`.
  */
 import type { HistoryBucket, HistoryRange } from './job-history.ts'
 import type { EndStatus } from './stored-job.ts'
@@ -11,7 +11,7 @@ export interface JobAdmin {
    * namespace, not to a name. Expired ones are deleted in passing.
    */
   announce(id: string, value: string, ttlMs: number): Promise<void>
-  /** Those that have not expired, in any order. */
+  /** Returns the announcements that have not expired, in any order. */
   announcements(): Promise<readonly Announcement[]>
   /** Up to 10_000 jobs whose lease has not expired, in any order. The cost does not grow with the number of other jobs. */
   leases(name: string, withProgress: boolean): Promise<readonly JobLease[]>
@@ -40,7 +40,7 @@ export const lingerMs = 60_000
 
 export interface Announcement {
   readonly value: string
-  /** Since it was last stored. */
+  /** The time since the announcement was last stored. */
   readonly ageMs: number
 }
 

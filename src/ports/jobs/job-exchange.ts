@@ -1,9 +1,10 @@
 /**
- * One round trip to a `JobStore`. Its parts take effect in this order: `writes`, `tends`, `take`, `survey`.
+ * An exchange is a worker's round trip to a `JobStore`. Its parts take effect in this order: `writes` changes jobs, `tends`
+ * runs maintenance, `take` leases jobs, and `survey` reads the counts that limits need.
  *
- * Without limits a worker takes jobs round-robin. With limits it asks for a `survey`, decides how many jobs of each group may
- * start, and takes those `shares` on the condition that no other worker has done so since. So no engine knows about permits
- * or rate limits.
+ * Without limits, a worker takes jobs round-robin among groups. With limits, it requests a survey, decides how many jobs of
+ * each group may start, and takes those `shares` on the condition that no other worker has done so since. Drivers therefore
+ * know nothing about permits or rate limits.
  */
 import type {
   EndStatus,
@@ -15,11 +16,14 @@ import type {
 } from './stored-job.ts'
 
 export interface Exchange {
-  /** Up to 200, applied in order. Several may name the same job. One that renews changes nothing else. */
+  /** Up to 200 writes, applied in order. Several may name the same job. A renewal changes nothing else. */
   readonly writes: readonly JobWrite[]
   /**
-   * Does what is due, up to `tendedMax` jobs of each state, earliest first: makes `delayed` and `running` jobs `waiting`,
-   * deletes `ended` ones, and returns `reporting` ones, which are due again after `reportWithinMs`. Also deletes expired rates.
+   * Runs maintenance on up to `tendedMax` due jobs of each state, earliest first:
+   * - Promotes `delayed` jobs to `waiting`.
+   * - Reclaims `running` jobs whose lease has expired, which become `waiting`.
+   * - Deletes `ended` jobs whose retention is over, and expired rate limiter states.
+   * - Returns `reporting` jobs in `unreported`, and makes them due again after `reportWithinMs`.
    */
   readonly tends?: boolean | undefined
   readonly take?: Take | undefined
@@ -29,15 +33,15 @@ export interface Exchange {
 export const tendedMax = 1_000
 /** A call leases no further job once the inputs of those that it has leased are this long, in characters or bytes. */
 export const takeLengthMax = 4_000_000
-/** How long the process that ended a child has to tell the parent, before a worker is asked to. */
+/** How long the process that ended a child has to notify the parent, before maintenance hands that task to a worker. */
 export const reportWithinMs = 10_000
 
 export interface ExchangeResult {
   /** In the order of `writes`. */
   readonly written: readonly WriteResult[]
-  /** Each group's jobs in their order: the first of every group, then the second of every group, and so on. */
+  /** The leased jobs, interleaved by group: the first of every group, then the second of every group, and so on. */
   readonly taken: readonly StoredJob[]
-  /** With `tends`. */
+  /** With `tends`: ended children whose parents the worker must notify. */
   readonly unreported: readonly StoredJob[]
   /** With `tends`, and before `take`: when the next job that is not `waiting` is due, 0 if one is due already. Absent if none ever is. For a busy name it may be earlier. */
   readonly nextInMs?: number | undefined
@@ -49,17 +53,20 @@ export interface ExchangeResult {
   readonly surveyed?: SurveyResult | undefined
 }
 
-/** Changes one job, wholly or not at all; without a move, only one that has not ended. `WriteResult` lists the conditions in the order in which they are checked. */
+/**
+ * Changes one job atomically. A write without a `move` applies only to a job that has not ended. `WriteResult` lists the
+ * conditions in the order in which they are checked.
+ */
 export interface JobWrite {
   readonly id: string
 
-  /** The job must be `running` under this lease. A lease that has expired holds until the job is tended. */
+  /** The job must be `running` under this lease. An expired lease stays valid until maintenance reclaims it. */
   readonly lease?: string | undefined
-  /** Makes a write under a lease idempotent: the job remembers the last receipt. Unique for each write. */
+  /** The idempotency key of a write under a lease, unique for each write. The store keeps the job's last receipt. */
   readonly receipt?: string | undefined
   /** The job must have one of these statuses. */
   readonly from?: readonly StoredStatus[] | undefined
-  /** The journal must have exactly this many entries. */
+  /** The expected length of the journal, for optimistic concurrency control. */
   readonly seen?: number | undefined
 
   /** Empties the journal before `entries` are appended. */
@@ -77,17 +84,17 @@ export interface JobWrite {
   readonly tags?: JobTags | undefined
   readonly progress?: string | undefined
   readonly attempt?: number | undefined
-  /** Sets the status and pins it. */
+  /** Sets the status and pins it, so that it no longer follows the state. See `StoredStatus`. */
   readonly status?: 'running' | 'compensating' | 'parked' | undefined
   readonly move?: JobMove | undefined
 }
 
 export type JobMove =
-  /** Under a lease: it now expires `inMs` from now. With `isProbe` only the answer is wanted, and the store may write nothing. */
+  /** Extends the lease to `inMs` from now. With `isProbe`, the caller needs only the result, and the store may skip the write. */
   | { readonly to: 'renew'; readonly inMs: number; readonly isProbe?: boolean | undefined }
   /**
-   * Under a lease, which ends: the job is `waiting` if `inMs` is 0, else `delayed`. `neverMs` means until it is woken. With
-   * `requeue` it goes behind the other jobs of its group and priority, as if it were added now.
+   * Ends the lease. The job becomes `waiting` if `inMs` is 0, and otherwise `delayed`; with `neverMs`, until it is woken. With
+   * `requeue`, it moves behind the other jobs of its group and priority, as if it were added now.
    */
   | { readonly to: 'release'; readonly inMs: number; readonly requeue?: boolean | undefined }
   /** Makes a `delayed` job `waiting` if its status is pinned. Leaves any other where it is. */
@@ -95,8 +102,8 @@ export type JobMove =
   /** Only from `delayed`, and with `from: ['delayed']`: the job is `waiting` now. */
   | { readonly to: 'promote' }
   /**
-   * Only with `from: ['delayed', 'waiting']`. What is absent stays as it is. With a time in the future the job is `delayed` until
-   * then. With another it is `waiting`, and has lost its debounce key. It keeps its number among the jobs of its group.
+   * Requires `from: ['delayed', 'waiting']`. Absent fields stay unchanged. A future time makes the job `delayed` until then.
+   * Any other time makes it `waiting` and removes its debounce key. The job keeps its sequence number within its group.
    */
   | {
       readonly to: 'reschedule'
@@ -104,18 +111,18 @@ export type JobMove =
       /** Not together with `inMs`. */
       readonly atMs?: number | undefined
       readonly priority?: number | undefined
-      /** Both or neither. */
+      /** `input` and `meta` are given together or not at all. */
       readonly input?: string | undefined
       readonly meta?: string | undefined
     }
-  /** Ends the job and its lease. It is kept for `inMs`, from the time when its parent has been told if it has one. */
+  /** Ends the job and its lease. The job is retained for `inMs`, which for a child counts from when its parent is notified. */
   | {
       readonly to: 'end'
       readonly inMs: number
       readonly status: EndStatus
       readonly result: string
     }
-  /** Only from `reporting`: the parent has been told. */
+  /** Only from `reporting`: the parent has been notified. */
   | { readonly to: 'reported' }
   /** Only from `ended`: the job is `waiting` again, without result, progress or pin. */
   | { readonly to: 'retry' }
@@ -126,12 +133,14 @@ export type WriteResult =
   | { readonly outcome: 'absent' }
   | {
       /**
-       * `repeated`: the receipt is the job's last, or the key of the first entry is in the journal (unless the write `clears` it).
-       * `refused`: `lease` or `from` does not hold, or the move is not possible from this state. `behind`: `seen` does not
-       * hold. Only `applied` has changed anything.
+       * Only `applied` has changed anything.
+       * - `repeated`: the receipt is the job's last, or the first entry's key is in the journal (unless the write `clears`
+       *   it).
+       * - `refused`: `lease` or `from` does not match, or the move is not possible from this state.
+       * - `behind`: the journal's length does not match `seen`.
        */
       readonly outcome: 'repeated' | 'refused' | 'behind' | 'applied'
-      /** These three are as they are after the write. */
+      /** The job's state, status and journal length after the write. */
       readonly state: JobState
       readonly status: StoredStatus
       readonly entries: number
@@ -146,15 +155,17 @@ interface Lease {
   /** Pins the status, which becomes `running` if it was not pinned. */
   readonly pins: boolean
   /**
-   * A job whose stored `attempt` has reached this number keeps it, although the job in `taken` has the next one. The worker
-   * stores that itself before it calls the handler, so a take whose answer is lost cannot use up a job's last attempt.
+   * The take does not increment a stored `attempt` that has reached this number, although the job in `taken` has the next
+   * number. The worker stores that before it calls the handler, so a take whose response is lost cannot use up a job's last
+   * attempt.
    */
   readonly countedAttemptsMax?: number | undefined
 }
 
 /**
- * Finds the first `limit` groups with `waiting` jobs after `after`, going on from the first group at the end. `limit` is
- * divided evenly among them, and the first ones get the remainder. So a take can be short although more jobs wait.
+ * Leases from the first `limit` groups after `after` that have `waiting` jobs, wrapping around at the end. `limit` is divided
+ * evenly among them, and the first groups get the remainder. A take can therefore return fewer than `limit` jobs although more
+ * are waiting.
  */
 export interface TakeRoundRobin extends Lease {
   /** 1 to 1_000. */
@@ -163,12 +174,15 @@ export interface TakeRoundRobin extends Lease {
   readonly after: string
 }
 
-/** Leases nothing and stores no rate unless `gate` is still that of the survey. Otherwise the gate moves on. */
+/**
+ * A conditional take. `gate` is the version of the name's limiter state. If it still equals the survey's, the store leases the
+ * shares, stores the rates and increments the version. Otherwise it does nothing.
+ */
 export interface TakeShares extends Lease {
   readonly gate: number
   /** The state of the name's rate limit. */
   readonly rate?: string | undefined
-  /** Of different groups, 1_000 jobs at most. */
+  /** At most one share for each group, and 1_000 jobs in total. */
   readonly shares: readonly Share[]
   /** How long the rates of groups are kept. */
   readonly rateMs: number
@@ -187,11 +201,14 @@ export interface Survey {
   readonly after: string
   /** 1 to 1_000. */
   readonly groupsMax: number
-  /** `waiting` is counted no further. */
+  /** The store stops counting a group's waiting jobs at this number. */
   readonly waitingMax: number
 }
 
-/** The gate is read first, or all in one snapshot, so that the counts include every take up to that gate. */
+/**
+ * The store reads the version (`gate`) first, or everything in one snapshot, so that the counts include every take up to that
+ * version.
+ */
 export interface SurveyResult {
   readonly gate: number
   readonly nowMs: number

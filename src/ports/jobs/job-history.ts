@@ -8,7 +8,7 @@ export interface HistoryCounts {
   readonly failed: number
   readonly cancelled: number
   readonly failedAttempts: number
-  /** Over all starts, from due to start. */
+  /** The total time from being due to starting, over all starts. */
   readonly waitSumMs: number
   readonly waitMaxMs: number
 }

@@ -18,12 +18,12 @@ import type { Exchange, ExchangeResult, WriteResult } from './job-exchange.ts'
 import type { JobTags, JournalEntry, StoredJob, StoredStatus } from './stored-job.ts'
 
 export interface JobStore extends HoldsValues {
-  /** The longest time between two polls that keeps latency low. It is short while `watch` cannot deliver hints. */
+  /** The longest poll interval that keeps latency low. It is short while `watch` cannot deliver notifications. */
   readonly pollMs: number
 
   /** Registers a name. Call it before any other method, unless `names` has the name. @returns the kind that the name was first declared with. */
   declare(name: string, kind: JobKind): Promise<JobKind>
-  /** Creates nothing, also in a store that has never had a job. */
+  /** Lists the declared names. It creates nothing, even in a store that has never had a job. */
   names(): Promise<readonly JobName[]>
   /** While a name is paused, `take` leases nothing. */
   pause(name: string, isPaused: boolean): Promise<void>
@@ -41,7 +41,7 @@ export interface JobStore extends HoldsValues {
     job: NewJob,
     waitFor?: (wakeUp: Promise<void>) => void,
   ) => TransactionPart<AddResult>
-  /** Gives the hint `ready`, where `addIn` cannot give it at the commit. */
+  /** Sends the notification `ready`, for stores whose `addIn` cannot send it on commit. */
   notify?(name: string): void
 
   /** Changes jobs, and leases others, in one round trip. */
@@ -58,22 +58,29 @@ export interface JobStore extends HoldsValues {
   /** Entries in the order in which they were appended, without the first `after`. `limit` is 1 to 1_000. */
   journal(name: string, id: string, after: number, limit: number): Promise<readonly JournalEntry[]>
   /**
-   * A second list of each job, which only grows and is deleted with the job. It does not count in `entries`, and neither `clears`
-   * nor `retry` empties it. Arguments are as for `journal`. A store without this method keeps neither output nor tags.
+   * Reads the job's output: a second append-only list, which is deleted with the job. It does not count in `entries`, and
+   * neither `clears` nor `retry` empties it. The arguments are those of `journal`. A store without this method keeps neither
+   * output nor tags.
    */
   output?(name: string, id: string, after: number, limit: number): Promise<readonly string[]>
   list(name: string, page: JobPage): Promise<JobListing>
   counts(name: string): Promise<JobCounts>
   readonly admin?: JobAdmin | undefined
 
-  /** Calls `wake` after a change by any process. Hints can be lost, late or spurious. It does not keep the process alive. @returns stops. */
+  /**
+   * Calls `wake` after a change by any process. Notifications can be lost, late or spurious. The subscription does not keep
+   * the process alive.
+   * @returns a function that unsubscribes.
+   */
   watch(name: string, hint: JobHint, wake: () => void): () => void
 }
 
 /**
- * Calls that names share. They share no failure: unless `waitsForLocks` is set, a call does not wait for a row that another
- * transaction holds, and reports the item as `locked`. A call that throws has applied nothing, unless the outcome is `unknown`.
- * After `invalid-argument` the feature splits the call until the cause is alone. A driver retries deadlocks itself.
+ * Calls that serve many names in one round trip. Their items fail independently: unless `waitsForLocks` is set, a call does
+ * not wait for a row that another transaction holds, and reports the item as `locked`.
+ *
+ * A call that throws has applied nothing, unless the outcome is `unknown`. After `invalid-argument`, the caller splits the
+ * batch until it has isolated the cause. A driver retries deadlocks itself.
  */
 export interface JobBatchStore {
   /** The server runs one call at a time, so a second call in flight would only make both batches smaller. */
@@ -91,7 +98,7 @@ export interface JobBatchStore {
 }
 
 export interface BatchOptions {
-  /** Waits for about a second for a lock, in line with other transactions, before an item is `locked`. */
+  /** Waits in the server's lock queue for about a second before reporting an item as `locked`. */
   readonly waitsForLocks?: boolean | undefined
   /** The call has only renewals, and must not wait behind other calls. */
   readonly isHeartbeat?: boolean | undefined
@@ -125,9 +132,10 @@ export interface JobName {
 }
 
 /**
- * `ready`: a job was added or became `waiting` or `delayed`, or the name was resumed. `interrupted`: a write without a lease
- * was applied to a job that had one. `changed`: a write set the status or the progress, appended output, or moved the job other than by `renew`.
- * Taking a job need not give a hint.
+ * The kinds of notification. Taking a job need not send any.
+ * - `ready`: a job was added or became `waiting` or `delayed`, or the name was resumed.
+ * - `interrupted`: a write without a lease was applied to a leased job.
+ * - `changed`: a write set the status or the progress, appended output, or moved the job other than by `renew`.
  */
 export type JobHint = 'ready' | 'interrupted' | 'changed'
 
@@ -144,7 +152,7 @@ export interface NewJob {
   readonly delayMs: number
   /** Takes the place of `delayMs`, which is then the client's estimate. A time that has passed means now. Not together with `debounce`. */
   readonly dueAtMs?: number | undefined
-  /** It ends as `reporting`. */
+  /** A job with a parent enters the state `reporting` when it ends. */
   readonly hasParent: boolean
   /**
    * If a job that was added with this key is still in its first delay, that job gets this `input` and `meta`, and is due after
@@ -201,9 +209,9 @@ export interface JobListing {
 export interface JobCounts {
   /** Jobs whose retention is over may count until a worker has deleted them. */
   readonly statuses: Readonly<Partial<Record<StoredStatus, number>>>
-  /** Those that need a worker now: `waiting`, or `delayed` or `running` and past `dueAtMs`. */
+  /** The number of jobs that need a worker now: `waiting`, or `delayed` or `running` and past `dueAtMs`. */
   readonly ready: number
-  /** How long the oldest of those has needed one. 0 if there is none. */
+  /** How long the oldest ready job has waited, or 0 if there is none. */
   readonly oldestMs: number
   /** Leases that have not expired. */
   readonly leased: number

@@ -64,6 +64,9 @@ export interface StoredJob {
   /** When it got its status. */
   readonly changedAtMs: number
   readonly dueAtMs: number
-  /** Only of a job that this call has leased: its `dueAtMs` before that. A job that was `delayed` keeps its time when it becomes `waiting`. */
+  /**
+   * Set only on a job that this call has leased: its `dueAtMs` before the lease. A `delayed` job keeps that time when it
+   * becomes `waiting`.
+   */
   readonly readyAtMs?: number | undefined
 }

@@ -14,14 +14,17 @@ export interface HistoryOptions {
 export interface HistoryPoint {
   /** The start of the interval, in milliseconds since the epoch. */
   readonly atMs: number
-  /** Attempts of jobs. A run counts each time that a worker takes it up: at its start, and after a sleep or wait. */
+  /**
+   * The number of attempts started. A workflow run counts each time a worker takes it: at its start, and after a sleep or
+   * wait.
+   */
   readonly started: number
   readonly completed: number
   readonly failed: number
   readonly cancelled: number
-  /** Of jobs, including the last attempt of a failed job; or of the steps of runs. */
+  /** Failed attempts of jobs (including the last attempt of a failed job), or of the steps of runs. */
   readonly failedAttempts: number
-  /** From due to start, over the starts of this interval. 0 if there were none. */
+  /** The time from being due to starting, over the starts in this interval. It is 0 if there were none. */
   readonly waitMeanMs: number
   readonly waitMaxMs: number
 }

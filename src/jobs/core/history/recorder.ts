@@ -25,7 +25,10 @@ type Minutes = Map<number, Map<string, Counts>>
 
 const flushEveryMs = 10_000
 const flushWaitMs = 2_000
-/** While the store is unavailable, the oldest minutes are dropped beyond this number of counts of a name and minute. */
+/**
+ * The most counters (one for each name and minute) to buffer while the store is unavailable. The oldest minutes are dropped
+ * first.
+ */
 const keptMax = 5_000
 
 const recorders = new WeakMap<HoldfastNode, HistoryRecorder>()
@@ -78,7 +81,10 @@ function recorder(node: HoldfastNode): HistoryRecorder {
     }
   }
 
-  /** @returns whether all of them fit. */
+  /**
+   * Puts unsent counts back into the buffer.
+   * @returns whether all of them fit.
+   */
   function keep(minutes: Minutes): boolean {
     let room = keptMax
     sendLater()

@@ -11,14 +11,14 @@ import type { RecordStore, StoredRecord } from '../../../ports/record-store.ts'
 import type { JobCore } from '../core-contract.ts'
 import { isImpossibleId } from '../options.ts'
 
-/** Stored. */
+/** Stored format. */
 interface Alias {
   readonly name: string
   /** The id of the job. Absent while the relay is adding it. */
   readonly to?: string | undefined
 }
 
-/** Stored. */
+/** Stored format. */
 const space = 'job-aliases'
 /** Replaces the first digits of a random id, so that a process without the outbox's database knows to look for an alias. */
 const idPrefix = 'deb0ced'
@@ -47,7 +47,10 @@ export async function separateDatabase(
 const keyOf = (name: string, id: string): string => `${name.length}:${name}:${id}`
 const aliasIn = ({ value }: StoredRecord): Alias => JSON.parse(value)
 
-/** Call it after a miss. @returns the id of the job that took the input of `id`. */
+/**
+ * Looks up an id that the store does not have.
+ * @returns the id of the job that received its input.
+ */
 export async function resolveAlias(core: JobCore, id: string): Promise<string | undefined> {
   const { node, name } = core.options
   if (isImpossibleId(id) || !canStoreAliases(node)) return undefined
@@ -59,7 +62,10 @@ export async function resolveAlias(core: JobCore, id: string): Promise<string | 
   return to === undefined || to === id || (await core.get(id)) !== undefined ? undefined : to
 }
 
-/** Repeats the call for the aliased job, if it gives nothing or `false`, or if a signal finds no run. */
+/**
+ * Wraps a method so that it is called again with the alias's target if it finds no job: it returns nothing or `false`, or
+ * throws `not-running`.
+ */
 export function followingAliases<Rest extends unknown[], Result>(
   core: JobCore,
   method: (id: string, ...rest: Rest) => Promise<Result>,

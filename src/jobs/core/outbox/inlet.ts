@@ -24,7 +24,10 @@ export interface Relayed {
   readonly kind: JobKind
   readonly job: NewJob
   readonly atMs: number
-  /** Of a debounced or unique job: unique to this message, unlike an id that the caller chose. Release 0.3 does not write it. */
+  /**
+   * Identifies this message, which an id that the caller chose does not. Only debounced and unique jobs have it, and release
+   * 0.3 does not write it.
+   */
   readonly delivery?: string
 }
 
@@ -80,8 +83,9 @@ function asDestination(node: HoldfastNode, inlet: Inlet): Inlet {
 }
 
 /**
- * The store does not recognize a repeated job that has joined another: it would get an old input back, or run again. So the alias of the
- * delivery is also its receipt. It is reserved before the job is added, and completed afterwards.
+ * Adds a debounced or unique job. If the job was merged into another, the store cannot recognize a redelivery, which would
+ * restore an old input or run the job again. The alias therefore also serves as the delivery's idempotency record: it is
+ * reserved before the job is added, and completed afterwards.
  */
 async function addKeyed(
   core: JobCore,
@@ -109,8 +113,9 @@ async function addKeyed(
 }
 
 /**
- * After a crash between the two writes. Messages of one debounce key are relayed in turn, so no later one has replaced the
- * `meta`. A job that is still delayed may be missed, because adding again then changes nothing.
+ * Finds the job of a delivery that crashed before it completed its alias. Messages with one debounce key are relayed in order,
+ * so no later one has replaced `meta`. Missing a job that is still delayed is harmless, because adding it again changes
+ * nothing.
  */
 async function findDelivered(
   core: JobCore,

@@ -1,6 +1,6 @@
 /**
- * Batches whose items share a round trip but no failure. An item that the server refuses gets its own error, and one that meets a
- * locked row leaves the batch and waits alone.
+ * Batches whose items share a round trip but fail independently. An item that the server refuses gets its own error. An item
+ * whose row is locked leaves the batch and is retried separately.
  */
 import { createBatcher, type SendBatch, splitOnRefusal } from '../../../drivers/shared/batcher.ts'
 import { UnavailableError } from '../../../errors.ts'
@@ -9,7 +9,7 @@ import type { HoldfastNode } from '../../../ports/node.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 
-/** The characters of one request, beyond which it takes no more items. */
+/** A request takes no more items once it has this many characters. */
 export const requestLengthMax = 2_000_000
 
 export const locked: Locked = { outcome: 'locked' }
@@ -29,7 +29,7 @@ export interface IsolatedBatchOptions<Item, Result> {
 export interface IsolatedBatch<Item, Result> {
   /** @throws {UnavailableError} also if its row has stayed locked for `lockWaitMaxMs`. */
   send(item: Item): Promise<Result>
-  /** The same, for an item that has just met a lock in another call. */
+  /** Like `send`, for an item whose row another call has just found locked. */
   sendLocked(item: Item): Promise<Result>
 }
 
@@ -87,7 +87,7 @@ export function isolatedBatch<Item, Result extends { readonly outcome: string }>
       queue.push({ item, sinceMs: clock.monotonicMs(), resolve })
       if (waiting.has(key)) return
       waiting.set(key, queue)
-      // After the other items of this batch have joined it.
+      // Deferred, so that the other items of this batch join the queue first.
       timers.defer(() => void drain(key, queue))
     })
   }
@@ -125,15 +125,15 @@ function senderOf<Item, Result>(
 }
 
 /**
- * Sends the first items of one key again, and gives their results. One key at a time waits in the server's queue for its lock,
- * where a busy row cannot starve it. The others poll, together on one more connection.
+ * Returns a function that resends the first items of one key. One key at a time blocks in the server's lock queue, where a
+ * busy row cannot starve it. The other keys poll together on one more connection.
  */
 function retrier<Item, Result>(
   { runtime }: HoldfastNode,
   options: IsolatedBatchOptions<Item, Result>,
 ): SendBatch<Item, Result | Locked> {
   const [sendNow, sendWaiting] = [senderOf(options, {}), senderOf(options, { waitsForLocks: true })]
-  // Half of a batch, because a poll can take one more key when it is almost full.
+  // One key may fill only half of a batch, because an almost full poll can still take another key.
   const shareOf = (item: Item): number =>
     Math.max(2 / options.sizeMax, (2 * options.lengthOf(item)) / requestLengthMax)
   const poll = createBatcher({
@@ -176,7 +176,7 @@ function lockTimeoutError({ name, id }: { name: string; id: string }): Unavailab
 export const isLocked = (result: { readonly outcome: string }): result is Locked =>
   result.outcome === 'locked'
 
-/** Its caller may get it only after other parts of the batch have been sent. */
+/** Prevents an unhandled rejection, because the caller may receive the promise only after the rest of the batch has been sent. */
 function handled<Value>(promise: Promise<Value>): Promise<Value> {
   promise.catch(() => {})
   return promise

@@ -1,12 +1,12 @@
 /**
- * How many jobs or entries to read at once, so that a response is limited in bytes as well as in count. A store cannot cut a
- * lookup short, so the size follows what the last pages weighed.
+ * An adaptive page size, which limits a response in bytes as well as in count. A store cannot truncate a lookup, so the size
+ * is estimated from the previous pages.
  */
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 
 export interface PageSize {
   readonly current: number
-  /** Reads one page of at most `current` items, and learns from it. */
+  /** Awaits a page of at most `current` items, and adjusts the size to their lengths. */
   read<Page>(page: Promise<Page>, lengthsOf: (page: Page) => readonly number[]): Promise<Page>
 }
 
@@ -28,7 +28,7 @@ export function pageSize(sizeMax: number): PageSize {
       const lengths = lengthsOf(page)
       const total = lengths.reduce((sum, length) => sum + length, 0)
       const fitting = Math.ceil((responseLengthMax * lengths.length) / Math.max(1, total))
-      // A few small items say little about many.
+      // Grow gradually, because a few small items are a poor sample.
       if (lengths.length > 0)
         current = Math.min(sizeMax, fitting, Math.max(current, 16 * lengths.length))
       return page

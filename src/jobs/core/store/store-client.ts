@@ -1,6 +1,6 @@
 /**
- * The calls that all names of a node share on one store: begins, writes and heartbeats of one turn of the event loop are one
- * round trip each. On a store without `batch`, each name has a client of its own.
+ * Batches a node's calls to the job store. The adds, writes and heartbeats of one tick each take one round trip for all names.
+ * If the store has no `batch`, each name has its own client.
  */
 import { createBatcher, splitOnRefusal } from '../../../drivers/shared/batcher.ts'
 import type { JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
@@ -26,7 +26,7 @@ export interface StoreClient {
   add(job: NamedJob): Promise<AddResult>
   /** One batch is in flight at a time, so the signals of a run are stored in the order of the calls. */
   readonly writes: IsolatedBatch<NamedWrite, WriteResult>
-  /** Renewals wait behind no other call. */
+  /** Lease renewals have their own batch, so that no other call delays them. */
   renew(renewal: NamedWrite): Promise<WriteResult | Locked | Error>
 }
 
@@ -92,7 +92,8 @@ function storeClient(node: HoldfastNode, batch: JobBatchStore): StoreClient {
           ? addWithKeys(batch, jobs, options)
           : batch.add(jobs, options),
     })
-  // A store that is full refuses new work, but accepts the children that old work needs in order to end.
+  // Children have their own batch, because a full store refuses new work but accepts the children that existing runs need to
+  // finish.
   const children = adds()
   // Names are spread over two batches, so that client and server work at the same time. Each name keeps its order.
   const newWork = batch.isSerial ? [adds()] : [adds(), adds()]
@@ -142,8 +143,9 @@ async function sendWrites(
 }
 
 /**
- * A debounced or unique job is batched by its key, so two things can happen that a store does not expect. Its id may repeat in the batch,
- * and the repeat is then sent afterwards. And a later job may name the id of the job whose input it replaces.
+ * Adds a batch with debounced or unique jobs. These are batched by key instead of by id, which allows two cases that a store
+ * does not expect. An id may occur twice, and the second job is then reported as locked so that it is sent afterwards. A job
+ * may also have the id of a job whose input this batch has just replaced.
  */
 async function addWithKeys(
   batch: JobBatchStore,

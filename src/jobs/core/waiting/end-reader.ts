@@ -1,31 +1,30 @@
 /**
- * Reads the ends of a name's jobs by their time, each once.
+ * Yields each ended job of a name once, reading by the time at which it ended.
  *
- * An end gets its time before it commits, so one can appear behind another that was already read. The reader therefore reads each
- * stretch of time again after each of `lagsMs`, and remembers what it has given until the last of those reads. A cursor has the
- * time up to which that is done, and a digest of the ends that were given after it.
+ * A job gets that timestamp before its transaction commits, so it can appear behind the reader's position. The reader
+ * therefore rescans each time range after each of `lagsMs`, and remembers the jobs it has yielded until the last rescan. A
+ * cursor holds the time up to which rescans are complete, and a digest of the jobs yielded after that time.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import { shownValue } from '../../../ports/arguments.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 
-/** The ends from one time to another, both included, oldest first. */
+/** Lists the jobs that ended within an inclusive time range, oldest first. */
 export type ListEnds = (fromMs: number, toMs?: number) => AsyncIterable<StoredJob>
 
-/** The first catches nearly all, and the last is longer than a statement may take. */
+/** The first rescan catches nearly all late commits. The last lag is longer than any statement may take. */
 const lagsMs = [250, 10_000] as const
 
 interface Sweep {
   readonly lagMs: number
-  /** Ends before this time have been read again. */
+  /** Everything before this time has been rescanned. */
   fromMs: number
-  /** How far the reader had come at which monotonic time, oldest first. */
+  /** The reader's position (`toMs`) at each monotonic time (`atMs`), oldest first. */
   readonly marks: { readonly toMs: number; readonly atMs: number }[]
 }
 
 const keyOf = ({ id, status, changedAtMs }: StoredJob): string => `${changedAtMs}:${status}:${id}`
 
-/** FNV-1a. */
 function hashOf(text: string): number {
   let hash = 0x811c9dc5
   for (let at = 0; at < text.length; at += 1)
@@ -44,7 +43,7 @@ export class EndReader {
   readonly #list: ListEnds
   readonly #nowMs: () => number
   readonly #sweeps: readonly Sweep[]
-  /** With the time of each. */
+  /** Maps the key of each yielded job to the time at which it ended. */
   readonly #given = new Map<string, number>()
   #digest = 0
   #newestMs: number
@@ -60,12 +59,12 @@ export class EndReader {
     return `${this.#sweeps.at(-1)?.fromMs}-${this.#newestMs}-${this.#digest}`
   }
 
-  /** Monotonic: when `read` has work even if no job ends. */
+  /** The monotonic time of the next rescan. */
   get dueAtMs(): number {
     return Math.min(...this.#sweeps.map(({ marks, lagMs }) => (marks[0]?.atMs ?? Infinity) + lagMs))
   }
 
-  /** Skips the ends that a cursor has covered. If they are not the first that the store has, they are all given again. */
+  /** Skips the jobs that a cursor covers. If no prefix of the stored jobs matches its digest, they are all yielded again. */
   async resume(toMs: number, digest: number): Promise<void> {
     const fromMs = this.#newestMs
     if (digest === 0) return
@@ -77,12 +76,12 @@ export class EndReader {
     this.#newestMs = fromMs
   }
 
-  /** The ends that have not been given yet. After a failure it can be called again. */
+  /** Yields the jobs that have not been yielded yet. It can be called again after a failure. */
   async *read(): AsyncIterable<StoredJob> {
     for await (const job of this.#list(this.#newestMs)) {
       if (!this.#add(job)) continue
       yield job
-      // Also during a long backlog, so that the memory stays bounded.
+      // Rescan during a long backlog too, so that memory stays bounded.
       if (this.#nowMs() >= this.dueAtMs) yield* this.#sweep()
     }
     yield* this.#sweep()

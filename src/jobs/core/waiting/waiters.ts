@@ -1,6 +1,7 @@
 /**
- * Callers that wait for jobs or watch them. One loop reads all their jobs together, after a hint of the store or a change in
- * this process, and polls in case a hint is lost. A job that ends in this process needs no read.
+ * Tracks the status of the jobs that callers wait for or watch. One loop reads them all together after a store notification or
+ * a local change, and polls in case a notification is lost. Workers in this process publish their changes directly, so their
+ * jobs need no read.
  */
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
@@ -15,22 +16,27 @@ import { lengthsOfJobs, pageSize } from '../store/page-size.ts'
 export type Seen = Pick<StoredJob, 'id' | 'status' | 'attempt' | 'progress' | 'result'>
 
 export interface Observation {
-  /** `false` while the job is being added: it is notified only of what happens in this process. */
+  /** `false` while the job is being added. Until then, the listener receives only changes made in this process. */
   isStored: boolean
-  /** Monotonic: the job is not read before this. */
+  /** The job is not read before this monotonic time. */
   readFromMs?: number
-  /** `undefined`: there is no such job. Must not throw. */
+  /** Receives `undefined` if the job does not exist. It must not throw. */
   seen(job: Seen | undefined): void
 }
 
 export interface Waiters {
-  /** @returns stops. */
+  /** @returns a function that unsubscribes. */
   observe(store: JobStore, id: string, observation: Observation): () => void
-  /** This process is about to add the observed job. @returns call it when that is stored. */
+  /**
+   * Call this before adding the listener's job.
+   * @returns a function to call once the job is stored.
+   */
   beforeAdd(observation: Observation): () => void
-  /** Reads the observed jobs soon. */
   pollSoon(): void
-  /** A worker of this process holds the job, and will publish its changes. @returns ends that. */
+  /**
+   * Suspends polling for a job that a local worker has leased, because that worker publishes its changes.
+   * @returns a function that resumes polling.
+   */
   hold(id: string): () => void
   publish(job: Seen): void
 }
@@ -50,7 +56,7 @@ export function waitersOf(
   const { timers, clock } = runtime
   const byId = new Map<string, Set<Observation>>()
   const held = new Map<string, number>()
-  /** The ids that a worker has published during the read in flight, which may be older. */
+  /** The read in flight may return older states for these ids, so its results for them are ignored. */
   let overtaken: Set<string> | undefined
   const wake = notifier(timers)
   const reading = outage(node, { task: `waiting for ${subject}`, signal })
@@ -59,7 +65,7 @@ export function waitersOf(
   let isWatching = false
   /** Whether a worker of this process ended the last observed job, and so will probably take the next. */
   let wasEndedHere = false
-  /** Monotonic: the earliest `readFromMs` of the jobs that the last read has left out. */
+  /** The earliest `readFromMs` among the jobs that the last read skipped. */
   let dueAtMs = Number.POSITIVE_INFINITY
 
   const deliver = (id: string, job: Seen | undefined, among = byId.get(id) ?? []): void => {
@@ -102,7 +108,7 @@ export function waitersOf(
         const beganMs = clock.monotonicMs()
         await retryUntilDone(runtime, retry, () => readAll(store))
         if (byId.size === 0) return
-        // Many waiters and many hints must not keep the store busy.
+        // Pause, so that many waiters and notifications cannot keep the store busy.
         await sleep(timers, Math.min(pollMaxMs, 2 + clock.monotonicMs() - beganMs), { signal })
       }
     } catch (error) {

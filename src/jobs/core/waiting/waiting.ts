@@ -1,5 +1,5 @@
 /**
- * `wait`, `run` and `watch`.
+ * Implements `wait`, `run` and `watch` as subscriptions to the status poller.
  */
 import { withUnknownOutcome } from '../../../errors/inner-outcome.ts'
 import {
@@ -31,13 +31,13 @@ export interface WaitingPlan extends Pick<JobCore, 'subject' | 'values' | 'open'
   getExpired: JobCore['get']
   /** With a retention of 0, a job can expire between `begin` and `wait`. This finds it then. */
   getIfInstant: JobCore['get']
-  /** For an id that the store lacks. */
+  /** Finds the job behind an id that the store does not have. */
   resolveAlias(id: string): Promise<string | undefined>
 }
 
 interface Watched {
   readonly observation: Observation
-  /** The next state that was seen; those in between are skipped. */
+  /** Resolves with the latest state once there is a new one. Intermediate states are skipped. */
   next(): Promise<Seen>
   wasSeen(): boolean
   stop(): void
@@ -64,7 +64,10 @@ function watched(plan: WaitingPlan, store: JobStore, id: string, signal?: AbortS
   let unobserve = plan.waiters.observe(store, id, observation)
   closed.addEventListener('abort', change.notify, { once: true })
 
-  /** @throws if the job is not on its way, and the id is no alias. */
+  /**
+   * Handles a read that found no job.
+   * @throws unless the job has just expired, awaits its commit, or has another id.
+   */
   async function onMiss(): Promise<void> {
     isMissing = false
     if (wasSeen || isResolved) {
@@ -75,7 +78,7 @@ function watched(plan: WaitingPlan, store: JobStore, id: string, signal?: AbortS
     }
     const lookup = async () => (await plan.getIfInstant(id)) ?? plan.resolveAlias(id)
     const to = await lookup().catch((error: unknown) => {
-      // The next poll asks again.
+      // The next poll tries again.
       if (outcomeOf(error) === 'invalid' || !plan.isExpected(id)) throw error
       return undefined
     })
@@ -144,10 +147,10 @@ async function found(
   const job = watched(plan, await plan.open(), id, options?.signal)
   try {
     const stored = await get(id)
-    // What a worker of this process has told meanwhile may be newer, and it would not be told again.
+    // Keep a state that a local worker has published meanwhile. It may be newer, and is published only once.
     if (!job.wasSeen()) job.observation.seen(stored)
   } catch (error) {
-    // The waiters' loop reads the job again, and reports the outage.
+    // After a transient error, the poller reads the job again and reports the outage.
     if (!(error instanceof UnavailableError || error instanceof OutcomeUnknownError)) {
       job.stop()
       throw error
@@ -173,7 +176,7 @@ export async function run(
   options?: Waiting,
 ): Promise<JobEnd<unknown>> {
   if (options?.signal?.aborted) throw cancelled(options.signal)
-  // Observed first: a worker of this process may end the job before `add` is answered.
+  // Subscribe first, because a local worker may finish the job before `add` resolves.
   const own = watched(plan, await plan.open(), job.id, options?.signal)
   try {
     const onAdded = plan.waiters.beforeAdd(own.observation)

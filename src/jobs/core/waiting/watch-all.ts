@@ -1,5 +1,5 @@
 /**
- * `watchAll`: the ends of all jobs of a name, read from the jobs themselves, and the progress of those that run.
+ * Implements `watchAll`. There is no event log: it lists the ended jobs of a name, and reads the progress of the leased ones.
  */
 import { outcomeOf } from '../../../errors.ts'
 import { requireOptions } from '../../../ports/arguments.ts'
@@ -71,7 +71,7 @@ async function* changes(
           yield change
         }
         health.recovered()
-        // Many hints must not keep the store busy.
+        // Pause, so that frequent notifications cannot keep the store busy.
         restMs = Math.min(pause.maxMs, pause.minMs + clock.monotonicMs() - beganMs)
       } catch (error) {
         if (closed.aborted || outcomeOf(error) === 'invalid') throw error
@@ -121,6 +121,6 @@ function progressOf({ values }: JobCore, job: JobLease, cursor: string): Change[
     const progress = values.readProgress(id, job.progress)
     return [{ id, status: 'running', attempt: attemptOf(job.attempt), progress, cursor }]
   } catch {
-    return [] // the job's end says that this process cannot read its values
+    return [] // reported as `unreadable` when the job ends
   }
 }

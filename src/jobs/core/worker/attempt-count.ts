@@ -8,13 +8,16 @@ import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 
 const offset = 2 ** 21
 
-/** The count of any job. */
+/** Returns the attempt count, whether or not it was stored with an offset. */
 export const attemptOf = (stored: number): number => stored & (offset - 1)
 
 export const storedAttempt = (attempt: number, attemptsMax: number): number =>
   attempt - (attempt < attemptsMax ? offset : 2 * offset)
 
-/** Without parsing, so that damaged text fails only the work on this job. */
+/**
+ * Reads the job's own `attemptsMax` without `JSON.parse`, so that corrupt metadata fails only this job's attempt and not the
+ * worker.
+ */
 export function ownAttemptsMax({ meta }: StoredJob): number | undefined {
   const digits = meta === '{}' ? undefined : /"attemptsMax" ?: ?(\d+)/.exec(meta)?.[1]
   return digits === undefined ? undefined : Number(digits)

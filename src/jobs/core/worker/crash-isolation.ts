@@ -1,16 +1,16 @@
 /**
- * A crash takes all jobs of a process with it, and nothing tells which one was the cause. So jobs that have crashed are retried
- * one at a time in each process, across all names: the cause then crashes without them.
+ * A crash interrupts all jobs of a process, and nothing shows which job caused it. Each process therefore retries suspected
+ * jobs one at a time, across all names, so that the culprit crashes without the other suspects.
  */
 import { processWide } from '../../../runtime/modules/process-wide.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 
-/** Either what ends the turn, or when to ask again. */
+/** Either a permit to run, which the caller must end, or the delay before the job should try again. */
 export type IsolationTurn = { end(): void } | { readonly retryInMs: number }
 
 interface Isolation {
   readonly running: Set<{ readonly sinceMs: number; readonly forMs: number }>
-  /** When the job that was turned away last comes back. The next comes later, so that they do not all ask at once. */
+  /** When the most recently deferred job will retry. The next is scheduled after it, to spread the retries. */
   returnAtMs: number
 }
 
@@ -40,9 +40,9 @@ export function isolationTurn(runtime: Runtime, forMs: number): IsolationTurn {
   return { end: () => void isolation.running.delete(own) }
 }
 
-/** So that a handler that never ends does not hold up the other jobs for good. */
+/** Isolation is bounded, so that a handler that never returns cannot block the other suspects forever. */
 export const isolationMaxMs = 3_600_000
 
-/** The time for a job that has crashed so often. It grows quickly, so that a cause that takes longer to crash is found too. */
+/** The isolation time grows quickly with the number of crashes, to catch a job that takes long to crash. */
 export const isolationAfter = (crashes: number): number =>
   Math.min(isolationMaxMs, 250 * 4 ** Math.min(crashes, 10))

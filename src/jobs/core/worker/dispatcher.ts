@@ -1,6 +1,12 @@
 /**
- * Sends the exchanges of all workers of a node together. A worker is in at most one round trip, which carries its results and
- * brings as many jobs as it has free slots. So batches grow with the load, and nothing is prefetched.
+ * The fetch loop of a node. It collects a request from each worker that is due, sends them to the store in one round trip, and
+ * hands each worker its response.
+ *
+ * A request is an exchange: it stores the worker's results, and leases as many jobs as the worker has free slots. Each worker
+ * has at most one in flight, so batches grow with the load and no job is prefetched.
+ *
+ * A registered worker is `idle` until `wake` or its timer adds it to `awake`. `flush` then either sets its timer again, if it
+ * is not due, or sends its request. It is `in-flight` until the response is handled, and is then woken again.
  */
 import { splitOnRefusal } from '../../../drivers/shared/batcher.ts'
 import type { Exchange } from '../../../ports/jobs/job-exchange.ts'
@@ -12,9 +18,9 @@ import { lengthOfWrite, type StoreClient } from '../store/store-client.ts'
 
 export interface Participant {
   readonly name: string
-  /** Its exchanges keep failing. It is sent alone, in case it is the cause. */
+  /** Whether the worker's exchanges keep failing. Its requests are then sent alone, in case they are the cause. */
   isFailing(): boolean
-  /** Monotonic: when it has a request. */
+  /** The monotonic time at which the worker next has a request to send. */
   dueAtMs(): number
   nextRequest(nowMs: number): Exchange
   /** Reports a round trip that gets no response. */
@@ -24,7 +30,7 @@ export interface Participant {
 }
 
 export interface Membership {
-  /** `dueAtMs` may have changed. */
+  /** Call this whenever the worker's `dueAtMs` may have changed. */
   wake(): void
   leave(): void
 }
@@ -39,8 +45,8 @@ interface Member {
 
 const sizeMax = { names: 200, writes: 500 } as const
 /**
- * A name in a round trip costs the server more than a job. So after a round trip of many names that had spare slots, the next
- * waits for as long as that one took, and each name then has more jobs in it.
+ * Each name in a round trip costs the server more than each job does. After a round trip in which many names had spare slots,
+ * the dispatcher pauses for as long as that round trip took, so that the next has more jobs for each name.
  */
 const pacing = { namesMin: 8, pauseMaxMs: 10 } as const
 /** A member always has a timer, which keeps the process alive. */
@@ -67,7 +73,7 @@ function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatc
   let inFlight = 0
   let isDeferred = false
   let isPaused = false
-  /** Failing workers share one round trip in flight, so that they cannot hold up the others. */
+  /** Only one failing worker has a request in flight at a time, so that failing workers cannot block healthy ones. */
   let failing: Member | undefined
 
   function wake(member: Member): void {
@@ -76,7 +82,7 @@ function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatc
     flushSoon()
   }
 
-  /** The handlers that can end in this turn do so first, and their results travel together. */
+  /** Defers the flush, so that the results of all handlers that finish in this tick share a round trip. */
   function flushSoon(): void {
     if (isDeferred || isPaused || inFlight === inFlightMax) return
     isDeferred = true
@@ -144,7 +150,7 @@ function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatc
       if (member.state === 'left') continue
       if (outcome instanceof Error) member.participant.onError(outcome, sentAtMs)
       else member.participant.onResponse(outcome, sentAtMs)
-      // Only now, so that the next flush comes after the handlers that this response has started.
+      // Become idle only now, so that the next flush runs after the handlers that this response has started.
       if (member.state === 'in-flight') member.state = 'idle'
       if (outcome instanceof Error) continue
       const { take } = (requests.get(member) as NamedExchange).exchange

@@ -1,6 +1,9 @@
 /**
- * Decides what a worker asks the store for, and when: maintenance of due jobs, and a round-robin take or one under limits. It
- * keeps the worker's position among the groups.
+ * Decides when a worker fetches jobs, and how many. It does no I/O. A request has up to two parts:
+ * - Maintenance (`tends`) promotes due jobs, reclaims expired leases and deletes expired jobs. It runs at each poll, when the
+ *   store expects a job to be due, and after a notification.
+ * - A take leases jobs for the free slots, round-robin among groups. It is sent with maintenance, when a lease ends, and
+ *   whenever jobs may be waiting. With permits or rate limits, `limit-planner.ts` builds it.
  */
 import type { Exchange } from '../../../ports/jobs/job-exchange.ts'
 import type { BatchExchangeResult, JobStore } from '../../../ports/jobs/job-store.ts'
@@ -17,11 +20,14 @@ export interface FetchPlanner {
   markJobsAvailable(): void
   /** Called on a store notification that jobs may be available. Other workers get it too. */
   onNotification(): void
-  /** A job of the last take was given back without a start, so it does not count against a rate limit. */
+  /** Refunds the rate limit for a job of the last take that was released without starting. */
   onNotStarted(job: StoredJob): void
-  /** Whether the next take must wait until so many leased jobs have started or have been given back. */
+  /**
+   * Whether the next take must wait until the `starting` jobs have started or been released. Only the last take can be
+   * refunded.
+   */
   mustWaitForStarts(starting: number): boolean
-  /** Monotonic: when the store should be asked even if there is nothing to write. */
+  /** The monotonic time of the next request, if the worker has nothing to write before then. */
   dueAtMs(freeSlots: number): number
   /** @param releasesLeases the exchange ends leases, which may admit other jobs. */
   nextRequest(freeSlots: number, releasesLeases: boolean, nowMs: number): FetchRequest
@@ -32,9 +38,12 @@ export interface FetchPlanner {
 /** The longest pause between two attempts at an exchange. */
 export const retryMaxMs = (ttlMs: number): number => Math.min(5_000, ttlMs / 6)
 
-/** Due jobs are looked for at most this often, unless there are more than one call can handle. */
+/** The minimum interval between maintenance runs, unless more jobs are due than one run can handle. */
 const maintenanceEveryMs = 20
-/** While a backlog of due jobs is being made visible, some groups cannot be seen yet, so takes are this far apart. */
+/**
+ * The interval between takes while a backlog of due jobs is being promoted. Some groups are not visible yet, so frequent takes
+ * would be unfair to them.
+ */
 const takeDuringBacklogMs = 1_000
 const takeMax = 500
 
@@ -59,7 +68,7 @@ export function fetchPlanner(
   let maintainAtMs = 0
   let maintainedAtMs = Number.NEGATIVE_INFINITY
   let hasMoreDue = false
-  /** Lower after a take of large inputs, so that the store does not look at many jobs to lease a few. */
+  /** Lowered after a take of large inputs, so that the store does not scan many jobs to lease a few. */
   let limitMax = takeMax
   let isMarkedSinceRequest = false
   let respondedAtMs = clock.monotonicMs()

@@ -1,6 +1,6 @@
 /**
- * Renews the leases of one worker, and notices when one has expired. It also probes them, which tells a handler of a
- * cancellation or a signal.
+ * Renews the leases of one worker, and detects their expiry. It also sends probes: read-only renewals, through which a running
+ * job learns that it was cancelled or has a signal.
  */
 import type { JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import type { JobStore, Locked } from '../../../ports/jobs/job-store.ts'
@@ -27,7 +27,7 @@ export interface HeartbeatOptions {
 }
 
 interface Lease {
-  /** The next renewal, and while that is in flight, the time at which the lease may be given away. */
+  /** Fires when the next renewal is due or, while a renewal is in flight, when the lease expires. */
   readonly deadline: Deadline
   validUntilMs: number
   /** How often in a row a renewal has found its row locked. */
@@ -78,7 +78,7 @@ export class Heartbeats {
     this.#leases.delete(job)
   }
 
-  /** After a pause of the process, the timer may not have fired yet. */
+  /** Checks the clock, because the expiry timer may not have fired yet after a pause of the process. */
   checkExpiry(job: LeasedJob): void {
     const lease = this.#leases.get(job)
     const nowMs = this.#nowMs()
@@ -86,8 +86,9 @@ export class Heartbeats {
   }
 
   /**
-   * The renewal that must travel with this write of the job, if any. A job's own writes can keep its row locked for its
-   * heartbeats. And a write that counts an attempt must not leave an expired lease behind, or the job could fail unrun.
+   * Returns a renewal to send together with this write, if one is needed. There are two cases. The job's own writes can keep
+   * its row locked against separate heartbeats. And a write that counts an attempt must not leave an expired lease behind, or
+   * the job could fail without having run.
    */
   renewalFor(job: LeasedJob, write: JobWrite, nowMs: number): JobWrite | undefined {
     if (write.move !== undefined) return undefined
@@ -97,13 +98,13 @@ export class Heartbeats {
     return isNeeded ? this.renewalOf(job) : undefined
   }
 
-  /** @param result of what `renewalFor` gave. */
+  /** Handles the result of a renewal from `renewalToAttach`. */
   onRenewed(job: LeasedJob, result: WriteResult | Locked, sentAtMs: number): void {
     const lease = this.#leases.get(job)
     if (lease !== undefined && result.outcome === 'applied') this.#extend(lease, sentAtMs)
   }
 
-  /** Another process has changed a running job, perhaps one whose take is still in flight. */
+  /** Call this when someone else has changed a running job. That may be a job whose take is still in flight. */
   probeSoon(): void {
     this.#notifiedAtMs = this.#nowMs()
     if (this.#leases.size === 0) return
@@ -119,7 +120,10 @@ export class Heartbeats {
     return this.#core.options.node.runtime.clock.monotonicMs()
   }
 
-  /** After about a third of the lease, at a time that many leases share. */
+  /**
+   * Records a confirmed lease, and schedules its renewal after about a third of the TTL. The time is rounded so that renewals
+   * are batched.
+   */
   #extend(lease: Lease, sentAtMs: number): void {
     const { ttlMs } = this.#options
     lease.lockedCount = 0
@@ -128,7 +132,7 @@ export class Heartbeats {
     this.#deadlines.add(lease.deadline)
   }
 
-  /** Without hints, a periodic probe is the only way to learn of a cancellation. */
+  /** Without notifications, a periodic probe is the only way to learn of a cancellation. */
   #planProbe(nowMs: number): void {
     this.#nextProbe.atMs = nextMultiple(nowMs, Math.max(this.#options.store.pollMs, 1_000))
     this.#deadlines.add(this.#nextProbe)

@@ -1,6 +1,7 @@
 /**
- * A hint of the store reaches all workers, and only one gets the job. A worker that keeps finding nothing therefore waits
- * before it follows the next hint. The one that gets the jobs never waits, nor does any if hints are `waitMsMax` apart.
+ * Avoids a thundering herd. A store notification reaches all workers, but only one gets the job, so a worker whose fetches
+ * keep finding nothing delays its reaction to the next one. The worker that gets the jobs never waits, and none waits if
+ * notifications are `waitMsMax` apart.
  */
 import type { Runtime } from '../../../runtime/runtime.ts'
 
@@ -10,11 +11,11 @@ const waitMsMax = 250
 
 export interface HintBackoff {
   onHint(): void
-  /** Monotonic; infinite without a hint. */
+  /** The monotonic time at which to act on the pending notification, or infinity if there is none. */
   dueAtMs(): number
-  /** Whether there is a hint to follow now. It then counts as followed. */
+  /** Clears the pending notification if it is due, and returns whether it was. */
   follow(nowMs: number): boolean
-  /** After every fetch, whatever its reason. */
+  /** Call this after every fetch, whatever triggered it. */
   onFetched(hasFound: boolean): void
 }
 

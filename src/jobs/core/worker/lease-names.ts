@@ -24,6 +24,6 @@ export const workerIdOf = (lease: string): string => lease.slice(0, lease.indexO
 export const processOf = (leaseOrReceipt: string | undefined): string | undefined =>
   leaseOrReceipt?.split('@')[1]
 
-/** Whether its last lease has expired. `receipt` is then that lease. */
+/** Whether the job's previous lease expired. Maintenance then stores that lease in `receipt`. */
 export const hasLostLease = ({ receipt }: StoredJob): boolean =>
   receipt?.includes('@') === true && !/^\d+:/.test(receipt)

@@ -1,5 +1,10 @@
 /**
- * A job under lease: its writes that wait for the store, and the reasons why its work must stop.
+ * One leased job and its queue of writes.
+ *
+ * `write`, `release` and `end` append to the queue. The worker collects one write at a time with `nextWrite`, and reports its
+ * result to `onWritten`. The lease ends when the store applies a release or an end, or rejects the lease.
+ *
+ * Stopping is separate: `stop` tells the handler to give up, but writes continue until the lease ends.
  */
 import { errorFields } from '../../../errors/describe-error.ts'
 import { CancelledError, LeaseLostError } from '../../../errors.ts'
@@ -16,7 +21,7 @@ import { receiptOf } from './lease-names.ts'
 
 interface Pending {
   readonly write: ClaimWrite & Pick<JobWrite, 'move'>
-  /** It was part of a write that the server refused, so it is not merged again. */
+  /** Set if this was part of a merged write that the server refused. */
   isSuspect?: true
   resolve(written: ClaimWriteResult): void
   reject(error: unknown): void
@@ -28,7 +33,7 @@ export interface LeaseHolder {
   /** Stops the job if its lease has run out. */
   checkExpiry(job: LeasedJob): void
   onNotStarted(job: StoredJob): void
-  /** The lease has ended, or the store has given it away. */
+  /** Called once, when the job is released, ended or lost. */
   onLeaseEnded(job: LeasedJob): void
 }
 
@@ -39,13 +44,16 @@ export class LeasedJob implements Claim {
   isDraining = false
   entries: number
   isGone = false
-  /** The write that was sent. It is sent again as it is until the store answers. */
+  /** This write is resent unchanged until the store responds. Its receipt makes that idempotent. */
   #sent: { readonly write: JobWrite; readonly parts: readonly Pending[] } | undefined
   #pending: Pending[] = []
   #meta: JobMeta | undefined
   #serial = 0
   #retainMinMs = 0
-  /** The length of the journal by a heartbeat. It may include the write in flight, so it counts only after that. */
+  /**
+   * The journal's length as a heartbeat reported it. It may include the write in flight, so it is used only after that write's
+   * response.
+   */
   #entriesByHeartbeat = 0
   #progress: string | undefined
   #abort: AbortController | undefined
@@ -53,7 +61,7 @@ export class LeasedJob implements Claim {
   readonly #holder: LeaseHolder
   readonly #ownAttemptsMax: number | undefined
 
-  /** @param attemptsMax of the worker. */
+  /** @param attemptsMax the worker's limit, which the job's own overrides. */
   constructor(holder: LeaseHolder, job: StoredJob, attemptsMax: number | undefined) {
     const own = ownAttemptsMax(job)
     const attempt = attemptOfTaken(job.attempt, own)
@@ -65,7 +73,7 @@ export class LeasedJob implements Claim {
     this.#progress = job.progress
   }
 
-  /** Read within the work, so that damaged text fails only this job. */
+  /** Parsed on first use, so that corrupt metadata fails only this job and not the worker. */
   get meta(): JobMeta {
     this.#meta ??= metaOf(this.job.meta)
     return this.#meta
@@ -123,7 +131,10 @@ export class LeasedJob implements Claim {
     return written
   }
 
-  /** The first reason counts. Writes are still tried: only the store knows whether the lease has been given away. */
+  /**
+   * Tells the handler to stop. The first reason wins. Writes are still sent, because only the store knows whether the lease is
+   * lost.
+   */
   stop(reason: Error): void {
     if (this.stopped !== undefined) return
     this.stopped = reason
@@ -140,7 +151,7 @@ export class LeasedJob implements Claim {
     this.#listener?.()
   }
 
-  /** Fails all writes, also later ones. */
+  /** Gives up the lease locally, and rejects all pending and future writes. */
   abandon(reason: Error): void {
     const parts = [...(this.#sent?.parts ?? []), ...this.#pending]
     this.#leave()
@@ -152,7 +163,7 @@ export class LeasedJob implements Claim {
     return this.#sent !== undefined || this.#pending.length > 0
   }
 
-  /** Writes without conditions are merged, so that a thousand parallel steps need few round trips. */
+  /** Returns the write to send next. Unconditional writes are merged, so that a thousand parallel steps need few round trips. */
   nextWrite(): JobWrite | undefined {
     if (this.#sent !== undefined || this.#pending.length === 0) return this.#sent?.write
     const parts = this.#pending.splice(0, mergeable(this.#pending))
@@ -187,7 +198,7 @@ export class LeasedJob implements Claim {
     return own === undefined ? attempt : storedAttempt(attempt ?? this.job.attempt, own)
   }
 
-  /** @param result of what `nextWrite` gave. */
+  /** Handles the store's result for the write from `nextWrite`. */
   onWritten(result: WriteResult): void {
     if (this.#sent === undefined) return
     if (result.outcome === 'absent' || result.outcome === 'refused') {
@@ -210,7 +221,10 @@ export class LeasedJob implements Claim {
     if (this.entries !== before && !this.isGone) this.#listener?.()
   }
 
-  /** The server has refused a value of what `nextWrite` gave. Merged writes are sent again one by one. */
+  /**
+   * Handles the server's refusal of a value in the write from `nextWrite`. Merged writes are resent one by one to find the
+   * cause.
+   */
   onValueRefused(error: unknown): void {
     const parts = this.#sent?.parts ?? []
     this.#sent = undefined
@@ -229,7 +243,7 @@ export class LeasedJob implements Claim {
   onHeartbeat(result: WriteResult): boolean {
     if (this.isGone) return false
     if (result.outcome === 'absent' || result.outcome === 'refused') {
-      // The write in flight may be what has ended the lease. Its own result will tell.
+      // The write in flight may itself have ended the lease, in which case its result decides.
       if (this.#sent?.write.move === undefined) this.abandon(this.#refusal(result))
       return false
     }
@@ -289,7 +303,7 @@ export class LeasedJob implements Claim {
   }
 }
 
-/** How many of the first writes can travel as one. */
+/** Counts the writes at the head of the queue that can be merged into one. */
 function mergeable(pending: readonly Pending[]): number {
   let length = 0
   for (const [index, { write, isSuspect }] of pending.entries()) {

@@ -1,5 +1,9 @@
 /**
- * The jobs that one worker has leased: their slots, their start, and what they have to write next.
+ * Runs the jobs that one worker has leased, accounts for their concurrency slots, and collects their writes for the next
+ * exchange.
+ *
+ * A job has a lease, a slot and a running `work` function, which normally end together. They are tracked separately because
+ * work can outlive its lease, for example after a cancellation.
  */
 import { isRefusedValue } from '../../../drivers/shared/batcher.ts'
 import { errorFields } from '../../../errors/describe-error.ts'
@@ -17,22 +21,22 @@ import { type HeartbeatOptions, Heartbeats } from './heartbeats.ts'
 import { LeasedJob, type LeaseHolder } from './leased-job.ts'
 
 export interface WorkerContext extends Pick<HeartbeatOptions, 'store' | 'client' | 'signal'> {
-  /** There is something to write, or a slot is free. */
+  /** Called when there is something to write, or a slot has become free. */
   onChange(): void
   onNotStarted(job: StoredJob): void
-  /** A job has been given back, so it is due or will be. */
+  /** Called when a job has been released, so that it is due now or later. */
   onReleased(): void
-  /** A write that was sent apart has failed, and is in the next exchange again. */
+  /** Called when a write that was sent separately has failed. The next exchange includes it again. */
   onFailure(error: unknown): void
 }
 
-/** The writes of one exchange. Without a response, the next exchange has them again. */
+/** The writes of one exchange. If it gets no response, the next exchange repeats them. */
 export interface OutgoingWrites {
   readonly writes: readonly JobWrite[]
   /** How many of them end a lease. */
   readonly freedSlots: number
   onResponse(results: readonly (WriteResult | Locked)[]): void
-  /** The server has refused one of them. */
+  /** Resends the writes individually, after the server has refused one of them. */
   sendSeparately(): void
 }
 
@@ -44,19 +48,19 @@ const cleanupMs = 3_000
 
 export class LeasedJobs implements LeaseHolder {
   readonly core: JobCore
-  /** Those that have neither started nor been given back. */
+  /** The number of leased jobs that have neither started nor been released. */
   starting = 0
   readonly #options: WorkerOptions
   readonly #context: WorkerContext
   readonly #heartbeats: Heartbeats
-  /** With what tells this process's waiters that they must read the job themselves again. */
+  /** Maps each leased job to the function that makes the status poller resume polling it. */
   readonly #leased = new Map<LeasedJob, () => void>()
   readonly #usingSlot = new Set<LeasedJob>()
-  /** Those whose work has not returned. */
+  /** Jobs whose `work` function has not returned. */
   readonly #working = new Set<LeasedJob>()
-  /** Those with a write for the shared exchange. */
+  /** Jobs that have a write for the next exchange. */
   readonly #writing = new Set<LeasedJob>()
-  /** Those whose write was locked or refused, and is in flight apart from the others. */
+  /** Jobs whose write was locked or refused, and is being retried outside the exchange. */
   readonly #writingSeparately = new Set<LeasedJob>()
   #isDraining = false
 
@@ -163,7 +167,10 @@ export class LeasedJobs implements LeaseHolder {
     for (const job of this.#leased.keys()) job.drain()
   }
 
-  /** Stops all work, and gives its jobs back without counting the attempt. A workflow's count says that steps were interrupted. */
+  /**
+   * Stops all work and releases its jobs. A job gets its attempt refunded. A workflow run does not, because its count shows
+   * that steps were interrupted.
+   */
   releaseAll(reason: Error): void {
     const refund = this.core.options.kind === 'job' ? 1 : 0
     for (const job of [...this.#leased.keys()]) {
@@ -185,12 +192,12 @@ export class LeasedJobs implements LeaseHolder {
     if (write.move !== undefined && result.outcome !== 'behind') this.#usingSlot.delete(job)
     if (write.move?.to === 'release') this.#context.onReleased()
     job.onWritten(result)
-    // To the end of the queue, so that no job keeps the others from writing.
+    // Move the job to the end of the queue, so that it cannot starve the writes of others.
     this.#writing.delete(job)
     if (job.hasWrites) this.#writing.add(job)
   }
 
-  /** @param reason what the shared exchange has met. */
+  /** @param reason why the write failed in the exchange. */
   async #writeSeparately(
     job: LeasedJob,
     write: JobWrite,
@@ -216,7 +223,10 @@ export class LeasedJobs implements LeaseHolder {
     this.#context.onChange()
   }
 
-  /** A server that refuses even a renewal refuses every write, perhaps only for now. One may also disconnect with its refusal. */
+  /**
+   * Sends a renewal to distinguish a refused value from a server that currently refuses every write. It retries, because a
+   * server may disconnect when it refuses a value.
+   */
   async #requireWritable(job: LeasedJob, triesLeft: number = reconnect.tries): Promise<void> {
     const { node, name } = this.core.options
     try {
@@ -240,7 +250,7 @@ export class LeasedJobs implements LeaseHolder {
     const { node, kind, name } = this.core.options
     const free = (): void => {
       if (!this.#working.has(job) || !this.#usingSlot.has(job)) return
-      // It may be the store that it waits for.
+      // The work may only be waiting for the store.
       if (job.hasWrites) {
         this.#freeSlotLater(job)
         return
@@ -283,12 +293,15 @@ export class LeasedJobs implements LeaseHolder {
     this.#context.onChange()
   }
 
-  /** A job's crash that cost no attempt has left an entry. */
+  /** A crash that cost no attempt shows only as a journal entry. */
   #mayHaveRun({ job }: LeasedJob): boolean {
     return job.attempt > 1 || (job.entries > 0 && this.core.options.kind === 'job')
   }
 
-  /** Whether the attempt counts only by a write of the worker: the take has not counted it, or it is the job's last. */
+  /**
+   * Whether the worker must store the attempt count before it starts the job: either the take did not count this attempt, or
+   * it is the job's last.
+   */
   #mustConfirm({ job: { attempt }, attemptsMax = Infinity }: LeasedJob): boolean {
     return (
       attempt <= attemptsMax &&
@@ -296,7 +309,10 @@ export class LeasedJobs implements LeaseHolder {
     )
   }
 
-  /** Before a retry or a last attempt. @returns what to call after the work, or `undefined` if the job was put back or has ended. */
+  /**
+   * Handles earlier crashes and stores the attempt count, before a retry or a last attempt.
+   * @returns a permit to end after the work, or `undefined` if the job was released or has ended.
+   */
   async #prepare(job: LeasedJob): Promise<{ end(): void } | undefined> {
     const { runtime } = this.core.options.node
     const isolationMs = this.#mayHaveRun(job) ? await this.#options.beforeRetry(job) : 0
@@ -308,7 +324,7 @@ export class LeasedJobs implements LeaseHolder {
     }
     if (turn === notIsolated && !this.#mustConfirm(job)) return turn
     try {
-      // The jobs that were put back are stored with this write, so a crash of this one costs them nothing.
+      // The releases of deferred suspects are stored with this write, so they lose no attempt if this job crashes.
       await job.write({ attempt: job.job.attempt })
     } catch (error) {
       turn.end()
@@ -319,7 +335,8 @@ export class LeasedJobs implements LeaseHolder {
   }
 
   #release(job: LeasedJob, inMs: number, attempt: number): void {
-    // If the lease has ended or was lost, there is nothing to give back. If the server refuses even this, the lease must expire.
+    // If the lease has already ended, there is nothing to release. If the server refuses even this write, the lease is left to
+    // expire.
     job.release(inMs, { attempt }).catch((error: Error) => {
       if (isRefusedValue(error)) job.abandon(error)
     })

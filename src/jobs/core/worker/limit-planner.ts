@@ -1,6 +1,9 @@
 /**
- * Takes under permits and rate limits: a survey of the store, and then the shares that the limits admit. An old survey never admits
- * too much, because the store refuses the take if another worker has taken jobs since.
+ * Plans takes under permits and rate limits, with optimistic concurrency control.
+ *
+ * The worker first requests a survey: the running and waiting counts of each group, the rate limiter states, and a version
+ * (`gate`). It computes each group's share from these, and takes the shares on the condition that the version is unchanged. A
+ * stale survey therefore never admits too many jobs.
  */
 import type { Exchange, Share, SurveyResult, TakeShares } from '../../../ports/jobs/job-exchange.ts'
 import type { BatchExchangeResult } from '../../../ports/jobs/job-store.ts'
@@ -19,7 +22,7 @@ export interface LimitPlanner {
   onNotStarted(job: StoredJob): void
 }
 
-/** No hint tells of a permit that a stopping or crashed process has freed. */
+/** The poll interval of a blocked worker. No notification announces a permit that a stopping or crashed process has freed. */
 export const blockedPollMs = 1_000
 /** Groups that are at their limit are skipped page by page, until one can start a job or the scan is complete. */
 const scanPage = 200
@@ -31,7 +34,7 @@ interface Scan {
   readonly retryInMs: number
 }
 
-/** The last take, while no other has followed it. Its rate limits can still be corrected. */
+/** This worker's last take. Its rate limit tokens can be refunded until another take follows it. */
 interface LastTake {
   readonly lease: string
   readonly admission: Admission
@@ -44,7 +47,10 @@ export function limitPlanner(options: CoreOptions, nextLease: () => LeaseTerms):
   const hasRate = options.rate !== undefined || options.groups?.rate !== undefined
   const rateMs = rateLifeMs(options.groups)
   let latest: { readonly survey: SurveyResult; readonly atMs: number } | undefined
-  /** The latest survey was asked for in order to take jobs. It is used however long a busy event loop delays that. */
+  /**
+   * Set if the latest survey was requested for an immediate take. It is then used however long a busy event loop delays that
+   * take.
+   */
   let isTakeNext = false
   let admission: Admission | undefined
   let lastTake: LastTake | undefined
@@ -88,7 +94,7 @@ export function limitPlanner(options: CoreOptions, nextLease: () => LeaseTerms):
     }
     latest = { survey: surveyed, atMs: clock.monotonicMs() }
     const isLastTake = take !== undefined && 'gate' in take && surveyed.gate === take.gate + 1
-    // With nothing taken, it may be another worker that has moved the gate.
+    // If nothing was taken, another worker may have incremented the version.
     if (hasRate && isLastTake && admission !== undefined && taken.length > 0) {
       const started = new Map<string, number>()
       for (const { group } of taken) started.set(group, (started.get(group) ?? 0) + 1)

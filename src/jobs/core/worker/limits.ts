@@ -1,5 +1,5 @@
 /**
- * Permits and rate limits, as a pure decision: from a survey of the store to how many jobs of each group may start now.
+ * Pure functions that compute, from the store's counts and rate limiter states, how many jobs of each group may start now.
  */
 import type { Share, SurveyResult } from '../../../ports/jobs/job-exchange.ts'
 import type { RateRule } from '../../../ports/rate-store.ts'
@@ -13,20 +13,20 @@ export interface Admission {
   readonly isExhausted: boolean
   /** When a rate limit that holds a job back allows the next start. */
   readonly retryInMs: number
-  /** The states of the rate limits if only so many jobs of each group have started. */
+  /** Computes the rate limiter states for the jobs that actually started in each group, for a refund. */
   ratesAfter(started: ReadonlyMap<string, number>): RateStates
 }
 
 export interface RateStates {
   readonly rate: string | undefined
-  /** Of the groups that had a share. */
+  /** The states of the groups that had a share. */
   readonly groups: ReadonlyMap<string, string | undefined>
 }
 
 export const isLimited = ({ permits, rate, groups }: SharedOptions): boolean =>
   [permits, rate, groups?.permits, groups?.rate].some((limit) => limit !== undefined)
 
-/** After this time without a start, the state of a rate limit says nothing any more. */
+/** After this time without a start, a rate limiter's state has no effect and can be deleted. */
 export function rateLifeMs(limits: JobLimits | undefined): number {
   if (limits?.rate === undefined) return 0
   const { count, everyMs, burst = count } = limits.rate.rule
@@ -74,7 +74,7 @@ export function admit(
 
 interface Room {
   readonly starts: number
-  /** If the rate limit allows no start: when it will. Otherwise infinite. */
+  /** The time until the rate limit allows a start, or infinity if it is not what blocks. */
   readonly nextInMs: number
   after(starts: number): string | undefined
 }
@@ -97,7 +97,7 @@ function roomOf(
   }
 }
 
-/** The starts that another algorithm has counted carry over, so that old and new workers share one limit. */
+/** Converts a state that another algorithm stored, so that old and new workers share one limit during a deploy. */
 function stateFor(rule: RateRule, stored: string | undefined, nowMs: number): readonly number[] {
   if (!stored) return []
   const { count, everyMs, burst = count } = rule

@@ -44,7 +44,10 @@ export async function jobsOfLostTake(
   }
 }
 
-/** A take does not count a last attempt. Where it cannot be told whether it has counted, the job has one attempt fewer. */
+/**
+ * Gives a listed job the attempt number that the take would have returned. A take does not store the count of a last attempt.
+ * If it is unclear whether it stored this one, the job gets one attempt fewer.
+ */
 function asTaken(job: StoredJob, countedAttemptsMax: number): StoredJob {
   const { attempt, startedAtMs, changedAtMs } = job
   const isFirstLease = attempt === 1 && startedAtMs === changedAtMs

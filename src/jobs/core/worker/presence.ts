@@ -1,5 +1,6 @@
 /**
- * Which workers are alive. A node announces all its workers in one entry of the store, which it renews and which expires after a crash.
+ * The registry of live workers. A node announces all its workers in one store entry, which it renews and which expires after a
+ * crash.
  */
 import { errorFields } from '../../../errors/describe-error.ts'
 import type { JobAdmin } from '../../../ports/jobs/job-admin.ts'
@@ -10,7 +11,7 @@ import type { LiveWorker } from '../contract.ts'
 import type { AnnouncedDefinition, JobCore, PassedOn } from '../core-contract.ts'
 import { workerIdOf } from './lease-names.ts'
 
-/** Stored. */
+/** Stored format. */
 export interface AnnouncedWorker {
   readonly id: string
   readonly name: string
@@ -21,17 +22,17 @@ export interface AnnouncedWorker {
   readonly passedOn?: PassedOn | undefined
 }
 
-/** Stored. */
+/** Stored format. */
 interface AnnouncedNode {
   readonly process: string
   readonly machine: string
   readonly release?: string | undefined
-  /** Of the secret that encrypts its values. Each encrypted value shows it too. */
+  /** The id of the node's encryption key. It is not secret: every encrypted value contains it. */
   readonly keyId?: string | undefined
   readonly workers: readonly AnnouncedWorker[]
 }
 
-/** No call rejects. Each resolves when the store has answered. */
+/** These methods resolve when the store has responded, and never reject. */
 export interface Presence {
   set(worker: AnnouncedWorker): Promise<void>
   delete(id: string): Promise<void>
@@ -103,10 +104,10 @@ function presence(node: HoldfastNode, admin: JobAdmin): Presence {
   }
 }
 
-/** A job that no process can run is passed on again within this time. */
+/** A job that no process can run is skipped again within this time. */
 export const passedOnAgainMs = 90_000
 
-/** The row of such a job looks like any delayed one, so the next announcement tells the console. */
+/** A skipped job is stored like any delayed job, so the console learns of it from the next announcement. */
 export function notePassedOn({ options, internals }: JobCore, id: string, version?: number): void {
   const atMs = Math.floor(options.node.runtime.clock.wallMs())
   const last = internals.passedOn

@@ -1,6 +1,8 @@
 /**
- * A worker of one name. From `start()` until `stop()` it gives the dispatcher its requests: the writes of its leased jobs, and
- * what its fetch planner wants.
+ * The worker that `consume` starts for one job or workflow name. It connects three parts:
+ * - The `FetchPlanner` decides when to fetch jobs, and how many.
+ * - The `JobExecutor` runs the leased jobs, renews their leases and collects their results.
+ * - The node's `Dispatcher` sends the results and the next fetch to the store in one round trip, called an exchange.
  */
 import { isRefusedValue } from '../../../drivers/shared/batcher.ts'
 import { outcomeOf } from '../../../errors.ts'
@@ -34,12 +36,12 @@ export interface JobWorker extends Running {
 interface RunningWorker {
   readonly leasedJobs: LeasedJobs
   onResized(): void
-  /** Takes no more jobs. Resolves when it holds none, and has no request in flight. */
+  /** Stops fetching. Resolves when the worker has no jobs and no request in flight. */
   drain(): Promise<void>
   close(reason: Error): void
 }
 
-/** How long the last writes may take when the worker stops. What they miss is taken over after `ttlMs`. */
+/** How long a stopping worker waits for its last writes. Other workers reclaim any remaining jobs after `ttlMs`. */
 const lastWritesMs = 2_000
 /** How long a start or stop waits until `workers()` shows it. */
 const announceMs = 500
@@ -104,7 +106,8 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part & JobWork
           concurrency: worker.concurrency,
         })
         unpublish = node.observer.snapshot(`job-workers/${name}`, snapshot)
-        // `increase()` does not see the first increment of a new series, which may be a rare job's only failure.
+        // Start the counters at 0. Prometheus's `increase()` misses the first increment of a new series, which may be a rare
+        // job's only failure.
         node.observer.count(`${kind}sEnded`, { name, status: 'failed' }, 0)
         node.observer.count('jobLeasesExpired', { name }, 0)
         // `retainedMax` may have been lowered.
@@ -148,11 +151,11 @@ function runWorker(
     onReleased: planner.markJobsAvailable,
   })
   let sent: { readonly outgoing: OutgoingWrites; readonly fetch: FetchRequest }
-  /** Until all of the response has been handled, because it may bring jobs. */
+  /** Stays set until the whole response is handled, so that a drain cannot finish before its jobs are added. */
   let isInFlight = false
   let failures = 0
   let retryAtMs = 0
-  /** It takes nothing while it looks for the jobs of a take whose response was lost. */
+  /** Set while the worker searches for the jobs of a take whose response was lost. It fetches nothing meanwhile. */
   let isRecovering = false
   let onDrained: (() => void) | undefined
 
@@ -225,7 +228,8 @@ function runWorker(
       if (isRefusedValue(error) && outgoing.writes.length > 0) return outgoing.sendSeparately()
       onFailure(error)
       const { take } = fetch
-      // A workflow only waits for the lease to expire: listing its running runs would read all that sleep.
+      // The store may have leased jobs to this worker. Workflows let such leases expire, because listing their running runs
+      // would also read all sleeping ones.
       if (take && kind === 'job' && outcomeOf(error) === 'unknown')
         runtime.tasks.spawn(task, () => recover(take.lease, sentAtMs))
       else if (onDrained) onChange()
