@@ -11,7 +11,7 @@ import { toJobScope } from '../../src/drivers/postgres/jobs/tables.ts'
 import { scopeOf } from '../../src/drivers/shared/names.ts'
 import { sqlite } from '../../src/drivers/sqlite/driver.ts'
 import { holdfast } from '../../src/index.ts'
-import { noCounts } from '../../src/jobs/core/history/counts.ts'
+import { emptyCounts } from '../../src/jobs/core/history/counts.ts'
 import type { JobStore } from '../../src/ports/jobs/job-store.ts'
 import { endStatuses } from '../../src/ports/jobs/stored-job.ts'
 import { allStatementsOf } from '../../src/runtime/migrations/sql-statements.ts'
@@ -201,7 +201,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'stored counts on Po
   test('read only the newer jobs, also after a worker alone has moved the watermarks', async () => {
     const subject = await open({ changed: 'n' })
     const { scope, client, store } = subject
-    const counts = noCounts()
+    const counts = emptyCounts()
     await store.admin.addHistory([{ name: 'a', widthMs: 60_000, startMs: 0, ...counts }])
     const read = "select pg_stat_get_xact_tuples_returned('holdfast_job_listed'::regclass) as rows"
     await client.query('begin')

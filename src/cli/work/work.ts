@@ -6,8 +6,8 @@ import type { WorkAction, WorkFilter, WorkKind } from '../../console/work/contra
 import { type StoredWork, storedWork } from '../../console/work/stored-work.ts'
 import { storeOf } from '../../console/work/stores.ts'
 import { InvalidArgumentError } from '../../errors.ts'
-import { adminOf } from '../../jobs/core/options.ts'
-import { liveWorkers } from '../../jobs/core/worker/presence.ts'
+import { requireAdmin } from '../../jobs/core/options.ts'
+import { listLiveWorkers } from '../../jobs/core/worker/presence.ts'
 import { requireOneOf, shownValue } from '../../ports/arguments.ts'
 import type { JobTags } from '../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -158,8 +158,8 @@ export function workers(request: NameRequest): Promise<number> {
   requireOneOf('KIND', request.kind, ['job', 'workflow'])
   return withWork(request, async (work, node) => {
     await known(work, node, request)
-    const admin = adminOf(await node.port('jobs'), 'holdfast work workers')
-    const found = await liveWorkers(node, admin, request.name)
+    const admin = requireAdmin(await node.port('jobs'), 'holdfast work workers')
+    const found = await listLiveWorkers(node, admin, request.name)
     for (const worker of found) print(request, worker, workerLine(worker))
     return found.length > 0 ? 0 : remark('there is none; workers of release 0.3 are not listed', 0)
   })

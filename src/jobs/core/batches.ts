@@ -7,11 +7,11 @@ import type { JobWrite, WriteResult } from '../../ports/jobs/job-exchange.ts'
 import type { AddResult, JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { requireSupport } from './options.ts'
-import { lengthsOfJobs, pageSize } from './store/page-size.ts'
-import { type StoreClient, storeClientOf } from './store/store-client.ts'
+import { requireOptionSupport } from './options.ts'
+import { createPageSize, jobLengths } from './store/page-size.ts'
+import { getStoreClient, type StoreClient } from './store/store-client.ts'
 
-export interface Batches {
+export interface NameClient {
   add(job: NewJob): Promise<AddResult>
   write(write: JobWrite): Promise<WriteResult>
   get(id: string): Promise<StoredJob | undefined>
@@ -19,35 +19,35 @@ export interface Batches {
   getExpired(id: string): Promise<StoredJob | undefined>
 }
 
-export function batchesOf(
+export function createNameClient(
   node: HoldfastNode,
   open: () => Promise<JobStore>,
   name: string,
-): Batches {
+): NameClient {
   let opened: readonly [StoreClient, JobStore] | undefined
-  let opening = 0
-  const page = pageSize(200)
+  let callsWaitingForOpen = 0
+  const page = createPageSize(200)
 
   /** Opens the store first if needed. A call never overtakes earlier calls that are waiting for the store to open. */
   function withClient<Result>(
     call: (client: StoreClient, store: JobStore) => Promise<Result>,
   ): Promise<Result> {
-    if (opened !== undefined && opening === 0) return call(...opened)
-    opening += 1
+    if (opened !== undefined && callsWaitingForOpen === 0) return call(...opened)
+    callsWaitingForOpen += 1
     return open().then(
       (store) => {
-        opening -= 1
-        opened = [storeClientOf(node, store, name), store]
+        callsWaitingForOpen -= 1
+        opened = [getStoreClient(node, store, name), store]
         return call(...opened)
       },
       (error: unknown) => {
-        opening -= 1
+        callsWaitingForOpen -= 1
         throw error
       },
     )
   }
 
-  const lookups = (includesExpired: boolean): Batches['get'] =>
+  const createLookup = (includesExpired: boolean): NameClient['get'] =>
     createBatcher({
       defer: node.runtime.timers.defer,
       inFlightMax: 2,
@@ -55,7 +55,7 @@ export function batchesOf(
       weight: { of: () => 1 / page.current, max: 1 },
       async ask(ids) {
         const reading = (await open()).get(name, [...new Set(ids)], includesExpired)
-        const byId = new Map((await page.read(reading, lengthsOfJobs)).map((job) => [job.id, job]))
+        const byId = new Map((await page.read(reading, jobLengths)).map((job) => [job.id, job]))
         return ids.map((id) => byId.get(id))
       },
     })
@@ -63,11 +63,11 @@ export function batchesOf(
   return {
     add: (job) =>
       withClient(({ add }, store) => {
-        requireSupport(store, name, job)
+        requireOptionSupport(store, name, job)
         return add({ name, job })
       }),
     write: (write) => withClient(({ writes }) => writes.send({ name, write })),
-    get: lookups(false),
-    getExpired: lookups(true),
+    get: createLookup(false),
+    getExpired: createLookup(true),
   }
 }

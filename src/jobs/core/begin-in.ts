@@ -14,10 +14,15 @@ import { join } from '../../primitives/join/join.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
-import type { JobCore } from './core-contract.ts'
-import { requireSupport } from './options.ts'
-import { newAliasId, separateDatabase } from './outbox/aliases.ts'
-import { extendedInletOf, inletOf, outboxName, type Relayed } from './outbox/inlet.ts'
+import type { JobClient } from './core-contract.ts'
+import { requireOptionSupport } from './options.ts'
+import { findOutboxDatabase, newAliasId } from './outbox/aliases.ts'
+import {
+  getDestination,
+  getExtendedDestination,
+  outboxName,
+  type RelayedJob,
+} from './outbox/inlet.ts'
 
 export interface BegunInTransaction {
   readonly id: string
@@ -25,7 +30,7 @@ export interface BegunInTransaction {
   readonly isNew: boolean | undefined
 }
 
-export interface Joining {
+export interface TransactionalProducer {
   /** Starts the relay, if jobs and transactions are in different places. Call it from the feature's `start`. */
   start(): Promise<void>
   /**
@@ -35,38 +40,42 @@ export interface Joining {
   beginIn<Tx extends Transaction>(
     tx: Tx,
     job: NewJob | Promise<NewJob>,
-    hasOwnId: boolean,
+    hasCustomId: boolean,
   ): Joined<Tx, BegunInTransaction>
 }
 
 interface Route {
   readonly store: JobStore
   /** The node's database, if the jobs are not in it. */
-  readonly apart: DatabaseStore | undefined
+  readonly outboxDatabase: DatabaseStore | undefined
 }
 
 export const isSynchronous = (tx: Transaction): boolean => statementRunner(tx).sync
 
-export function joining(core: JobCore): Joining {
+export function createTransactionalProducer(core: JobClient): TransactionalProducer {
   const { node, name } = core.options
-  const wakes = commitWakes(node.runtime.timers, () => core.internals.current()?.notify?.(name))
+  const wakes = commitWakes(node.runtime.timers, () => core.internals.storeIfOpen()?.notify?.(name))
   const route = openOnce(async (): Promise<Route> => {
     const store = await core.open()
-    const apart = await separateDatabase(node, store)
-    if (apart !== undefined) await ensureSchema(node, apart, outboxSchema)
-    return { store, apart }
+    const outboxDatabase = await findOutboxDatabase(node, store)
+    if (outboxDatabase !== undefined) await ensureSchema(node, outboxDatabase, outboxSchema)
+    return { store, outboxDatabase }
   })
 
   function write(
     tx: Transaction,
     job: NewJob,
-    { store, apart }: Route,
-    hasOwnId: boolean,
+    { store, outboxDatabase }: Route,
+    hasCustomId: boolean,
   ): unknown {
     const { dialect, sync } = statementRunner(tx)
     const { addIn } = store
-    requireSupport(store, name, job)
-    if (addIn !== undefined && store.database?.dialect === dialect && apart?.dialect !== dialect) {
+    requireOptionSupport(store, name, job)
+    if (
+      addIn !== undefined &&
+      store.database?.dialect === dialect &&
+      outboxDatabase?.dialect !== dialect
+    ) {
       let wakeUp: Promise<void> | undefined
       const waitFor = (sending: Promise<void>): void => {
         wakeUp = sending
@@ -74,8 +83,8 @@ export function joining(core: JobCore): Joining {
       const added = join(
         tx,
         function* (): TransactionPart<BegunInTransaction> {
-          const begun = core.begun(job, yield* addIn(name, job, waitFor))
-          core.expect(begun.id)
+          const begun = core.handleAddResult(job, yield* addIn(name, job, waitFor))
+          core.expectCommit(begun.id)
           wakes.written()
           return begun
         },
@@ -83,32 +92,32 @@ export function joining(core: JobCore): Joining {
       )
       return sync ? added : Promise.resolve(added).finally(() => wakeUp)
     }
-    if (apart?.dialect !== dialect) {
+    if (outboxDatabase?.dialect !== dialect) {
       throw new CapabilityMissingError(
         `beginIn() of ${core.subject} got a ${dialect} transaction, but the node has no such database; name it, as in holdfast({ database: postgres(pool) })`,
       )
     }
-    const [id, sent] = sendThroughOutbox(core, tx, job, hasOwnId)
-    core.expect(id)
-    const mayJoin = hasOwnId || (job.debounce ?? job.unique) !== undefined
+    const [id, sent] = sendThroughOutbox(core, tx, job, hasCustomId)
+    core.expectCommit(id)
+    const mayJoin = hasCustomId || (job.debounce ?? job.unique) !== undefined
     const begun = { id, isNew: mayJoin ? undefined : true }
     return sync ? begun : Promise.resolve(sent).then(() => begun)
   }
 
   return {
     async start() {
-      if ((await route()).apart === undefined) return
-      inletOf(node)
-      extendedInletOf(node)
-      await (relayOf(node) as Outbox & Part).start?.()
+      if ((await route()).outboxDatabase === undefined) return
+      getDestination(node)
+      getExtendedDestination(node)
+      await (getOutbox(node) as Outbox & Part).start?.()
     },
-    beginIn(tx, job, hasOwnId) {
-      const known = route.current
+    beginIn(tx, job, hasCustomId) {
+      const openRoute = route.current
       // Write synchronously if possible, so that the insert precedes a commit that did not await it.
-      if (known !== undefined && !(job instanceof Promise))
-        return write(tx, job, known, hasOwnId) as never
+      if (openRoute !== undefined && !(job instanceof Promise))
+        return write(tx, job, openRoute, hasCustomId) as never
       if (!isSynchronous(tx))
-        return Promise.all([job, route()]).then((both) => write(tx, ...both, hasOwnId)) as never
+        return Promise.all([job, route()]).then((both) => write(tx, ...both, hasCustomId)) as never
       throw new ConfigurationError(
         `beginIn() of ${core.subject} cannot open its store within a synchronous transaction; await node.start() first`,
       )
@@ -116,29 +125,30 @@ export function joining(core: JobCore): Joining {
   }
 }
 
-const relayOf = (node: HoldfastNode): Outbox => outbox(node, outboxName)
+const getOutbox = (node: HoldfastNode): Outbox => outbox(node, outboxName)
 
 const hashKey = new Uint8Array(32)
 
 /** @returns the id for the caller, and the outbox's promise if the transaction is asynchronous. */
 function sendThroughOutbox(
-  core: JobCore,
+  core: JobClient,
   tx: Transaction,
   job: NewJob,
-  hasOwnId: boolean,
+  hasCustomId: boolean,
 ): readonly [string, unknown] {
   const { node, name, kind } = core.options
   const { clock, cryptography } = node.runtime
-  const relayed: Relayed = { name, kind, job, atMs: Math.round(clock.wallMs()) }
-  const inlet = (job.tags ?? job.unique) === undefined ? inletOf(node) : extendedInletOf(node)
-  const keyed = job.debounce ?? job.unique
-  if (keyed === undefined) return [job.id, relayOf(node).send(tx, inlet, relayed)]
+  const message: RelayedJob = { name, kind, job, atMs: Math.round(clock.wallMs()) }
+  const destination =
+    (job.tags ?? job.unique) === undefined ? getDestination(node) : getExtendedDestination(node)
+  const deduplication = job.debounce ?? job.unique
+  if (deduplication === undefined) return [job.id, getOutbox(node).send(tx, destination, message)]
   const delivery = newAliasId(node)
-  const id = hasOwnId ? job.id : delivery
+  const id = hasCustomId ? job.id : delivery
   // The ciphertext of a unique job is bound to its id.
-  const input = job.unique ? core.values.input(id, core.values.readInput(job)) : job.input
+  const input = job.unique ? core.values.encodeInput(id, core.values.decodeInput(job)) : job.input
   // The outbox relays messages with the same key in order, even after a failure, so the right input wins.
-  const key = cryptography.hmac(hashKey, `${name}\0${keyed.key}`)
-  const aliased: Relayed = { ...relayed, job: { ...job, id, input }, delivery }
-  return [id, relayOf(node).send(tx, inlet, aliased, { key })]
+  const key = cryptography.hmac(hashKey, `${name}\0${deduplication.key}`)
+  const aliased: RelayedJob = { ...message, job: { ...job, id, input }, delivery }
+  return [id, getOutbox(node).send(tx, destination, aliased, { key })]
 }

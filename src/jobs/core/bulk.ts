@@ -7,16 +7,16 @@ import { endStatuses, type StoredJob, type StoredStatus } from '../../ports/jobs
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { cancelled } from '../../runtime/lifecycle/until-aborted.ts'
 import type { ListOptions } from './contract.ts'
-import { statusesOf } from './core.ts'
-import type { JobCore } from './core-contract.ts'
-import { merged, pagesOf } from './listing.ts'
+import { statusesByKind } from './core.ts'
+import type { JobClient } from './core-contract.ts'
+import { listMerged, toPageRequests } from './listing.ts'
 
 export interface BulkCommand {
   readonly method: string
   /** The statuses to which the command can apply. */
   readonly statuses: readonly StoredStatus[]
   /** The statuses to select if the filter names none. The default is `statuses`. */
-  readonly byDefault?: readonly StoredStatus[]
+  readonly defaultStatuses?: readonly StoredStatus[]
   /** Whether to make further passes for jobs that moved from one selected status to another during the listing. */
   readonly followsMoves?: boolean
   /** @param from the statuses of the filter. @returns whether it has changed the job. */
@@ -33,33 +33,41 @@ const passesMax = 10
  * @returns the number of jobs changed.
  */
 export async function applyToAll(
-  core: JobCore,
+  core: JobClient,
   filter: Filter | undefined = {},
   command: BulkCommand,
 ): Promise<number> {
   const { node, name, kind } = core.options
   const subject = `${command.method}() of ${core.subject}`
   // Strict, because a misspelled condition would select every job.
-  pagesOf({ observer: node.observer, strict: true }, subject, statusesOf[kind], filter)
-  const status = statusesFor(core, subject, command, filter)
+  toPageRequests({ observer: node.observer, strict: true }, subject, statusesByKind[kind], filter)
+  const status = selectStatuses(core, subject, command, filter)
   const store = await core.open()
   const { limit = Number.MAX_SAFE_INTEGER, signal, fromMs = 0 } = filter
   let count = 0
 
   function list(changes: Filter): AsyncIterable<StoredJob> {
     const options = { ...filter, status, ...changes }
-    return merged(store, name, pagesOf(node, subject, statusesOf[kind], options), options)
+    return listMerged(
+      store,
+      name,
+      toPageRequests(node, subject, statusesByKind[kind], options),
+      options,
+    )
   }
 
   async function applyBatch(jobs: readonly StoredJob[]): Promise<void> {
     if (signal?.aborted) throw cancelled(signal)
     const results = await Promise.allSettled(jobs.map((job) => command.apply(job, status)))
-    count += results.filter((one) => one.status === 'fulfilled' && one.value).length
-    const errors = results.flatMap((one) => (one.status === 'rejected' ? [one.reason] : []))
-    if (errors.length > 0) throw errors.find((one) => outcomeOf(one) === 'unknown') ?? errors[0]
+    count += results.filter((result) => result.status === 'fulfilled' && result.value).length
+    const errors = results.flatMap((result) =>
+      result.status === 'rejected' ? [result.reason] : [],
+    )
+    if (errors.length > 0)
+      throw errors.find((result) => outcomeOf(result) === 'unknown') ?? errors[0]
   }
 
-  async function pass(jobs: AsyncIterable<StoredJob>, createdByMs: number): Promise<void> {
+  async function applyToEach(jobs: AsyncIterable<StoredJob>, createdByMs: number): Promise<void> {
     const batch: StoredJob[] = []
     for await (const job of jobs) {
       if (job.createdAtMs <= createdByMs) batch.push(job)
@@ -72,15 +80,23 @@ export async function applyToAll(
     let newestMs: number | undefined
     const { after: _, ...unpaged } = filter
     const first = { ...unpaged, status, order: 'newest', limit: 1 } as const
-    for await (const job of merged(store, name, pagesOf(node, subject, status, first), first))
+    for await (const job of listMerged(
+      store,
+      name,
+      toPageRequests(node, subject, status, first),
+      first,
+    ))
       newestMs = job.changedAtMs
     if (newestMs === undefined) return 0
-    await pass(list({ toMs: newestMs }), Number.POSITIVE_INFINITY)
+    await applyToEach(list({ toMs: newestMs }), Number.POSITIVE_INFINITY)
     if (!command.followsMoves || filter.after !== undefined) return count
     for (let passes = 1, before = -1; passes < passesMax && count > before; passes += 1) {
       before = count
       if (count >= limit) break
-      await pass(list({ fromMs: Math.max(fromMs, newestMs), limit: limit - count }), newestMs)
+      await applyToEach(
+        list({ fromMs: Math.max(fromMs, newestMs), limit: limit - count }),
+        newestMs,
+      )
     }
     return count
   } catch (cause) {
@@ -90,10 +106,10 @@ export async function applyToAll(
   }
 }
 
-function statusesFor(
-  core: JobCore,
+function selectStatuses(
+  core: JobClient,
   subject: string,
-  { statuses, byDefault = statuses }: BulkCommand,
+  { statuses, defaultStatuses = statuses }: BulkCommand,
   filter: Filter,
 ): readonly StoredStatus[] {
   for (const name of ['status', 'group', 'tags', 'fromMs', 'toMs'] as const) {
@@ -103,24 +119,24 @@ function statusesFor(
       `${name} of ${subject} is empty, which would select all; expected a value, or no such property`,
     )
   }
-  const wanted = [filter.status ?? byDefault].flat()
-  const possible = wanted.filter((one) => statuses.includes(one))
-  if (possible.length === 0 && wanted.length > 0) {
+  const requested = [filter.status ?? defaultStatuses].flat()
+  const applicable = requested.filter((status) => statuses.includes(status))
+  if (applicable.length === 0 && requested.length > 0) {
     reportMisuse(core.options.node, {
       event: 'optionUnknown',
       key: `${subject} status`,
-      message: `${subject} changes nothing with the status ${wanted.join(', ')}; it applies to ${statuses.join(', ')}`,
+      message: `${subject} changes nothing with the status ${requested.join(', ')}; it applies to ${statuses.join(', ')}`,
       fields: { subject, option: 'status' },
     })
   }
-  return possible
+  return applicable
 }
 
-export const discarding = (core: JobCore): BulkCommand => ({
+export const discardCommand = (core: JobClient): BulkCommand => ({
   method: 'discardAll',
   statuses: endStatuses,
   async apply(job, from) {
-    if (job.state === 'reporting') await core.internals.report(job)
+    if (job.state === 'reporting') await core.internals.notifyParent(job)
     return (await core.write({ id: job.id, from, move: { to: 'delete' } })).outcome === 'applied'
   },
 })

@@ -21,12 +21,12 @@ import type {
 } from './contract.ts'
 import type { HistoryOptions, HistoryPoint } from './history/contract.ts'
 import type { HistoryRecorder } from './history/recorder.ts'
-import type { Report } from './parents.ts'
+import type { ParentNotifier } from './parents.ts'
 import type { Retention } from './retention.ts'
 import type { JobMeta, JobParent, JobValues, StoredEnd } from './values.ts'
-import type { Seen, Waiters } from './waiting/waiters.ts'
+import type { JobSnapshot, StatusPoller } from './waiting/waiters.ts'
 
-export interface CoreOptions extends SharedOptions {
+export interface JobClientOptions extends SharedOptions {
   readonly node: HoldfastNode
   readonly name: string
   readonly kind: JobKind
@@ -45,25 +45,25 @@ export interface BeginExtras {
   readonly entry?: ((id: string) => JournalEntry) | undefined
 }
 
-export interface JobCore {
-  readonly options: CoreOptions
+export interface JobClient {
+  readonly options: JobClientOptions
   /** Names the definition in messages, for example `job "export"`. */
   readonly subject: string
   readonly values: JobValues
   /** Opens the port and declares the name. */
   open(): Promise<JobStore>
   readonly internals: {
-    readonly waiters: Waiters
+    readonly waiters: StatusPoller
     /** Notifications of changes made in this process. They reach its workers sooner than the store's do. */
-    readonly localHints: Subscribers<'ready' | 'interrupted'>
-    readonly report: Report
+    readonly localNotifications: Subscribers<'ready' | 'interrupted'>
+    readonly notifyParent: ParentNotifier
     readonly retention: Retention
     readonly recorder: HistoryRecorder
     /** Set by `recordSkippedJob`, and announced by the workers of this process. */
-    passedOn?: PassedOn
+    passedOn?: SkippedJob
     /** Aborts when the feature has stopped. */
     readonly closed: AbortSignal
-    current(): JobStore | undefined
+    storeIfOpen(): JobStore | undefined
   }
 
   /**
@@ -80,9 +80,9 @@ export interface JobCore {
    * Converts the store's result for a job that was added without `add`, and counts it.
    * @throws as `add` does.
    */
-  begun(job: NewJob, added: AddResult): Begun
+  handleAddResult(job: NewJob, added: AddResult): Begun
   /** Records that the job was begun in a transaction, so that `wait` and `watch` tolerate its absence for a while. */
-  expect(id: string): void
+  expectCommit(id: string): void
   /** Changes a job without holding its lease. Calls in the same tick share a round trip, and are not retried. */
   write(write: JobWrite): Promise<WriteResult>
   /** Cancels the job if it has one of these statuses, and notifies its parent. */
@@ -98,7 +98,7 @@ export interface JobCore {
   journal(id: string, after?: number): Promise<readonly JournalEntry[]>
   /** The next page of the job's output, which is empty at its end. */
   output(id: string, after: number): Promise<readonly string[]>
-  summaryOf(job: StoredJob): JobSummary<unknown, unknown, StoredStatus>
+  toSummary(job: StoredJob): JobSummary<unknown, unknown, StoredStatus>
   list(
     options?: ListOptions<StoredStatus>,
   ): AsyncIterable<Listed<JobSummary<unknown, unknown, StoredStatus>>>
@@ -113,7 +113,7 @@ export interface JobCore {
   run(job: NewJob, options?: Waiting): Promise<JobEnd<unknown>>
   watch(id: string, options?: Waiting): AsyncIterable<JobUpdate<unknown, StoredStatus>>
   /** Yields whenever the job may have changed, and last when it has ended. It throws as `watch` does. */
-  changes(id: string, options?: Waiting): AsyncIterable<Seen>
+  changes(id: string, options?: Waiting): AsyncIterable<JobSnapshot>
 
   /** Rejects pending waits. Call it when the feature stops, after its workers have stopped. */
   close(reason: Error): Promise<void>
@@ -153,15 +153,15 @@ export interface Claim {
   /** The job's own limit, or else that of its worker. */
   readonly attemptsMax: number | undefined
   /** Why the work must stop: the lease was lost, the job was cancelled, or the drain time of a shutdown is over. */
-  readonly stopped: Error | undefined
+  readonly stopReason: Error | undefined
   /** Aborts with `stopReason`. It is created on first use. */
   readonly signal: AbortSignal
   /** Whether the lease was released, completed or lost, so that no write can succeed. */
-  readonly isGone: boolean
+  readonly hasLeaseEnded: boolean
   /** The process is shutting down: release the job at the next opportunity. */
   readonly isDraining: boolean
   /** The last length that the store reported. It also grows when another process appends. */
-  readonly entries: number
+  readonly journalLength: number
   /**
    * Whether the work may continue. It checks the clock, because the lease's expiry timer may not have fired yet after a pause
    * of the process.
@@ -179,7 +179,7 @@ export interface Claim {
   /** Lowers `job.attempt` by one. The caller writes the new count. */
   refundAttempt(): void
   /** Releases the job without counting an attempt, or a start against a rate limit. */
-  putBack(inMs: number, requeue?: boolean): Promise<void>
+  releaseUnstarted(inMs: number, requeue?: boolean): Promise<void>
   /**
    * Stores the job's final status and result, and notifies its parent.
    * @param end from `values.encodeEnd`.
@@ -203,7 +203,7 @@ export type SharedLimits = {
 }
 
 /** Stored format. The latest job that this process left to others, because it lacks the job's version or cannot decode it. */
-export interface PassedOn {
+export interface SkippedJob {
   readonly id: string
   readonly atMs: number
   /** When the process began to skip jobs. */
@@ -237,7 +237,7 @@ export interface WorkerOptions {
 
 /** A job or workflow definition, as `flow.run` and `schedules` use it. Look it up with `getTarget`. */
 export interface Target {
-  readonly core: JobCore
+  readonly core: JobClient
   /** Validates the input, and prepares it as `begin` does. */
   prepare(input: unknown, options: JobBeginOptions, extras?: BeginExtras): NewJob | Promise<NewJob>
   /** As the public `cancel`. */

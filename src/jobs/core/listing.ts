@@ -14,17 +14,11 @@ import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { cancelled } from '../../runtime/lifecycle/until-aborted.ts'
 import type { JobError, JobSummary, Listed, ListOptions, UnreadableValues } from './contract.ts'
-import {
-  copyOfTags,
-  isImpossibleId,
-  requireKey,
-  requireTagSupport,
-  requireTags,
-} from './options.ts'
-import { lengthsOfJobs, pageSize } from './store/page-size.ts'
-import { type JobValues, jobErrorOf, metaOf } from './values.ts'
-import { attemptOf } from './worker/attempt-count.ts'
-import { processOf } from './worker/lease-names.ts'
+import { copyTags, isInvalidId, requireKey, requireTagSupport, requireTags } from './options.ts'
+import { createPageSize, jobLengths } from './store/page-size.ts'
+import { type JobValues, parseMeta, toJobError } from './values.ts'
+import { decodeAttempt } from './worker/attempt-count.ts'
+import { parseProcessName } from './worker/lease-names.ts'
 
 const names = optionNames<ListOptions<unknown>>(
   {
@@ -42,11 +36,11 @@ const names = optionNames<ListOptions<unknown>>(
 )
 const pageMax = 100
 
-export const cursorOf = ({ changedAtMs, id }: JobPosition): string => `${changedAtMs}:${id}`
+export const toCursor = ({ changedAtMs, id }: JobPosition): string => `${changedAtMs}:${id}`
 
-export function positionOf(cursor: string): JobPosition {
+export function parseListCursor(cursor: string): JobPosition {
   const [, time, id] = (typeof cursor === 'string' && /^(\d{1,16}):(.+)$/s.exec(cursor)) || []
-  if (id !== undefined && !isImpossibleId(id)) return { changedAtMs: Number(time), id }
+  if (id !== undefined && !isInvalidId(id)) return { changedAtMs: Number(time), id }
   throw new InvalidArgumentError(
     `after is ${shownValue(cursor)}; expected the cursor of a listed job`,
   )
@@ -57,16 +51,16 @@ export function positionOf(cursor: string): JobPosition {
  * @param subject for example `list() of job "export"`.
  * @throws {InvalidArgumentError}
  */
-export function pagesOf(
+export function toPageRequests(
   context: MisuseContext,
   subject: string,
-  known: readonly StoredStatus[],
+  validStatuses: readonly StoredStatus[],
   options: ListOptions<StoredStatus>,
 ): readonly JobPage[] {
   requireOptions(`options of ${subject}`, options)
   checkOptionNames(context, subject, options, names)
   const {
-    status = known,
+    status = validStatuses,
     group,
     tags,
     fromMs = 0,
@@ -76,7 +70,7 @@ export function pagesOf(
     limit = pageMax,
   } = options
   const statuses = new Set<StoredStatus>(Array.isArray(status) ? status : [status])
-  for (const one of statuses) requireOneOf('status', one, known)
+  for (const selected of statuses) requireOneOf('status', selected, validStatuses)
   if (group !== undefined) requireKey('group', group)
   if (tags !== undefined) requireTags(`tags of ${subject}`, tags)
   requireInteger('fromMs', fromMs, 0, neverMs)
@@ -85,28 +79,28 @@ export function pagesOf(
   requireInteger('limit', limit, 1, Number.MAX_SAFE_INTEGER)
   const page = {
     group,
-    tags: copyOfTags(tags),
+    tags: copyTags(tags),
     fromMs,
     toMs,
     isNewestFirst: order === 'newest',
     limit: Math.min(limit, pageMax),
   }
-  const from = after === undefined ? undefined : positionOf(after)
-  return [...statuses].map((one) => ({ ...page, status: one, after: from }))
+  const from = after === undefined ? undefined : parseListCursor(after)
+  return [...statuses].map((selected) => ({ ...page, status: selected, after: from }))
 }
 
-async function* jobsOf(
+async function* listPages(
   store: JobStore,
   name: string,
   first: JobPage,
   signal?: AbortSignal,
 ): AsyncGenerator<StoredJob, undefined> {
   requireTagSupport(store, name, first.tags)
-  const size = pageSize(first.limit)
+  const size = createPageSize(first.limit)
   for (let page = first; ; ) {
     if (signal?.aborted) throw cancelled(signal)
     const reading = store.list(name, { ...page, limit: size.current })
-    const { jobs, next } = await size.read(reading, (listing) => lengthsOfJobs(listing.jobs))
+    const { jobs, next } = await size.read(reading, (listing) => jobLengths(listing.jobs))
     yield* jobs
     if (next === undefined) return
     page = { ...page, after: next }
@@ -114,16 +108,16 @@ async function* jobsOf(
 }
 
 /** Compares ids by code point, which matches the stores' UTF-8 byte order. `<` would compare UTF-16 units. */
-export function comparePositions(one: JobPosition, other: JobPosition): number {
-  if (one.changedAtMs !== other.changedAtMs) return one.changedAtMs - other.changedAtMs
-  for (let at = 0; at < one.id.length || at < other.id.length; at += 1) {
-    const difference = (one.id.codePointAt(at) ?? -1) - (other.id.codePointAt(at) ?? -1)
+export function comparePositions(a: JobPosition, b: JobPosition): number {
+  if (a.changedAtMs !== b.changedAtMs) return a.changedAtMs - b.changedAtMs
+  for (let at = 0; at < a.id.length || at < b.id.length; at += 1) {
+    const difference = (a.id.codePointAt(at) ?? -1) - (b.id.codePointAt(at) ?? -1)
     if (difference !== 0) return difference
   }
   return 0
 }
 
-export async function* merged(
+export async function* listMerged(
   store: JobStore,
   name: string,
   pages: readonly JobPage[],
@@ -132,7 +126,7 @@ export async function* merged(
   const direction = order === 'oldest' ? 1 : -1
   const sources = await Promise.all(
     pages.map(async (page) => {
-      const jobs = jobsOf(store, name, page, signal)
+      const jobs = listPages(store, name, page, signal)
       return { jobs, head: (await jobs.next()).value }
     }),
   )
@@ -150,31 +144,31 @@ export async function* merged(
 }
 
 /** A value that cannot be decrypted or decoded is left out, so that it does not hide the jobs behind this one. */
-export function listedOf(
+export function toListedJob(
   values: JobValues,
   job: StoredJob,
 ): Listed<JobSummary<unknown, unknown, StoredStatus>> {
-  const cursor = cursorOf(job)
+  const cursor = toCursor(job)
   try {
-    return { ...summaryOf(values, job), cursor }
+    return { ...toSummary(values, job), cursor }
   } catch {
-    return { ...partialSummaryOf(values, job), cursor } // keeps each decoding error
+    return { ...toPartialSummary(values, job), cursor } // keeps each decoding error
   }
 }
 
-function partialSummaryOf(values: JobValues, job: StoredJob) {
+function toPartialSummary(values: JobValues, job: StoredJob) {
   const unreadable: { -readonly [Field in keyof UnreadableValues]: JobError } = {}
-  function attempt<Value>(field: keyof UnreadableValues, read: () => Value): Value | undefined {
+  function tryDecode<Value>(field: keyof UnreadableValues, read: () => Value): Value | undefined {
     try {
       return read()
     } catch (error) {
-      unreadable[field] = jobErrorOf(error, outcomeOf(error))
+      unreadable[field] = toJobError(error, outcomeOf(error))
       return undefined
     }
   }
-  const readEnd: JobValues['readEnd'] = (ended) => {
+  const decodeEnd: JobValues['decodeEnd'] = (ended) => {
     const isFailed = ended.status === 'failed'
-    const end = attempt(isFailed ? 'error' : 'result', () => values.readEnd(ended))
+    const end = tryDecode(isFailed ? 'error' : 'result', () => values.decodeEnd(ended))
     if (end !== undefined) return end
     if (!isFailed) return { status: 'completed', result: undefined }
     // The types promise an error for this status.
@@ -182,31 +176,31 @@ function partialSummaryOf(values: JobValues, job: StoredJob) {
     const message = `the stored error cannot be read: ${cause.message}`
     return { status: 'failed', error: { name: 'Error', message, outcome: 'unknown', cause } }
   }
-  const readers: Readers = {
-    readInput: () => attempt('input', () => values.readInput(job)),
-    readProgress: (id, stored) => attempt('progress', () => values.readProgress(id, stored)),
-    readEnd,
+  const decoders: Decoders = {
+    decodeInput: () => tryDecode('input', () => values.decodeInput(job)),
+    decodeProgress: (id, stored) => tryDecode('progress', () => values.decodeProgress(id, stored)),
+    decodeEnd,
   }
-  const meta = attempt('input', () => metaOf(job.meta)) ? job.meta : '{}'
-  return { ...summaryOf(readers, { ...job, meta }), unreadable }
+  const meta = tryDecode('input', () => parseMeta(job.meta)) ? job.meta : '{}'
+  return { ...toSummary(decoders, { ...job, meta }), unreadable }
 }
 
-type Readers = Pick<JobValues, 'readInput' | 'readProgress' | 'readEnd'>
+type Decoders = Pick<JobValues, 'readInput' | 'readProgress' | 'readEnd'>
 
-export function summaryOf(
-  values: Readers,
+export function toSummary(
+  values: Decoders,
   job: StoredJob,
 ): JobSummary<unknown, unknown, StoredStatus> {
   const { id, state, status, group, priority, progress, createdAtMs, startedAtMs, dueAtMs } = job
-  const { parent, attemptsMax, backoff, timeoutMs } = metaOf(job.meta)
-  const attempt = attemptOf(job.attempt)
+  const { parent, attemptsMax, backoff, timeoutMs } = parseMeta(job.meta)
+  const attempt = decodeAttempt(job.attempt)
   // A cancellation ends a lease without a receipt.
   const process =
-    attempt === 0 || status === 'cancelled' ? undefined : processOf(job.lease ?? job.receipt)
+    attempt === 0 || status === 'cancelled' ? undefined : parseProcessName(job.lease ?? job.receipt)
   return {
     id,
     status,
-    input: values.readInput(job),
+    input: values.decodeInput(job),
     ...(group !== '' && { group }),
     priority,
     ...(job.tags !== undefined && { tags: { ...job.tags } }),
@@ -215,8 +209,8 @@ export function summaryOf(
     ...(attemptsMax !== undefined && { attemptsMax }),
     ...(backoff !== undefined && { backoff }),
     ...(timeoutMs !== undefined && { timeoutMs }),
-    ...(progress !== undefined && { progress: values.readProgress(id, progress) }),
-    ...(hasEnded(status) && { ...values.readEnd(job), endedAtMs: job.changedAtMs }),
+    ...(progress !== undefined && { progress: values.decodeProgress(id, progress) }),
+    ...(hasEnded(status) && { ...values.decodeEnd(job), endedAtMs: job.changedAtMs }),
     createdAtMs,
     ...(startedAtMs !== undefined && { startedAtMs }),
     ...(state === 'delayed' && dueAtMs < neverMs && { dueAtMs }),

@@ -133,7 +133,7 @@ function checkLimits(
   reportDeferredOptions(context, rate)
 }
 
-export function retainMsOf(options: SharedOptions, status: JobEnd<unknown>['status']): number {
+export function resolveRetainMs(options: SharedOptions, status: JobEnd<unknown>['status']): number {
   const { retainMs, retainFailedMs } = options
   return status === 'failed' ? (retainFailedMs ?? retainMs ?? 14 * dayMs) : (retainMs ?? dayMs)
 }
@@ -142,7 +142,7 @@ export function retainMsOf(options: SharedOptions, status: JobEnd<unknown>['stat
  * A retention above the default is stored with the job, so that a process without the definition, such as a console, does not
  * shorten it when it ends the job.
  */
-export const longRetainMsOf = ({ retainMs = 0 }: SharedOptions): number | undefined =>
+export const retainMsToStore = ({ retainMs = 0 }: SharedOptions): number | undefined =>
   retainMs > dayMs ? retainMs : undefined
 
 /** @throws {InvalidArgumentError} */
@@ -170,7 +170,7 @@ function requireNoNul(subject: string, value: string): void {
 }
 
 /** Whether it is a string that `requireKey` refuses. `find` often gets its id from a URL, and such an id was never begun. */
-export const isImpossibleId = (id: string): boolean =>
+export const isInvalidId = (id: string): boolean =>
   typeof id === 'string' &&
   (id.length > keyLengthMax || id.trim() === '' || id.includes('\0') || !id.isWellFormed())
 
@@ -207,7 +207,7 @@ function requireTagText(subject: string, text: unknown, lengthMax: number): void
 }
 
 /** A copy for the store, or `undefined` if there are no tags. A spread keeps `__proto__` as an ordinary name. */
-export const copyOfTags = (tags: JobTags | undefined): JobTags | undefined =>
+export const copyTags = (tags: JobTags | undefined): JobTags | undefined =>
   tags === undefined || Object.keys(tags).length === 0 ? undefined : { ...tags }
 
 /** @throws {CapabilityMissingError} there are tags, and the store would ignore them. */
@@ -219,7 +219,7 @@ export function requireTagSupport(store: JobStore, name: string, tags: JobTags |
 }
 
 /** @param use `workers() of job "export"`. @throws {CapabilityMissingError} */
-export function adminOf({ admin }: JobStore, use: string): JobAdmin {
+export function requireAdmin({ admin }: JobStore, use: string): JobAdmin {
   if (admin !== undefined) return admin
   throw new CapabilityMissingError(
     `${use} needs a newer driver for the port jobs; update that driver`,
@@ -227,9 +227,9 @@ export function adminOf({ admin }: JobStore, use: string): JobAdmin {
 }
 
 /** @throws {CapabilityMissingError} the store would ignore an option of this job. */
-export function requireSupport(store: JobStore, name: string, job: NewJob): void {
+export function requireOptionSupport(store: JobStore, name: string, job: NewJob): void {
   requireTagSupport(store, name, job.tags)
-  if (job.unique !== undefined) adminOf(store, `the option unique of "${name}"`)
+  if (job.unique !== undefined) requireAdmin(store, `the option unique of "${name}"`)
 }
 
 /** The end of the year 9999. A greater number is probably in microseconds. */
@@ -244,10 +244,10 @@ export function checkTiming(
   if (delayMs !== undefined) requireInteger(`delayMs of ${subject}`, delayMs, 0, durationMaxMs)
   if (dueAtMs === undefined) return
   requireInteger(`dueAtMs of ${subject}`, dueAtMs, 0, timeMaxMs)
-  if (delayMs !== undefined) throw bothError(subject, 'delayMs and dueAtMs')
+  if (delayMs !== undefined) throw conflictError(subject, 'delayMs and dueAtMs')
 }
 
-const bothError = (subject: string, names: string, reason = ''): Error =>
+const conflictError = (subject: string, names: string, reason = ''): Error =>
   new InvalidArgumentError(`${subject} got both ${names}; expected only one${reason}`)
 
 /** Checks the values; the caller checks the names. @throws {InvalidArgumentError} */
@@ -274,10 +274,10 @@ export function checkBeginOptions(
   requireInteger(`debounce.delayMs of ${subject}`, debounce.delayMs, 1, durationMaxMs)
   const { delayMaxMs = durationMaxMs } = debounce
   requireInteger(`debounce.delayMaxMs of ${subject}`, delayMaxMs, debounce.delayMs, durationMaxMs)
-  if (unique !== undefined) throw bothError(subject, 'unique and debounce')
+  if (unique !== undefined) throw conflictError(subject, 'unique and debounce')
   if ((delayMs ?? dueAtMs) === undefined) return
   const other = delayMs === undefined ? 'dueAtMs' : 'delayMs'
-  throw bothError(subject, `${other} and debounce`, ', because debounce has a delay of its own')
+  throw conflictError(subject, `${other} and debounce`, ', because debounce has a delay of its own')
 }
 
 /** For `begin` and `consume`. @throws {InvalidArgumentError} */

@@ -8,49 +8,57 @@ import { errorFields } from '../../errors/describe-error.ts'
 import type { JobStore } from '../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { type Batches, batchesOf } from './batches.ts'
-import { storableRefusal } from './store/refusal.ts'
-import { type ChildEntry, type JobValues, jobErrorOf, jobValues, metaOf } from './values.ts'
+import { createNameClient, type NameClient } from './batches.ts'
+import { toStorableError } from './store/refusal.ts'
+import {
+  type ChildEntry,
+  createJobValues,
+  type JobValues,
+  parseMeta,
+  toJobError,
+} from './values.ts'
 
 /** Never rejects: a failure is reported, and a worker tries again. */
-export type Report = (child: Pick<StoredJob, 'id' | 'meta' | 'status' | 'result'>) => Promise<void>
+export type ParentNotifier = (
+  child: Pick<StoredJob, 'id' | 'meta' | 'status' | 'result'>,
+) => Promise<void>
 
-export function reporter(
+export function createParentNotifier(
   node: HoldfastNode,
   name: string,
   open: () => Promise<JobStore>,
-  own: { readonly values: JobValues; readonly write: Batches['write'] },
-): Report {
-  const parents = new Map<string, typeof own>()
+  children: { readonly values: JobValues; readonly write: NameClient['write'] },
+): ParentNotifier {
+  const parents = new Map<string, typeof children>()
 
-  function parentNamed(parent: string): typeof own {
-    const found = parents.get(parent) ?? {
-      values: jobValues(node.encryption, parent, `workflow "${parent}"`),
-      write: batchesOf(node, open, parent).write,
+  function getParentClient(parent: string): typeof children {
+    const client = parents.get(parent) ?? {
+      values: createJobValues(node.encryption, parent, `workflow "${parent}"`),
+      write: createNameClient(node, open, parent).write,
     }
-    parents.set(parent, found)
-    return found
+    parents.set(parent, client)
+    return client
   }
 
   return async (child) => {
     try {
-      const { parent } = metaOf(child.meta)
+      const { parent } = parseMeta(child.meta)
       if (parent !== undefined) {
         const { id, key } = parent
-        const { values, write } = parentNamed(parent.name)
+        const { values, write } = getParentClient(parent.name)
         const atMs = Math.floor(node.runtime.clock.wallMs())
         const append = (end: ChildEntry['end']): Promise<unknown> => {
           const ended: ChildEntry = { type: 'child', key, end, atMs }
-          const entry = values.entry(id, `result of the child "${child.id}"`, ended, key)
+          const entry = values.encodeEntry(id, `result of the child "${child.id}"`, ended, key)
           return write({ id, entries: [entry], move: { to: 'wake' } })
         }
-        await append(own.values.readEnd(child)).catch((cause: unknown) => {
+        await append(children.values.decodeEnd(child)).catch((cause: unknown) => {
           if (!isRefusedValue(cause)) throw cause
-          const error = jobErrorOf(storableRefusal('the result of a child that has ended', cause))
+          const error = toJobError(toStorableError('the result of a child that has ended', cause))
           return append({ status: 'failed', error })
         })
       }
-      await own.write({ id: child.id, move: { to: 'reported' } })
+      await children.write({ id: child.id, move: { to: 'reported' } })
     } catch (error) {
       node.observer.event('jobParentNotTold', { name, id: child.id, ...errorFields(error) })
     }

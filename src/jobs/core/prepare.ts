@@ -4,19 +4,19 @@
 import { creationContext } from '../../observability/tracing/propagation.ts'
 import type { NewJob } from '../../ports/jobs/job-store.ts'
 import type { JobBeginOptions } from './contract.ts'
-import type { BeginExtras, JobCore } from './core-contract.ts'
+import type { BeginExtras, JobClient } from './core-contract.ts'
 import {
   checkAttemptOptions,
   checkBeginOptions,
-  copyOfTags,
+  copyTags,
   durationMaxMs,
   keyLengthMax,
-  longRetainMsOf,
+  retainMsToStore,
 } from './options.ts'
 import type { JobMeta } from './values.ts'
 
 export function prepareJob(
-  core: JobCore,
+  core: JobClient,
   input: unknown,
   options: JobBeginOptions,
   extras: BeginExtras = {},
@@ -35,13 +35,13 @@ export function prepareJob(
     dueAtMs === undefined
       ? (debounce?.delayMs ?? options.delayMs ?? 0)
       : Math.max(0, dueAtMs - nowMs())
-  const stored = core.values.input(debounce === undefined ? id : undefined, input)
+  const encodedInput = core.values.encodeInput(debounce === undefined ? id : undefined, input)
   const trace = creationContext(node.observer, name, id)
-  const isFenced = (attemptsMax ?? backoff ?? timeoutMs) !== undefined
+  const hasAttemptOptions = (attemptsMax ?? backoff ?? timeoutMs) !== undefined
   const meta = JSON.stringify({
     traceparent: trace?.traceparent,
     tracestate: trace?.tracestate,
-    version: isFenced ? -version : version === 1 ? undefined : version,
+    version: hasAttemptOptions ? -version : version === 1 ? undefined : version,
     isStrict: isRun || undefined,
     attemptsMax,
     backoff: backoff && { baseMs: backoff.baseMs, capMs: backoff.capMs, jitter: backoff.jitter },
@@ -51,12 +51,12 @@ export function prepareJob(
     forkOf,
     parent,
     isDebounced: debounce && true,
-    retainMs: longRetainMsOf(core.options),
+    retainMs: retainMsToStore(core.options),
     retainFailedMs: isRun ? core.options.retainFailedMs : undefined,
   } satisfies Record<Exclude<keyof JobMeta, 'delivery'>, unknown>)
   return {
     id,
-    input: stored,
+    input: encodedInput,
     meta,
     group,
     priority,
@@ -67,14 +67,14 @@ export function prepareJob(
       key: debounce.key,
       delayMaxMs: debounce.delayMaxMs ?? durationMaxMs,
     },
-    unique: unique && { key: storedKey(core, unique.key), until: unique.until ?? 'ended' },
+    unique: unique && { key: toStoredKey(core, unique.key), until: unique.until ?? 'ended' },
     entry: extras.entry?.(id),
-    tags: copyOfTags(options.tags),
+    tags: copyTags(options.tags),
   }
 }
 
 /** Stored format: a key that no store could index is replaced by its hash. */
-function storedKey({ options }: JobCore, key: string): string {
+function toStoredKey({ options }: JobClient, key: string): string {
   if (key.length <= keyLengthMax) return key
   return `sha256:${options.node.runtime.cryptography.hmac(new Uint8Array(32), key)}`
 }

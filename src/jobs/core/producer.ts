@@ -15,9 +15,9 @@ import {
 import { parseMaybeAsync, type Schema } from '../../ports/schema.ts'
 import type { Joined, Transaction } from '../../ports/transaction.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
-import { type BegunInTransaction, isSynchronous, joining } from './begin-in.ts'
+import { type BegunInTransaction, createTransactionalProducer, isSynchronous } from './begin-in.ts'
 import type { BeginOptions, Begun, JobBeginOptions, JobEnd } from './contract.ts'
-import type { BeginExtras, JobCore, Target } from './core-contract.ts'
+import type { BeginExtras, JobClient, Target } from './core-contract.ts'
 import { attemptAliases, attemptNames, beginAliases, beginNames } from './options.ts'
 
 /** The ways to begin a job or workflow. */
@@ -59,52 +59,66 @@ interface ProducerOptions extends Pick<BeginExtras, 'version' | 'timeoutMs'> {
   readonly schema?: Schema<unknown> | undefined
 }
 
-function namesOf(kind: JobKind, own: object = {}, ownAliases: object = {}): OptionNames {
+function optionNamesFor(
+  kind: JobKind,
+  extraNames: object = {},
+  extraAliases: object = {},
+): OptionNames {
   const [names, aliases] = kind === 'job' ? [attemptNames, attemptAliases] : [{}, {}]
   return optionNames<Record<string, true>>(
-    { ...beginNames, ...names, ...own },
-    { ...beginAliases, ...aliases, ...ownAliases },
+    { ...beginNames, ...names, ...extraNames },
+    { ...beginAliases, ...aliases, ...extraAliases },
   )
 }
 
-export function producer(core: JobCore, { schema, version, timeoutMs }: ProducerOptions): Producer {
+export function createProducer(
+  core: JobClient,
+  { schema, version, timeoutMs }: ProducerOptions,
+): Producer {
   const { subject, values } = core
   const { node, kind } = core.options
-  const joined = joining(core)
-  const beginOptionNames = namesOf(kind)
-  const runOptionNames = namesOf(kind, { signal: true })
-  const beginAllNames = namesOf(kind, { input: true }, { data: 'input', payload: 'input' })
+  const transactional = createTransactionalProducer(core)
+  const beginOptionNames = optionNamesFor(kind)
+  const runOptionNames = optionNamesFor(kind, { signal: true })
+  const beginAllNames = optionNamesFor(kind, { input: true }, { data: 'input', payload: 'input' })
 
   /** The schema validates a decoded copy, so it sees what a worker will see and cannot change the caller's value. */
-  function checked(input: unknown, options: BeginOptions, extras = {}): readonly [NewJob, unknown] {
+  function prepareAndValidate(
+    input: unknown,
+    options: BeginOptions,
+    extras = {},
+  ): readonly [NewJob, unknown] {
     const job = core.prepare(input, options, { version, timeoutMs, ...extras })
-    return [job, schema && parseMaybeAsync(schema, values.readInput(job), `input of ${subject}`)]
+    return [job, schema && parseMaybeAsync(schema, values.decodeInput(job), `input of ${subject}`)]
   }
   const prepare: Target['prepare'] = (input, options, extras) => {
-    const [job, verdict] = checked(input, options, extras)
-    return verdict instanceof Promise ? verdict.then(() => job) : job
+    const [job, validation] = prepareAndValidate(input, options, extras)
+    return validation instanceof Promise ? validation.then(() => job) : job
   }
-  function named(method: string, options: object, names: OptionNames): void {
+  function checkNames(method: string, options: object, names: OptionNames): void {
     requireOptions(`options of ${method}`, options)
     checkOptionNames(node, method, options, names)
   }
-  const [ofBegin, ofAll, ofIn, ofRun] = ['begin', 'beginAll', 'beginIn', 'run'].map(
-    (method) => `${method}() of ${subject}`,
-  ) as [string, string, string, string]
+  const [beginSubject, allSubject, inSubject, runSubject] = [
+    'begin',
+    'beginAll',
+    'beginIn',
+    'run',
+  ].map((method) => `${method}() of ${subject}`) as [string, string, string, string]
 
   const methods: Beginning<unknown, unknown, JobBeginOptions> = {
     async begin(input, options = {}) {
-      named(ofBegin, options, beginOptionNames)
+      checkNames(beginSubject, options, beginOptionNames)
       const job = prepare(input, options)
       return core.add(job instanceof Promise ? await job : job)
     },
     async beginAll(jobs) {
       if (Array.isArray(jobs) && jobs.length === 0) return []
-      requireList(`jobs of ${ofAll}`, jobs, 1_000_000)
-      const prepared = jobs.map((one) => {
-        requireObject(`a job of ${ofAll}`, one)
-        named(ofAll, one, beginAllNames)
-        const job = prepare(one.input, one)
+      requireList(`jobs of ${allSubject}`, jobs, 1_000_000)
+      const prepared = jobs.map((item) => {
+        requireObject(`a job of ${allSubject}`, item)
+        checkNames(allSubject, item, beginAllNames)
+        const job = prepare(item.input, item)
         catchRejection(job, () => {}) // not left unhandled if a later item throws
         return job
       })
@@ -113,25 +127,26 @@ export function producer(core: JobCore, { schema, version, timeoutMs }: Producer
     },
     beginIn(tx, input, options = {}) {
       const write = (): Joined<typeof tx, BegunInTransaction> => {
-        named(ofIn, options, beginOptionNames)
-        const hasOwnId = options.id !== undefined
-        if (!isSynchronous(tx)) return joined.beginIn(tx, prepare(input, options), hasOwnId)
-        const [job, verdict] = checked(input, options)
-        catchRejection(verdict, () => {}) // it cannot be awaited here; the worker validates again
-        return joined.beginIn(tx, job, hasOwnId)
+        checkNames(inSubject, options, beginOptionNames)
+        const hasCustomId = options.id !== undefined
+        if (!isSynchronous(tx))
+          return transactional.beginIn(tx, prepare(input, options), hasCustomId)
+        const [job, validation] = prepareAndValidate(input, options)
+        catchRejection(validation, () => {}) // it cannot be awaited here; the worker validates again
+        return transactional.beginIn(tx, job, hasCustomId)
       }
       return isSynchronous(tx) ? write() : ((async () => write())() as never)
     },
     async run(input, options = {}) {
-      named(ofRun, options, runOptionNames)
+      checkNames(runSubject, options, runOptionNames)
       const job = prepare(input, options)
       return core.run(job instanceof Promise ? await job : job, options)
     },
   }
-  return { methods, prepare, start: joined.start }
+  return { methods, prepare, start: transactional.start }
 }
 
-async function addAll(core: JobCore, jobs: readonly NewJob[]): Promise<readonly Begun[]> {
+async function addAll(core: JobClient, jobs: readonly NewJob[]): Promise<readonly Begun[]> {
   const results = await Promise.allSettled(jobs.map(core.add))
   const failed = results.flatMap((result, index) =>
     result.status === 'rejected' ? [{ index, error: result.reason }] : [],

@@ -35,7 +35,7 @@ const trimBatch = { share: 0.05, waitMaxMs: 1_000 } as const
 const renewal = { everyMs: lingerMs / 2, afterFailureMs: 100 } as const
 const lastTrimMs = 2_000
 
-export function retentionOf(
+export function createRetention(
   { node, name, kind, retainedMax, retainedFailedMax = retainedMax }: RetentionOptions,
   open: () => Promise<JobStore>,
 ): Retention {
@@ -45,7 +45,7 @@ export function retentionOf(
     status === 'failed' ? retainedFailedMax : retainedMax
   const untrimmed = new Set<EndStatus>()
   /** When each recently ended job may be trimmed, starting with the oldest job that must still be kept. */
-  const recent: number[] = []
+  const protectedUntilMs: number[] = []
   let trimTimer: Timer | undefined
   let trimming: Promise<void> | undefined
   let pauseMs: number = trimPause.minMs
@@ -57,35 +57,35 @@ export function retentionOf(
   let renewFailures = 0
   let isClosed = false
 
-  function report(error: unknown): void {
+  function reportFailure(error: unknown): void {
     if (!isClosed) node.observer.event('jobRetentionFailed', { kind, name, ...errorFields(error) })
   }
 
   async function trim(): Promise<void> {
     const statuses = [...untrimmed]
-    const live = recent.findIndex((untilMs) => untilMs > clock.monotonicMs())
-    recent.splice(0, live === -1 ? recent.length : live)
-    if (recent.length === 0) untrimmed.clear()
+    const firstProtected = protectedUntilMs.findIndex((untilMs) => untilMs > clock.monotonicMs())
+    protectedUntilMs.splice(0, firstProtected === -1 ? protectedUntilMs.length : firstProtected)
+    if (protectedUntilMs.length === 0) untrimmed.clear()
     try {
       const { admin } = await open()
       for (const status of statuses) {
         for (let hasMore = true; hasMore; ) {
           const beganMs = clock.monotonicMs()
-          const keep = Math.max(limitOf(status) as number, recent.length)
+          const keep = Math.max(limitOf(status) as number, protectedUntilMs.length)
           hasMore = (await admin?.trim(name, status, keep)) === true && !isClosed
           pauseMs =
-            (recent.length === 0 ? trimPause.minMs : 1_000) +
+            (protectedUntilMs.length === 0 ? trimPause.minMs : 1_000) +
             trimPause.factor * (clock.monotonicMs() - beganMs)
         }
       }
     } catch (error) {
       for (const status of statuses) untrimmed.add(status)
       pauseMs = trimPause.afterFailureMs
-      report(error)
+      reportFailure(error)
     }
   }
 
-  function planTrim(): void {
+  function scheduleTrim(): void {
     if (trimTimer !== undefined || untrimmed.size === 0 || isClosed) return
     const run = (): void => {
       const nowMs = clock.monotonicMs()
@@ -97,7 +97,7 @@ export function retentionOf(
       endedShare = 0
       trimming = trim().then(() => {
         trimTimer = undefined
-        planTrim()
+        scheduleTrim()
       })
     }
     trimTimer = timers.schedule(Math.min(pauseMs, trimPause.afterFailureMs), run, background)
@@ -116,7 +116,7 @@ export function retentionOf(
         renewFailures = 0
       },
       (error: unknown) => {
-        if (renewFailures === 0) report(error)
+        if (renewFailures === 0) reportFailure(error)
         renewIn(Math.min(trimPause.afterFailureMs, renewal.afterFailureMs * 2 ** renewFailures++))
       },
     )
@@ -127,9 +127,10 @@ export function retentionOf(
       const limit = limitOf(status)
       if (limit === undefined) return
       endedShare += 1 / limit
-      if (keptForMs > 0 || recent.length > 0) recent.push(clock.monotonicMs() + keptForMs)
+      if (keptForMs > 0 || protectedUntilMs.length > 0)
+        protectedUntilMs.push(clock.monotonicMs() + keptForMs)
       untrimmed.add(status)
-      planTrim()
+      scheduleTrim()
     },
     keepExpired(store) {
       readers += 1

@@ -3,29 +3,29 @@
  * does not matter; a property that is `undefined` equals an absent one.
  */
 
-export function sameValue(
-  one: unknown,
-  other: unknown,
+export function isSameValue(
+  left: unknown,
+  right: unknown,
   seen: Map<object, unknown> = new Map(),
 ): boolean {
-  if (typeof one !== 'object' || typeof other !== 'object' || one === null || other === null) {
-    return one === other || Object.is(one, other)
+  if (typeof left !== 'object' || typeof right !== 'object' || left === null || right === null) {
+    return left === right || Object.is(left, right)
   }
-  if (seen.get(one) === other) return true // a cycle
-  seen.set(one, other)
-  const kind = Object.prototype.toString.call(one)
-  if (kind !== Object.prototype.toString.call(other)) return false
+  if (seen.get(left) === right) return true // a cycle
+  seen.set(left, right)
+  const kind = Object.prototype.toString.call(left)
+  if (kind !== Object.prototype.toString.call(right)) return false
   if (kind === '[object Object]') {
-    const [a, b] = [one, other] as Record<string, unknown>[] as [
+    const [a, b] = [left, right] as Record<string, unknown>[] as [
       Record<string, unknown>,
       Record<string, unknown>,
     ]
     return [...Object.keys(a), ...Object.keys(b).filter((key) => !(key in a))].every((key) =>
-      sameValue(a[key], b[key], seen),
+      isSameValue(a[key], b[key], seen),
     )
   }
-  const [a, b] = [membersOf(one), membersOf(other)]
-  return a.length === b.length && a.every((member, index) => sameValue(member, b[index], seen))
+  const [a, b] = [membersOf(left), membersOf(right)]
+  return a.length === b.length && a.every((member, index) => isSameValue(member, b[index], seen))
 }
 
 function membersOf(value: object): readonly unknown[] {

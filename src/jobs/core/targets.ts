@@ -10,7 +10,7 @@ import type { Target } from './core-contract.ts'
 export const targets: WeakMap<object, Target> = processWide('jobs.targets', () => new WeakMap())
 
 /** @throws {InvalidArgumentError} it is neither a job nor a workflow. */
-export function targetOf(subject: string, definition: unknown): Target {
+export function getTarget(subject: string, definition: unknown): Target {
   const target = targets.get(definition as object)
   if (target !== undefined) return target
   throw new InvalidArgumentError(

@@ -71,16 +71,16 @@ export interface StoredEnd {
  */
 export interface JobValues {
   /** @param id `undefined` for a debounced job. */
-  input(id: string | undefined, input: unknown): string
-  readInput(job: Pick<StoredJob, 'id' | 'input' | 'meta'>): unknown
-  end(id: string, end: JobEnd<unknown>): StoredEnd
+  encodeInput(id: string | undefined, input: unknown): string
+  decodeInput(job: Pick<StoredJob, 'id' | 'input' | 'meta'>): unknown
+  encodeEnd(id: string, end: JobEnd<unknown>): StoredEnd
   /** The job must have ended. */
-  readEnd(job: Pick<StoredJob, 'id' | 'status' | 'result'>): JobEnd<unknown>
-  progress(id: string, progress: unknown): string
-  readProgress(id: string, stored: string): unknown
+  decodeEnd(job: Pick<StoredJob, 'id' | 'status' | 'result'>): JobEnd<unknown>
+  encodeProgress(id: string, progress: unknown): string
+  decodeProgress(id: string, stored: string): unknown
   /** @param subject for errors: `result of step "charge"`. */
-  entry(id: string, subject: string, value: unknown, key?: string): JournalEntry
-  readEntry(id: string, entry: JournalEntry): unknown
+  encodeEntry(id: string, subject: string, value: unknown, key?: string): JournalEntry
+  decodeEntry(id: string, entry: JournalEntry): unknown
 }
 
 /** An entry holds a result of the greatest length, and a few names. */
@@ -90,40 +90,41 @@ const entryLengthMax = valueLengthMax + 4_096
  * @param owner names the definition in errors, for example `job "export"`.
  * @param encode serializes inputs and results.
  */
-export function jobValues(
+export function createJobValues(
   encryption: Encryption,
   name: string,
-  of: string,
+  owner: string,
   encode: (subject: string, value: unknown) => string = encodeValue,
 ): JobValues {
-  const write = (id: string, field: string, text: string): string =>
+  const encrypt = (id: string, field: string, text: string): string =>
     encryption.encrypt(text, ['job', name, id, field])
-  const read = (id: string, field: string, stored: string): unknown =>
+  const decode = (id: string, field: string, stored: string): unknown =>
     decodeValue(encryption.decrypt(stored, ['job', name, id, field]))
   return {
-    input: (id, input) => write(id ?? '', 'input', encode(`input of ${of}`, input)),
-    readInput: ({ id, input, meta }) => read(metaOf(meta).isDebounced ? '' : id, 'input', input),
-    end(id, end) {
+    encodeInput: (id, input) => encrypt(id ?? '', 'input', encode(`input of ${owner}`, input)),
+    decodeInput: ({ id, input, meta }) =>
+      decode(parseMeta(meta).isDebounced ? '' : id, 'input', input),
+    encodeEnd(id, end) {
       if (end.status === 'cancelled') return { status: end.status, result: '' }
       const value = end.status === 'completed' ? end.result : end.error
       return {
         status: end.status,
-        result: write(id, 'result', encode(`result of ${of}`, value)),
+        result: encrypt(id, 'result', encode(`result of ${owner}`, value)),
       }
     },
-    readEnd({ id, status, result = '' }) {
-      if (status === 'completed') return { status, result: read(id, 'result', result) }
-      if (status === 'failed') return { status, error: read(id, 'result', result) as JobError }
+    decodeEnd({ id, status, result = '' }) {
+      if (status === 'completed') return { status, result: decode(id, 'result', result) }
+      if (status === 'failed') return { status, error: decode(id, 'result', result) as JobError }
       return { status: 'cancelled' }
     },
-    progress: (id, progress) =>
-      write(id, 'progress', encodeValue(`progress of ${of}`, progress, progressLengthMax)),
-    readProgress: (id, stored) => read(id, 'progress', stored),
-    entry: (id, subject, value, key) => ({
-      value: write(id, 'entry', encodeValue(`${subject} of ${of}`, value, entryLengthMax)),
+    encodeProgress: (id, progress) =>
+      encrypt(id, 'progress', encodeValue(`progress of ${owner}`, progress, progressLengthMax)),
+    decodeProgress: (id, stored) => decode(id, 'progress', stored),
+    encodeEntry: (id, subject, value, key) => ({
+      value: encrypt(id, 'entry', encodeValue(`${subject} of ${owner}`, value, entryLengthMax)),
       key,
     }),
-    readEntry: (id, { value }) => read(id, 'entry', value),
+    decodeEntry: (id, { value }) => decode(id, 'entry', value),
   }
 }
 
@@ -181,20 +182,21 @@ function applyToJson(value: unknown, depth: number): unknown {
 export const decodeValue = (text: string): unknown => lossless.decode(JSON.parse(text))
 
 const noMeta: JobMeta = Object.freeze({})
-export const metaOf = (stored: string): JobMeta => (stored === '{}' ? noMeta : JSON.parse(stored))
+export const parseMeta = (stored: string): JobMeta =>
+  stored === '{}' ? noMeta : JSON.parse(stored)
 
 export const versionOf = ({ version = 1 }: JobMeta): number => Math.abs(version)
 
 /** Converts a thrown value to its stored form. Never throws. */
-export function jobErrorOf(thrown: unknown, outcome: Outcome = 'unknown'): JobError {
-  const described = describeError(thrown)
-  if (!isRefusal(thrown)) return { ...described, outcome, ...fieldsOf(thrown) }
-  return { ...described, outcome: 'not-applied', ...boundedDetails(thrown, 8_192) }
+export function toJobError(thrown: unknown, outcome: Outcome = 'unknown'): JobError {
+  const description = describeError(thrown)
+  if (!isRefusal(thrown)) return { ...description, outcome, ...pickErrorFields(thrown) }
+  return { ...description, outcome: 'not-applied', ...boundedDetails(thrown, 8_192) }
 }
 
 const fieldsMax = { count: 20, nameLength: 100 } as const
 
-function fieldsOf(thrown: unknown): Pick<JobError, 'fields'> {
+function pickErrorFields(thrown: unknown): Pick<JobError, 'fields'> {
   if (typeof thrown !== 'object' || thrown === null) return {}
   try {
     if (isHoldfastError(thrown)) return {}

@@ -4,7 +4,7 @@
 import { errorMessage } from '../../errors/describe-error.ts'
 import { isHoldfastError, type Outcome, outcomeOf, SchemaMismatchError } from '../../errors.ts'
 import type { Deadlines } from '../../runtime/lifecycle/deadlines.ts'
-import type { Claim, JobCore } from '../core/core-contract.ts'
+import type { Claim, JobClient } from '../core/core-contract.ts'
 import { versionOf } from '../core/values.ts'
 import type { JobConsumeOptions, JobEvents, JobHandler, JobOptions } from './contract.ts'
 import type { HandlerThreads } from './threads.ts'
@@ -20,8 +20,9 @@ export interface JobEmitter {
   emit<Name extends keyof Events>(name: Name, make: () => Events[Name]): void
 }
 
-export interface AttemptPlan extends Required<Pick<JobConsumeOptions, 'attemptsMax' | 'backoff'>> {
-  readonly core: JobCore
+export interface ConsumerConfig
+  extends Required<Pick<JobConsumeOptions, 'attemptsMax' | 'backoff'>> {
+  readonly core: JobClient
   readonly definition: JobOptions<unknown>
   readonly upgrades: ReadonlyMap<number, (old: unknown) => unknown>
   readonly handler: JobHandler<unknown, unknown> | HandlerThreads
@@ -33,21 +34,24 @@ export interface AttemptPlan extends Required<Pick<JobConsumeOptions, 'attemptsM
 }
 
 /** The decoded input, a reason to leave the job to another process, or an error that fails the job. */
-export type ReadInput =
+export type InputResult =
   | { input: unknown }
-  | { lacks: string; version?: number }
+  | { skipReason: string; version?: number }
   | { error: unknown; final: Outcome }
 
-export function inputOf({ core, definition, upgrades }: AttemptPlan, claim: Claim): ReadInput {
+export function readInput(
+  { core, definition, upgrades }: ConsumerConfig,
+  claim: Claim,
+): InputResult {
   const version = versionOf(claim.meta)
   const upgrade =
     version === (definition.version ?? 1) ? (input: unknown) => input : upgrades.get(version)
   if (upgrade === undefined)
-    return { lacks: `this process does not know version ${version}`, version }
+    return { skipReason: `this process does not know version ${version}`, version }
   try {
-    return { input: upgrade(core.values.readInput(claim.job)) }
+    return { input: upgrade(core.values.decodeInput(claim.job)) }
   } catch (cause) {
-    if (outcomeOf(cause) === 'not-applied') return { lacks: errorMessage(cause) }
+    if (outcomeOf(cause) === 'not-applied') return { skipReason: errorMessage(cause) }
     const message = `input of ${core.subject} cannot be read: ${errorMessage(cause)}`
     return {
       error: isHoldfastError(cause) ? cause : new SchemaMismatchError(message, { cause }),

@@ -15,107 +15,113 @@ import { causedBy } from '../../observability/tracing/propagation.ts'
 import { parseMaybeAsync } from '../../ports/schema.ts'
 import { spreadMs } from '../../runtime/backoff.ts'
 import { deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
-import type { Claim, JobCore } from '../core/core-contract.ts'
-import { storableRefusal } from '../core/store/refusal.ts'
+import type { Claim, JobClient } from '../core/core-contract.ts'
+import { toStorableError } from '../core/store/refusal.ts'
 import type { StoredEnd } from '../core/values.ts'
-import { notePassedOn } from '../core/worker/presence.ts'
-import { type AttemptPlan, inputOf } from './attempt-plan.ts'
-import { AttemptContext, laterMsOf } from './context.ts'
+import { recordSkippedJob } from '../core/worker/presence.ts'
+import { type ConsumerConfig, readInput } from './attempt-plan.ts'
+import { AttemptContext, getRunLaterMs } from './context.ts'
 import type { JobHandler } from './contract.ts'
-import { eventOf } from './events.ts'
-import { type Failure, fail, failWithoutAttempt } from './failure.ts'
+import { toAttemptEvent } from './events.ts'
+import { type Failure, failExhaustedJob, storeFailure } from './failure.ts'
 import { StopListener } from './stop-request.ts'
 
-type Answer =
+type HandlerOutcome =
   | { readonly end: StoredEnd; readonly result: unknown }
   | { readonly laterMs: number }
   | Failure
 
 /** A job that this process cannot decode is delayed by half of its age, in the hope that another process can. */
-const unreadableMs = { min: 1_000, max: 60_000, share: 0.5 } as const
+const skipDelayMs = { min: 1_000, max: 60_000, share: 0.5 } as const
 
-export async function attempt(plan: AttemptPlan, claim: Claim): Promise<void> {
-  const { core, events } = plan
+export async function attempt(config: ConsumerConfig, claim: Claim): Promise<void> {
+  const { core, events } = config
   const { node, name } = core.options
   const { runtime, observer } = node
-  const { job, attemptsMax = plan.attemptsMax } = claim
+  const { job, attemptsMax = config.attemptsMax } = claim
   const startedAtMs = Math.round(runtime.clock.wallMs())
-  const read = inputOf(plan, claim)
-  if ('lacks' in read) return leaveToOthers(core, claim, read)
-  if (job.attempt > attemptsMax) return failWithoutAttempt(plan, claim)
+  const decoded = readInput(config, claim)
+  if ('lacks' in decoded) return skipJob(core, claim, decoded)
+  if (job.attempt > attemptsMax) return failExhaustedJob(config, claim)
   const context = new AttemptContext(core, claim, attemptsMax)
-  core.internals.recorder.started(name, job)
+  core.internals.recorder.countStart(name, job)
   if (job.attempt === 1)
     observer.measure('jobWaitedMs', Math.max(0, startedAtMs - context.dueAtMs), { name })
 
   // Each event gets a copy of the input, because a listener or the handler may change its own.
-  const event = () => eventOf(plan, claim, inputOf(plan, claim))
+  const event = () => toAttemptEvent(config, claim, readInput(config, claim))
   const stop = new StopListener(core, claim, context, (error) =>
     events.emit('leaseLost', () => ({ ...event(), error })),
   )
-  if ('input' in read) events.emit('started', event)
+  if ('input' in decoded) events.emit('started', event)
   runtime.probe.note('jobAttempt', {
     job: name,
     id: job.id,
     attempt: job.attempt,
     phase: 'started',
   })
-  const answer = 'error' in read ? read : await answerOf(plan, claim, context, read.input)
+  const outcome =
+    'error' in decoded ? decoded : await runHandler(config, claim, context, decoded.input)
   runtime.probe.note('jobAttempt', { job: name, id: job.id, attempt: job.attempt, phase: 'ran' })
   AttemptContext.end(context)
-  if (stop.isRequested) await claim.end(core.values.end(job.id, { status: 'cancelled' }))
-  else if ('laterMs' in answer)
-    await claim.release(answer.laterMs, { attempt: job.attempt - 1 }, true)
+  if (stop.isRequested) await claim.end(core.values.encodeEnd(job.id, { status: 'cancelled' }))
+  else if ('laterMs' in outcome)
+    await claim.release(outcome.laterMs, { attempt: job.attempt - 1 }, true)
   // The release leaves no journal entry, so the next worker counts a crash.
-  else if ('error' in answer && isCrash(plan, claim, answer)) await claim.release(0)
+  else if ('error' in outcome && isCrash(config, claim, outcome)) await claim.release(0)
   else {
     try {
-      if ('end' in answer) {
-        await claim.end(answer.end)
-        events.emit('completed', () => ({ ...event(), result: answer.result }))
-      } else if (!claim.isGone) await fail(plan, claim, answer, startedAtMs)
+      if ('end' in outcome) {
+        await claim.end(outcome.end)
+        events.emit('completed', () => ({ ...event(), result: outcome.result }))
+      } else if (!claim.hasLeaseEnded) await storeFailure(config, claim, outcome, startedAtMs)
     } catch (error) {
       if (!isRefusedValue(error)) throw error
       const [what, final] =
-        'end' in answer ? (['result', 'unknown'] as const) : ['error', answer.final]
-      await fail(plan, claim, { error: storableRefusal(`its ${what}`, error), final }, startedAtMs)
+        'end' in outcome ? (['result', 'unknown'] as const) : ['error', outcome.final]
+      await storeFailure(
+        config,
+        claim,
+        { error: toStorableError(`its ${what}`, error), final },
+        startedAtMs,
+      )
     }
   }
   runtime.probe.note('jobAttempt', { job: name, id: job.id, attempt: job.attempt, phase: 'stored' })
 }
 
 /** A handler that obeys its signal after a lost lease must cost no more than one whose process was killed. */
-const isCrash = ({ crashesMax }: AttemptPlan, claim: Claim, { final }: Failure): boolean =>
-  crashesMax !== undefined && final === undefined && claim.stopped instanceof LeaseLostError
+const isCrash = ({ crashesMax }: ConsumerConfig, claim: Claim, { final }: Failure): boolean =>
+  crashesMax !== undefined && final === undefined && claim.stopReason instanceof LeaseLostError
 
-function answerOf(
-  plan: AttemptPlan,
+function runHandler(
+  config: ConsumerConfig,
   claim: Claim,
   context: AttemptContext,
   input: unknown,
-): Promise<Answer> {
-  const { timeoutMs = plan.timeoutMs } = claim.meta
-  const run = (handler: JobHandler<unknown, unknown>): Promise<Answer> =>
-    withTimeout(plan, timeoutMs, context, called(plan, handler, claim, context, input))
-  return typeof plan.handler === 'function'
-    ? run(plan.handler)
-    : plan.handler.withHandler(context, timeoutMs, run)
+): Promise<HandlerOutcome> {
+  const { timeoutMs = config.timeoutMs } = claim.meta
+  const run = (handler: JobHandler<unknown, unknown>): Promise<HandlerOutcome> =>
+    withTimeout(config, timeoutMs, context, callHandler(config, handler, claim, context, input))
+  return typeof config.handler === 'function'
+    ? run(config.handler)
+    : config.handler.withHandler(context, timeoutMs, run)
 }
 
 /** Never rejects. */
-function called(
-  plan: AttemptPlan,
+function callHandler(
+  config: ConsumerConfig,
   handler: JobHandler<unknown, unknown>,
   claim: Claim,
   context: AttemptContext,
   input: unknown,
-): Promise<Answer> {
-  const { core, definition } = plan
+): Promise<HandlerOutcome> {
+  const { core, definition } = config
   const { node, name } = core.options
   const { id, attempt, group } = context
   let final: Outcome | undefined
 
-  async function call(): Promise<Answer> {
+  async function call(): Promise<HandlerOutcome> {
     try {
       // `final` applies only to `invalid` errors, because an asynchronous schema can also fail transiently.
       final = 'invalid'
@@ -123,18 +129,18 @@ function called(
       const payload = parsed instanceof Promise ? await parsed : parsed
       final = undefined
       const returned = await handler(payload, context)
-      if (isRefusal(returned) || laterMsOf(returned) !== undefined) throw returned
+      if (isRefusal(returned) || getRunLaterMs(returned) !== undefined) throw returned
       // An invalid result is not retried: the work is done, and would return the same kind of result again.
       final = 'unknown'
-      const checked = parseMaybeAsync(
+      const validated = parseMaybeAsync(
         definition.resultSchema,
         returned,
         `result of ${core.subject}`,
       )
-      const result = checked instanceof Promise ? await checked : checked
-      return { end: core.values.end(id, { status: 'completed', result }), result }
+      const result = validated instanceof Promise ? await validated : validated
+      return { end: core.values.encodeEnd(id, { status: 'completed', result }), result }
     } catch (error) {
-      const laterMs = laterMsOf(error)
+      const laterMs = getRunLaterMs(error)
       if (laterMs === undefined) throw error
       return { laterMs }
     }
@@ -142,7 +148,7 @@ function called(
 
   const attributes = messageAttributes('process', name, id, { attempt, group })
   return node.observer
-    .span(plan.spanName, causedBy(claim.meta, 'consumer', attributes), call)
+    .span(config.spanName, causedBy(claim.meta, 'consumer', attributes), call)
     .catch((error: unknown) => {
       if (isRefusal(error)) return { error, final: 'not-applied' }
       return final !== undefined && outcomeOf(error) === 'invalid' ? { error, final } : { error }
@@ -150,11 +156,11 @@ function called(
 }
 
 function withTimeout(
-  { core, timeouts }: AttemptPlan,
+  { core, timeouts }: ConsumerConfig,
   timeoutMs: number | undefined,
   context: AttemptContext,
-  call: Promise<Answer>,
-): Promise<Answer> {
+  call: Promise<HandlerOutcome>,
+): Promise<HandlerOutcome> {
   if (timeoutMs === undefined) return call
   return new Promise((resolve) => {
     const deadline = deadlineOf(core.options.node.runtime.clock.monotonicMs() + timeoutMs, () => {
@@ -167,24 +173,24 @@ function withTimeout(
       AttemptContext.end(context, error)
     })
     timeouts.add(deadline)
-    void call.then((answer) => {
+    void call.then((outcome) => {
       timeouts.remove(deadline)
-      resolve(answer)
+      resolve(outcome)
     })
   })
 }
 
-async function leaveToOthers(
-  core: JobCore,
+async function skipJob(
+  core: JobClient,
   claim: Claim,
   { lacks: reason, version }: { lacks: string; version?: number },
 ): Promise<void> {
   const { node, name } = core.options
   const { id, createdAtMs } = claim.job
   const ageMs = node.runtime.clock.wallMs() - createdAtMs
-  const aimMs = Math.min(unreadableMs.max, Math.max(unreadableMs.min, ageMs * unreadableMs.share))
-  const retryMs = Math.round(spreadMs(aimMs, 0.2, node.runtime.random, 'job-unreadable'))
+  const targetMs = Math.min(skipDelayMs.max, Math.max(skipDelayMs.min, ageMs * skipDelayMs.share))
+  const retryMs = Math.round(spreadMs(targetMs, 0.2, node.runtime.random, 'job-unreadable'))
   node.observer.event('jobUnreadable', { name, id, reason, retryMs })
-  notePassedOn(core, id, version)
-  await claim.putBack(retryMs, true)
+  recordSkippedJob(core, id, version)
+  await claim.releaseUnstarted(retryMs, true)
 }

@@ -5,15 +5,15 @@ import { requireObject, requireOneOf, requireOptions } from '../../ports/argumen
 import type { JobMove } from '../../ports/jobs/job-exchange.ts'
 import type { StoredJob, StoredStatus } from '../../ports/jobs/stored-job.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { applyToAll, discarding } from '../core/bulk.ts'
-import type { JobCore, Target } from '../core/core-contract.ts'
-import { adminOf, checkTiming, requireKey } from '../core/options.ts'
-import { type JobMeta, metaOf, versionOf } from '../core/values.ts'
+import { applyToAll, discardCommand } from '../core/bulk.ts'
+import type { JobClient, Target } from '../core/core-contract.ts'
+import { checkTiming, requireAdmin, requireKey } from '../core/options.ts'
+import { type JobMeta, parseMeta, versionOf } from '../core/values.ts'
 import type { CancelOptions, Job, RescheduleOptions } from './contract.ts'
-import { attemptsOver, type JobEntry } from './history.ts'
+import { countFailedAttempts, type JobEntry } from './history.ts'
 
-const queued = ['delayed', 'waiting'] as const
-const unended = [...queued, 'running'] as const
+const queuedStatuses = ['delayed', 'waiting'] as const
+const activeStatuses = [...queuedStatuses, 'running'] as const
 const retriable: readonly StoredStatus[] = ['failed', 'cancelled']
 const cancelNames = optionNames<CancelOptions>({ status: true })
 const timingNames = { delayMs: true, dueAtMs: true, priority: true } as const
@@ -28,50 +28,50 @@ const rescheduleAllNames = optionNames<Omit<RescheduleOptions<unknown>, 'input'>
 )
 
 export async function cancelJob(
-  core: JobCore,
+  core: JobClient,
   id: string,
   options?: CancelOptions,
 ): Promise<boolean> {
   const subject = `cancel() of ${core.subject}`
   // `ids.map(job.cancel)` passes an index.
-  const given = typeof options === 'number' ? undefined : options
-  requireOptions(`options of ${subject}`, given)
-  checkOptionNames(core.options.node, subject, given, cancelNames)
-  const from = [given?.status ?? unended].flat()
-  for (const status of from) requireOneOf(`status of ${subject}`, status, unended)
+  const cancelOptions = typeof options === 'number' ? undefined : options
+  requireOptions(`options of ${subject}`, cancelOptions)
+  checkOptionNames(core.options.node, subject, cancelOptions, cancelNames)
+  const from = [cancelOptions?.status ?? activeStatuses].flat()
+  for (const status of from) requireOneOf(`status of ${subject}`, status, activeStatuses)
   if (from.length === 0) return false
-  const written = await core.cancel(id, from)
-  return written.outcome !== 'absent' && written.status === 'cancelled'
+  const result = await core.cancel(id, from)
+  return result.outcome !== 'absent' && result.status === 'cancelled'
 }
 
-export async function retryJob(core: JobCore, id: string): Promise<boolean> {
+export async function retryJob(core: JobClient, id: string): Promise<boolean> {
   const stored = await core.get(id)
   return stored !== undefined && retriable.includes(stored.status) && retry(core, stored, retriable)
 }
 
 async function retry(
-  core: JobCore,
+  core: JobClient,
   stored: StoredJob,
   from: readonly StoredStatus[],
 ): Promise<boolean> {
   const { id } = stored
-  if (stored.state === 'reporting') await core.internals.report(stored)
-  const retried: JobEntry = { type: 'retried', attempts: attemptsOver(stored) }
-  const entries = [core.values.entry(id, 'a retry', retried)]
-  const written = await core.write({
+  if (stored.state === 'reporting') await core.internals.notifyParent(stored)
+  const retried: JobEntry = { type: 'retried', attempts: countFailedAttempts(stored) }
+  const entries = [core.values.encodeEntry(id, 'a retry', retried)]
+  const result = await core.write({
     id,
     from,
     entries,
     attempt: 0,
     move: { to: 'retry' },
   })
-  return written.outcome === 'applied'
+  return result.outcome === 'applied'
 }
 
 type Reschedule = Extract<JobMove, { to: 'reschedule' }>
 
-async function moveOf(
-  core: JobCore,
+async function toRescheduleMove(
+  core: JobClient,
   method: string,
   changes: RescheduleOptions<unknown>,
 ): Promise<Reschedule> {
@@ -85,12 +85,12 @@ async function moveOf(
   )
   checkTiming(core.subject, changes)
   const { delayMs, dueAtMs, priority } = changes
-  adminOf(await core.open(), subject)
+  requireAdmin(await core.open(), subject)
   return { to: 'reschedule', inMs: delayMs, atMs: dueAtMs, priority }
 }
 
-const reschedule = async (core: JobCore, id: string, move: Reschedule): Promise<boolean> =>
-  (await core.write({ id, from: queued, move })).outcome === 'applied'
+const reschedule = async (core: JobClient, id: string, move: Reschedule): Promise<boolean> =>
+  (await core.write({ id, from: queuedStatuses, move })).outcome === 'applied'
 
 export async function rescheduleJob(
   { core, prepare }: Pick<Target, 'core' | 'prepare'>,
@@ -100,24 +100,24 @@ export async function rescheduleJob(
   requireKey(`id of ${core.subject}`, id)
   // Encode synchronously, so that the caller may change the input afterwards.
   const preparing = changes?.input === undefined ? undefined : prepare(changes.input, { id })
-  const [next, move] = await Promise.all([preparing, moveOf(core, 'reschedule', changes)])
+  const [next, move] = await Promise.all([preparing, toRescheduleMove(core, 'reschedule', changes)])
   if (next === undefined) return reschedule(core, id, move)
   const stored = await core.get(id)
   if (stored === undefined) return false
-  const { isDebounced: _, ...kept } = metaOf(stored.meta)
-  const version = Math.sign(kept.version ?? 1) * versionOf(metaOf(next.meta))
-  const meta = JSON.stringify({ ...kept, version } satisfies JobMeta)
+  const { isDebounced: _, ...storedMeta } = parseMeta(stored.meta)
+  const version = Math.sign(storedMeta.version ?? 1) * versionOf(parseMeta(next.meta))
+  const meta = JSON.stringify({ ...storedMeta, version } satisfies JobMeta)
   return reschedule(core, id, { ...move, input: next.input, meta })
 }
 
-export function bulkMethods(
-  core: JobCore,
+export function createBulkMethods(
+  core: JobClient,
 ): Pick<Job<unknown>, 'cancelAll' | 'retryAll' | 'discardAll' | 'rescheduleAll'> {
   return {
     cancelAll: (filter) =>
       applyToAll(core, filter, {
         method: 'cancelAll',
-        statuses: unended,
+        statuses: activeStatuses,
         followsMoves: true,
         apply: async ({ id }, from) => (await core.cancel(id, from)).outcome === 'applied',
       }),
@@ -125,15 +125,15 @@ export function bulkMethods(
       applyToAll(core, filter, {
         method: 'retryAll',
         statuses: retriable,
-        byDefault: ['failed'],
+        defaultStatuses: ['failed'],
         apply: (job, from) => retry(core, job, from),
       }),
-    discardAll: (filter) => applyToAll(core, filter, discarding(core)),
+    discardAll: (filter) => applyToAll(core, filter, discardCommand(core)),
     async rescheduleAll(filter, changes) {
-      const move = await moveOf(core, 'rescheduleAll', changes)
+      const move = await toRescheduleMove(core, 'rescheduleAll', changes)
       return applyToAll(core, filter, {
         method: 'rescheduleAll',
-        statuses: queued,
+        statuses: queuedStatuses,
         apply: ({ id }) => reschedule(core, id, move),
       })
     },

@@ -8,15 +8,15 @@ import type { Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { resolveUpgrades } from '../../ports/values/upgrades.ts'
 import { deadlines } from '../../runtime/lifecycle/deadlines.ts'
-import type { JobCore } from '../core/core-contract.ts'
+import type { JobClient } from '../core/core-contract.ts'
 import { attemptAliases, attemptNames, checkAttemptOptions } from '../core/options.ts'
-import { type JobWorker, jobWorker } from '../core/worker/worker.ts'
+import { createWorker, type JobWorker } from '../core/worker/worker.ts'
 import { attempt } from './attempt.ts'
-import type { AttemptPlan, JobEmitter } from './attempt-plan.ts'
+import type { ConsumerConfig, JobEmitter } from './attempt-plan.ts'
 import type { JobConsumeOptions, JobHandler, JobOptions } from './contract.ts'
 import { beforeRetry } from './crashes.ts'
 import { defaultBackoff } from './failure.ts'
-import { handlerThreads } from './threads.ts'
+import { createHandlerThreads } from './threads.ts'
 
 const names = optionNames<JobConsumeOptions>(
   { concurrency: true, ...attemptNames, crashesMax: true, ttlMs: true },
@@ -30,24 +30,24 @@ const names = optionNames<JobConsumeOptions>(
 )
 
 /** @throws {InvalidArgumentError} */
-export function jobConsumer(
-  core: JobCore,
+export function createConsumer(
+  core: JobClient,
   definition: JobOptions<unknown>,
   events: JobEmitter,
-  given: JobHandler<unknown, unknown> | URL,
+  handlerOrUrl: JobHandler<unknown, unknown> | URL,
   options: JobConsumeOptions = {},
 ): Part & JobWorker {
   const { subject } = core
   const { node } = core.options
   const { clock, timers } = node.runtime
-  if (typeof given === 'string') {
+  if (typeof handlerOrUrl === 'string') {
     throw new InvalidArgumentError(
       `handler of ${subject} is a string; expected a function, or new URL('./handler.js', import.meta.url)`,
     )
   }
   // Not `instanceof`: a URL can come from another realm, such as Jest's.
-  const isModule = typeof given === 'object' && typeof given?.href === 'string'
-  if (!isModule) requireHandler(`handler of ${subject}`, given)
+  const isModule = typeof handlerOrUrl === 'object' && typeof handlerOrUrl?.href === 'string'
+  if (!isModule) requireHandler(`handler of ${subject}`, handlerOrUrl)
   requireOptions(`options of consume() of ${subject}`, options)
   checkOptionNames(node, `consume() of ${subject}`, options, names)
   const { concurrency = 1, attemptsMax = 10, ttlMs = 30_000, timeoutMs } = options
@@ -55,14 +55,16 @@ export function jobConsumer(
   requireInteger(`concurrency of ${subject}`, concurrency, 1, 10_000)
   requireInteger(`ttlMs of ${subject}`, ttlMs, 100, 86_400_000)
   if (crashesMax !== undefined) requireInteger(`crashesMax of ${subject}`, crashesMax, 0, 1_000)
-  const shape = typeof backoff === 'function' ? undefined : backoff
-  checkAttemptOptions(node, subject, { attemptsMax, timeoutMs, backoff: shape })
+  const backoffOptions = typeof backoff === 'function' ? undefined : backoff
+  checkAttemptOptions(node, subject, { attemptsMax, timeoutMs, backoff: backoffOptions })
 
-  const threads = isModule ? handlerThreads(node, core.options.name, given as URL) : undefined
-  const handler = threads ?? (given as JobHandler<unknown, unknown>)
+  const threads = isModule
+    ? createHandlerThreads(node, core.options.name, handlerOrUrl as URL)
+    : undefined
+  const handler = threads ?? (handlerOrUrl as JobHandler<unknown, unknown>)
   const timeouts = deadlines(clock, timers, { areFixed: true })
   const upgrades = resolveUpgrades(core.options.node, `input of ${core.subject}`, definition)
-  const plan: AttemptPlan = {
+  const config: ConsumerConfig = {
     core,
     definition,
     upgrades,
@@ -75,13 +77,13 @@ export function jobConsumer(
     timeoutMs,
     timeouts,
   }
-  return jobWorker(core, {
+  return createWorker(core, {
     concurrency,
     ttlMs,
     attemptsMax,
     versions: () => [{ version: definition.version ?? 1 }],
-    work: (claim) => attempt(plan, claim),
-    beforeRetry: (claim) => beforeRetry(plan, claim),
+    work: (claim) => attempt(config, claim),
+    beforeRetry: (claim) => beforeRetry(config, claim),
     open: threads?.check,
     async close() {
       timeouts.close()

@@ -5,25 +5,25 @@ import { errorFields, errorText } from '../../errors/describe-error.ts'
 import { redact } from '../../errors/redact.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import type { JobTags } from '../core/contract.ts'
-import type { Claim, JobCore } from '../core/core-contract.ts'
+import type { Claim, JobClient } from '../core/core-contract.ts'
 import { durationMaxMs } from '../core/options.ts'
 import type { JobContext, RunLater } from './contract.ts'
 import { type JobEntry, logLinesMax } from './history.ts'
 
-const laterKey = 'holdfast.runLater'
+const runLaterKey = 'holdfast.runLater'
 const lineLengthMax = 2_000
 const noTags: JobTags = Object.freeze({})
 
 export function runLater(delayMs: number): RunLater {
   requireInteger('delayMs of runLater()', delayMs, 0, durationMaxMs)
-  return { [laterKey]: delayMs } as unknown as RunLater
+  return { [runLaterKey]: delayMs } as unknown as RunLater
 }
 
 /** @returns the delay, if the value came from `runLater`. */
-export function laterMsOf(value: unknown): number | undefined {
+export function getRunLaterMs(value: unknown): number | undefined {
   if (typeof value !== 'object' || value === null) return undefined
   try {
-    const delayMs: unknown = (value as Record<string, unknown>)[laterKey]
+    const delayMs: unknown = (value as Record<string, unknown>)[runLaterKey]
     return typeof delayMs === 'number' ? delayMs : undefined
   } catch {
     return undefined // a proxy or a getter threw
@@ -39,15 +39,15 @@ export class AttemptContext implements JobContext {
   readonly createdAtMs: number
   readonly dueAtMs: number
   readonly runLater: JobContext['runLater'] = runLater
-  readonly #core: JobCore
+  readonly #core: JobClient
   readonly #claim: Claim
   #abort: AbortController | undefined
   #reason: Error | undefined
   #isOver = false
   #hasDroppedProgress = false
-  #lines: number
+  #lineCount: number
 
-  constructor(core: JobCore, claim: Claim, attemptsMax: number) {
+  constructor(core: JobClient, claim: Claim, attemptsMax: number) {
     const { id, group, tags = noTags, attempt, entries, createdAtMs, readyAtMs } = claim.job
     this.id = id
     this.group = group === '' ? undefined : group
@@ -58,12 +58,12 @@ export class AttemptContext implements JobContext {
     this.dueAtMs = readyAtMs ?? createdAtMs
     this.#core = core
     this.#claim = claim
-    this.#lines = entries
+    this.#lineCount = entries
   }
 
   get lastProgress(): unknown {
     const { progress } = this.#claim.job
-    return progress === undefined ? undefined : this.#core.values.readProgress(this.id, progress)
+    return progress === undefined ? undefined : this.#core.values.decodeProgress(this.id, progress)
   }
 
   get signal(): AbortSignal {
@@ -77,7 +77,7 @@ export class AttemptContext implements JobContext {
   get progress(): JobContext['progress'] {
     return (value) => {
       try {
-        return this.#write({ progress: this.#core.values.progress(this.id, value) })
+        return this.#write({ progress: this.#core.values.encodeProgress(this.id, value) })
       } catch (error) {
         AttemptContext.reportDroppedProgress(this, error)
         return Promise.resolve()
@@ -87,15 +87,15 @@ export class AttemptContext implements JobContext {
 
   get log(): JobContext['log'] {
     return (text) => {
-      if (++this.#lines > logLinesMax) return Promise.resolve()
-      const isLast = this.#lines === logLinesMax
-      const shown = typeof text === 'string' ? text : errorText(text)
+      if (++this.#lineCount > logLinesMax) return Promise.resolve()
+      const isLast = this.#lineCount === logLinesMax
+      const message = typeof text === 'string' ? text : errorText(text)
       const line = isLast
         ? 'the log is full; later lines are dropped'
-        : redact(shown.slice(0, 2 * lineLengthMax)).slice(0, lineLengthMax)
+        : redact(message.slice(0, 2 * lineLengthMax)).slice(0, lineLengthMax)
       const atMs = Math.round(this.#core.options.node.runtime.clock.wallMs())
       const entry: JobEntry = { type: 'log', attempt: this.attempt, atMs, line }
-      return this.#write({ entries: [this.#core.values.entry(this.id, 'a log line', entry)] })
+      return this.#write({ entries: [this.#core.values.encodeEntry(this.id, 'a log line', entry)] })
     }
   }
 
@@ -109,7 +109,7 @@ export class AttemptContext implements JobContext {
 
   /** How many log lines the handler has sent to the journal. */
   static linesWritten(context: AttemptContext): number {
-    return Math.max(0, Math.min(context.#lines, logLinesMax) - context.#claim.job.entries)
+    return Math.max(0, Math.min(context.#lineCount, logLinesMax) - context.#claim.job.entries)
   }
 
   /** Drops the handler's later writes, and aborts its signal if there is a reason. */

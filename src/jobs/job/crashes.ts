@@ -3,70 +3,70 @@
  * crashed. A crash is called free if `crashesMax` exempts it from counting as an attempt.
  */
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
-import type { Claim, JobCore } from '../core/core-contract.ts'
-import { isolationAfter, isolationMaxMs } from '../core/worker/crash-isolation.ts'
-import { hasLostLease, processOf } from '../core/worker/lease-names.ts'
-import { type AttemptPlan, inputOf } from './attempt-plan.ts'
-import { eventOf } from './events.ts'
-import { failWithoutAttempt, hasCrashed, lostAttemptError } from './failure.ts'
+import type { Claim, JobClient } from '../core/core-contract.ts'
+import { isolationMaxMs, isolationMsAfter } from '../core/worker/crash-isolation.ts'
+import { hasLostLease, parseProcessName } from '../core/worker/lease-names.ts'
+import { type ConsumerConfig, readInput } from './attempt-plan.ts'
+import { toAttemptEvent } from './events.ts'
+import { claimsWithFreeCrash, failExhaustedJob, lostAttemptError } from './failure.ts'
 import { entriesMax, type JobEntry } from './history.ts'
 
 /** @returns as `WorkerOptions.beforeRetry`. */
-export async function beforeRetry(plan: AttemptPlan, claim: Claim): Promise<number> {
-  const { core, crashesMax } = plan
+export async function beforeRetry(config: ConsumerConfig, claim: Claim): Promise<number> {
+  const { core, crashesMax } = config
   // Any write replaces the receipt that shows a lost lease, so with `crashesMax` the journal decides.
-  if (crashesMax !== undefined || hasLostLease(claim.job)) await recordCrash(plan, claim)
-  const { job, attemptsMax = plan.attemptsMax } = claim
-  if (claim.isGone || job.attempt > attemptsMax) return 0
+  if (crashesMax !== undefined || hasLostLease(claim.job)) await recordCrash(config, claim)
+  const { job, attemptsMax = config.attemptsMax } = claim
+  if (claim.hasLeaseEnded || job.attempt > attemptsMax) return 0
   if (crashesMax !== undefined) {
-    const crashes = freeCrashes(await entriesSinceRetry(core, job.id))
-    if (crashes > 0) hasCrashed.add(claim)
+    const crashes = countFreeCrashes(await readEntriesSinceRetry(core, job.id))
+    if (crashes > 0) claimsWithFreeCrash.add(claim)
     // With `crashesMax: 1`, every deploy by SIGKILL would otherwise make its jobs run one after another.
-    return isolationMsOf(crashes, crashes === crashesMax && crashes > 1)
+    return chooseIsolationMs(crashes, crashes === crashesMax && crashes > 1)
   }
   const isLast = job.attempt === attemptsMax
   if (job.attempt <= (isLast ? 1 : 2)) return 0
-  return isolationMsOf(await crashesInARow(core, job), isLast)
+  return chooseIsolationMs(await countConsecutiveCrashes(core, job), isLast)
 }
 
 /** A single crash is rarely the job's fault, so it causes no isolation unless another crash would fail the job. */
-function isolationMsOf(crashes: number, isLast: boolean): number {
+function chooseIsolationMs(crashes: number, isLast: boolean): number {
   if (crashes < (isLast ? 1 : 2)) return 0
-  return isLast ? isolationMaxMs : isolationAfter(crashes)
+  return isLast ? isolationMaxMs : isolationMsAfter(crashes)
 }
 
-async function recordCrash(plan: AttemptPlan, claim: Claim): Promise<void> {
-  const { core, crashesMax } = plan
+async function recordCrash(config: ConsumerConfig, claim: Claim): Promise<void> {
+  const { core, crashesMax } = config
   const { id, receipt } = claim.job
   const attempt = claim.job.attempt - 1
-  const read = inputOf(plan, claim)
-  if (attempt === 0 || 'lacks' in read || claim.entries >= entriesMax) return
-  const earlier = await entriesSinceRetry(core, id)
+  const decoded = readInput(config, claim)
+  if (attempt === 0 || 'lacks' in decoded || claim.journalLength >= entriesMax) return
+  const earlier = await readEntriesSinceRetry(core, id)
   // The attempt failed with an ordinary error, or an earlier worker has recorded the crash.
   if (earlier.some((entry) => endsAttempt(entry) && entry.attempt === attempt)) return
-  const isFree = crashesMax !== undefined && freeCrashes(earlier) < crashesMax
-  const process = hasLostLease(claim.job) ? processOf(receipt) : undefined
+  const isFree = crashesMax !== undefined && countFreeCrashes(earlier) < crashesMax
+  const process = hasLostLease(claim.job) ? parseProcessName(receipt) : undefined
   const lost: JobEntry = { type: 'lost', attempt, process, isFree }
-  const entries = [core.values.entry(id, 'a crash', lost)]
-  const event = { ...eventOf(plan, claim, read), attempt, error: lostAttemptError() }
+  const entries = [core.values.encodeEntry(id, 'a crash', lost)]
+  const event = { ...toAttemptEvent(config, claim, decoded), attempt, error: lostAttemptError() }
   if (isFree) claim.refundAttempt()
   // A job that is past its attempts keeps its stored count, so that it cannot start again.
   await claim.write(isFree ? { entries, attempt } : { entries })
   core.internals.recorder.count(core.options.name, 'failedAttempts')
-  plan.events.emit('attemptFailed', () => event)
-  if (crashesMax !== undefined && !isFree) await failWithoutAttempt(plan, claim)
+  config.events.emit('attemptFailed', () => event)
+  if (crashesMax !== undefined && !isFree) await failExhaustedJob(config, claim)
 }
 
 const endsAttempt = (entry: JobEntry): entry is Extract<JobEntry, { type: 'failed' | 'lost' }> =>
   entry.type === 'failed' || (entry.type === 'lost' && !entry.isFree)
 
-const freeCrashes = (entries: readonly JobEntry[]): number =>
+const countFreeCrashes = (entries: readonly JobEntry[]): number =>
   entries.filter((entry) => entry.type === 'lost' && entry.isFree).length
 
-async function entriesSinceRetry(core: JobCore, id: string, after = 0): Promise<JobEntry[]> {
+async function readEntriesSinceRetry(core: JobClient, id: string, after = 0): Promise<JobEntry[]> {
   const stored = await core.journal(id, after)
   try {
-    const entries = stored.map((entry) => core.values.readEntry(id, entry) as JobEntry)
+    const entries = stored.map((entry) => core.values.decodeEntry(id, entry) as JobEntry)
     return entries.slice(entries.findLastIndex(({ type }) => type === 'retried') + 1)
   } catch {
     return [] // the attempt reports that this process lacks the secret
@@ -77,10 +77,13 @@ async function entriesSinceRetry(core: JobCore, id: string, after = 0): Promise<
 const tailLength = 8
 
 /** A past attempt that left no error in the journal has crashed. */
-async function crashesInARow(core: JobCore, { id, attempt, entries }: StoredJob): Promise<number> {
+async function countConsecutiveCrashes(
+  core: JobClient,
+  { id, attempt, entries }: StoredJob,
+): Promise<number> {
   if (entries >= entriesMax) return 0
   const after = Math.max(0, entries - tailLength)
-  const tail = entries === 0 ? [] : await entriesSinceRetry(core, id, after)
+  const tail = entries === 0 ? [] : await readEntriesSinceRetry(core, id, after)
   // A log line of the current attempt means that it ran before and was released, which is no crash.
   if (tail.some((entry) => entry.type === 'log' && entry.attempt >= attempt)) return 0
   return attempt - 1 - (tail.findLast((entry) => entry.type === 'failed')?.attempt ?? 0)

@@ -5,8 +5,8 @@ import { errorFields, errorMessage } from '../../errors/describe-error.ts'
 import { closestWord } from '../../errors/suggestion.ts'
 import { requireFunction, requireText } from '../../ports/arguments.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
-import type { Claim, JobCore } from '../core/core-contract.ts'
-import type { AttemptPlan, JobEmitter, ReadInput } from './attempt-plan.ts'
+import type { Claim, JobClient } from '../core/core-contract.ts'
+import type { ConsumerConfig, InputResult, JobEmitter } from './attempt-plan.ts'
 import type { AttemptEvent } from './contract.ts'
 
 const names: readonly string[] = ['started', 'completed', 'attemptFailed', 'failed', 'leaseLost']
@@ -16,12 +16,14 @@ const aliases = new Map([
   ['error', 'attemptFailed'],
 ])
 
-export function jobEmitter({ subject, options: { node } }: JobCore): JobEmitter {
+export function createJobEmitter({ subject, options: { node } }: JobClient): JobEmitter {
   const listeners = new Map<string, Set<{ readonly listener: (event: never) => unknown }>>()
 
   function reportUnknown(name: string): void {
-    const meant = aliases.get(name) ?? closestWord(name, names)
-    const advice = meant ? `did you mean "${meant}"?` : `its events are ${names.join(', ')}`
+    const suggestion = aliases.get(name) ?? closestWord(name, names)
+    const advice = suggestion
+      ? `did you mean "${suggestion}"?`
+      : `its events are ${names.join(', ')}`
     const message = `${subject} has no event "${name}"; ${advice}`
     reportMisuse(node, { event: 'listenerUnused', key: message, message, fields: { name } })
   }
@@ -32,31 +34,35 @@ export function jobEmitter({ subject, options: { node } }: JobCore): JobEmitter 
       requireFunction(`listener of "${name}" of ${subject}`, listener)
       if (!names.includes(name)) reportUnknown(name)
       const subscription = { listener }
-      const all = listeners.get(name) ?? new Set()
-      listeners.set(name, all.add(subscription))
-      return () => void all.delete(subscription)
+      const subscriptions = listeners.get(name) ?? new Set()
+      listeners.set(name, subscriptions.add(subscription))
+      return () => void subscriptions.delete(subscription)
     },
     emit(name, make) {
-      const all = listeners.get(name)
-      if (all === undefined || all.size === 0) return
+      const subscriptions = listeners.get(name)
+      if (subscriptions === undefined || subscriptions.size === 0) return
       const event = make()
-      for (const { listener } of [...all]) {
-        const called = (async () => listener(event as never))().catch((error: unknown) =>
+      for (const { listener } of [...subscriptions]) {
+        const finished = (async () => listener(event as never))().catch((error: unknown) =>
           node.observer.event('listenerFailed', { event: name, ...errorFields(error) }),
         )
         // Run it as a task, so that a graceful shutdown waits for it.
-        node.runtime.tasks.spawn(`a listener of ${subject}`, async () => void (await called))
+        node.runtime.tasks.spawn(`a listener of ${subject}`, async () => void (await finished))
       }
     },
   }
 }
 
-export function eventOf(plan: AttemptPlan, claim: Claim, read: ReadInput): AttemptEvent<unknown> {
+export function toAttemptEvent(
+  config: ConsumerConfig,
+  claim: Claim,
+  decoded: InputResult,
+): AttemptEvent<unknown> {
   const { id, group, tags, attempt, createdAtMs } = claim.job
-  const { attemptsMax = plan.attemptsMax } = claim
+  const { attemptsMax = config.attemptsMax } = claim
   return {
     id,
-    input: 'input' in read ? read.input : undefined,
+    input: 'input' in decoded ? decoded.input : undefined,
     group: group === '' ? undefined : group,
     tags: { ...tags },
     attempt,

@@ -9,13 +9,13 @@ import type { Backoff } from '../../resilience/backoff.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import type { JobError } from '../core/contract.ts'
-import type { Claim, JobCore } from '../core/core-contract.ts'
+import type { Claim, JobClient } from '../core/core-contract.ts'
 import { durationMaxMs } from '../core/options.ts'
-import { jobErrorOf } from '../core/values.ts'
+import { toJobError } from '../core/values.ts'
 import { shortProcessName } from '../core/worker/lease-names.ts'
-import { type AttemptPlan, inputOf } from './attempt-plan.ts'
+import { type ConsumerConfig, readInput } from './attempt-plan.ts'
 import type { FailedAttemptEvent } from './contract.ts'
-import { asError, eventOf } from './events.ts'
+import { asError, toAttemptEvent } from './events.ts'
 import { crashError, entriesMax, type JobEntry } from './history.ts'
 
 /** If `final` is set, a retry would not help, and the job fails with that outcome. */
@@ -27,21 +27,21 @@ export interface Failure {
 export const defaultBackoff: Backoff = { baseMs: 200, capMs: 60_000 }
 
 /** Jobs that have had a crash which cost no attempt. */
-export const hasCrashed: WeakSet<Claim> = new WeakSet()
+export const claimsWithFreeCrash: WeakSet<Claim> = new WeakSet()
 
 export const lostAttemptError = (): Error => new LeaseLostError(crashError.message)
 
-export async function fail(
-  plan: AttemptPlan,
+export async function storeFailure(
+  config: ConsumerConfig,
   claim: Claim,
   { error: thrown, final }: Failure,
   startedAtMs: number,
 ): Promise<void> {
-  const { core, events } = plan
+  const { core, events } = config
   const { node, name } = core.options
-  const { attemptsMax = plan.attemptsMax } = claim
+  const { attemptsMax = config.attemptsMax } = claim
   const { id, attempt } = claim.job
-  const error = jobErrorOf(thrown, final)
+  const error = toJobError(thrown, final)
   const failed: JobEntry = {
     type: 'failed',
     attempt,
@@ -50,15 +50,16 @@ export async function fail(
     endedAtMs: Math.round(node.runtime.clock.wallMs()),
     error,
   }
-  const entries = claim.entries < entriesMax ? [core.values.entry(id, 'an error', failed)] : []
+  const entries =
+    claim.journalLength < entriesMax ? [core.values.encodeEntry(id, 'an error', failed)] : []
   const fields = { name, id, attempt, attemptsMax, ...errorFields(thrown) }
   const event = (): FailedAttemptEvent<unknown> => ({
-    ...eventOf(plan, claim, inputOf(plan, claim)),
+    ...toAttemptEvent(config, claim, readInput(config, claim)),
     error: asError(thrown),
   })
   if (final !== undefined || attempt >= attemptsMax) {
-    const ofJob = ofWholeJob(error, attempt > 1 || hasCrashed.has(claim))
-    await claim.end(core.values.end(id, { status: 'failed', error: ofJob }), { entries })
+    const finalError = toFinalError(error, attempt > 1 || claimsWithFreeCrash.has(claim))
+    await claim.end(core.values.encodeEnd(id, { status: 'failed', error: finalError }), { entries })
     core.internals.recorder.count(name, 'failedAttempts')
     const ending = isRefusal(thrown) ? 'refused' : 'failed'
     node.observer.event('jobGivenUp', { ...fields, ending })
@@ -66,7 +67,9 @@ export async function fail(
     events.emit('failed', event)
     return node.emit('jobFailed', { name, id, reason: error.message })
   }
-  const retryMs = Math.round(Math.max(delayMsOf(plan, claim, event), retryAfterMsOf(thrown)))
+  const retryMs = Math.round(
+    Math.max(computeBackoffMs(config, claim, event), retryAfterMsOf(thrown)),
+  )
   node.observer.event('jobAttemptFailed', { ...fields, retryMs })
   node.observer.count('jobsRetried', { name })
   await claim.release(retryMs, { entries })
@@ -74,16 +77,16 @@ export async function fail(
   events.emit('attemptFailed', () => ({ ...event(), retryMs }))
 }
 
-function delayMsOf(
-  plan: AttemptPlan,
+function computeBackoffMs(
+  config: ConsumerConfig,
   { meta, job }: Claim,
   event: () => FailedAttemptEvent<unknown>,
 ): number {
-  const { node, name } = plan.core.options
-  let backoff = meta.backoff ?? plan.backoff
+  const { node, name } = config.core.options
+  let backoff = meta.backoff ?? config.backoff
   if (typeof backoff === 'function') {
     try {
-      return checkedDelay(backoff(event()))
+      return validateDelay(backoff(event()))
     } catch (error) {
       node.observer.event('jobBackoffFailed', { name, id: job.id, ...errorFields(error) })
       backoff = defaultBackoff
@@ -98,38 +101,38 @@ function delayMsOf(
   )
 }
 
-function checkedDelay(delayMs: unknown): number {
+function validateDelay(delayMs: unknown): number {
   if (typeof delayMs === 'number' && delayMs >= 0) return Math.min(delayMs, durationMaxMs)
   catchRejection(delayMs, () => {}) // a promise is reported below
   throw new TypeError(`it returned ${shownValue(delayMs)}; expected milliseconds, 0 or more`)
 }
 
 /** Fails a job that has no attempt left, because the last one crashed or `attemptsMax` was lowered after it failed. */
-export async function failWithoutAttempt(plan: AttemptPlan, claim: Claim): Promise<void> {
-  const { core } = plan
+export async function failExhaustedJob(config: ConsumerConfig, claim: Claim): Promise<void> {
+  const { core } = config
   const { node, name } = core.options
   const { id } = claim.job
   const attempt = claim.job.attempt - 1
-  const stored = await storedErrorOf(core, id, attempt)
+  const stored = await readStoredError(core, id, attempt)
   const error = stored ?? crashError
-  await claim.end(core.values.end(id, { status: 'failed', error }), { attempt })
+  await claim.end(core.values.encodeEnd(id, { status: 'failed', error }), { attempt })
   node.observer.event('jobGivenUp', { name, id, attempt, error: error.message })
-  plan.events.emit('failed', () => ({
-    ...eventOf(plan, claim, inputOf(plan, claim)),
+  config.events.emit('failed', () => ({
+    ...toAttemptEvent(config, claim, readInput(config, claim)),
     attempt,
     error: stored ? Object.assign(new Error(stored.message), stored) : lostAttemptError(),
   }))
   node.emit('jobFailed', { name, id, reason: error.message })
 }
 
-async function storedErrorOf(core: JobCore, id: string, attempt: number) {
+async function readStoredError(core: JobClient, id: string, attempt: number) {
   const journal = await core.journal(id)
   try {
     const last = journal
-      .map((entry) => core.values.readEntry(id, entry) as JobEntry)
+      .map((entry) => core.values.decodeEntry(id, entry) as JobEntry)
       .findLast(({ type }) => type !== 'log' && type !== 'stop')
     if (last?.type !== 'failed' || last.attempt !== attempt) return undefined
-    return ofWholeJob(last.error, attempt > 1)
+    return toFinalError(last.error, attempt > 1)
   } catch {
     // The job must still end. `find` reports the entry that cannot be read.
     return undefined
@@ -137,5 +140,5 @@ async function storedErrorOf(core: JobCore, id: string, attempt: number) {
 }
 
 /** `not-applied` describes only the last attempt. An earlier attempt may have taken effect. */
-const ofWholeJob = (error: JobError, hasRunBefore: boolean): JobError =>
+const toFinalError = (error: JobError, hasRunBefore: boolean): JobError =>
   hasRunBefore && error.outcome === 'not-applied' ? { ...error, outcome: 'unknown' } : error

@@ -3,7 +3,7 @@
  */
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
 import type { JobError } from '../core/contract.ts'
-import { attemptOf } from '../core/worker/attempt-count.ts'
+import { decodeAttempt } from '../core/worker/attempt-count.ts'
 import type { JobAttempt, JobLogLine } from './contract.ts'
 
 /**
@@ -35,14 +35,14 @@ export const crashError: JobError = {
 }
 
 /** Builds the attempts and logs that `find` returns. A past attempt that left no entry is shown as a crash. */
-export function historyOf(
+export function summarizeJournal(
   job: StoredJob,
   entries: readonly JobEntry[],
 ): { attempts: JobAttempt[]; logs: JobLogLine[] } {
   const attempts: JobAttempt[] = []
   const logs: JobLogLine[] = []
   let last = 0
-  function crashedUpTo(attempt: number): void {
+  function addCrashesUpTo(attempt: number): void {
     for (; last < attempt && attempts.length < entriesMax; last += 1)
       attempts.push({ attempt: last + 1, error: crashError })
   }
@@ -50,25 +50,25 @@ export function historyOf(
     if (entry.type === 'log')
       logs.push({ attempt: entry.attempt, atMs: entry.atMs, line: entry.line })
     else if (entry.type === 'retried') {
-      crashedUpTo(entry.attempts)
+      addCrashesUpTo(entry.attempts)
       last = 0
     } else if (entry.type === 'failed') {
       const { type: _, ...attempt } = entry
-      crashedUpTo(entry.attempt - 1)
+      addCrashesUpTo(entry.attempt - 1)
       attempts.push(attempt)
       last = entry.attempt
     } else if (entry.type === 'lost') {
       const { attempt, process, isFree } = entry
-      crashedUpTo(attempt - 1)
+      addCrashesUpTo(attempt - 1)
       attempts.push({ attempt, ...(process !== undefined && { process }), error: crashError })
       if (!isFree) last = attempt
     }
   }
-  if (entries.length < entriesMax) crashedUpTo(attemptsOver(job))
+  if (entries.length < entriesMax) addCrashesUpTo(countFailedAttempts(job))
   return { attempts, logs }
 }
 
 /** The last attempt of a job that is running, completed or cancelled has not failed. */
-export const attemptsOver = ({ status, attempt }: StoredJob): number =>
-  attemptOf(attempt) -
+export const countFailedAttempts = ({ status, attempt }: StoredJob): number =>
+  decodeAttempt(attempt) -
   (status === 'running' || status === 'completed' || status === 'cancelled' ? 1 : 0)

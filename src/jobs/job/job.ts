@@ -10,24 +10,24 @@ import { requireSchema } from '../../ports/schema.ts'
 import { resolveUpgrades } from '../../ports/values/upgrades.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { jobCore } from '../core/core.ts'
-import type { JobCore } from '../core/core-contract.ts'
+import { createJobClient } from '../core/core.ts'
+import type { JobClient } from '../core/core-contract.ts'
 import {
   checkSharedOptions,
-  isImpossibleId,
+  isInvalidId,
   requireJobName,
   sharedAliases,
   sharedOptionNames,
 } from '../core/options.ts'
-import { followingAliases } from '../core/outbox/aliases.ts'
-import { producer } from '../core/producer.ts'
+import { withAliasFallback } from '../core/outbox/aliases.ts'
+import { createProducer } from '../core/producer.ts'
 import { targets } from '../core/targets.ts'
 import { watchAll } from '../core/waiting/watch-all.ts'
-import { bulkMethods, cancelJob, rescheduleJob, retryJob } from './commands.ts'
-import { jobConsumer } from './consumer.ts'
+import { cancelJob, createBulkMethods, rescheduleJob, retryJob } from './commands.ts'
+import { createConsumer } from './consumer.ts'
 import type { FoundJob, Job, JobOptions } from './contract.ts'
-import { jobEmitter } from './events.ts'
-import { historyOf, type JobEntry } from './history.ts'
+import { createJobEmitter } from './events.ts'
+import { type JobEntry, summarizeJournal } from './history.ts'
 
 const names = optionNames<JobOptions<unknown>>(
   { ...sharedOptionNames, schema: true, resultSchema: true, version: true, upgrade: true },
@@ -67,27 +67,27 @@ export function job(
   checkSharedOptions(node, subject, options)
   requireVersioned(`the ${subject}`, options)
   requireSchema(`resultSchema of the ${subject}`, options.resultSchema)
-  return node.part('background job', name, options, () => jobPart(node, name, options))
+  return node.part('background job', name, options, () => createJob(node, name, options))
 }
 
-function jobPart(
+function createJob(
   node: HoldfastNode,
   name: string,
   options: JobOptions<unknown>,
 ): Job<unknown> & Part {
-  const core = jobCore({ ...options, node, name, kind: 'job' })
+  const core = createJobClient({ ...options, node, name, kind: 'job' })
   const lifecycle = createLifecycle(core.subject, { close: core.close })
-  const { methods, prepare, start } = producer(core, options)
-  const events = jobEmitter(core)
-  const cancel: Job<unknown>['cancel'] = (id, given) => cancelJob(core, id, given)
-  let consumers = 0
+  const { methods, prepare, start } = createProducer(core, options)
+  const events = createJobEmitter(core)
+  const cancel: Job<unknown>['cancel'] = (id, cancelOptions) => cancelJob(core, id, cancelOptions)
+  let consumerCount = 0
   let upgrades: ReturnType<typeof resolveUpgrades> | undefined
 
   function upgrade(input: unknown, version: number): unknown {
     if (version === (options.version ?? 1)) return input
     upgrades ??= resolveUpgrades(node, `input of ${core.subject}`, options)
-    const read = upgrades.get(version)
-    if (read !== undefined) return read(input)
+    const convert = upgrades.get(version)
+    if (convert !== undefined) return convert(input)
     throw new SchemaMismatchError(
       `input of ${core.subject} is stored in version ${version}, which this process does not know`,
     )
@@ -97,26 +97,26 @@ function jobPart(
     name,
     ...methods,
     consume(handler, consumeOptions) {
-      const consumer = jobConsumer(core, options, events, handler, consumeOptions)
-      consumers += 1
-      return node.part('job worker', `${name} ${consumers}`, {}, () => consumer)
+      const consumer = createConsumer(core, options, events, handler, consumeOptions)
+      consumerCount += 1
+      return node.part('job worker', `${name} ${consumerCount}`, {}, () => consumer)
     },
     on: events.on,
-    find: followingAliases(core, (id) => find(core, id)) as Job<unknown>['find'],
+    find: withAliasFallback(core, (id) => find(core, id)) as Job<unknown>['find'],
     wait: core.wait,
     watch: core.watch as Job<unknown>['watch'],
     list: core.list as Job<unknown>['list'],
-    watchAll: (watching) => watchAll(core, watching),
+    watchAll: (watchOptions) => watchAll(core, watchOptions),
     stats: core.stats,
     history: core.history,
     workers: core.workers,
-    cancel: followingAliases(core, cancel),
-    retry: followingAliases(core, (id) => retryJob(core, id)),
-    discard: followingAliases(core, core.discard),
-    reschedule: followingAliases(core, (id, changes) =>
+    cancel: withAliasFallback(core, cancel),
+    retry: withAliasFallback(core, (id) => retryJob(core, id)),
+    discard: withAliasFallback(core, core.discard),
+    reschedule: withAliasFallback(core, (id, changes) =>
       rescheduleJob({ core, prepare }, id, changes),
     ),
-    ...bulkMethods(core),
+    ...createBulkMethods(core),
     pause: () => core.pause(true),
     resume: () => core.pause(false),
     ...lifecycle.running,
@@ -126,10 +126,13 @@ function jobPart(
   return part
 }
 
-async function find(core: JobCore, id: string): Promise<FoundJob<unknown, unknown> | undefined> {
-  const stored = isImpossibleId(id) ? undefined : await core.get(id)
+async function find(core: JobClient, id: string): Promise<FoundJob<unknown, unknown> | undefined> {
+  const stored = isInvalidId(id) ? undefined : await core.get(id)
   if (stored === undefined) return undefined
   const journal = stored.entries === 0 ? [] : (await core.journal(id)).slice(0, stored.entries)
-  const entries = journal.map((entry) => core.values.readEntry(id, entry) as JobEntry)
-  return { ...core.summaryOf(stored), ...historyOf(stored, entries) } as FoundJob<unknown, unknown>
+  const entries = journal.map((entry) => core.values.decodeEntry(id, entry) as JobEntry)
+  return { ...core.toSummary(stored), ...summarizeJournal(stored, entries) } as FoundJob<
+    unknown,
+    unknown
+  >
 }

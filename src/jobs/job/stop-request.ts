@@ -9,17 +9,17 @@ import { CancelledError, LeaseLostError } from '../../errors.ts'
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
-import type { Claim, JobCore } from '../core/core-contract.ts'
+import type { Claim, JobClient } from '../core/core-contract.ts'
 import { AttemptContext } from './context.ts'
 import type { JobEntry } from './history.ts'
 
-const keyOf = ({ lease }: StoredJob): string => `stop:${lease}`
+const stopKey = ({ lease }: StoredJob): string => `stop:${lease}`
 
 /** Safe to repeat. @param job as it was read while it was running. */
-export async function requestStop(core: JobCore, job: StoredJob): Promise<void> {
+export async function requestStop(core: JobClient, job: StoredJob): Promise<void> {
   const { id, attempt } = job
   const entry: JobEntry = { type: 'stop', attempt }
-  const entries = [core.values.entry(id, 'a stop request', entry, keyOf(job))]
+  const entries = [core.values.encodeEntry(id, 'a stop request', entry, stopKey(job))]
   await core.write({ id, from: ['running'], entries })
 }
 
@@ -27,16 +27,16 @@ export async function requestStop(core: JobCore, job: StoredJob): Promise<void> 
 export class StopListener {
   /** The job must end as `cancelled`. */
   isRequested = false
-  readonly #core: JobCore
+  readonly #core: JobClient
   readonly #claim: Claim
   readonly #context: AttemptContext
   /** How many entries from other writers have been read without finding a stop request. */
-  #others = 0
+  #checkedCount = 0
   #isReading = false
   #onLeaseLost: ((error: Error) => void) | undefined
 
   constructor(
-    core: JobCore,
+    core: JobClient,
     claim: Claim,
     context: AttemptContext,
     onLeaseLost: (error: Error) => void,
@@ -50,22 +50,24 @@ export class StopListener {
   }
 
   #onChange(): void {
-    const { stopped } = this.#claim
-    if (stopped !== undefined) AttemptContext.end(this.#context, stopped)
-    else if (this.#foreignEntries() > this.#others) this.#read()
-    if (!(stopped instanceof LeaseLostError)) return
-    this.#onLeaseLost?.(stopped)
+    const { stopReason } = this.#claim
+    if (stopReason !== undefined) AttemptContext.end(this.#context, stopReason)
+    else if (this.#countForeignEntries() > this.#checkedCount) this.#readJournal()
+    if (!(stopReason instanceof LeaseLostError)) return
+    this.#onLeaseLost?.(stopReason)
     this.#onLeaseLost = undefined
   }
 
   /** Counts the entries appended during this attempt, except the handler's own log lines. */
-  #foreignEntries(): number {
+  #countForeignEntries(): number {
     return (
-      this.#claim.entries - this.#claim.job.entries - AttemptContext.linesWritten(this.#context)
+      this.#claim.journalLength -
+      this.#claim.job.entries -
+      AttemptContext.linesWritten(this.#context)
     )
   }
 
-  #read(): void {
+  #readJournal(): void {
     if (this.#isReading || this.isRequested) return
     this.#isReading = true
     const { node, name, kind } = this.#core.options
@@ -76,14 +78,15 @@ export class StopListener {
     const failures = outage(node, { task, fields: { kind, name, id: job.id }, signal })
     const options = { outage: failures, signal, backoff, stream: 'job-stop', background: true }
     node.runtime.tasks.spawn(task, async () => {
-      const others = this.#foreignEntries()
-      const read = async () => (this.#claim.isGone ? [] : this.#core.journal(job.id, job.entries))
+      const foreignCount = this.#countForeignEntries()
+      const read = async () =>
+        this.#claim.hasLeaseEnded ? [] : this.#core.journal(job.id, job.entries)
       // It fails only when the signal has aborted for another reason.
       const entries = await retryUntilDone(node.runtime, options, read).catch(() => [])
       this.#isReading = false
-      this.#others = Math.max(this.#others, others)
-      if (this.#claim.isGone) return
-      if (!entries.some(({ key }) => key === keyOf(job))) return this.#onChange()
+      this.#checkedCount = Math.max(this.#checkedCount, foreignCount)
+      if (this.#claim.hasLeaseEnded) return
+      if (!entries.some(({ key }) => key === stopKey(job))) return this.#onChange()
       this.isRequested = true
       const message = `"${job.id}" of ${this.#core.subject} was replaced by the next job of its schedule`
       AttemptContext.end(this.#context, new CancelledError(message, { details: { id: job.id } }))

@@ -24,7 +24,7 @@ export interface ThreadPool {
   close(graceMs: number): Promise<void>
 }
 
-interface Member {
+interface ThreadState {
   readonly startedAtMs: number
   isLoaded: boolean
   /** Terminates a thread that is still loading while no job waits for it. */
@@ -38,10 +38,10 @@ const exitWithinMs = 500
 const loadDefaultMs = 60_000
 const doublingsMax = 6
 
-export function threadPool(node: HoldfastNode, name: string, module: URL): ThreadPool {
+export function createThreadPool(node: HoldfastNode, name: string, module: URL): ThreadPool {
   const { runtime, observer } = node
   const { clock, timers } = runtime
-  const members = new Map<HandlerThread, Member>()
+  const threads = new Map<HandlerThread, ThreadState>()
   const idle = new Set<HandlerThread>()
   let slowestLoadMs = 0
   let abandonedLoads = 0
@@ -54,18 +54,18 @@ export function threadPool(node: HoldfastNode, name: string, module: URL): Threa
       )
     }
     const thread = await runtime.startHandlerThread(module.href)
-    const member: Member = { startedAtMs: clock.monotonicMs(), isLoaded: false }
-    members.set(thread, member)
+    const state: ThreadState = { startedAtMs: clock.monotonicMs(), isLoaded: false }
+    threads.set(thread, state)
     const onLoaded = (): void => {
-      member.isLoaded = true
-      member.deadline?.cancel()
-      slowestLoadMs = Math.max(slowestLoadMs, clock.monotonicMs() - member.startedAtMs)
+      state.isLoaded = true
+      state.deadline?.cancel()
+      slowestLoadMs = Math.max(slowestLoadMs, clock.monotonicMs() - state.startedAtMs)
       abandonedLoads = 0
     }
     thread.loaded.then(onLoaded, () => {}) // `acquire` or the listener below reports it
     thread.ended.addEventListener('abort', () => {
-      member.deadline?.cancel()
-      members.delete(thread)
+      state.deadline?.cancel()
+      threads.delete(thread)
       if (idle.delete(thread))
         observer.event('jobThreadFailed', { name, ...errorFields(thread.ended.reason) })
     })
@@ -75,39 +75,39 @@ export function threadPool(node: HoldfastNode, name: string, module: URL): Threa
   }
 
   function destroy(thread: HandlerThread): Promise<void> {
-    const member = members.get(thread)
-    if (member === undefined) return Promise.resolve()
+    const state = threads.get(thread)
+    if (state === undefined) return Promise.resolve()
     idle.delete(thread)
-    member.deadline?.cancel()
-    member.destroyed ??= settledWithin(timers, exitWithinMs, thread.close()).then(() => {
+    state.deadline?.cancel()
+    state.destroyed ??= settledWithin(timers, exitWithinMs, thread.close()).then(() => {
       if (thread.ended.aborted) return
       thread.unref()
       observer.event('jobThreadStuck', { name })
     })
-    return member.destroyed
+    return state.destroyed
   }
 
   function release(thread: HandlerThread): void {
-    const member = members.get(thread)
+    const state = threads.get(thread)
     if (closed !== undefined) void destroy(thread)
-    else if (member !== undefined && member.destroyed === undefined) idle.add(thread)
+    else if (state !== undefined && state.destroyed === undefined) idle.add(thread)
   }
 
   function keepLoading(thread: HandlerThread, waitMs: number): void {
-    const member = members.get(thread)
+    const state = threads.get(thread)
     release(thread)
-    if (member === undefined || member.isLoaded || !idle.has(thread)) return
-    const lifeMs = waitMs * 2 ** Math.min(abandonedLoads, doublingsMax)
-    const leftMs = member.startedAtMs + lifeMs - clock.monotonicMs()
+    if (state === undefined || state.isLoaded || !idle.has(thread)) return
+    const loadTimeoutMs = waitMs * 2 ** Math.min(abandonedLoads, doublingsMax)
+    const leftMs = state.startedAtMs + loadTimeoutMs - clock.monotonicMs()
     const abandon = (): void => {
       abandonedLoads += 1
       void destroy(thread)
     }
     if (leftMs <= 0) abandon()
-    else member.deadline = timers.schedule(leftMs, abandon, { background: true })
+    else state.deadline = timers.schedule(leftMs, abandon, { background: true })
   }
 
-  function loadedWithin(thread: HandlerThread, signal: AbortSignal, waitMs: number | undefined) {
+  function waitUntilLoaded(thread: HandlerThread, signal: AbortSignal, waitMs: number | undefined) {
     let timer: Timer | undefined
     let onAbort = (): void => {}
     return new Promise<void>((resolve, reject) => {
@@ -126,27 +126,27 @@ export function threadPool(node: HoldfastNode, name: string, module: URL): Threa
 
   /** Prefers a loaded thread, and otherwise takes the one that has been loading longest. */
   function takeIdle(): HandlerThread | undefined {
-    let found: HandlerThread | undefined
+    let chosen: HandlerThread | undefined
     for (const thread of idle) {
-      found ??= thread
-      if (!members.get(thread)?.isLoaded) continue
-      found = thread
+      chosen ??= thread
+      if (!threads.get(thread)?.isLoaded) continue
+      chosen = thread
       break
     }
-    if (found !== undefined) idle.delete(found)
-    return found
+    if (chosen !== undefined) idle.delete(chosen)
+    return chosen
   }
 
   return {
     async acquire(signal, timeoutMs) {
       if (closed !== undefined) throw closed
       const thread = takeIdle() ?? (await start())
-      const member = members.get(thread)
-      if (member?.isLoaded) return thread
-      member?.deadline?.cancel()
+      const state = threads.get(thread)
+      if (state?.isLoaded) return thread
+      state?.deadline?.cancel()
       const waitMs = Math.ceil((timeoutMs ?? loadDefaultMs) + 2 * slowestLoadMs)
       try {
-        await loadedWithin(thread, signal, timeoutMs === undefined ? undefined : waitMs)
+        await waitUntilLoaded(thread, signal, timeoutMs === undefined ? undefined : waitMs)
         return thread
       } catch (error) {
         keepLoading(thread, waitMs)
@@ -157,7 +157,7 @@ export function threadPool(node: HoldfastNode, name: string, module: URL): Threa
     destroy,
     async close(graceMs) {
       closed ??= new ClosedError(`the threads of job "${name}" were stopped`)
-      const exits = [...members].map(async ([thread, { isLoaded, destroyed }]) => {
+      const exits = [...threads].map(async ([thread, { isLoaded, destroyed }]) => {
         if (isLoaded && destroyed === undefined && !idle.has(thread)) {
           const exit = new Promise((resolve) => thread.ended.addEventListener('abort', resolve))
           await settledWithin(timers, graceMs, exit)

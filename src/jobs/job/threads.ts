@@ -9,7 +9,7 @@ import { durationMaxMs } from '../core/options.ts'
 import { progressLengthMax } from '../core/values.ts'
 import { AttemptContext } from './context.ts'
 import type { JobContext, JobHandler } from './contract.ts'
-import { threadPool } from './thread-pool.ts'
+import { createThreadPool } from './thread-pool.ts'
 
 type Handler = JobHandler<unknown, unknown>
 
@@ -35,13 +35,17 @@ const limits = { delayMaxMs: durationMaxMs, progressLengthMax }
 /** The data of a context. Its type requires every member that `JobContext` gains. */
 type ContextFields = Omit<JobContext, 'signal' | 'progress' | 'log' | 'runLater'>
 
-function fieldsOf(context: JobContext): ContextFields {
+function pickContextFields(context: JobContext): ContextFields {
   const { id, group, tags, attempt, attemptsMax, createdAtMs, dueAtMs, lastProgress } = context
   return { id, group, tags, attempt, attemptsMax, createdAtMs, dueAtMs, lastProgress }
 }
 
-export function handlerThreads(node: HoldfastNode, name: string, module: URL): HandlerThreads {
-  const pool = threadPool(node, name, module)
+export function createHandlerThreads(
+  node: HoldfastNode,
+  name: string,
+  module: URL,
+): HandlerThreads {
+  const pool = createThreadPool(node, name, module)
 
   async function call(thread: HandlerThread, payload: unknown, context: AttemptContext) {
     const { signal } = context
@@ -54,14 +58,14 @@ export function handlerThreads(node: HoldfastNode, name: string, module: URL): H
     }
     signal.addEventListener('abort', abort, { once: true })
     try {
-      const answer = await thread.call({
+      const response = await thread.call({
         payload,
-        fields: fieldsOf(context),
+        fields: pickContextFields(context),
         limits,
         onRequest: (method, value) => context[method](value as string),
         onProgressDropped: (error) => AttemptContext.reportDroppedProgress(context, error),
       })
-      return 'value' in answer ? answer.value : context.runLater(answer.laterMs)
+      return 'value' in response ? response.value : context.runLater(response.laterMs)
     } finally {
       timer?.cancel()
       signal.removeEventListener('abort', abort)

@@ -3,7 +3,7 @@ import { schedule } from '../../compute/schedule/schedule.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { listening } from '../../testing/listening.ts'
 import { withNode } from '../../testing/with-node.ts'
-import { targetOf } from '../core/targets.ts'
+import { getTarget } from '../core/targets.ts'
 import { job } from '../job/job.ts'
 import { schedules } from './schedules.ts'
 
@@ -159,7 +159,7 @@ for (const drainMs of [0, 10_000]) {
 
 /** The job of the key `bad` cannot be begun. */
 function troubled(node, trouble) {
-  const core = targetOf('job', job(node, 'check')).core
+  const core = getTarget('job', job(node, 'check')).core
   const { add } = core
   core.add = (one) => (one.id.includes('/bad@') ? trouble() : add(one))
   return () => {

@@ -22,8 +22,8 @@ import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { cancelled } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { attemptAliases, attemptNames, durationMaxMs, requireKey } from '../core/options.ts'
-import { targetOf } from '../core/targets.ts'
-import { encodeValue, metaOf, versionOf } from '../core/values.ts'
+import { getTarget } from '../core/targets.ts'
+import { encodeValue, parseMeta, versionOf } from '../core/values.ts'
 import { dueIn } from './advance.ts'
 import type {
   ScheduledJobOptions,
@@ -103,7 +103,7 @@ export function schedules(
   requireObject(`options of ${subject}`, options)
   checkOptionNames(node, subject, options, names)
   const { to, missed = 'once', overlap = 'forbid' } = options
-  const target = targetOf(`to of ${subject}`, to)
+  const target = getTarget(`to of ${subject}`, to)
   requireOneOf(`missed of ${subject}`, missed, ['skip', 'once', 'all'])
   requireOneOf(`overlap of ${subject}`, overlap, ['allow', 'forbid', 'replace'])
   const plan = {
@@ -257,7 +257,7 @@ async function wantedOf(
       `a schedule of ${subject} has ${ofAttempts}, but it begins a workflow; set that on the workflow or its steps`,
     )
   }
-  const version = versionOf(metaOf((await target.prepare(entry.input, options)).meta))
+  const version = versionOf(parseMeta((await target.prepare(entry.input, options)).meta))
   return {
     format: formatOf(options),
     timing,

@@ -5,7 +5,7 @@ import { hasOnlyAddedSteps } from '../../compat/workflows/added-steps.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { parseWith, type Schema } from '../../ports/schema.ts'
 import { type CheckedInput, checkedOutput } from '../../transactions/steps/checked-input.ts'
-import type { JobCore } from '../core/core-contract.ts'
+import type { JobClient } from '../core/core-contract.ts'
 import type { JobMeta } from '../core/values.ts'
 import type { Flow } from './flow-contract.ts'
 import type { Difference } from './replay/difference.ts'
@@ -24,14 +24,14 @@ export interface Definition extends Pick<FlowOptions, 'requireDeclared'> {
 
 /** The node's part `workflow`: all versions of a name share one core and one worker. */
 export interface Versions extends Part {
-  readonly core: JobCore
+  readonly core: JobClient
   readonly definitions: Map<number, Definition>
 }
 
 /** A run as a replay needs it. */
 export interface ReplayedRun {
   readonly node: HoldfastNode
-  readonly core: JobCore
+  readonly core: JobClient
   readonly definition: Definition
   readonly about: { readonly workflow: string; readonly id: string }
   readonly meta: Pick<JobMeta, 'isStrict' | 'parent'>

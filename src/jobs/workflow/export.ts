@@ -7,8 +7,8 @@ import { shownValue } from '../../ports/arguments.ts'
 import type { StoredStatus } from '../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { ListOptions } from '../core/contract.ts'
-import type { JobCore } from '../core/core-contract.ts'
-import { decodeValue, encodeValue, metaOf, versionOf } from '../core/values.ts'
+import type { JobClient } from '../core/core-contract.ts'
+import { decodeValue, encodeValue, parseMeta, versionOf } from '../core/values.ts'
 import type { ExportedRun } from './contract.ts'
 import { isMisfit, type ReplayedRun, startReplay, type Versions } from './definition.ts'
 import type { Difference } from './replay/difference.ts'
@@ -31,7 +31,7 @@ const plain = (value: unknown): unknown =>
 const plainEntries = { readEntry: (_: string, { value }: { value: string }) => decodeValue(value) }
 
 export async function exportRuns(
-  core: JobCore,
+  core: JobClient,
   options: ListOptions<StoredStatus> | undefined,
 ): Promise<ExportedRun[]> {
   const { values } = core
@@ -39,7 +39,7 @@ export async function exportRuns(
   for await (const { id } of core.list(options)) {
     const [job, journal] = await Promise.all([core.get(id), core.journal(id)])
     if (job === undefined) continue
-    const meta = metaOf(job.meta)
+    const meta = parseMeta(job.meta)
     runs.set(id, {
       format: 1,
       workflow: core.options.name,
@@ -49,10 +49,10 @@ export async function exportRuns(
       isStrict: meta.isStrict === true,
       isInDoubt: job.attempt > 0 && job.state !== 'ended',
       ...(meta.parent && { parent: meta.parent }),
-      input: plain(values.readInput(job)),
+      input: plain(values.decodeInput(job)),
       entries: journal.map((stored) => ({
         ...(stored.key !== undefined && { key: stored.key }),
-        value: plain(values.readEntry(id, stored)),
+        value: plain(values.decodeEntry(id, stored)),
       })),
     })
   }

@@ -20,7 +20,7 @@ import {
   type SchemaOutput,
 } from '../../ports/schema.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { jobCore } from '../core/core.ts'
+import { createJobClient } from '../core/core.ts'
 import {
   checkSharedOptions,
   durationMaxMs,
@@ -28,8 +28,8 @@ import {
   sharedAliases,
   sharedOptionNames,
 } from '../core/options.ts'
-import { producer } from '../core/producer.ts'
-import { jobWorker } from '../core/worker/worker.ts'
+import { createProducer } from '../core/producer.ts'
+import { createWorker } from '../core/worker/worker.ts'
 import { methodsOf } from './client/methods.ts'
 import type {
   ReceivedSignals,
@@ -190,7 +190,7 @@ export function workflow(
   const own = { schema, signals, requests, timeoutMs, function: run }
   return node.part('workflow version', `${name} ${version}`, own, () => {
     definitions.set(version, definition)
-    const beginning = producer(core, definition)
+    const beginning = createProducer(core, definition)
     const made = methodsOf(core, definition, beginning, options)
     return { ...createLifecycle(subject).running, start: beginning.start, made }
   }).made
@@ -215,12 +215,12 @@ function versionsOf(
     const given = Object.fromEntries(
       Object.entries(limits).filter(([, value]) => value !== undefined),
     )
-    const core = jobCore({ ...given, node, name, kind: 'workflow' })
+    const core = createJobClient({ ...given, node, name, kind: 'workflow' })
     const definitions = new Map([[definition.version, definition]])
     const runner = concurrency === 0 ? undefined : runnerOf(core, definitions)
     if (runner !== undefined) {
       node.part('workflow worker', name, {}, () =>
-        jobWorker(core, {
+        createWorker(core, {
           concurrency,
           ttlMs,
           work: runner.work,

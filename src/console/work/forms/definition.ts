@@ -2,12 +2,12 @@
  * What the application's definition of a name would put into a new job, for a console that may lack it. The evidence is, in this
  * order: the definition on this node, what the live workers announce, and the newest stored job.
  */
-import { jobCore, statusesOf } from '../../../jobs/core/core.ts'
-import type { AnnouncedDefinition, JobCore } from '../../../jobs/core/core-contract.ts'
-import { isImpossibleId } from '../../../jobs/core/options.ts'
+import { createJobClient, statusesByKind } from '../../../jobs/core/core.ts'
+import type { AnnouncedDefinition, JobClient } from '../../../jobs/core/core-contract.ts'
+import { isInvalidId } from '../../../jobs/core/options.ts'
 import { targets } from '../../../jobs/core/targets.ts'
-import { metaOf, versionOf } from '../../../jobs/core/values.ts'
-import { announcedWorkers } from '../../../jobs/core/worker/presence.ts'
+import { parseMeta, versionOf } from '../../../jobs/core/values.ts'
+import { readAnnouncedWorkers } from '../../../jobs/core/worker/presence.ts'
 import type { JobOptions } from '../../../jobs/job/contract.ts'
 import type { Versions } from '../../../jobs/workflow/definition.ts'
 import type { JobKind, JobName, JobStore } from '../../../ports/jobs/job-store.ts'
@@ -51,7 +51,7 @@ export async function definitionOf(
   const local = localDefinition(node, kind, name)
   if (local !== undefined) return { ...local, ...about, source: 'node', keyIds: [] }
 
-  const announced = store.admin ? await announcedWorkers(store.admin) : []
+  const announced = store.admin ? await readAnnouncedWorkers(store.admin) : []
   const workers = announced.filter((one) => one.name === name).reverse()
   const versions = workers.flatMap(({ definition }) => definition?.versions ?? [])
   if (versions.length > 0) {
@@ -61,7 +61,7 @@ export async function definitionOf(
 
   const newest = await newestOf(store, own)
   if (newest !== undefined) {
-    const meta = metaOf(newest.meta)
+    const meta = parseMeta(newest.meta)
     // The timeout of a job belongs to that job, not to its definition.
     const timeoutMs = kind === 'workflow' ? meta.timeoutMs : undefined
     const { retainMs, retainFailedMs } = meta
@@ -96,7 +96,9 @@ function localDefinition(node: HoldfastNode, kind: JobKind, name: string) {
 
 async function newestOf(store: JobStore, { name, kind }: JobName): Promise<StoredJob | undefined> {
   const page = { fromMs: 0, toMs: neverMs, isNewestFirst: true, limit: 1 }
-  const pages = await readEach(statusesOf[kind], (status) => store.list(name, { ...page, status }))
+  const pages = await readEach(statusesByKind[kind], (status) =>
+    store.list(name, { ...page, status }),
+  )
   const found = pages.flatMap(({ jobs }) => jobs)
   return found.sort((one, other) => other.createdAtMs - one.createdAtMs)[0]
 }
@@ -182,7 +184,7 @@ export async function storedJob(
   { store, kind, name }: KnownDefinition,
   id: string,
 ): Promise<StoredJob> {
-  const [job] = isImpossibleId(id) ? [] : await store.get(name, [id])
+  const [job] = isInvalidId(id) ? [] : await store.get(name, [id])
   if (job !== undefined) return job
   throw refused(`${kind} "${name}" has no id "${id}": it was discarded, or is no longer retained`)
 }
@@ -191,9 +193,9 @@ export async function storedJob(
 export async function withCore<Result>(
   node: HoldfastNode,
   { kind, name, retainMs, retainFailedMs }: KnownDefinition,
-  use: (core: JobCore) => Promise<Result>,
+  use: (core: JobClient) => Promise<Result>,
 ): Promise<Result> {
-  const core = jobCore({
+  const core = createJobClient({
     ...{ node, name, kind, isPublished: false },
     ...(retainMs !== undefined && { retainMs }),
     ...(retainFailedMs !== undefined && { retainFailedMs }),

@@ -2,9 +2,9 @@
  * The forms on jobs and runs: begin, reschedule and fork.
  */
 import { KeyReusedError } from '../../../errors.ts'
-import type { JobCore } from '../../../jobs/core/core-contract.ts'
-import { adminOf } from '../../../jobs/core/options.ts'
-import { metaOf, versionOf } from '../../../jobs/core/values.ts'
+import type { JobClient } from '../../../jobs/core/core-contract.ts'
+import { requireAdmin } from '../../../jobs/core/options.ts'
+import { parseMeta, versionOf } from '../../../jobs/core/values.ts'
 import { forkRun } from '../../../jobs/workflow/client/fork.ts'
 import { callToFork, entriesBefore } from '../../../jobs/workflow/client/fork-history.ts'
 import { readHistory } from '../../../jobs/workflow/client/view.ts'
@@ -63,7 +63,7 @@ export const begin: Form = {
     }
     return withCore(node, known, async (core) => {
       const job = await atField('input', () => core.prepare(input, options, { version, timeoutMs }))
-      await checkInput(known, version, core.values.readInput(job))
+      await checkInput(known, version, core.values.decodeInput(job))
       const { isNew } = await core.add(job).catch((error: unknown) => {
         if (!(error instanceof KeyReusedError)) throw error
         throw refused(`the id "${id}" is taken, with another input; choose a new one`, 'id', error)
@@ -85,9 +85,9 @@ export const reschedule: Form = {
     const job = await storedJob(known, id)
     if (job.status !== 'delayed' && job.status !== 'waiting') throw notQueued(job.status)
     const values = { dueAtMs: job.dueAtMs, priority: job.priority }
-    const version = versionOf(metaOf(job.meta))
+    const version = versionOf(parseMeta(job.meta))
     try {
-      const input = await withCore(node, known, async (core) => core.values.readInput(job))
+      const input = await withCore(node, known, async (core) => core.values.decodeInput(job))
       return {
         values: { ...values, input: inputText(input), revision: revisionOfJob(node, job) },
         hints: { input: `It stays in version ${version}. ${inputHint(known, version)}` },
@@ -105,20 +105,20 @@ export const reschedule: Form = {
     const priority = fields.priority === null ? 0 : fields.priority
     if ((atMs ?? priority ?? text) === undefined) return { id, isApplied: false }
     const known = await definitionOf(node, 'job', name)
-    adminOf(known.store, 'reschedule')
+    requireAdmin(known.store, 'reschedule')
     const job = await storedJob(known, id)
 
-    async function replaced({ values }: JobCore): Promise<{ input: string; meta: string }> {
-      const stored = values.readInput(job)
+    async function replaced({ values }: JobClient): Promise<{ input: string; meta: string }> {
+      const stored = values.decodeInput(job)
       requireSameEncryption(node, known, true)
       const parsed = await parsedInput(text, stored)
       const isRepeat = inputText(parsed) === inputText(stored)
       if (!isRepeat && fields.revision !== revisionOfJob(node, job))
         throw changedMeanwhile('the input')
-      const { isDebounced: _, ...kept } = metaOf(job.meta)
-      const input = await atField('input', () => values.input(id, parsed))
+      const { isDebounced: _, ...kept } = parseMeta(job.meta)
+      const input = await atField('input', () => values.encodeInput(id, parsed))
       const meta = JSON.stringify(kept)
-      await checkInput(known, versionOf(kept), values.readInput({ id, input, meta }))
+      await checkInput(known, versionOf(kept), values.decodeInput({ id, input, meta }))
       return { input, meta }
     }
 
@@ -154,7 +154,7 @@ export const fork: Form = {
     const taken = new Set((await known.store.get(name, ids)).map((one) => one.id))
     const free = ids.find((one) => !taken.has(one))
     if (free === undefined) throw refused(`the run has ${forksMax} forks; discard one first`)
-    const version = versionOf(metaOf(run.meta))
+    const version = versionOf(parseMeta(run.meta))
     const isMissing =
       known.source === 'workers' && !known.versions.some((one) => one.version === version)
     const hint = isMissing

@@ -1,9 +1,9 @@
 /**
  * Reads the health of all names of a store. Workers and history take three calls, however many names there are.
  */
-import { startOf } from '../../../jobs/core/history/counts.ts'
-import { processOf } from '../../../jobs/core/worker/lease-names.ts'
-import { announcedWorkers } from '../../../jobs/core/worker/presence.ts'
+import { bucketStartMs } from '../../../jobs/core/history/counts.ts'
+import { parseProcessName } from '../../../jobs/core/worker/lease-names.ts'
+import { readAnnouncedWorkers } from '../../../jobs/core/worker/presence.ts'
 import type { JobAdmin } from '../../../ports/jobs/job-admin.ts'
 import { type HistoryBucket, minuteMs, quarterHourMs } from '../../../ports/jobs/job-history.ts'
 import type { JobCounts, JobName, JobStore } from '../../../ports/jobs/job-store.ts'
@@ -32,9 +32,9 @@ export function healthReader(node: HoldfastNode): (store: JobStore) => Promise<H
   async function historyOf(admin: JobAdmin) {
     const atMs = clock.monotonicMs()
     if (history !== undefined && atMs - history.atMs < historyKeptMs) return history
-    const toMs = startOf(clock.wallMs(), minuteMs)
+    const toMs = bucketStartMs(clock.wallMs(), minuteMs)
     const fromMs = toMs - recentMs + minuteMs
-    const endMs = startOf(fromMs, quarterHourMs) - quarterHourMs
+    const endMs = bucketStartMs(fromMs, quarterHourMs) - quarterHourMs
     const [recent, earlier] = await Promise.all([
       admin.history({ widthMs: minuteMs, fromMs, toMs }),
       admin.history({ widthMs: quarterHourMs, fromMs: endMs - 3 * quarterHourMs, toMs: endMs }),
@@ -54,7 +54,7 @@ export function healthReader(node: HoldfastNode): (store: JobStore) => Promise<H
   return async (store) => {
     const { admin } = store
     const [listed, outcomes] = admin
-      ? await Promise.all([announcedWorkers(admin), historyOf(admin)])
+      ? await Promise.all([readAnnouncedWorkers(admin), historyOf(admin)])
       : []
     return async ({ name, kind }, counts) => {
       const { ready, oldestMs, leased, statuses, isPaused } = counts
@@ -99,7 +99,7 @@ async function hasUnlistedWorker(
   nowMs: number,
 ): Promise<boolean> {
   const isUnlisted = (lease: string | undefined): boolean =>
-    lease !== undefined && processOf(lease) === undefined
+    lease !== undefined && parseProcessName(lease) === undefined
   const leases = leased === 0 ? [] : ((await store.admin?.leases(name, false)) ?? [])
   if (leases.some(({ lease }) => isUnlisted(lease))) return true
   const newest = { fromMs: Math.max(0, Math.floor(nowMs) - unlistedMs), toMs: neverMs, limit: 1 }

@@ -1,7 +1,7 @@
 /**
  * Who holds or held a job, and whether its lease has expired. The store keeps such a job `running` until a worker takes it over.
  */
-import { processOf } from '../../../jobs/core/worker/lease-names.ts'
+import { parseProcessName } from '../../../jobs/core/worker/lease-names.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { WorkDetail, WorkEntry } from '../contract.ts'
 
@@ -16,7 +16,7 @@ export const expiryOf = (job: StoredJob, nowMs: number): Partial<WorkEntry> =>
 /** Adds the process to the facts and to the latest attempt. Failed attempts have theirs from the journal. */
 export function withLease(detail: WorkDetail, job: StoredJob, nowMs: number): WorkDetail {
   const { status, state, lease, receipt } = job
-  const process = processOf(lease ?? receipt)
+  const process = parseProcessName(lease ?? receipt)
   const hasExpired = isExpired(job, nowMs)
   const { facts, notes = [], attemptList } = detail
   const last = attemptList?.at(-1)

@@ -2,7 +2,7 @@
  * Why work waits although it has workers: their limits, and jobs that none of them can run.
  */
 import type { SharedLimits } from '../../../jobs/core/core-contract.ts'
-import { type ListedWorker, passedOnAgainMs } from '../../../jobs/core/worker/presence.ts'
+import { type ListedWorker, skippedAgainWithinMs } from '../../../jobs/core/worker/presence.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { hasEnded } from '../../../ports/jobs/stored-job.ts'
 import { intervalText } from '../values.ts'
@@ -36,7 +36,9 @@ export async function strandedOf(
     .flatMap(({ definition }) => definition?.versions.map(({ version }) => version) ?? [])
   const passed = workers
     .flatMap(({ passedOn }) => passedOn ?? [])
-    .filter(({ atMs, sinceMs }) => nowMs - atMs < passedOnAgainMs && nowMs - sinceMs >= strandedMs)
+    .filter(
+      ({ atMs, sinceMs }) => nowMs - atMs < skippedAgainWithinMs && nowMs - sinceMs >= strandedMs,
+    )
     .filter(({ version }) => version === undefined || !versions.includes(version))
   if (passed.length === 0) return undefined
   const jobs = await store.get(name, [...new Set(passed.map(({ id }) => id))].sort())

@@ -1,8 +1,8 @@
 /**
  * The workers of jobs and workflows: those that announce themselves, and those that only hold leases.
  */
-import { processOf, workerIdOf } from '../../../jobs/core/worker/lease-names.ts'
-import { announcedWorkers, type ListedWorker } from '../../../jobs/core/worker/presence.ts'
+import { parseProcessName, parseWorkerId } from '../../../jobs/core/worker/lease-names.ts'
+import { type ListedWorker, readAnnouncedWorkers } from '../../../jobs/core/worker/presence.ts'
 import type { JobLease } from '../../../ports/jobs/job-admin.ts'
 import type { JobName } from '../../../ports/jobs/job-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -20,7 +20,7 @@ export async function storedWorkers(node: HoldfastNode, name?: string): Promise<
   if (store === undefined || admin === undefined) return []
   const names = (await store.names()).filter((one) => name === undefined || one.name === name)
   if (names.length === 0) return []
-  const listed = await announcedWorkers(admin)
+  const listed = await readAnnouncedWorkers(admin)
   const read = async (one: JobName) => workersOf(one, listed, await admin.leases(one.name, false))
   return (await readEach(names, read)).flat()
 }
@@ -36,8 +36,8 @@ function workersOf(
     if (worker.name === name)
       byId.set(id, { process, announced: { machine, release, concurrency, startedAtMs }, ids: [] })
   for (const { id, lease } of leases) {
-    const process = processOf(lease)
-    const workerId = process === undefined ? unlistedId : workerIdOf(lease)
+    const process = parseProcessName(lease)
+    const workerId = process === undefined ? unlistedId : parseWorkerId(lease)
     const found = byId.get(workerId) ?? { process, ids: [] }
     byId.set(workerId, found)
     found.ids.push(id)

@@ -2,9 +2,9 @@
  * The actions on jobs and workflow runs. They are the features' own commands, on a core that has no worker.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
-import { jobCore } from '../../../jobs/core/core.ts'
-import type { JobCore } from '../../../jobs/core/core-contract.ts'
-import { metaOf } from '../../../jobs/core/values.ts'
+import { createJobClient } from '../../../jobs/core/core.ts'
+import type { JobClient } from '../../../jobs/core/core-contract.ts'
+import { parseMeta } from '../../../jobs/core/values.ts'
 import { retryJob } from '../../../jobs/job/commands.ts'
 import {
   cancelRun,
@@ -55,7 +55,7 @@ export function actionsOf(kind: JobKind, job: StoredJob): readonly WorkAction[] 
 
 /** @returns whether it changed the job. */
 type Command = (
-  core: JobCore,
+  core: JobClient,
   job: StoredJob,
   target: WorkTarget,
   definition: () => Promise<KnownDefinition>,
@@ -63,7 +63,7 @@ type Command = (
 
 const shared: Partial<Record<WorkAction, Command>> = {
   async discard(core, job) {
-    if (job.state === 'reporting') await core.internals.report(job)
+    if (job.state === 'reporting') await core.internals.notifyParent(job)
     return core.discard(job.id)
   },
   'run-again': runAgain,
@@ -126,27 +126,28 @@ interface Order {
 export async function applyAction(order: Order, jobs: readonly StoredJob[]): Promise<number> {
   const { node, kind, name, action, target } = order
   const command = commands[kind][action] as Command
-  const cores = new Map<string, JobCore>()
+  const cores = new Map<string, JobClient>()
   const definition = openOnce(() => definitionOf(node, kind, name))
   const keyId = currentKeyId(node.encryption)
 
   /** Otherwise the action would write a value that the job's workers cannot read. */
-  async function requireSecret(core: JobCore, job: StoredJob): Promise<void> {
-    core.values.readInput(job)
+  async function requireSecret(core: JobClient, job: StoredJob): Promise<void> {
+    core.values.decodeInput(job)
     if (keyIdOf(job.input) === keyId) return
     const known = await definition()
     // During a rotation the workers differ, and each can read both secrets.
     if (!known.keyIds.includes(keyId)) requireSameEncryption(node, known, true)
   }
 
-  function coreOf(job: StoredJob): JobCore {
-    const { retainMs, retainFailedMs } = metaOf(job.meta)
+  function coreOf(job: StoredJob): JobClient {
+    const { retainMs, retainFailedMs } = parseMeta(job.meta)
     const retention = {
       ...(retainMs !== undefined && { retainMs }),
       ...(retainFailedMs !== undefined && { retainFailedMs }),
     }
     const key = JSON.stringify(retention)
-    const core = cores.get(key) ?? jobCore({ node, name, kind, isPublished: false, ...retention })
+    const core =
+      cores.get(key) ?? createJobClient({ node, name, kind, isPublished: false, ...retention })
     cores.set(key, core)
     return core
   }

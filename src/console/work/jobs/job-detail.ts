@@ -1,9 +1,9 @@
 /**
  * One job with its attempts and its log.
  */
-import { wholeJournal } from '../../../jobs/core/core.ts'
-import { attemptOf } from '../../../jobs/core/worker/attempt-count.ts'
-import { historyOf, type JobEntry } from '../../../jobs/job/history.ts'
+import { readJournal } from '../../../jobs/core/core.ts'
+import { decodeAttempt } from '../../../jobs/core/worker/attempt-count.ts'
+import { type JobEntry, summarizeJournal } from '../../../jobs/job/history.ts'
 import type { JournalEntry, StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { WorkAttempt, WorkDetail } from '../contract.ts'
 import { missingVersion, surroundingsOf } from '../runs/open-calls.ts'
@@ -15,7 +15,7 @@ const attemptsMax = 100
 
 export async function jobDetail(reading: Reading, job: StoredJob): Promise<WorkDetail> {
   const { store, name } = reading
-  const journal = job.entries === 0 ? [] : await wholeJournal(store, name, job.id, 0)
+  const journal = job.entries === 0 ? [] : await readJournal(store, name, job.id, 0)
   const plain = {
     ...entryOf(reading, job),
     summary: undefined,
@@ -37,9 +37,9 @@ export async function jobDetail(reading: Reading, job: StoredJob): Promise<WorkD
 
 function decoded(reading: Reading, job: StoredJob, journal: readonly JournalEntry[]) {
   const { id, status, changedAtMs } = job
-  const attempt = attemptOf(job.attempt)
-  const entries = journal.map((entry) => reading.values.readEntry(id, entry) as JobEntry)
-  const { attempts, logs } = historyOf(job, entries)
+  const attempt = decodeAttempt(job.attempt)
+  const entries = journal.map((entry) => reading.values.decodeEntry(id, entry) as JobEntry)
+  const { attempts, logs } = summarizeJournal(job, entries)
   const list: WorkAttempt[] = attempts
     .slice(-attemptsMax)
     .map(({ error, ...times }) => ({ ...times, status: 'failed', ...failureOf(error) }))

@@ -2,8 +2,8 @@
  * Begins an ended job or run again under a new id, with its input or an edited one. The new id follows from the old one,
  * so a repeated request begins nothing more.
  */
-import type { JobCore } from '../../../jobs/core/core-contract.ts'
-import { encodeValue, metaOf, versionOf } from '../../../jobs/core/values.ts'
+import type { JobClient } from '../../../jobs/core/core-contract.ts'
+import { encodeValue, parseMeta, versionOf } from '../../../jobs/core/values.ts'
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { WorkTarget } from '../contract.ts'
@@ -18,19 +18,19 @@ export function idAgain({ runtime }: HoldfastNode, id: string): string {
 }
 
 export async function runAgain(
-  core: JobCore,
+  core: JobClient,
   job: StoredJob,
   target: WorkTarget,
   definition: () => Promise<KnownDefinition>,
 ): Promise<boolean> {
   const { id, status, group, priority, tags, meta } = job
   if (!hasEnded(status)) return false
-  let input = core.values.readInput(job)
+  let input = core.values.decodeInput(job)
   // Plain JSON may have `$` fields of its own.
   const isPlain = (): boolean => encodeValue('input', input) === JSON.stringify(plainJson(input))
   if (target.input !== undefined) input = isPlain() ? target.input : revived(target.input)
   const { node, kind } = core.options
-  const stored = metaOf(meta)
+  const stored = parseMeta(meta)
   const { attemptsMax, backoff, timeoutMs } = stored
   const options = {
     id: idAgain(node, id),
@@ -44,6 +44,6 @@ export async function runAgain(
   const extras = { version: versionOf(stored), timeoutMs }
   const again = core.prepare(input, options, extras)
   if (target.input !== undefined)
-    await checkInput(await definition(), extras.version, core.values.readInput(again))
+    await checkInput(await definition(), extras.version, core.values.decodeInput(again))
   return (await core.add(again)).isNew
 }

@@ -2,8 +2,8 @@
  * The source of jobs and of workflow runs, which are rows of one store. Lists follow its index of status and time.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
-import { isImpossibleId } from '../../../jobs/core/options.ts'
-import { jobValues } from '../../../jobs/core/values.ts'
+import { isInvalidId } from '../../../jobs/core/options.ts'
+import { createJobValues } from '../../../jobs/core/values.ts'
 import type { JobKind, JobName, JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -31,7 +31,7 @@ export function jobSource(node: HoldfastNode, kind: JobKind): WorkSource {
     const store = await storeOf(node, 'jobs')
     if (store === undefined) return []
     const own = (await store.names()).filter((one) => one.kind === kind)
-    const valuesOf = (name: string) => jobValues(node.encryption, name, `${kind} "${name}"`)
+    const valuesOf = (name: string) => createJobValues(node.encryption, name, `${kind} "${name}"`)
     const nowMs = node.runtime.clock.wallMs()
     return own.map((one) => ({ ...one, store, nowMs, values: valuesOf(one.name) }))
   }
@@ -125,7 +125,7 @@ export function jobSource(node: HoldfastNode, kind: JobKind): WorkSource {
 }
 
 async function stored(store: JobStore, name: string, ids: readonly string[]) {
-  const possible = ids.filter((id) => !isImpossibleId(id))
+  const possible = ids.filter((id) => !isInvalidId(id))
   return possible.length === 0 ? [] : store.get(name, possible)
 }
 

@@ -3,8 +3,8 @@
  */
 import { errorMessage, formatErrorText } from '../../../errors/describe-error.ts'
 import type { JobError } from '../../../jobs/core/contract.ts'
-import { type JobValues, metaOf, versionOf } from '../../../jobs/core/values.ts'
-import { attemptOf } from '../../../jobs/core/worker/attempt-count.ts'
+import { type JobValues, parseMeta, versionOf } from '../../../jobs/core/values.ts'
+import { decodeAttempt } from '../../../jobs/core/worker/attempt-count.ts'
 import type { JobEntry } from '../../../jobs/job/history.ts'
 import type { Entry } from '../../../jobs/workflow/replay/entries.ts'
 import type { JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
@@ -33,7 +33,7 @@ export function entryOf({ kind, name, values, nowMs }: Reading, job: StoredJob):
   const entry = {
     ...{ kind, name, id, status, atMs: changedAtMs },
     dueAtMs: state === 'delayed' && dueAtMs < neverMs ? dueAtMs : undefined,
-    attempts: kind === 'job' ? attemptOf(attempt) : undefined,
+    attempts: kind === 'job' ? decodeAttempt(attempt) : undefined,
     tags: job.tags,
     group: group || undefined,
     summary: group === '' ? undefined : `group ${group}`,
@@ -56,7 +56,7 @@ export async function entryWithError(reading: Reading, job: StoredJob): Promise<
   const tail = await store.journal(name, id, Math.max(0, entries - tailLength), tailLength)
   try {
     for (const stored of tail.toReversed()) {
-      const read = values.readEntry(id, stored) as JobEntry | Entry
+      const read = values.decodeEntry(id, stored) as JobEntry | Entry
       if (read.type === 'parked') return { ...entry, error: read.reason }
       if (read.type === 'failed' && isRetrying)
         return { ...entry, error: formatErrorText(read.error) }
@@ -68,13 +68,13 @@ export async function entryWithError(reading: Reading, job: StoredJob): Promise<
 }
 
 export function finalError(values: JobValues, job: StoredJob): JobError | undefined {
-  const end = job.status === 'failed' ? values.readEnd(job) : undefined
+  const end = job.status === 'failed' ? values.decodeEnd(job) : undefined
   return end?.status === 'failed' ? end.error : undefined
 }
 
 export function factsOf({ kind }: Reading, job: StoredJob): WorkFact[] {
   const { state, status, createdAtMs, startedAtMs, changedAtMs, dueAtMs, group, priority } = job
-  const meta = metaOf(job.meta)
+  const meta = parseMeta(job.meta)
   const { parent, version, traceparent } = meta
   const isOver = hasEnded(status)
   const traceId = traceparent?.split('-')[1]
@@ -87,7 +87,7 @@ export function factsOf({ kind }: Reading, job: StoredJob): WorkFact[] {
     state === 'delayed' && dueAtMs < neverMs && { label: 'Next run', atMs: dueAtMs },
     state === 'running' && { label: 'Lease until', atMs: dueAtMs },
     state === 'ended' && { label: 'Kept until', atMs: dueAtMs },
-    kind === 'job' && { label: 'Attempts', text: String(attemptOf(job.attempt)) },
+    kind === 'job' && { label: 'Attempts', text: String(decodeAttempt(job.attempt)) },
     group !== '' && { label: 'Group', text: group },
     ...Object.entries(job.tags ?? {}).map(([name, text]) => ({ label: `Tag ${name}`, text })),
     priority !== 0 && { label: 'Priority', text: String(priority) },
@@ -109,11 +109,11 @@ export function factsOf({ kind }: Reading, job: StoredJob): WorkFact[] {
 export function valuesOf({ values }: Reading, job: StoredJob, error?: JobError): LabelledValue[] {
   const { id, status, progress } = job
   const { details, fields } = error ?? {}
-  const result = (): unknown => Object(values.readEnd(job)).result
+  const result = (): unknown => Object(values.decodeEnd(job)).result
   const reads: (readonly [string, () => unknown] | false)[] = [
-    ['Input', () => values.readInput(job)],
+    ['Input', () => values.decodeInput(job)],
     status === 'completed' && ['Result', result],
-    progress !== undefined && ['Progress', () => values.readProgress(id, progress)],
+    progress !== undefined && ['Progress', () => values.decodeProgress(id, progress)],
     (details ?? fields) !== undefined && ['Error details', () => ({ ...fields, ...details })],
   ]
   return reads

@@ -1,7 +1,7 @@
 /**
  * One workflow run: where it is, why it is parked, its timeline and its streams.
  */
-import { wholeJournal } from '../../../jobs/core/core.ts'
+import { readJournal } from '../../../jobs/core/core.ts'
 import { isParkedAtPivot } from '../../../jobs/workflow/client/commands.ts'
 import { type ParkedEntry, partsOf } from '../../../jobs/workflow/replay/entries.ts'
 import { History } from '../../../jobs/workflow/replay/history.ts'
@@ -35,7 +35,7 @@ export async function workflowDetail(
   node: HoldfastNode,
 ): Promise<WorkDetail> {
   const { store, name, values } = reading
-  const journal = job.entries === 0 ? [] : await wholeJournal(store, name, job.id, 0)
+  const journal = job.entries === 0 ? [] : await readJournal(store, name, job.id, 0)
   const facts = [...factsOf(reading, job), ...(await forkFacts(node, reading, job))]
   const plain = { ...entryOf(reading, job), facts }
   try {

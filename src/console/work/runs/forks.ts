@@ -2,7 +2,7 @@
  * The links between a run and its forks. A fork stores its origin. The origin stores nothing, so the console numbers the ids of
  * its forks, and finds them by those.
  */
-import { metaOf } from '../../../jobs/core/values.ts'
+import { parseMeta } from '../../../jobs/core/values.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -23,11 +23,11 @@ export async function forkFacts(
   const linkTo = (id: string) => ({ kind: 'workflow', name, id }) as const
   const ids = forkIds(node, run.id)
   const forks = (await store.get(name, ids))
-    .filter(({ meta }) => metaOf(meta).forkOf?.startsWith(`${run.id}@${run.createdAtMs}:`))
+    .filter(({ meta }) => parseMeta(meta).forkOf?.startsWith(`${run.id}@${run.createdAtMs}:`))
     .map(({ id }) => ids.indexOf(id))
     .sort((one, other) => one - other)
     .map((at) => ({ label: `Fork ${at + 1}`, link: linkTo(ids[at] as string) }))
-  const { forkOf } = metaOf(run.meta)
+  const { forkOf } = parseMeta(run.meta)
   if (forkOf === undefined) return forks
   return [
     { label: 'Forked from', link: linkTo(forkOf.slice(0, forkOf.lastIndexOf('@'))) },

@@ -2,9 +2,9 @@
  * The true status of a run's open calls. The journal says only that a call has not ended; whether anything works on it
  * follows from the row of the run, and for a child from the child's row.
  */
-import { metaOf, versionOf } from '../../../jobs/core/values.ts'
-import { attemptOf } from '../../../jobs/core/worker/attempt-count.ts'
-import { announcedWorkers } from '../../../jobs/core/worker/presence.ts'
+import { parseMeta, versionOf } from '../../../jobs/core/values.ts'
+import { decodeAttempt } from '../../../jobs/core/worker/attempt-count.ts'
+import { readAnnouncedWorkers } from '../../../jobs/core/worker/presence.ts'
 import { callOf } from '../../../jobs/workflow/client/view.ts'
 import type { CallRecord } from '../../../jobs/workflow/replay/call-record.ts'
 import { partsOf } from '../../../jobs/workflow/replay/entries.ts'
@@ -58,7 +58,7 @@ export async function surroundingsOf(
       children.set(childKey({ name, id: job.id }), job)
   })
   const versions = new Map<string, number[]>()
-  for (const { name, definition } of store.admin ? await announcedWorkers(store.admin) : []) {
+  for (const { name, definition } of store.admin ? await readAnnouncedWorkers(store.admin) : []) {
     const own = definition?.versions.map(({ version }) => version) ?? []
     versions.set(name, [...(versions.get(name) ?? []), ...own])
   }
@@ -102,7 +102,7 @@ export function missingVersion(
   job: StoredJob,
 ): number | undefined {
   const versions = around.versions.get(name) ?? []
-  const version = versionOf(metaOf(job.meta))
+  const version = versionOf(parseMeta(job.meta))
   const isRun = around.names.get(name)?.kind === 'workflow'
   // The worker of a job upgrades older inputs.
   const isKnown = versions.some((own) => (isRun ? own === version : own >= version))
@@ -121,7 +121,7 @@ function rowStatus(around: Surroundings, name: string, job: StoredJob): LiveStat
   const dueAtMs = job.dueAtMs < neverMs ? job.dueAtMs : undefined
   // The row of a run does not say since when it sleeps or waits.
   if (status === 'running') return { status: 'waiting', dueAtMs }
-  const isRetry = around.names.get(name)?.kind === 'job' && attemptOf(job.attempt) > 0
+  const isRetry = around.names.get(name)?.kind === 'job' && decodeAttempt(job.attempt) > 0
   return { status: isRetry ? 'retrying' : 'delayed', sinceMs, dueAtMs }
 }
 

@@ -29,7 +29,7 @@ export async function streamsOf(
   if (count === 0) return undefined
 
   function itemOf(stored: string): StreamValue<WorkValue> {
-    const record = values.readEntry(run.id, { value: stored }) as StreamRecord
+    const record = values.decodeEntry(run.id, { value: stored }) as StreamRecord
     const { step, number = 1, attempt = 1 } = record
     const call = number === 1 ? step : `${step} #${number}`
     return {

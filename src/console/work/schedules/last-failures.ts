@@ -2,7 +2,7 @@
  * Which schedules of a set are failing: those whose latest job that has ended failed, or whose run is parked.
  */
 import { formatErrorText } from '../../../errors/describe-error.ts'
-import { jobValues } from '../../../jobs/core/values.ts'
+import { createJobValues } from '../../../jobs/core/values.ts'
 import { failedJobIds } from '../../../jobs/schedules/failures.ts'
 import type { StoredSchedule, StoredSet } from '../../../jobs/schedules/stored-schedule.ts'
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
@@ -22,7 +22,7 @@ export function lastFailures(
   node: HoldfastNode,
   to: StoredSet['to'],
 ): (schedules: readonly Begun[]) => Promise<FailureOf> {
-  const values = jobValues(node.encryption, to.name, `${to.kind} "${to.name}"`)
+  const values = createJobValues(node.encryption, to.name, `${to.kind} "${to.name}"`)
   let marks: Promise<ReadonlySet<string> | undefined> | undefined
 
   function errorOf(job: StoredJob): string | undefined {

@@ -2,9 +2,9 @@
  * One page of jobs or runs, of one status or of all, newest first. The store applies status, time and tags through its
  * indexes. The other filters have none, so this reads row by row, within a budget of time and bytes.
  */
-import { comparePositions, cursorOf, positionOf } from '../../../jobs/core/listing.ts'
+import { comparePositions, parseListCursor, toCursor } from '../../../jobs/core/listing.ts'
 import { requireTagSupport } from '../../../jobs/core/options.ts'
-import { lengthsOfJobs } from '../../../jobs/core/store/page-size.ts'
+import { jobLengths } from '../../../jobs/core/store/page-size.ts'
 import type { JobPosition } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import { textMatcher } from '../../../runtime/text/text-match.ts'
@@ -39,7 +39,7 @@ export async function scanJobs(
   const { fromMs = 0, toMs = neverMs, tags, limit } = query
   requireTagSupport(store, name, tags)
   const range = { fromMs: Math.min(fromMs, neverMs), toMs: Math.min(toMs, neverMs), tags }
-  const start = query.after === undefined ? undefined : positionOf(query.after)
+  const start = query.after === undefined ? undefined : parseListCursor(query.after)
   const statuses = statusesOf[kind]
     .map(({ status }) => status as StoredStatus)
     .filter((status) => query.status === anyStatus || query.status === status)
@@ -55,7 +55,7 @@ export async function scanJobs(
     const { status, after, rows } = lane
     const page = { ...range, status, after, isNewestFirst: true, limit: rows }
     const { jobs, next } = await store.list(name, page)
-    const lengths = lengthsOfJobs(jobs)
+    const lengths = jobLengths(jobs)
     for (const each of lengths) length += each
     const fitting = Math.ceil(reads.lengthMax / Math.max(1, ...lengths))
     lane.rows = Math.min(reads.rowsMax, 8 * rows, fitting)
@@ -72,7 +72,7 @@ export async function scanJobs(
     const isOver = position !== start && (entries.length >= limit || isSpent || isLate())
     if (lane === undefined || isOver) {
       const progress = { read, unsearched, reachedMs: position?.changedAtMs }
-      return { entries, next: position && cursorOf(position), progress }
+      return { entries, next: position && toCursor(position), progress }
     }
     if (job === undefined) {
       await fill(lane)
@@ -109,7 +109,7 @@ function selector(reading: Reading, query: WorkQuery) {
   function search(job: StoredJob): boolean | 'unsearched' {
     if (contains === undefined) return true
     try {
-      const { text, isCut } = inputText(reading.values.readInput(job), searchedLengthMax)
+      const { text, isCut } = inputText(reading.values.decodeInput(job), searchedLengthMax)
       return contains(text) || (isCut && 'unsearched')
     } catch {
       return 'unsearched' // the page says how many, and the job's own page says why
@@ -128,7 +128,7 @@ function selector(reading: Reading, query: WorkQuery) {
 
 function previewOf({ values }: Reading, job: StoredJob): WorkValue | undefined {
   try {
-    const input = values.readInput(job)
+    const input = values.decodeInput(job)
     if (input === undefined) return undefined
     const { text, isCut } = inputText(input, previewLength)
     return { json: text.toWellFormed() + (isCut ? '…' : '') }

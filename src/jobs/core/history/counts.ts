@@ -5,7 +5,7 @@ import { type HistoryCounts, summedCounts } from '../../../ports/jobs/job-histor
 
 export type Counts = { -readonly [Count in keyof HistoryCounts]: number }
 
-export const noCounts = (): Counts => ({
+export const emptyCounts = (): Counts => ({
   started: 0,
   completed: 0,
   failed: 0,
@@ -20,5 +20,5 @@ export function addCounts(total: Counts, added: HistoryCounts): void {
   total.waitMaxMs = Math.max(total.waitMaxMs, added.waitMaxMs)
 }
 
-export const startOf = (timeMs: number, widthMs: number): number =>
+export const bucketStartMs = (timeMs: number, widthMs: number): number =>
   Math.floor(timeMs / widthMs) * widthMs

@@ -3,15 +3,15 @@
  */
 import { requireOneOf, requireOptions } from '../../../ports/arguments.ts'
 import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
-import type { JobCore } from '../core-contract.ts'
-import { adminOf } from '../options.ts'
+import type { JobClient } from '../core-contract.ts'
+import { requireAdmin } from '../options.ts'
 import type { HistoryOptions, HistoryPoint } from './contract.ts'
 import { historyPeriods, readHistory } from './reader.ts'
 
 const names = optionNames<HistoryOptions>({ period: true })
 
-export async function historyOf(
-  core: JobCore,
+export async function queryHistory(
+  core: JobClient,
   options: HistoryOptions = {},
 ): Promise<HistoryPoint[]> {
   const { node, name } = core.options
@@ -20,7 +20,7 @@ export async function historyOf(
   checkOptionNames(node, subject, options, names)
   const { period = 'hour' } = options
   requireOneOf(`period of ${subject}`, period, historyPeriods)
-  const admin = adminOf(await core.open(), subject)
+  const admin = requireAdmin(await core.open(), subject)
   await core.internals.recorder.flush()
   return readHistory(admin, name, period, node.runtime.clock.wallMs())
 }

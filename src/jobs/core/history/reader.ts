@@ -9,7 +9,7 @@ import {
   quarterHourMs,
 } from '../../../ports/jobs/job-history.ts'
 import type { HistoryPeriod, HistoryPoint } from './contract.ts'
-import { addCounts, noCounts, startOf } from './counts.ts'
+import { addCounts, bucketStartMs, emptyCounts } from './counts.ts'
 
 interface Spacing {
   readonly widthMs: BucketWidthMs
@@ -32,7 +32,7 @@ export async function readHistory(
   nowMs: number,
 ): Promise<HistoryPoint[]> {
   const spacing = spacings[period]
-  return pointsOf(await admin.history({ name, ...rangeOf(spacing, nowMs) }), spacing, nowMs)
+  return toPoints(await admin.history({ name, ...toRange(spacing, nowMs) }), spacing, nowMs)
 }
 
 /** The last hour of all jobs and workflows, in one call. A name without activity in that hour is absent. */
@@ -41,28 +41,30 @@ export async function readLastHour(
   nowMs: number,
 ): Promise<Map<string, HistoryPoint[]>> {
   const byName = new Map<string, HistoryBucket[]>()
-  for (const bucket of await admin.history(rangeOf(spacings.hour, nowMs))) {
+  for (const bucket of await admin.history(toRange(spacings.hour, nowMs))) {
     const buckets = byName.get(bucket.name) ?? []
     byName.set(bucket.name, buckets)
     buckets.push(bucket)
   }
-  return new Map([...byName].map(([name, own]) => [name, pointsOf(own, spacings.hour, nowMs)]))
+  return new Map(
+    [...byName].map(([name, buckets]) => [name, toPoints(buckets, spacings.hour, nowMs)]),
+  )
 }
 
-const rangeOf = ({ widthMs, stepMs, length }: Spacing, nowMs: number) => ({
+const toRange = ({ widthMs, stepMs, length }: Spacing, nowMs: number) => ({
   widthMs,
-  fromMs: startOf(nowMs, stepMs) - (length - 1) * stepMs,
-  toMs: startOf(nowMs, widthMs),
+  fromMs: bucketStartMs(nowMs, stepMs) - (length - 1) * stepMs,
+  toMs: bucketStartMs(nowMs, widthMs),
 })
 
-function pointsOf(
+function toPoints(
   buckets: readonly HistoryBucket[],
   spacing: Spacing,
   nowMs: number,
 ): HistoryPoint[] {
   const { stepMs, length } = spacing
-  const { fromMs } = rangeOf(spacing, nowMs)
-  const totals = Array.from({ length }, noCounts)
+  const { fromMs } = toRange(spacing, nowMs)
+  const totals = Array.from({ length }, emptyCounts)
   for (const bucket of buckets) {
     const total = totals[Math.floor((bucket.startMs - fromMs) / stepMs)]
     if (total !== undefined) addCounts(total, bucket)

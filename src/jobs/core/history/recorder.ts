@@ -11,17 +11,17 @@ import type { HoldfastNode } from '../../../ports/node.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
-import { addCounts, type Counts, noCounts, startOf } from './counts.ts'
+import { addCounts, bucketStartMs, type Counts, emptyCounts } from './counts.ts'
 
 export interface HistoryRecorder {
-  started(name: string, job: StoredJob): void
-  count(name: string, what: EndStatus | 'failedAttempts'): void
+  countStart(name: string, job: StoredJob): void
+  count(name: string, counter: EndStatus | 'failedAttempts'): void
   /** Stores the counts now. It never rejects, and waits at most two seconds. */
   flush(): Promise<void>
 }
 
 /** By the start of the minute, then by name. */
-type Minutes = Map<number, Map<string, Counts>>
+type CountsByMinute = Map<number, Map<string, Counts>>
 
 const flushEveryMs = 10_000
 const flushWaitMs = 2_000
@@ -29,19 +29,19 @@ const flushWaitMs = 2_000
  * The most counters (one for each name and minute) to buffer while the store is unavailable. The oldest minutes are dropped
  * first.
  */
-const keptMax = 5_000
+const bufferedMax = 5_000
 
 const recorders = new WeakMap<HoldfastNode, HistoryRecorder>()
 
-export function recorderOf(node: HoldfastNode): HistoryRecorder {
-  const found = recorders.get(node) ?? recorder(node)
-  recorders.set(node, found)
-  return found
+export function getHistoryRecorder(node: HoldfastNode): HistoryRecorder {
+  const nodeRecorder = recorders.get(node) ?? createHistoryRecorder(node)
+  recorders.set(node, nodeRecorder)
+  return nodeRecorder
 }
 
-function recorder(node: HoldfastNode): HistoryRecorder {
+function createHistoryRecorder(node: HoldfastNode): HistoryRecorder {
   const { clock, timers } = node.runtime
-  let pending: Minutes = new Map()
+  let pending: CountsByMinute = new Map()
   let timer: Timer | undefined
   let sending: Promise<void> | undefined
   let isFailing = false
@@ -53,29 +53,29 @@ function recorder(node: HoldfastNode): HistoryRecorder {
       node.observer.event('jobHistoryLost', { error: 'the node stopped before they were stored' })
   }
 
-  function sendLater(): void {
+  function scheduleSend(): void {
     if (timer !== undefined || node.signal.aborted) return
     timer = timers.schedule(flushEveryMs, () => withoutContext(timers, send), { background: true })
   }
 
-  function countsOf(name: string, nowMs: number): Counts {
-    sendLater()
-    return countsIn(pending, startOf(nowMs, minuteMs), name)
+  function currentCounts(name: string, nowMs: number): Counts {
+    scheduleSend()
+    return getOrCreateCounts(pending, bucketStartMs(nowMs, minuteMs), name)
   }
 
-  async function store(): Promise<void> {
+  async function storePending(): Promise<void> {
     timer?.cancel()
     timer = undefined
     if (pending.size === 0) return
     const sent = pending
     pending = new Map()
     try {
-      await (await node.port('jobs')).admin?.addHistory(bucketsOf(sent))
+      await (await node.port('jobs')).admin?.addHistory(toBuckets(sent))
       isFailing = false
     } catch (error) {
       // After any other outcome, a repeat could count twice or would fail again.
-      const isKept = outcomeOf(error) === 'not-applied' && keep(sent)
-      if (!isKept) node.observer.event('jobHistoryLost', errorFields(error))
+      const isRequeued = outcomeOf(error) === 'not-applied' && requeue(sent)
+      if (!isRequeued) node.observer.event('jobHistoryLost', errorFields(error))
       else if (!isFailing) node.observer.event('jobHistoryNotStored', errorFields(error))
       isFailing = true
     }
@@ -85,13 +85,14 @@ function recorder(node: HoldfastNode): HistoryRecorder {
    * Puts unsent counts back into the buffer.
    * @returns whether all of them fit.
    */
-  function keep(minutes: Minutes): boolean {
-    let room = keptMax
-    sendLater()
-    for (const [startMs, names] of [...minutes].sort(([one], [other]) => other - one)) {
+  function requeue(minutes: CountsByMinute): boolean {
+    let room = bufferedMax
+    scheduleSend()
+    for (const [startMs, names] of [...minutes].sort(([a], [b]) => b - a)) {
       room -= names.size
       if (room < 0) return false
-      for (const [name, counts] of names) addCounts(countsIn(pending, startMs, name), counts)
+      for (const [name, counts] of names)
+        addCounts(getOrCreateCounts(pending, startMs, name), counts)
     }
     return true
   }
@@ -99,23 +100,23 @@ function recorder(node: HoldfastNode): HistoryRecorder {
   /** One call is in flight at a time. */
   function send(): Promise<void> {
     if (sending !== undefined) return sending.then(() => sending ?? send())
-    sending = store().then(() => {
+    sending = storePending().then(() => {
       sending = undefined
     })
     return sending
   }
 
   return {
-    started(name, { readyAtMs }) {
+    countStart(name, { readyAtMs }) {
       const nowMs = clock.wallMs()
       const waitMs = Math.max(0, Math.round(nowMs - (readyAtMs ?? nowMs)))
-      const counts = countsOf(name, nowMs)
+      const counts = currentCounts(name, nowMs)
       counts.started += 1
       counts.waitSumMs += waitMs
       counts.waitMaxMs = Math.max(counts.waitMaxMs, waitMs)
     },
-    count(name, what) {
-      countsOf(name, clock.wallMs())[what] += 1
+    count(name, counter) {
+      currentCounts(name, clock.wallMs())[counter] += 1
     },
     async flush() {
       if (pending.size > 0 || sending !== undefined)
@@ -124,19 +125,19 @@ function recorder(node: HoldfastNode): HistoryRecorder {
   }
 }
 
-function countsIn(byStart: Minutes, startMs: number, name: string): Counts {
+function getOrCreateCounts(byStart: CountsByMinute, startMs: number, name: string): Counts {
   if (!byStart.has(startMs)) byStart.set(startMs, new Map())
   const names = byStart.get(startMs) as Map<string, Counts>
-  if (!names.has(name)) names.set(name, noCounts())
+  if (!names.has(name)) names.set(name, emptyCounts())
   return names.get(name) as Counts
 }
 
-function bucketsOf(minutes: Minutes): HistoryBucket[] {
+function toBuckets(minutes: CountsByMinute): HistoryBucket[] {
   return bucketWidthsMs.flatMap((widthMs) => {
-    const merged: Minutes = new Map()
+    const merged: CountsByMinute = new Map()
     for (const [startMs, names] of minutes)
       for (const [name, counts] of names)
-        addCounts(countsIn(merged, startOf(startMs, widthMs), name), counts)
+        addCounts(getOrCreateCounts(merged, bucketStartMs(startMs, widthMs), name), counts)
     return [...merged].flatMap(([startMs, names]) =>
       [...names].map(([name, counts]) => ({ name, widthMs, startMs, ...counts })),
     )

@@ -8,8 +8,8 @@ import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { RecordStore, StoredRecord } from '../../../ports/record-store.ts'
-import type { JobCore } from '../core-contract.ts'
-import { isImpossibleId } from '../options.ts'
+import type { JobClient } from '../core-contract.ts'
+import { isInvalidId } from '../options.ts'
 
 /** Stored format. */
 interface Alias {
@@ -36,7 +36,7 @@ export const canStoreAliases = (node: HoldfastNode): boolean =>
   node.hasEngine('records') || !node.hasEngine('jobs')
 
 /** The node's database, if the jobs are not in it. */
-export async function separateDatabase(
+export async function findOutboxDatabase(
   node: HoldfastNode,
   store: JobStore,
 ): Promise<DatabaseStore | undefined> {
@@ -44,20 +44,20 @@ export async function separateDatabase(
   return database === store.database ? undefined : database
 }
 
-const keyOf = (name: string, id: string): string => `${name.length}:${name}:${id}`
-const aliasIn = ({ value }: StoredRecord): Alias => JSON.parse(value)
+const aliasKey = (name: string, id: string): string => `${name.length}:${name}:${id}`
+const parseAlias = ({ value }: StoredRecord): Alias => JSON.parse(value)
 
 /**
  * Looks up an id that the store does not have.
  * @returns the id of the job that received its input.
  */
-export async function resolveAlias(core: JobCore, id: string): Promise<string | undefined> {
+export async function resolveAlias(core: JobClient, id: string): Promise<string | undefined> {
   const { node, name } = core.options
-  if (isImpossibleId(id) || !canStoreAliases(node)) return undefined
-  if (!isAliasId(id) && (await separateDatabase(node, await core.open())) === undefined)
+  if (isInvalidId(id) || !canStoreAliases(node)) return undefined
+  if (!isAliasId(id) && (await findOutboxDatabase(node, await core.open())) === undefined)
     return undefined
-  const stored = await (await node.port('records')).get(space, keyOf(name, id))
-  const to = stored && aliasIn(stored).to
+  const stored = await (await node.port('records')).get(space, aliasKey(name, id))
+  const to = stored && parseAlias(stored).to
   // A caller's own id may have been given to another job since.
   return to === undefined || to === id || (await core.get(id)) !== undefined ? undefined : to
 }
@@ -66,8 +66,8 @@ export async function resolveAlias(core: JobCore, id: string): Promise<string | 
  * Wraps a method so that it is called again with the alias's target if it finds no job: it returns nothing or `false`, or
  * throws `not-running`.
  */
-export function followingAliases<Rest extends unknown[], Result>(
-  core: JobCore,
+export function withAliasFallback<Rest extends unknown[], Result>(
+  core: JobClient,
   method: (id: string, ...rest: Rest) => Promise<Result>,
   isMiss: (result: Result) => boolean = (result) => !result,
 ): (id: string, ...rest: Rest) => Promise<Result> {
@@ -97,7 +97,7 @@ export interface AliasWriter {
 }
 
 /** An alias lasts as long as its job: after a day, and then daily, a relay deletes it if the job is gone. */
-export function aliasWriter(node: HoldfastNode): AliasWriter {
+export function createAliasWriter(node: HoldfastNode): AliasWriter {
   const { clock, tasks } = node.runtime
   let purgedAtMs = Number.NEGATIVE_INFINITY
 
@@ -105,17 +105,17 @@ export function aliasWriter(node: HoldfastNode): AliasWriter {
     const records = await node.port('records')
     const lifetime = records.capabilities.due ? { dueInMs: dayMs } : { expiresInMs: 90 * dayMs }
     const value = JSON.stringify(alias)
-    return records.put({ space, key: keyOf(alias.name, id), expected, value, ...lifetime })
+    return records.put({ space, key: aliasKey(alias.name, id), expected, value, ...lifetime })
   }
   const get = async (name: string, id: string) =>
-    (await node.port('records')).get(space, keyOf(name, id))
+    (await node.port('records')).get(space, aliasKey(name, id))
 
   return {
     async reserve(name, id) {
       const version = await put(id, { name }, 'absent')
       if (version !== undefined) return { version }
       const stored = await get(name, id)
-      return stored === undefined ? {} : { version: stored.version, earlier: aliasIn(stored) }
+      return stored === undefined ? {} : { version: stored.version, earlier: parseAlias(stored) }
     },
     async set(name, id, to, version) {
       for (let expected = version; ; expected = (await get(name, id))?.version) {
@@ -142,7 +142,7 @@ async function purge(node: HoldfastNode): Promise<void> {
 async function purgeOnePage(records: RecordStore, jobs: JobStore): Promise<number> {
   const due = (await records.take(space, purgePage)).records
   for (const record of due) {
-    const { name, to } = aliasIn(record)
+    const { name, to } = parseAlias(record)
     if (to !== undefined && (await jobs.get(name, [to])).length > 0) continue
     await records.put({ space, key: record.key, expected: record.version, expiresInMs: 0 })
   }

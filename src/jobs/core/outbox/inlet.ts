@@ -7,11 +7,11 @@ import { payloadsOf } from '../../../messaging/queue/payloads.ts'
 import type { JobKind, NewJob } from '../../../ports/jobs/job-store.ts'
 import type { HoldfastNode, Part } from '../../../ports/node.ts'
 import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
-import { jobCore, statusesOf } from '../core.ts'
-import type { JobCore } from '../core-contract.ts'
-import { merged, pagesOf } from '../listing.ts'
-import { type JobMeta, metaOf } from '../values.ts'
-import { type AliasWriter, aliasWriter, canStoreAliases } from './aliases.ts'
+import { createJobClient, statusesByKind } from '../core.ts'
+import type { JobClient } from '../core-contract.ts'
+import { listMerged, toPageRequests } from '../listing.ts'
+import { type JobMeta, parseMeta } from '../values.ts'
+import { type AliasWriter, canStoreAliases, createAliasWriter } from './aliases.ts'
 
 /** Stored: the name of the outbox, and of the part that takes its messages. */
 export const outboxName = 'holdfast-jobs'
@@ -19,7 +19,7 @@ export const outboxName = 'holdfast-jobs'
 const extendedName = 'holdfast-jobs-2'
 
 /** Stored in the outbox. */
-export interface Relayed {
+export interface RelayedJob {
   readonly name: string
   readonly kind: JobKind
   readonly job: NewJob
@@ -31,42 +31,42 @@ export interface Relayed {
   readonly delivery?: string
 }
 
-export interface Inlet extends Part {
+export interface JobDestination extends Part {
   readonly name: string
-  send(relayed: Relayed): Promise<{ readonly id: string }>
+  send(relayed: RelayedJob): Promise<{ readonly id: string }>
 }
 
 /** How far the search for an interrupted delivery goes. */
 const search = { jobsMax: 2_000, skewMs: 60_000 } as const
 
-export function inletOf(node: HoldfastNode): Inlet {
+export function getDestination(node: HoldfastNode): JobDestination {
   return node.part('job-inlet', outboxName, {}, () => {
-    const cores = new Map<string, JobCore>()
-    const aliases = aliasWriter(node)
+    const clients = new Map<string, JobClient>()
+    const aliases = createAliasWriter(node)
     const close = (reason: Error): unknown =>
-      Promise.all([...cores.values()].map((core) => core.close(reason)))
-    return asDestination(node, {
+      Promise.all([...clients.values()].map((core) => core.close(reason)))
+    return registerDestination(node, {
       name: outboxName,
       ...createLifecycle('the relay of jobs', { close }).running,
       send(relayed) {
         const { name, kind, job, atMs } = relayed
-        const core = cores.get(name) ?? jobCore({ node, name, kind })
-        cores.set(name, core)
-        if (job.debounce !== undefined) return addKeyed(core, aliases, relayed)
+        const core = clients.get(name) ?? createJobClient({ node, name, kind })
+        clients.set(name, core)
+        if (job.debounce !== undefined) return addDeduplicated(core, aliases, relayed)
         // A delay counts from `beginIn`. That of a debounced job starts again with each repeat anyway.
         const ageMs = Math.max(0, Math.round(node.runtime.clock.wallMs()) - atMs)
         const due = { ...job, delayMs: Math.max(0, job.delayMs - ageMs) }
-        return job.unique ? addKeyed(core, aliases, { ...relayed, job: due }) : core.add(due)
+        return job.unique ? addDeduplicated(core, aliases, { ...relayed, job: due }) : core.add(due)
       },
     })
   })
 }
 
 /** A relay of release 0.3 would drop tags and unique keys. It does not know this destination, so it leaves these jobs to a newer process. */
-export function extendedInletOf(node: HoldfastNode): Inlet {
-  const { send } = inletOf(node)
+export function getExtendedDestination(node: HoldfastNode): JobDestination {
+  const { send } = getDestination(node)
   return node.part('job-inlet', extendedName, {}, () =>
-    asDestination(node, {
+    registerDestination(node, {
       name: extendedName,
       ...createLifecycle('the relay of jobs with tags or keys', { close() {} }).running,
       send,
@@ -74,12 +74,12 @@ export function extendedInletOf(node: HoldfastNode): Inlet {
   )
 }
 
-function asDestination(node: HoldfastNode, inlet: Inlet): Inlet {
-  senders.set(inlet, {
+function registerDestination(node: HoldfastNode, destination: JobDestination): JobDestination {
+  senders.set(destination, {
     payloads: payloadsOf(node, 'a job in the outbox', {}),
     optionNames: messageOptionNames,
   })
-  return inlet
+  return destination
 }
 
 /**
@@ -87,10 +87,10 @@ function asDestination(node: HoldfastNode, inlet: Inlet): Inlet {
  * restore an old input or run the job again. The alias therefore also serves as the delivery's idempotency record: it is
  * reserved before the job is added, and completed afterwards.
  */
-async function addKeyed(
-  core: JobCore,
+async function addDeduplicated(
+  core: JobClient,
   aliases: AliasWriter,
-  { name, job, atMs, delivery }: Relayed,
+  { name, job, atMs, delivery }: RelayedJob,
 ): Promise<{ readonly id: string }> {
   const { node } = core.options
   const hasAliases = canStoreAliases(node)
@@ -103,7 +103,7 @@ async function addKeyed(
   }
   const { version, earlier } = await aliases.reserve(name, delivery)
   if (earlier?.to !== undefined) return { id: earlier.to }
-  const meta = JSON.stringify({ ...metaOf(job.meta), delivery } satisfies JobMeta)
+  const meta = JSON.stringify({ ...parseMeta(job.meta), delivery } satisfies JobMeta)
   const id =
     (earlier && (await findDelivered(core, delivery, atMs))) ??
     (await core.add({ ...job, meta })).id
@@ -118,14 +118,14 @@ async function addKeyed(
  * nothing.
  */
 async function findDelivered(
-  core: JobCore,
+  core: JobClient,
   delivery: string,
   atMs: number,
 ): Promise<string | undefined> {
   const { node, name, kind } = core.options
   const options = { fromMs: Math.max(0, atMs - search.skewMs), limit: search.jobsMax }
-  const pages = pagesOf(node, core.subject, statusesOf[kind], options)
-  for await (const { id, meta } of merged(await core.open(), name, pages, options)) {
+  const pages = toPageRequests(node, core.subject, statusesByKind[kind], options)
+  for await (const { id, meta } of listMerged(await core.open(), name, pages, options)) {
     if (meta.includes(`"delivery":"${delivery}"`)) return id
   }
   return undefined

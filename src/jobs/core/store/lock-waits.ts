@@ -43,15 +43,15 @@ const lockWaitMaxMs = 30_000
 const warnAfterMs = 1_000
 const pollBackoff = { baseMs: 5, capMs: 250, jitter: 'equal' } as const
 
-export function isolatedBatch<Item, Result extends { readonly outcome: string }>(
+export function createIsolatedBatch<Item, Result extends { readonly outcome: string }>(
   node: HoldfastNode,
   options: IsolatedBatchOptions<Item, Result>,
 ): IsolatedBatch<Item, Result> {
   const { clock, timers, random } = node.runtime
   const { keyOf } = options
   const waiting = new Map<string, Waiter<Item, Result>[]>()
-  const sendNow = senderOf(options, {})
-  const retry = retrier(node, options)
+  const sendNow = createSender(options, {})
+  const retry = createLockRetrier(node, options)
 
   /** Retries the items of one key, in order and in batches, until none is left. */
   async function drain(key: string, queue: Waiter<Item, Result>[]): Promise<void> {
@@ -73,8 +73,8 @@ export function isolatedBatch<Item, Result extends { readonly outcome: string }>
         node.observer.event('jobRowLocked', { name, id })
       }
       while (queue[0] !== undefined && nowMs - queue[0].sinceMs >= lockWaitMaxMs) {
-        const late = queue.shift() as Waiter<Item, Result>
-        late.resolve(failure(lockTimeoutError(options.describe(late.item))))
+        const timedOut = queue.shift() as Waiter<Item, Result>
+        timedOut.resolve(toRejection(lockTimeoutError(options.describe(timedOut.item))))
       }
     }
     waiting.delete(key)
@@ -99,15 +99,15 @@ export function isolatedBatch<Item, Result extends { readonly outcome: string }>
     weight: { of: options.lengthOf, max: requestLengthMax },
     ...(options.areKeysUnique && { keyOf }),
     async ask(items) {
-      const isBehind = waiting.size === 0 ? [] : items.map((item) => waiting.has(keyOf(item)))
-      const early = items.map((item, index) =>
-        isBehind[index] ? handled(sendLocked(item)) : undefined,
+      const isBlocked = waiting.size === 0 ? [] : items.map((item) => waiting.has(keyOf(item)))
+      const queued = items.map((item, index) =>
+        isBlocked[index] ? markHandled(sendLocked(item)) : undefined,
       )
-      const free = items.filter((_, index) => !isBehind[index])
-      const results = free.length === 0 ? [] : await sendNow(free)
+      const unblocked = items.filter((_, index) => !isBlocked[index])
+      const results = unblocked.length === 0 ? [] : await sendNow(unblocked)
       let next = 0
       return items.map((item, index) => {
-        const result = early[index] ?? (results[next++] as Result | Locked)
+        const result = queued[index] ?? (results[next++] as Result | Locked)
         return result instanceof Promise || !isLocked(result) ? result : sendLocked(item)
       })
     },
@@ -115,12 +115,14 @@ export function isolatedBatch<Item, Result extends { readonly outcome: string }>
   return { send, sendLocked }
 }
 
-function senderOf<Item, Result>(
+function createSender<Item, Result>(
   { send }: IsolatedBatchOptions<Item, Result>,
-  how: BatchOptions,
+  batchOptions: BatchOptions,
 ): SendBatch<Item, Result | Locked> {
   return splitOnRefusal<Item, Result | Locked>(async (items) =>
-    (await send(items, how)).map((one) => (one instanceof Error ? failure(one) : one)),
+    (await send(items, batchOptions)).map((result) =>
+      result instanceof Error ? toRejection(result) : result,
+    ),
   )
 }
 
@@ -128,20 +130,23 @@ function senderOf<Item, Result>(
  * Returns a function that resends the first items of one key. One key at a time blocks in the server's lock queue, where a
  * busy row cannot starve it. The other keys poll together on one more connection.
  */
-function retrier<Item, Result>(
+function createLockRetrier<Item, Result>(
   { runtime }: HoldfastNode,
   options: IsolatedBatchOptions<Item, Result>,
 ): SendBatch<Item, Result | Locked> {
-  const [sendNow, sendWaiting] = [senderOf(options, {}), senderOf(options, { waitsForLocks: true })]
+  const [sendNow, sendWaiting] = [
+    createSender(options, {}),
+    createSender(options, { waitsForLocks: true }),
+  ]
   // One key may fill only half of a batch, because an almost full poll can still take another key.
-  const shareOf = (item: Item): number =>
+  const weightOf = (item: Item): number =>
     Math.max(2 / options.sizeMax, (2 * options.lengthOf(item)) / requestLengthMax)
   const poll = createBatcher({
     defer: runtime.timers.defer,
     inFlightMax: 1,
     sizeMax: options.sizeMax,
     weight: {
-      of: (items: readonly Item[]) => items.reduce((sum, item) => sum + shareOf(item), 0),
+      of: (items: readonly Item[]) => items.reduce((sum, item) => sum + weightOf(item), 0),
       max: 0.99,
     },
     async ask(groups) {
@@ -155,7 +160,7 @@ function retrier<Item, Result>(
     const items = queue
       .slice(0, options.areKeysUnique ? 1 : options.sizeMax)
       .filter((item, index) => {
-        room -= shareOf(item)
+        room -= weightOf(item)
         return index === 0 || room > 0
       })
     if (isWaitingInServer) return poll(items)
@@ -177,9 +182,9 @@ export const isLocked = (result: { readonly outcome: string }): result is Locked
   result.outcome === 'locked'
 
 /** Prevents an unhandled rejection, because the caller may receive the promise only after the rest of the batch has been sent. */
-function handled<Value>(promise: Promise<Value>): Promise<Value> {
+function markHandled<Value>(promise: Promise<Value>): Promise<Value> {
   promise.catch(() => {})
   return promise
 }
 
-const failure = (error: Error): Promise<never> => handled(Promise.reject(error))
+const toRejection = (error: Error): Promise<never> => markHandled(Promise.reject(error))

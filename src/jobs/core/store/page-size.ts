@@ -13,7 +13,7 @@ export interface PageSize {
 const responseLengthMax = 8_000_000
 const firstSize = 32
 
-export function pageSize(sizeMax: number): PageSize {
+export function createPageSize(sizeMax: number): PageSize {
   let current = Math.min(sizeMax, firstSize)
   return {
     get current() {
@@ -36,5 +36,5 @@ export function pageSize(sizeMax: number): PageSize {
   }
 }
 
-export const lengthsOfJobs = (jobs: readonly StoredJob[]): readonly number[] =>
+export const jobLengths = (jobs: readonly StoredJob[]): readonly number[] =>
   jobs.map(({ input, result }) => input.length + (result?.length ?? 0))

@@ -5,7 +5,7 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../../errors.ts'
 
 /** It is ASCII and has no cause, which could quote the value and be refused again. The event `jobWriteRefused` has the cause. */
-export function storableRefusal(what: string, cause: unknown): InvalidArgumentError {
+export function toStorableError(what: string, cause: unknown): InvalidArgumentError {
   const reason = errorMessage(cause)
     .slice(0, 500)
     .replace(/[^ -~]/g, '?')

@@ -14,7 +14,7 @@ import type {
   NamedJob,
 } from '../../../ports/jobs/job-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import { type IsolatedBatch, isolatedBatch, locked } from './lock-waits.ts'
+import { createIsolatedBatch, type IsolatedBatch, locked } from './lock-waits.ts'
 
 export interface NamedWrite {
   readonly name: string
@@ -35,10 +35,10 @@ export const writesMax = 200
 /** Each value of output is a row, so a request of many short ones must be limited too. */
 const valueOverhead = 100
 
-const lengthOfTags = (tags: JobWrite['tags']): number =>
+const tagsLength = (tags: JobWrite['tags']): number =>
   tags === undefined ? 0 : JSON.stringify(tags).length
 
-export const lengthOfWrite = ({
+export const writeLength = ({
   entries,
   output,
   tags,
@@ -46,7 +46,7 @@ export const lengthOfWrite = ({
   progress,
 }: Omit<JobWrite, 'id'>): number =>
   (output?.reduce((sum, value) => sum + value.length + valueOverhead, 0) ?? 0) +
-  lengthOfTags(tags) +
+  tagsLength(tags) +
   (entries?.reduce((sum, { value }) => sum + value.length, 0) ?? 0) +
   (move?.to === 'end' ? move.result.length : 0) +
   (progress?.length ?? 0)
@@ -54,15 +54,16 @@ export const lengthOfWrite = ({
 const clients = new WeakMap<HoldfastNode, Map<string, StoreClient>>()
 
 /** @param store the node's port `jobs`. */
-export function storeClientOf(node: HoldfastNode, store: JobStore, name: string): StoreClient {
-  const ofNode = clients.get(node) ?? new Map<string, StoreClient>()
+export function getStoreClient(node: HoldfastNode, store: JobStore, name: string): StoreClient {
+  const nodeClients = clients.get(node) ?? new Map<string, StoreClient>()
   const key = store.batch === undefined ? name : ''
-  const client = ofNode.get(key) ?? storeClient(node, store.batch ?? batchOfOneName(store, name))
-  clients.set(node, ofNode.set(key, client))
+  const client =
+    nodeClients.get(key) ?? createStoreClient(node, store.batch ?? asBatchStore(store, name))
+  clients.set(node, nodeClients.set(key, client))
   return client
 }
 
-function batchOfOneName(store: JobStore, name: string): JobBatchStore {
+function asBatchStore(store: JobStore, name: string): JobBatchStore {
   return {
     add: (jobs) =>
       store.add(
@@ -75,9 +76,9 @@ function batchOfOneName(store: JobStore, name: string): JobBatchStore {
   }
 }
 
-function storeClient(node: HoldfastNode, batch: JobBatchStore): StoreClient {
-  const adds = (): IsolatedBatch<NamedJob, AddResult> =>
-    isolatedBatch<NamedJob, AddResult>(node, {
+function createStoreClient(node: HoldfastNode, batch: JobBatchStore): StoreClient {
+  const createAddBatch = (): IsolatedBatch<NamedJob, AddResult> =>
+    createIsolatedBatch<NamedJob, AddResult>(node, {
       sizeMax: 500,
       keyOf({ name, job: { id, debounce, unique } }) {
         if (unique !== undefined) return `${name}\0u${unique.key}`
@@ -85,7 +86,7 @@ function storeClient(node: HoldfastNode, batch: JobBatchStore): StoreClient {
       },
       areKeysUnique: true,
       lengthOf: ({ job }) =>
-        job.input.length + (job.entry?.value.length ?? 0) + lengthOfTags(job.tags),
+        job.input.length + (job.entry?.value.length ?? 0) + tagsLength(job.tags),
       describe: ({ name, job }) => ({ name, id: job.id }),
       send: (jobs, options) =>
         jobs.some(({ job }) => (job.debounce ?? job.unique) !== undefined)
@@ -94,23 +95,23 @@ function storeClient(node: HoldfastNode, batch: JobBatchStore): StoreClient {
     })
   // Children have their own batch, because a full store refuses new work but accepts the children that existing runs need to
   // finish.
-  const children = adds()
+  const children = createAddBatch()
   // Names are spread over two batches, so that client and server work at the same time. Each name keeps its order.
-  const newWork = batch.isSerial ? [adds()] : [adds(), adds()]
+  const newWork = batch.isSerial ? [createAddBatch()] : [createAddBatch(), createAddBatch()]
   const byName = new Map<string, IsolatedBatch<NamedJob, AddResult>>()
   function batchFor(name: string): IsolatedBatch<NamedJob, AddResult> {
-    const found = byName.get(name) ?? (newWork[byName.size % newWork.length] as typeof children)
-    byName.set(name, found)
-    return found
+    const assigned = byName.get(name) ?? (newWork[byName.size % newWork.length] as typeof children)
+    byName.set(name, assigned)
+    return assigned
   }
   return {
     batch,
     add: (named) => (named.job.hasParent ? children : batchFor(named.name)).send(named),
-    writes: isolatedBatch<NamedWrite, WriteResult>(node, {
+    writes: createIsolatedBatch<NamedWrite, WriteResult>(node, {
       sizeMax: writesMax,
       keyOf: ({ name, write }) => `${name}\0${write.id}`,
       areKeysUnique: false,
-      lengthOf: ({ write }) => lengthOfWrite(write),
+      lengthOf: ({ write }) => writeLength(write),
       describe: ({ name, write }) => ({ name, id: write.id }),
       send: (writes, options) => sendWrites(batch, writes, options),
     }),
@@ -130,9 +131,9 @@ async function sendWrites(
 ): Promise<readonly (WriteResult | Locked | Error)[]> {
   const byName = new Map<string, { readonly index: number; readonly writes: JobWrite[] }>()
   const positions = items.map(({ name, write }) => {
-    const ofName = byName.get(name) ?? { index: byName.size, writes: [] }
-    byName.set(name, ofName)
-    return [ofName.index, ofName.writes.push(write) - 1] as const
+    const request = byName.get(name) ?? { index: byName.size, writes: [] }
+    byName.set(name, request)
+    return [request.index, request.writes.push(write) - 1] as const
   })
   const requests = [...byName].map(([name, { writes }]) => ({ name, exchange: { writes } }))
   const results = await batch.exchange(requests, options)

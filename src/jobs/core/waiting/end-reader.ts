@@ -10,12 +10,12 @@ import { shownValue } from '../../../ports/arguments.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 
 /** Lists the jobs that ended within an inclusive time range, oldest first. */
-export type ListEnds = (fromMs: number, toMs?: number) => AsyncIterable<StoredJob>
+export type ListEndedJobs = (fromMs: number, toMs?: number) => AsyncIterable<StoredJob>
 
 /** The first rescan catches nearly all late commits. The last lag is longer than any statement may take. */
 const lagsMs = [250, 10_000] as const
 
-interface Sweep {
+interface Rescan {
   readonly lagMs: number
   /** Everything before this time has been rescanned. */
   fromMs: number
@@ -25,7 +25,7 @@ interface Sweep {
 
 const keyOf = ({ id, status, changedAtMs }: StoredJob): string => `${changedAtMs}:${status}:${id}`
 
-function hashOf(text: string): number {
+function fnv1a(text: string): number {
   let hash = 0x811c9dc5
   for (let at = 0; at < text.length; at += 1)
     hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193)
@@ -39,29 +39,31 @@ export function parseCursor(cursor: string): readonly [number, number, number] {
   throw new InvalidArgumentError(`after is ${shownValue(cursor)}; expected a cursor of watchAll()`)
 }
 
-export class EndReader {
-  readonly #list: ListEnds
+export class EndedJobReader {
+  readonly #list: ListEndedJobs
   readonly #nowMs: () => number
-  readonly #sweeps: readonly Sweep[]
+  readonly #rescans: readonly Rescan[]
   /** Maps the key of each yielded job to the time at which it ended. */
-  readonly #given = new Map<string, number>()
+  readonly #yielded = new Map<string, number>()
   #digest = 0
   #newestMs: number
 
-  constructor(list: ListEnds, nowMs: () => number, fromMs: number) {
+  constructor(list: ListEndedJobs, nowMs: () => number, fromMs: number) {
     this.#list = list
     this.#nowMs = nowMs
     this.#newestMs = fromMs
-    this.#sweeps = lagsMs.map((lagMs) => ({ lagMs, fromMs, marks: [] }))
+    this.#rescans = lagsMs.map((lagMs) => ({ lagMs, fromMs, marks: [] }))
   }
 
   get cursor(): string {
-    return `${this.#sweeps.at(-1)?.fromMs}-${this.#newestMs}-${this.#digest}`
+    return `${this.#rescans.at(-1)?.fromMs}-${this.#newestMs}-${this.#digest}`
   }
 
   /** The monotonic time of the next rescan. */
   get dueAtMs(): number {
-    return Math.min(...this.#sweeps.map(({ marks, lagMs }) => (marks[0]?.atMs ?? Infinity) + lagMs))
+    return Math.min(
+      ...this.#rescans.map(({ marks, lagMs }) => (marks[0]?.atMs ?? Infinity) + lagMs),
+    )
   }
 
   /** Skips the jobs that a cursor covers. If no prefix of the stored jobs matches its digest, they are all yielded again. */
@@ -82,30 +84,30 @@ export class EndReader {
       if (!this.#add(job)) continue
       yield job
       // Rescan during a long backlog too, so that memory stays bounded.
-      if (this.#nowMs() >= this.dueAtMs) yield* this.#sweep()
+      if (this.#nowMs() >= this.dueAtMs) yield* this.#rescan()
     }
-    yield* this.#sweep()
+    yield* this.#rescan()
   }
 
-  async *#sweep(): AsyncIterable<StoredJob> {
-    for (const sweep of this.#sweeps) {
-      const passedMs = this.#nowMs() - sweep.lagMs
-      const due = sweep.marks.filter(({ atMs }) => atMs <= passedMs)
+  async *#rescan(): AsyncIterable<StoredJob> {
+    for (const rescan of this.#rescans) {
+      const passedMs = this.#nowMs() - rescan.lagMs
+      const due = rescan.marks.filter(({ atMs }) => atMs <= passedMs)
       const toMs = due.at(-1)?.toMs
       if (toMs === undefined) continue
-      for await (const job of this.#list(sweep.fromMs, toMs)) if (this.#add(job)) yield job
-      sweep.marks.splice(0, due.length)
-      sweep.fromMs = toMs
-      if (sweep === this.#sweeps.at(-1)) this.#forget(toMs)
+      for await (const job of this.#list(rescan.fromMs, toMs)) if (this.#add(job)) yield job
+      rescan.marks.splice(0, due.length)
+      rescan.fromMs = toMs
+      if (rescan === this.#rescans.at(-1)) this.#forget(toMs)
     }
   }
 
   /** @returns whether it is new. */
   #add(job: StoredJob): boolean {
     const key = keyOf(job)
-    if (this.#given.has(key)) return false
-    this.#given.set(key, job.changedAtMs)
-    this.#digest = (this.#digest + hashOf(key)) >>> 0
+    if (this.#yielded.has(key)) return false
+    this.#yielded.set(key, job.changedAtMs)
+    this.#digest = (this.#digest + fnv1a(key)) >>> 0
     if (job.changedAtMs > this.#newestMs) this.#advance(job.changedAtMs)
     return true
   }
@@ -113,7 +115,7 @@ export class EndReader {
   #advance(toMs: number): void {
     this.#newestMs = toMs
     const nowMs = this.#nowMs()
-    for (const { marks, lagMs } of this.#sweeps) {
+    for (const { marks, lagMs } of this.#rescans) {
       // Rounded up, so that many ends share a mark and a read.
       const atMs = Math.ceil(nowMs / (lagMs / 2)) * (lagMs / 2)
       if (marks.at(-1)?.atMs === atMs) marks.pop()
@@ -122,10 +124,10 @@ export class EndReader {
   }
 
   #forget(beforeMs: number): void {
-    for (const [key, changedAtMs] of this.#given) {
+    for (const [key, changedAtMs] of this.#yielded) {
       if (changedAtMs >= beforeMs) continue
-      this.#given.delete(key)
-      this.#digest = (this.#digest - hashOf(key)) >>> 0
+      this.#yielded.delete(key)
+      this.#digest = (this.#digest - fnv1a(key)) >>> 0
     }
   }
 }

@@ -11,34 +11,34 @@ import { outage } from '../../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { lengthsOfJobs, pageSize } from '../store/page-size.ts'
+import { createPageSize, jobLengths } from '../store/page-size.ts'
 
-export type Seen = Pick<StoredJob, 'id' | 'status' | 'attempt' | 'progress' | 'result'>
+export type JobSnapshot = Pick<StoredJob, 'id' | 'status' | 'attempt' | 'progress' | 'result'>
 
-export interface Observation {
+export interface StatusListener {
   /** `false` while the job is being added. Until then, the listener receives only changes made in this process. */
   isStored: boolean
   /** The job is not read before this monotonic time. */
   readFromMs?: number
   /** Receives `undefined` if the job does not exist. It must not throw. */
-  seen(job: Seen | undefined): void
+  onSnapshot(job: JobSnapshot | undefined): void
 }
 
-export interface Waiters {
+export interface StatusPoller {
   /** @returns a function that unsubscribes. */
-  observe(store: JobStore, id: string, observation: Observation): () => void
+  subscribe(store: JobStore, id: string, listener: StatusListener): () => void
   /**
    * Call this before adding the listener's job.
    * @returns a function to call once the job is stored.
    */
-  beforeAdd(observation: Observation): () => void
+  beforeAdd(listener: StatusListener): () => void
   pollSoon(): void
   /**
    * Suspends polling for a job that a local worker has leased, because that worker publishes its changes.
    * @returns a function that resumes polling.
    */
-  hold(id: string): () => void
-  publish(job: Seen): void
+  markLeased(id: string): () => void
+  publish(job: JobSnapshot): void
 }
 
 const pollMaxMs = 500
@@ -46,21 +46,21 @@ const pollMaxMs = 500
 const localTakeMs = (roundTripMs: number): number => Math.min(50, 2 + 3 * roundTripMs)
 const backoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
 
-export function waitersOf(
+export function createStatusPoller(
   node: HoldfastNode,
   name: string,
   subject: string,
   signal: AbortSignal,
-): Waiters {
+): StatusPoller {
   const { runtime } = node
   const { timers, clock } = runtime
-  const byId = new Map<string, Set<Observation>>()
-  const held = new Map<string, number>()
+  const byId = new Map<string, Set<StatusListener>>()
+  const leaseCounts = new Map<string, number>()
   /** The read in flight may return older states for these ids, so its results for them are ignored. */
-  let overtaken: Set<string> | undefined
+  let publishedDuringRead: Set<string> | undefined
   const wake = notifier(timers)
-  const reading = outage(node, { task: `waiting for ${subject}`, signal })
-  const size = pageSize(500)
+  const health = outage(node, { task: `waiting for ${subject}`, signal })
+  const size = createPageSize(500)
   let isLooping = false
   let isWatching = false
   /** Whether a worker of this process ended the last observed job, and so will probably take the next. */
@@ -68,38 +68,42 @@ export function waitersOf(
   /** The earliest `readFromMs` among the jobs that the last read skipped. */
   let dueAtMs = Number.POSITIVE_INFINITY
 
-  const deliver = (id: string, job: Seen | undefined, among = byId.get(id) ?? []): void => {
-    for (const one of [...among]) if (byId.get(id)?.has(one)) one.seen(job)
+  const deliver = (
+    id: string,
+    job: JobSnapshot | undefined,
+    listeners = byId.get(id) ?? [],
+  ): void => {
+    for (const listener of [...listeners]) if (byId.get(id)?.has(listener)) listener.onSnapshot(job)
   }
 
   async function readAll(store: JobStore): Promise<void> {
     const nowMs = clock.monotonicMs()
     dueAtMs = Number.POSITIVE_INFINITY
-    const wanted: (readonly [string, Set<Observation>])[] = []
-    for (const [id, all] of byId) {
-      const stored = held.has(id) ? [] : [...all].filter(({ isStored }) => isStored)
+    const toRead: (readonly [string, Set<StatusListener>])[] = []
+    for (const [id, listeners] of byId) {
+      const stored = leaseCounts.has(id) ? [] : [...listeners].filter(({ isStored }) => isStored)
       if (stored.some(({ readFromMs = nowMs }) => readFromMs <= nowMs))
-        wanted.push([id, new Set(stored)])
+        toRead.push([id, new Set(stored)])
       else for (const { readFromMs = nowMs } of stored) dueAtMs = Math.min(dueAtMs, readFromMs)
     }
-    while (wanted.length > 0) {
-      const page = wanted.splice(0, size.current)
+    while (toRead.length > 0) {
+      const page = toRead.splice(0, size.current)
       const published = new Set<string>()
-      overtaken = published
+      publishedDuringRead = published
       const ids = page.map(([id]) => id)
-      const jobs = await size.read(store.get(name, ids), lengthsOfJobs).finally(() => {
-        overtaken = undefined
+      const jobs = await size.read(store.get(name, ids), jobLengths).finally(() => {
+        publishedDuringRead = undefined
       })
       if (jobs.some(({ id, status }) => hasEnded(status) && !published.has(id)))
         wasEndedHere = false
-      const found = new Map(jobs.map((job) => [job.id, job]))
+      const jobsById = new Map(jobs.map((job) => [job.id, job]))
       for (const [id, stored] of page)
-        if (!held.has(id) && !published.has(id)) deliver(id, found.get(id), stored)
+        if (!leaseCounts.has(id) && !published.has(id)) deliver(id, jobsById.get(id), stored)
     }
   }
 
   async function loop(store: JobStore): Promise<void> {
-    const retry = { outage: reading, signal, backoff, stream: 'job-waiters' }
+    const retry = { outage: health, signal, backoff, stream: 'job-waiters' }
     try {
       for (;;) {
         const dueInMs = Math.max(0, Math.ceil(dueAtMs - clock.monotonicMs()))
@@ -119,9 +123,9 @@ export function waitersOf(
   }
 
   return {
-    observe(store, id, observation) {
-      const all = byId.get(id) ?? new Set()
-      byId.set(id, all.add(observation))
+    subscribe(store, id, listener) {
+      const listeners = byId.get(id) ?? new Set()
+      byId.set(id, listeners.add(listener))
       if (!isWatching) {
         isWatching = true
         signal.addEventListener('abort', store.watch(name, 'changed', wake.notify), { once: true })
@@ -131,29 +135,29 @@ export function waitersOf(
         runtime.tasks.spawn(`wait for ${subject}`, () => withoutContext(timers, () => loop(store)))
       }
       return () => {
-        if (all.delete(observation) && all.size === 0) byId.delete(id)
+        if (listeners.delete(listener) && listeners.size === 0) byId.delete(id)
         if (byId.size === 0) wake.notify() // so that the poll does not keep the process alive
       }
     },
-    beforeAdd(observation) {
+    beforeAdd(listener) {
       const sentAtMs = clock.monotonicMs()
       return () => {
         const nowMs = clock.monotonicMs()
-        observation.isStored = true
-        if (wasEndedHere) observation.readFromMs = nowMs + localTakeMs(nowMs - sentAtMs)
+        listener.isStored = true
+        if (wasEndedHere) listener.readFromMs = nowMs + localTakeMs(nowMs - sentAtMs)
         wake.notify()
       }
     },
     pollSoon: wake.notify,
-    hold(id) {
-      held.set(id, (held.get(id) ?? 0) + 1)
+    markLeased(id) {
+      leaseCounts.set(id, (leaseCounts.get(id) ?? 0) + 1)
       let isHeld = true
       return () => {
         if (!isHeld) return
         isHeld = false
-        const count = (held.get(id) ?? 1) - 1
-        if (count === 0) held.delete(id)
-        else held.set(id, count)
+        const count = (leaseCounts.get(id) ?? 1) - 1
+        if (count === 0) leaseCounts.delete(id)
+        else leaseCounts.set(id, count)
         if (byId.has(id)) wake.notify()
       }
     },
@@ -162,9 +166,10 @@ export function waitersOf(
       if (hasEnded(job.status)) {
         wasEndedHere = true
         // The end of the lease wakes the loop, which can run before these callers stop observing.
-        for (const one of byId.get(job.id) ?? []) one.readFromMs = Number.POSITIVE_INFINITY
+        for (const listener of byId.get(job.id) ?? [])
+          listener.readFromMs = Number.POSITIVE_INFINITY
       }
-      overtaken?.add(job.id)
+      publishedDuringRead?.add(job.id)
       deliver(job.id, job)
     },
   }

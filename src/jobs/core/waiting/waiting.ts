@@ -16,43 +16,49 @@ import type { Timers } from '../../../runtime/clock.ts'
 import { cancelled } from '../../../runtime/lifecycle/until-aborted.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { JobEnd, JobUpdate } from '../contract.ts'
-import type { JobCore } from '../core-contract.ts'
-import { attemptOf } from '../worker/attempt-count.ts'
-import type { Observation, Seen, Waiters } from './waiters.ts'
+import type { JobClient } from '../core-contract.ts'
+import { decodeAttempt } from '../worker/attempt-count.ts'
+import type { JobSnapshot, StatusListener, StatusPoller } from './waiters.ts'
 
-export interface WaitingPlan extends Pick<JobCore, 'subject' | 'values' | 'open' | 'add' | 'get'> {
-  readonly waiters: Waiters
+export interface WaitContext
+  extends Pick<JobClient, 'subject' | 'values' | 'open' | 'add' | 'get'> {
+  readonly waiters: StatusPoller
   readonly timers: Timers
   /** Aborts when the feature has stopped. */
   readonly closed: AbortSignal
   /** Whether this process has just begun the job in a transaction, so that the store may not show it yet. */
   isExpected(id: string): boolean
   keepExpired(store: JobStore): () => void
-  getExpired: JobCore['get']
+  getExpired: JobClient['get']
   /** With a retention of 0, a job can expire between `begin` and `wait`. This finds it then. */
-  getIfInstant: JobCore['get']
+  getIfZeroRetention: JobClient['get']
   /** Finds the job behind an id that the store does not have. */
   resolveAlias(id: string): Promise<string | undefined>
 }
 
-interface Watched {
-  readonly observation: Observation
+interface Subscription {
+  readonly listener: StatusListener
   /** Resolves with the latest state once there is a new one. Intermediate states are skipped. */
-  next(): Promise<Seen>
+  next(): Promise<JobSnapshot>
   wasSeen(): boolean
   stop(): void
 }
 
-function watched(plan: WaitingPlan, store: JobStore, id: string, signal?: AbortSignal): Watched {
-  const { subject, closed } = plan
-  const change = notifier(plan.timers)
-  let latest: Seen | undefined
+function subscribe(
+  context: WaitContext,
+  store: JobStore,
+  id: string,
+  signal?: AbortSignal,
+): Subscription {
+  const { subject, closed } = context
+  const change = notifier(context.timers)
+  let latest: JobSnapshot | undefined
   let wasSeen = false
   let isMissing = false
-  let isResolved = false
-  const observation: Observation = {
+  let isAliasResolved = false
+  const listener: StatusListener = {
     isStored: false,
-    seen(job) {
+    onSnapshot(job) {
       if (latest !== undefined && hasEnded(latest.status)) return
       if (job !== undefined) [latest, wasSeen] = [job, true]
       isMissing = job === undefined
@@ -60,8 +66,8 @@ function watched(plan: WaitingPlan, store: JobStore, id: string, signal?: AbortS
     },
   }
   let storedId = id
-  const release = plan.keepExpired(store)
-  let unobserve = plan.waiters.observe(store, id, observation)
+  const release = context.keepExpired(store)
+  let unsubscribe = context.waiters.subscribe(store, id, listener)
   closed.addEventListener('abort', change.notify, { once: true })
 
   /**
@@ -70,34 +76,34 @@ function watched(plan: WaitingPlan, store: JobStore, id: string, signal?: AbortS
    */
   async function onMiss(): Promise<void> {
     isMissing = false
-    if (wasSeen || isResolved) {
-      const expired = await plan.getExpired(storedId)
-      if (expired !== undefined) return observation.seen(expired)
-      if (latest === undefined) throw absent(subject, id, wasSeen)
+    if (wasSeen || isAliasResolved) {
+      const expired = await context.getExpired(storedId)
+      if (expired !== undefined) return listener.onSnapshot(expired)
+      if (latest === undefined) throw missingJobError(subject, id, wasSeen)
       return
     }
-    const lookup = async () => (await plan.getIfInstant(id)) ?? plan.resolveAlias(id)
-    const to = await lookup().catch((error: unknown) => {
+    const lookup = async () => (await context.getIfZeroRetention(id)) ?? context.resolveAlias(id)
+    const jobOrId = await lookup().catch((error: unknown) => {
       // The next poll tries again.
-      if (outcomeOf(error) === 'invalid' || !plan.isExpected(id)) throw error
+      if (outcomeOf(error) === 'invalid' || !context.isExpected(id)) throw error
       return undefined
     })
     if (wasSeen) return
-    if (typeof to === 'object') return observation.seen(to)
-    if (to === undefined) {
-      if (!plan.isExpected(id)) throw absent(subject, id, false)
+    if (typeof jobOrId === 'object') return listener.onSnapshot(jobOrId)
+    if (jobOrId === undefined) {
+      if (!context.isExpected(id)) throw missingJobError(subject, id, false)
       return
     }
-    isResolved = true
-    storedId = to
-    unobserve()
-    unobserve = plan.waiters.observe(store, to, observation)
-    const stored = await plan.get(to)
-    if (!wasSeen) observation.seen(stored)
+    isAliasResolved = true
+    storedId = jobOrId
+    unsubscribe()
+    unsubscribe = context.waiters.subscribe(store, jobOrId, listener)
+    const stored = await context.get(jobOrId)
+    if (!wasSeen) listener.onSnapshot(stored)
   }
 
   return {
-    observation,
+    listener,
     wasSeen: () => wasSeen,
     async next() {
       for (;;) {
@@ -113,13 +119,13 @@ function watched(plan: WaitingPlan, store: JobStore, id: string, signal?: AbortS
     },
     stop() {
       release()
-      unobserve()
+      unsubscribe()
       closed.removeEventListener('abort', change.notify)
     },
   }
 }
 
-function absent(subject: string, id: string, wasSeen: boolean): Error {
+function missingJobError(subject: string, id: string, wasSeen: boolean): Error {
   const options = { details: { id } }
   if (!wasSeen) {
     const message = `${subject} has no id "${id}": it was never begun, or is no longer retained`
@@ -129,60 +135,63 @@ function absent(subject: string, id: string, wasSeen: boolean): Error {
   return new OutcomeUnknownError(message, options)
 }
 
-async function endOf({ values }: WaitingPlan, job: Watched): Promise<JobEnd<unknown>> {
+async function waitForEnd(
+  { values }: WaitContext,
+  subscription: Subscription,
+): Promise<JobEnd<unknown>> {
   for (;;) {
-    const seen = await job.next()
-    if (hasEnded(seen.status)) return values.readEnd(seen)
+    const snapshot = await subscription.next()
+    if (hasEnded(snapshot.status)) return values.decodeEnd(snapshot)
   }
 }
 
-async function found(
-  plan: WaitingPlan,
+async function subscribeAndRead(
+  context: WaitContext,
   id: string,
   options: Waiting | undefined,
-  get = plan.get,
-): Promise<Watched> {
+  get = context.get,
+): Promise<Subscription> {
   requireOptions('options', options)
   if (options?.signal?.aborted) throw cancelled(options.signal)
-  const job = watched(plan, await plan.open(), id, options?.signal)
+  const subscription = subscribe(context, await context.open(), id, options?.signal)
   try {
     const stored = await get(id)
     // Keep a state that a local worker has published meanwhile. It may be newer, and is published only once.
-    if (!job.wasSeen()) job.observation.seen(stored)
+    if (!subscription.wasSeen()) subscription.listener.onSnapshot(stored)
   } catch (error) {
     // After a transient error, the poller reads the job again and reports the outage.
     if (!(error instanceof UnavailableError || error instanceof OutcomeUnknownError)) {
-      job.stop()
+      subscription.stop()
       throw error
     }
   }
-  job.observation.isStored = true
-  return job
+  subscription.listener.isStored = true
+  return subscription
 }
 
 export async function wait(
-  plan: WaitingPlan,
+  context: WaitContext,
   id: string,
   options?: Waiting,
-  get?: JobCore['get'],
+  get?: JobClient['get'],
 ): Promise<JobEnd<unknown>> {
-  const job = await found(plan, id, options, get)
-  return endOf(plan, job).finally(job.stop)
+  const subscription = await subscribeAndRead(context, id, options, get)
+  return waitForEnd(context, subscription).finally(subscription.stop)
 }
 
 export async function run(
-  plan: WaitingPlan,
+  context: WaitContext,
   job: NewJob,
   options?: Waiting,
 ): Promise<JobEnd<unknown>> {
   if (options?.signal?.aborted) throw cancelled(options.signal)
   // Subscribe first, because a local worker may finish the job before `add` resolves.
-  const own = watched(plan, await plan.open(), job.id, options?.signal)
+  const subscription = subscribe(context, await context.open(), job.id, options?.signal)
   try {
-    const onAdded = plan.waiters.beforeAdd(own.observation)
-    const { id, isNew } = await plan.add(job)
+    const onAdded = context.waiters.beforeAdd(subscription.listener)
+    const { id, isNew } = await context.add(job)
     if (isNew) {
-      own.observation.seen({
+      subscription.listener.onSnapshot({
         id,
         status: 'waiting',
         attempt: 0,
@@ -191,50 +200,57 @@ export async function run(
       })
       onAdded()
     }
-    const ending = isNew ? endOf(plan, own) : wait(plan, id, options, plan.getExpired)
+    const ending = isNew
+      ? waitForEnd(context, subscription)
+      : wait(context, id, options, context.getExpired)
     return await ending.catch((error: unknown) => {
       throw withUnknownOutcome(error)
     })
   } finally {
-    own.stop()
+    subscription.stop()
   }
 }
 
 export async function* changes(
-  plan: WaitingPlan,
+  context: WaitContext,
   id: string,
   options?: Waiting,
-): AsyncIterable<Seen> {
-  const job = await found(plan, id, options)
+): AsyncIterable<JobSnapshot> {
+  const subscription = await subscribeAndRead(context, id, options)
   try {
-    for (let seen: Seen | undefined; seen === undefined || !hasEnded(seen.status); ) {
-      seen = await job.next()
-      yield seen
+    for (
+      let snapshot: JobSnapshot | undefined;
+      snapshot === undefined || !hasEnded(snapshot.status);
+    ) {
+      snapshot = await subscription.next()
+      yield snapshot
     }
   } catch (error) {
     if (!options?.signal?.aborted) throw error // an aborted iteration just ends
   } finally {
-    job.stop()
+    subscription.stop()
   }
 }
 
 export async function* watch(
-  plan: WaitingPlan,
+  context: WaitContext,
   id: string,
   options?: Waiting,
 ): AsyncIterable<JobUpdate<unknown, StoredStatus>> {
-  let last: Seen | undefined
-  for await (const seen of changes(plan, id, options)) {
-    const { status, progress } = seen
-    const attempt = attemptOf(seen.attempt)
+  let last: JobSnapshot | undefined
+  for await (const snapshot of changes(context, id, options)) {
+    const { status, progress } = snapshot
+    const attempt = decodeAttempt(snapshot.attempt)
     const isSame = status === last?.status && attempt === last.attempt && progress === last.progress
-    last = { ...seen, attempt }
+    last = { ...snapshot, attempt }
     if (isSame) continue
     yield {
       status,
       attempt,
-      ...(progress !== undefined && { progress: plan.values.readProgress(seen.id, progress) }),
-      ...(hasEnded(status) && plan.values.readEnd(seen)),
+      ...(progress !== undefined && {
+        progress: context.values.decodeProgress(snapshot.id, progress),
+      }),
+      ...(hasEnded(status) && context.values.decodeEnd(snapshot)),
     }
   }
 }

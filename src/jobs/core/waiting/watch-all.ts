@@ -10,11 +10,11 @@ import { checkOptionNames, optionNames } from '../../../ports/options/option-nam
 import { outage } from '../../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { JobChange, WatchAllOptions } from '../contract.ts'
-import type { JobCore } from '../core-contract.ts'
-import { listedOf, merged } from '../listing.ts'
-import { adminOf } from '../options.ts'
-import { attemptOf } from '../worker/attempt-count.ts'
-import { EndReader, parseCursor } from './end-reader.ts'
+import type { JobClient } from '../core-contract.ts'
+import { listMerged, toListedJob } from '../listing.ts'
+import { requireAdmin } from '../options.ts'
+import { decodeAttempt } from '../worker/attempt-count.ts'
+import { EndedJobReader, parseCursor } from './end-reader.ts'
 
 type Change = JobChange<unknown, unknown>
 
@@ -22,17 +22,17 @@ const names = optionNames<WatchAllOptions>({ after: true, signal: true }, { curs
 const pause = { minMs: 5, maxMs: 500, pollMaxMs: 1_000, afterFailureMs: 1_000 } as const
 
 /** @throws {InvalidArgumentError} */
-export function watchAll(core: JobCore, options: WatchAllOptions = {}): AsyncIterable<Change> {
+export function watchAll(core: JobClient, options: WatchAllOptions = {}): AsyncIterable<Change> {
   const { node } = core.options
   requireOptions(`options of watchAll() of ${core.subject}`, options)
   checkOptionNames(node, `watchAll() of ${core.subject}`, options, names)
   const cursor = options.after == null ? undefined : parseCursor(options.after)
-  return changes(core, cursor ?? Math.floor(node.runtime.clock.wallMs()), options.signal)
+  return streamChanges(core, cursor ?? Math.floor(node.runtime.clock.wallMs()), options.signal)
 }
 
 /** @param start a cursor, or the time of the call. */
-async function* changes(
-  core: JobCore,
+async function* streamChanges(
+  core: JobClient,
   start: ReturnType<typeof parseCursor> | number,
   signal: AbortSignal | undefined,
 ): AsyncIterable<Change> {
@@ -40,46 +40,46 @@ async function* changes(
   const { clock, timers } = node.runtime
   const { closed, retention } = core.internals
   const store = await core.open()
-  const admin = adminOf(store, `watchAll() of ${core.subject}`)
+  const admin = requireAdmin(store, `watchAll() of ${core.subject}`)
   const health = outage(node, { task: `watching ${core.subject}`, signal: closed })
-  const [wake, rest] = [notifier(timers), notifier(timers)]
+  const [wake, cooldown] = [notifier(timers), notifier(timers)]
   const subscriptions = [retention.keepExpired(store), store.watch(name, 'changed', wake.notify)]
-  const interrupt = (): void => void [wake.notify(), rest.notify()]
+  const interrupt = (): void => void [wake.notify(), cooldown.notify()]
   closed.addEventListener('abort', interrupt, { once: true })
-  let reader: EndReader | undefined
+  let reader: EndedJobReader | undefined
   let progress = new Map<string, string | undefined>()
 
-  async function* round(): AsyncIterable<Change> {
-    reader ??= await readerFrom(core, store, start)
+  async function* pollOnce(): AsyncIterable<Change> {
+    reader ??= await createReader(core, store, start)
     const before = progress
     const leases = await admin.leases(name, true)
     progress = new Map(leases.map((job) => [job.id, job.progress]))
     for (const job of leases)
-      if (job.progress !== before.get(job.id)) yield* progressOf(core, job, reader.cursor)
+      if (job.progress !== before.get(job.id)) yield* toProgressChanges(core, job, reader.cursor)
     for await (const job of reader.read())
-      yield { ...listedOf(core.values, job), cursor: reader.cursor } as Change
+      yield { ...toListedJob(core.values, job), cursor: reader.cursor } as Change
   }
 
   try {
     while (!signal?.aborted) {
       if (closed.aborted) throw closed.reason
       const beganMs = clock.monotonicMs()
-      let restMs: number = pause.afterFailureMs
+      let cooldownMs: number = pause.afterFailureMs
       try {
-        for await (const change of round()) {
+        for await (const change of pollOnce()) {
           if (signal?.aborted) return
           yield change
         }
         health.recovered()
         // Pause, so that frequent notifications cannot keep the store busy.
-        restMs = Math.min(pause.maxMs, pause.minMs + clock.monotonicMs() - beganMs)
+        cooldownMs = Math.min(pause.maxMs, pause.minMs + clock.monotonicMs() - beganMs)
       } catch (error) {
         if (closed.aborted || outcomeOf(error) === 'invalid') throw error
         health.failed(error)
       }
-      await rest.wait({ timeoutMs: restMs, signal })
-      const sweepInMs = (reader?.dueAtMs ?? 0) - clock.monotonicMs()
-      const timeoutMs = Math.max(0, Math.min(pause.pollMaxMs, store.pollMs, sweepInMs))
+      await cooldown.wait({ timeoutMs: cooldownMs, signal })
+      const rescanInMs = (reader?.dueAtMs ?? 0) - clock.monotonicMs()
+      const timeoutMs = Math.max(0, Math.min(pause.pollMaxMs, store.pollMs, rescanInMs))
       await wake.wait({ timeoutMs, signal })
     }
   } catch (error) {
@@ -91,35 +91,35 @@ async function* changes(
   }
 }
 
-async function readerFrom(
-  { options: { node, name } }: JobCore,
+async function createReader(
+  { options: { node, name } }: JobClient,
   store: JobStore,
   start: ReturnType<typeof parseCursor> | number,
-): Promise<EndReader> {
+): Promise<EndedJobReader> {
   function list(fromMs: number, toMs = neverMs, isNewestFirst = false): AsyncIterable<StoredJob> {
     const limit = isNewestFirst ? 1 : 200
     const page = { fromMs, toMs, isNewestFirst, limit, includesExpired: true }
     const pages = endStatuses.map((status) => ({ ...page, status }))
-    return merged(store, name, pages, { order: isNewestFirst ? 'newest' : 'oldest' })
+    return listMerged(store, name, pages, { order: isNewestFirst ? 'newest' : 'oldest' })
   }
   const nowMs = (): number => node.runtime.clock.monotonicMs()
   if (typeof start !== 'number') {
-    const reader = new EndReader(list, nowMs, start[0])
+    const reader = new EndedJobReader(list, nowMs, start[0])
     await reader.resume(start[1], start[2])
     return reader
   }
   // The store's clock may be behind this one.
   for await (const { changedAtMs } of list(0, neverMs, true))
-    return new EndReader(list, nowMs, Math.min(start, changedAtMs + 1))
-  return new EndReader(list, nowMs, 0)
+    return new EndedJobReader(list, nowMs, Math.min(start, changedAtMs + 1))
+  return new EndedJobReader(list, nowMs, 0)
 }
 
-function progressOf({ values }: JobCore, job: JobLease, cursor: string): Change[] {
+function toProgressChanges({ values }: JobClient, job: JobLease, cursor: string): Change[] {
   const { id } = job
   if (job.progress === undefined) return []
   try {
-    const progress = values.readProgress(id, job.progress)
-    return [{ id, status: 'running', attempt: attemptOf(job.attempt), progress, cursor }]
+    const progress = values.decodeProgress(id, job.progress)
+    return [{ id, status: 'running', attempt: decodeAttempt(job.attempt), progress, cursor }]
   } catch {
     return [] // reported as `unreadable` when the job ends
   }

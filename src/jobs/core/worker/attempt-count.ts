@@ -9,24 +9,24 @@ import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 const offset = 2 ** 21
 
 /** Returns the attempt count, whether or not it was stored with an offset. */
-export const attemptOf = (stored: number): number => stored & (offset - 1)
+export const decodeAttempt = (stored: number): number => stored & (offset - 1)
 
-export const storedAttempt = (attempt: number, attemptsMax: number): number =>
+export const encodeAttempt = (attempt: number, attemptsMax: number): number =>
   attempt - (attempt < attemptsMax ? offset : 2 * offset)
 
 /**
  * Reads the job's own `attemptsMax` without `JSON.parse`, so that corrupt metadata fails only this job's attempt and not the
  * worker.
  */
-export function ownAttemptsMax({ meta }: StoredJob): number | undefined {
+export function readJobAttemptsMax({ meta }: StoredJob): number | undefined {
   const digits = meta === '{}' ? undefined : /"attemptsMax" ?: ?(\d+)/.exec(meta)?.[1]
   return digits === undefined ? undefined : Number(digits)
 }
 
 /** The number of the attempt for which a job was just leased. It is above the limit only if the last attempt has started. */
-export function attemptOfTaken(stored: number, attemptsMax: number | undefined): number {
+export function decodeTakenAttempt(stored: number, attemptsMax: number | undefined): number {
   const hasLastStarted = stored < -offset
   return hasLastStarted || attemptsMax === undefined
-    ? attemptOf(stored)
-    : Math.min(attemptOf(stored), attemptsMax)
+    ? decodeAttempt(stored)
+    : Math.min(decodeAttempt(stored), attemptsMax)
 }

@@ -14,9 +14,9 @@ import type { BatchExchangeResult, NamedExchange } from '../../../ports/jobs/job
 import { type Deadline, deadlineOf, deadlines } from '../../../runtime/lifecycle/deadlines.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { requestLengthMax } from '../store/lock-waits.ts'
-import { lengthOfWrite, type StoreClient } from '../store/store-client.ts'
+import { type StoreClient, writeLength } from '../store/store-client.ts'
 
-export interface Participant {
+export interface DispatchedWorker {
   readonly name: string
   /** Whether the worker's exchanges keep failing. Its requests are then sent alone, in case they are the cause. */
   isFailing(): boolean
@@ -29,16 +29,16 @@ export interface Participant {
   onError(error: unknown, sentAtMs: number): void
 }
 
-export interface Membership {
+export interface Registration {
   /** Call this whenever the worker's `dueAtMs` may have changed. */
   wake(): void
   leave(): void
 }
 
-export type Dispatcher = (participant: Participant) => Membership
+export type Dispatcher = (worker: DispatchedWorker) => Registration
 
 interface Member {
-  readonly participant: Participant
+  readonly worker: DispatchedWorker
   readonly deadline: Deadline
   state: 'idle' | 'in-flight' | 'left'
 }
@@ -54,13 +54,13 @@ const sleepMaxMs = 60_000
 
 const dispatchers = new WeakMap<StoreClient, Dispatcher>()
 
-export function dispatcherOf(runtime: Runtime, client: StoreClient): Dispatcher {
-  const found = dispatchers.get(client) ?? dispatcher(runtime, client)
-  dispatchers.set(client, found)
-  return found
+export function getDispatcher(runtime: Runtime, client: StoreClient): Dispatcher {
+  const shared = dispatchers.get(client) ?? createDispatcher(runtime, client)
+  dispatchers.set(client, shared)
+  return shared
 }
 
-function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatcher {
+function createDispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatcher {
   // With two, client and server work at the same time, and one slow round trip does not stop the other names.
   const inFlightMax = batch.isSerial ? 1 : 2
   const defer = timers.deferIsolated ?? timers.defer
@@ -69,12 +69,12 @@ function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatc
     batch.exchange(requests),
   )
   const awake = new Set<Member>()
-  let members = 0
+  let memberCount = 0
   let inFlight = 0
   let isDeferred = false
   let isPaused = false
   /** Only one failing worker has a request in flight at a time, so that failing workers cannot block healthy ones. */
-  let failing: Member | undefined
+  let failingInFlight: Member | undefined
 
   function wake(member: Member): void {
     if (member.state !== 'idle') return
@@ -113,27 +113,28 @@ function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatc
     const names = new Set<string>()
     let [writes, length] = [0, 0]
     for (const member of awake) {
-      const { participant, deadline } = member
-      const { name } = participant
-      const dueAtMs = participant.dueAtMs()
+      const { worker, deadline } = member
+      const { name } = worker
+      const dueAtMs = worker.dueAtMs()
       if (dueAtMs > nowMs) {
         awake.delete(member)
         deadline.atMs = Math.min(dueAtMs, nowMs + sleepMaxMs)
         timeouts.add(deadline)
         continue
       }
-      const isAlone = participant.isFailing()
-      if (names.has(name) || (isAlone && (names.size > 0 || failing !== undefined))) continue
-      if (isAlone) failing = member
-      const request = participant.nextRequest(nowMs)
+      const mustSendAlone = worker.isFailing()
+      if (names.has(name) || (mustSendAlone && (names.size > 0 || failingInFlight !== undefined)))
+        continue
+      if (mustSendAlone) failingInFlight = member
+      const request = worker.nextRequest(nowMs)
       awake.delete(member)
       member.state = 'in-flight'
       names.add(name)
       requests.set(member, { name, exchange: request })
       writes += request.writes.length
-      for (const write of request.writes) length += lengthOfWrite(write)
+      for (const write of request.writes) length += writeLength(write)
       const isFull = names.size === sizeMax.names || writes >= sizeMax.writes
-      if (isAlone || isFull || length >= requestLengthMax) break
+      if (mustSendAlone || isFull || length >= requestLengthMax) break
     }
     return requests
   }
@@ -142,14 +143,14 @@ function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatc
     inFlight += 1
     const sent = [...requests.keys()]
     const roundTrip = exchange([...requests.values()])
-    sent[0]?.participant.watch(roundTrip)
+    sent[0]?.worker.watch(roundTrip)
     let underused = 0
     for (const [index, result] of (await roundTrip).entries()) {
       const member = sent[index] as Member
       const outcome = result instanceof Promise ? await result.catch(asError) : result
       if (member.state === 'left') continue
-      if (outcome instanceof Error) member.participant.onError(outcome, sentAtMs)
-      else member.participant.onResponse(outcome, sentAtMs)
+      if (outcome instanceof Error) member.worker.onError(outcome, sentAtMs)
+      else member.worker.onResponse(outcome, sentAtMs)
       // Become idle only now, so that the next flush runs after the handlers that this response has started.
       if (member.state === 'in-flight') member.state = 'idle'
       if (outcome instanceof Error) continue
@@ -158,7 +159,7 @@ function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatc
       if (isShort && !outcome.isTruncated) underused += 1
     }
     inFlight -= 1
-    if (failing === sent[0]) failing = undefined
+    if (failingInFlight === sent[0]) failingInFlight = undefined
     if (underused >= Math.max(pacing.namesMin, sent.length / 2))
       pause(Math.min(pacing.pauseMaxMs, clock.monotonicMs() - sentAtMs))
     // The first names of a round trip can use up its bytes and its time for maintenance, so the order rotates.
@@ -169,13 +170,13 @@ function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatc
     if (awake.size > 0) flushSoon()
   }
 
-  return (participant) => {
+  return (worker) => {
     const deadline = deadlineOf(0, (nowMs) => {
       deadline.atMs = nowMs + sleepMaxMs
       wake(member)
     })
-    const member: Member = { participant, deadline, state: 'idle' }
-    members += 1
+    const member: Member = { worker, deadline, state: 'idle' }
+    memberCount += 1
     wake(member)
     return {
       wake: () => wake(member),
@@ -184,7 +185,7 @@ function dispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Dispatc
         member.state = 'left'
         awake.delete(member)
         timeouts.remove(deadline)
-        if (--members === 0) timeouts.close()
+        if (--memberCount === 0) timeouts.close()
       },
     }
   }

@@ -8,10 +8,10 @@
 import type { Exchange } from '../../../ports/jobs/job-exchange.ts'
 import type { BatchExchangeResult, JobStore } from '../../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
-import type { CoreOptions, WorkerOptions } from '../core-contract.ts'
-import { hintBackoff } from './hint-backoff.ts'
-import { leaseNames } from './lease-names.ts'
-import { blockedPollMs, type LeaseTerms, limitPlanner } from './limit-planner.ts'
+import type { JobClientOptions, WorkerOptions } from '../core-contract.ts'
+import { createNotificationBackoff } from './hint-backoff.ts'
+import { createLeaseNamer } from './lease-names.ts'
+import { blockedPollMs, createLimitPlanner, type LeaseTerms } from './limit-planner.ts'
 import { isLimited } from './limits.ts'
 
 export type FetchRequest = Omit<Exchange, 'writes'>
@@ -51,25 +51,25 @@ const takeMax = 500
 export const nextMultiple = (afterMs: number, intervalMs: number): number =>
   (Math.floor(afterMs / intervalMs) + 1) * intervalMs
 
-export function fetchPlanner(
-  options: CoreOptions,
+export function createFetchPlanner(
+  options: JobClientOptions,
   worker: WorkerOptions,
   store: Pick<JobStore, 'pollMs'>,
   workerId: string,
 ): FetchPlanner {
   const { runtime } = options.node
   const { clock } = runtime
-  const nextLease = leaseTerms(options, worker, workerId)
-  const limits = isLimited(options) ? limitPlanner(options, nextLease) : undefined
-  const hints = hintBackoff(runtime)
+  const nextLease = createLeaseTerms(options, worker, workerId)
+  const limits = isLimited(options) ? createLimitPlanner(options, nextLease) : undefined
+  const notifications = createNotificationBackoff(runtime)
   let lastGroup = ''
-  let takeAtMs = 0
-  let tookAtMs = Number.NEGATIVE_INFINITY
-  let maintainAtMs = 0
-  let maintainedAtMs = Number.NEGATIVE_INFINITY
+  let nextTakeAtMs = 0
+  let lastTakeAtMs = Number.NEGATIVE_INFINITY
+  let nextMaintenanceAtMs = 0
+  let lastMaintenanceAtMs = Number.NEGATIVE_INFINITY
   let hasMoreDue = false
   /** Lowered after a take of large inputs, so that the store does not scan many jobs to lease a few. */
-  let limitMax = takeMax
+  let takeLimit = takeMax
   let isMarkedSinceRequest = false
   let respondedAtMs = clock.monotonicMs()
   /**
@@ -81,41 +81,43 @@ export function fetchPlanner(
 
   function markJobsAvailable(): void {
     isMarkedSinceRequest = true
-    takeAtMs = 0
-    maintainAtMs = Math.min(maintainAtMs, maintainedAtMs + maintenanceEveryMs)
+    nextTakeAtMs = 0
+    nextMaintenanceAtMs = Math.min(nextMaintenanceAtMs, lastMaintenanceAtMs + maintenanceEveryMs)
   }
 
   return {
     markJobsAvailable,
-    onNotification: hints.onHint,
+    onNotification: notifications.onNotification,
     onNotStarted: (job) => limits?.onNotStarted(job),
     mustWaitForStarts: (starting) =>
-      starting > 0 && limits?.hasRate === true && clock.monotonicMs() < tookAtMs + blockedPollMs,
+      starting > 0 &&
+      limits?.hasRate === true &&
+      clock.monotonicMs() < lastTakeAtMs + blockedPollMs,
     dueAtMs(freeSlots) {
       if (hasMoreDue || isInOutage()) return 0
-      const atMs = Math.min(Math.max(maintainAtMs, reclaimFromMs), hints.dueAtMs())
-      if (freeSlots > 0) return Math.min(takeAtMs, atMs)
-      return Math.max(atMs, maintainedAtMs + blockedPollMs)
+      const atMs = Math.min(Math.max(nextMaintenanceAtMs, reclaimFromMs), notifications.dueAtMs())
+      if (freeSlots > 0) return Math.min(nextTakeAtMs, atMs)
+      return Math.max(atMs, lastMaintenanceAtMs + blockedPollMs)
     },
     nextRequest(freeSlots, releasesLeases, nowMs) {
-      if (hints.follow(nowMs)) markJobsAvailable()
-      const runsMaintenance = hasMoreDue || nowMs >= Math.max(maintainAtMs, reclaimFromMs)
+      if (notifications.consume(nowMs)) markJobsAvailable()
+      const runsMaintenance = hasMoreDue || nowMs >= Math.max(nextMaintenanceAtMs, reclaimFromMs)
       if (runsMaintenance) {
-        maintainedAtMs = nowMs
-        maintainAtMs = nextMultiple(nowMs, Math.min(store.pollMs, worker.ttlMs))
+        lastMaintenanceAtMs = nowMs
+        nextMaintenanceAtMs = nextMultiple(nowMs, Math.min(store.pollMs, worker.ttlMs))
       }
-      if (freeSlots <= 0 || (hasMoreDue && nowMs < tookAtMs + takeDuringBacklogMs)) {
-        if (runsMaintenance || releasesLeases) takeAtMs = 0
+      if (freeSlots <= 0 || (hasMoreDue && nowMs < lastTakeAtMs + takeDuringBacklogMs)) {
+        if (runsMaintenance || releasesLeases) nextTakeAtMs = 0
         return { tends: runsMaintenance }
       }
-      if (!runsMaintenance && !releasesLeases && nowMs < takeAtMs) return {}
+      if (!runsMaintenance && !releasesLeases && nowMs < nextTakeAtMs) return {}
       isMarkedSinceRequest = false
-      const limit = Math.min(freeSlots, limitMax)
+      const limit = Math.min(freeSlots, takeLimit)
       // In V8, an object that begins with a spread gets a shape of its own, which deoptimizes the code that reads it.
       const request = limits?.nextRequest(lastGroup, limit) ?? {
         take: { limit, after: lastGroup, ...nextLease() },
       }
-      if (request.take !== undefined) tookAtMs = nowMs
+      if (request.take !== undefined) lastTakeAtMs = nowMs
       return { tends: runsMaintenance, ...request }
     },
     onFailure() {
@@ -131,31 +133,31 @@ export function fetchPlanner(
       respondedAtMs = nowMs
       if (tends) hasMoreDue = response.hasMoreDue === true
       if (nextInMs !== undefined) {
-        const earliestMs = maintainedAtMs + maintenanceEveryMs
-        maintainAtMs = Math.min(maintainAtMs, Math.max(nowMs + nextInMs, earliestMs))
+        const earliestMs = lastMaintenanceAtMs + maintenanceEveryMs
+        nextMaintenanceAtMs = Math.min(nextMaintenanceAtMs, Math.max(nowMs + nextInMs, earliestMs))
       }
       if (take === undefined && survey === undefined) return
-      hints.onFetched(taken.length > 0 || Boolean(response.surveyed?.groups.length))
+      notifications.onFetched(taken.length > 0 || Boolean(response.surveyed?.groups.length))
       lastGroup = taken.at(-1)?.group ?? lastGroup
       if (taken.length > 0 || response.isTruncated)
-        limitMax = response.isTruncated ? 2 * taken.length + 1 : Math.min(takeMax, 2 * limitMax)
+        takeLimit = response.isTruncated ? 2 * taken.length + 1 : Math.min(takeMax, 2 * takeLimit)
       let pauseMs = limits?.onResponse(request, response) ?? Number.POSITIVE_INFINITY
       // Each group offers an equal part, so a take from several can be short although more jobs wait.
       if (take !== undefined && 'limit' in take) {
         if (taken.length === take.limit || taken.some(({ group }) => group !== lastGroup))
           pauseMs = 0
       }
-      takeAtMs = isMarkedSinceRequest || response.isTruncated ? 0 : nowMs + pauseMs
+      nextTakeAtMs = isMarkedSinceRequest || response.isTruncated ? 0 : nowMs + pauseMs
     },
   }
 }
 
-function leaseTerms(
-  { node, kind }: CoreOptions,
+function createLeaseTerms(
+  { node, kind }: JobClientOptions,
   { ttlMs, attemptsMax }: WorkerOptions,
   workerId: string,
 ): () => LeaseTerms {
-  const nextLease = leaseNames(node.runtime, workerId)
+  const nextLease = createLeaseNamer(node.runtime, workerId)
   const pins = kind === 'workflow'
   const countedAttemptsMax = attemptsMax === undefined ? undefined : attemptsMax - 1
   return () => ({ lease: nextLease(), ttlMs, pins, countedAttemptsMax })

@@ -12,7 +12,7 @@ import {
   deadlines,
 } from '../../../runtime/lifecycle/deadlines.ts'
 import { type Outage, outage } from '../../../runtime/lifecycle/outage.ts'
-import type { JobCore } from '../core-contract.ts'
+import type { JobClient } from '../core-contract.ts'
 import { isLocked } from '../store/lock-waits.ts'
 import type { StoreClient } from '../store/store-client.ts'
 import { nextMultiple } from './fetch-planner.ts'
@@ -42,7 +42,7 @@ const probeEveryMs = 20
 const statementMaxMs = 6_000
 
 export class Heartbeats {
-  readonly #core: JobCore
+  readonly #core: JobClient
   readonly #options: HeartbeatOptions
   readonly #leases = new Map<LeasedJob, Lease>()
   readonly #deadlines: Deadlines
@@ -52,7 +52,7 @@ export class Heartbeats {
   #areRenewalsFailing = false
   #notifiedAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(core: JobCore, options: HeartbeatOptions) {
+  constructor(core: JobClient, options: HeartbeatOptions) {
     const { node, kind, name } = core.options
     const { signal } = options
     const task = `the heartbeat of ${core.subject}`
@@ -69,7 +69,7 @@ export class Heartbeats {
     this.#leases.set(job, lease)
     this.#extend(lease, sentAtMs)
     if (this.#notifiedAtMs >= sentAtMs) this.probeSoon()
-    else if (this.#nextProbe.before === undefined) this.#planProbe(sentAtMs)
+    else if (this.#nextProbe.before === undefined) this.#scheduleProbe(sentAtMs)
   }
 
   remove(job: LeasedJob): void {
@@ -90,12 +90,12 @@ export class Heartbeats {
    * its row locked against separate heartbeats. And a write that counts an attempt must not leave an expired lease behind, or
    * the job could fail without having run.
    */
-  renewalFor(job: LeasedJob, write: JobWrite, nowMs: number): JobWrite | undefined {
+  renewalToAttach(job: LeasedJob, write: JobWrite, nowMs: number): JobWrite | undefined {
     if (write.move !== undefined) return undefined
     const lease = this.#leases.get(job)
     const mayExpire = (lease?.validUntilMs ?? 0) < nowMs + statementMaxMs
     const isNeeded = lease?.lockedCount || (write.attempt !== undefined && mayExpire)
-    return isNeeded ? this.renewalOf(job) : undefined
+    return isNeeded ? this.buildRenewal(job) : undefined
   }
 
   /** Handles the result of a renewal from `renewalToAttach`. */
@@ -133,19 +133,19 @@ export class Heartbeats {
   }
 
   /** Without notifications, a periodic probe is the only way to learn of a cancellation. */
-  #planProbe(nowMs: number): void {
+  #scheduleProbe(nowMs: number): void {
     this.#nextProbe.atMs = nextMultiple(nowMs, Math.max(this.#options.store.pollMs, 1_000))
     this.#deadlines.add(this.#nextProbe)
   }
 
   #onDue(job: LeasedJob, lease: Lease, nowMs: number): void {
-    if (job.stopped === undefined && nowMs < lease.validUntilMs) {
+    if (job.stopReason === undefined && nowMs < lease.validUntilMs) {
       lease.deadline.atMs = lease.validUntilMs
       void this.#renew(job, lease, nowMs)
       return
     }
     this.remove(job)
-    if (job.stopped === undefined) this.#options.onExpired(job)
+    if (job.stopReason === undefined) this.#options.onExpired(job)
   }
 
   async #renew(job: LeasedJob, lease: Lease, sentAtMs: number): Promise<void> {
@@ -159,14 +159,14 @@ export class Heartbeats {
 
   #probeAll(nowMs: number): void {
     this.#probedAtMs = nowMs
-    if (this.#leases.size > 0) this.#planProbe(nowMs)
+    if (this.#leases.size > 0) this.#scheduleProbe(nowMs)
     else {
       this.#nextProbe.atMs = Number.POSITIVE_INFINITY
       this.#deadlines.remove(this.#nextProbe)
     }
     for (const [job, lease] of this.#leases) {
       if (lease.probe !== 'none') lease.probe = 'stale'
-      else if (job.stopped === undefined) void this.#probe(job, lease)
+      else if (job.stopReason === undefined) void this.#probe(job, lease)
     }
   }
 
@@ -177,7 +177,7 @@ export class Heartbeats {
     lease.probe = 'none'
   }
 
-  renewalOf({ job: { id, lease } }: LeasedJob, isProbe = false): JobWrite {
+  buildRenewal({ job: { id, lease } }: LeasedJob, isProbe = false): JobWrite {
     return { id, lease, move: { to: 'renew', inMs: this.#options.ttlMs, isProbe } }
   }
 
@@ -185,7 +185,7 @@ export class Heartbeats {
   async #send(job: LeasedJob, lease: Lease, isProbe: boolean): Promise<boolean> {
     const { node, name } = this.#core.options
     const { id } = job.job
-    const write = this.renewalOf(job, isProbe)
+    const write = this.buildRenewal(job, isProbe)
     try {
       const result = await this.#outage.watch(this.#options.client.renew({ name, write }))
       if (result instanceof Error) throw result

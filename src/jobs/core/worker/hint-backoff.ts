@@ -5,45 +5,45 @@
  */
 import type { Runtime } from '../../../runtime/runtime.ts'
 
-const freeMisses = 3
+const missesBeforeBackoff = 3
 const waitMsPerMiss = 10
 const waitMsMax = 250
 
-export interface HintBackoff {
-  onHint(): void
+export interface NotificationBackoff {
+  onNotification(): void
   /** The monotonic time at which to act on the pending notification, or infinity if there is none. */
   dueAtMs(): number
   /** Clears the pending notification if it is due, and returns whether it was. */
-  follow(nowMs: number): boolean
+  consume(nowMs: number): boolean
   /** Call this after every fetch, whatever triggered it. */
-  onFetched(hasFound: boolean): void
+  onFetched(hasFoundJobs: boolean): void
 }
 
-export function hintBackoff({ clock, random }: Runtime): HintBackoff {
+export function createNotificationBackoff({ clock, random }: Runtime): NotificationBackoff {
   let isPending = false
-  let isFollowing = false
+  let isFetching = false
   let misses = 0
   let notBeforeMs = 0
   return {
-    onHint() {
+    onNotification() {
       isPending = true
     },
     dueAtMs: () => (isPending ? notBeforeMs : Number.POSITIVE_INFINITY),
-    follow(nowMs) {
+    consume(nowMs) {
       if (!isPending || nowMs < notBeforeMs) return false
       isPending = false
-      isFollowing = true
+      isFetching = true
       return true
     },
-    onFetched(hasFound) {
-      if (hasFound) {
+    onFetched(hasFoundJobs) {
+      if (hasFoundJobs) {
         misses = 0
         notBeforeMs = 0
-      } else if (isFollowing && ++misses > freeMisses) {
-        const waitMs = Math.min(waitMsMax, (misses - freeMisses) * waitMsPerMiss)
+      } else if (isFetching && ++misses > missesBeforeBackoff) {
+        const waitMs = Math.min(waitMsMax, (misses - missesBeforeBackoff) * waitMsPerMiss)
         notBeforeMs = clock.monotonicMs() + waitMs * (1 - random.fraction('job-hint') / 2)
       }
-      isFollowing = false
+      isFetching = false
     },
   }
 }

@@ -11,17 +11,18 @@ export const newWorkerId = ({ random }: Runtime): string => random.id('job-lease
 export const shortProcessName = ({ identity }: Runtime): string =>
   identity.process.replace(/[^\w.:/-]/g, '_').slice(-64)
 
-export function leaseNames(runtime: Runtime, workerId: string): () => string {
+export function createLeaseNamer(runtime: Runtime, workerId: string): () => string {
   const suffix = `@${shortProcessName(runtime)}`
   let count = 0
   return () => `${workerId}.${(count++).toString(36)}${suffix}`
 }
 
-export const receiptOf = (lease: string | undefined, number: number): string => `${number}:${lease}`
+export const formatReceipt = (lease: string | undefined, number: number): string =>
+  `${number}:${lease}`
 
-export const workerIdOf = (lease: string): string => lease.slice(0, lease.indexOf('.'))
+export const parseWorkerId = (lease: string): string => lease.slice(0, lease.indexOf('.'))
 
-export const processOf = (leaseOrReceipt: string | undefined): string | undefined =>
+export const parseProcessName = (leaseOrReceipt: string | undefined): string | undefined =>
   leaseOrReceipt?.split('@')[1]
 
 /** Whether the job's previous lease expired. Maintenance then stores that lease in `receipt`. */

@@ -11,24 +11,24 @@ import { CancelledError, LeaseLostError } from '../../../errors.ts'
 import type { JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 import { markFailure } from '../../schedules/failures.ts'
-import type { Claim, ClaimWrite, ClaimWriteResult, JobCore } from '../core-contract.ts'
-import { retainMsOf } from '../options.ts'
+import type { Claim, ClaimWrite, ClaimWriteResult, JobClient } from '../core-contract.ts'
+import { resolveRetainMs } from '../options.ts'
 import { requestLengthMax } from '../store/lock-waits.ts'
-import { lengthOfWrite } from '../store/store-client.ts'
-import { type JobMeta, metaOf, type StoredEnd } from '../values.ts'
-import { attemptOfTaken, ownAttemptsMax, storedAttempt } from './attempt-count.ts'
-import { receiptOf } from './lease-names.ts'
+import { writeLength } from '../store/store-client.ts'
+import { type JobMeta, parseMeta, type StoredEnd } from '../values.ts'
+import { decodeTakenAttempt, encodeAttempt, readJobAttemptsMax } from './attempt-count.ts'
+import { formatReceipt } from './lease-names.ts'
 
-interface Pending {
+interface PendingWrite {
   readonly write: ClaimWrite & Pick<JobWrite, 'move'>
   /** Set if this was part of a merged write that the server refused. */
-  isSuspect?: true
+  mustSendAlone?: true
   resolve(written: ClaimWriteResult): void
   reject(error: unknown): void
 }
 
 export interface LeaseHolder {
-  readonly core: JobCore
+  readonly core: JobClient
   onWriteQueued(job: LeasedJob): void
   /** Stops the job if its lease has run out. */
   checkExpiry(job: LeasedJob): void
@@ -40,65 +40,66 @@ export interface LeaseHolder {
 export class LeasedJob implements Claim {
   job: StoredJob
   readonly attemptsMax: number | undefined
-  stopped: Error | undefined
+  stopReason: Error | undefined
   isDraining = false
-  entries: number
-  isGone = false
+  journalLength: number
+  hasLeaseEnded = false
   /** This write is resent unchanged until the store responds. Its receipt makes that idempotent. */
-  #sent: { readonly write: JobWrite; readonly parts: readonly Pending[] } | undefined
-  #pending: Pending[] = []
+  #inFlight: { readonly write: JobWrite; readonly parts: readonly PendingWrite[] } | undefined
+  #pending: PendingWrite[] = []
   #meta: JobMeta | undefined
-  #serial = 0
+  #writeCount = 0
   #retainMinMs = 0
   /**
    * The journal's length as a heartbeat reported it. It may include the write in flight, so it is used only after that write's
    * response.
    */
-  #entriesByHeartbeat = 0
+  #lengthAtHeartbeat = 0
   #progress: string | undefined
   #abort: AbortController | undefined
   #listener: (() => void) | undefined
   readonly #holder: LeaseHolder
-  readonly #ownAttemptsMax: number | undefined
+  readonly #jobAttemptsMax: number | undefined
 
   /** @param attemptsMax the worker's limit, which the job's own overrides. */
   constructor(holder: LeaseHolder, job: StoredJob, attemptsMax: number | undefined) {
-    const own = ownAttemptsMax(job)
-    const attempt = attemptOfTaken(job.attempt, own)
+    const jobAttemptsMax = readJobAttemptsMax(job)
+    const attempt = decodeTakenAttempt(job.attempt, jobAttemptsMax)
     this.#holder = holder
-    this.#ownAttemptsMax = own
-    this.attemptsMax = own ?? attemptsMax
+    this.#jobAttemptsMax = jobAttemptsMax
+    this.attemptsMax = jobAttemptsMax ?? attemptsMax
     this.job = attempt === job.attempt ? job : { ...job, attempt }
-    this.entries = job.entries
+    this.journalLength = job.entries
     this.#progress = job.progress
   }
 
   /** Parsed on first use, so that corrupt metadata fails only this job and not the worker. */
   get meta(): JobMeta {
-    this.#meta ??= metaOf(this.job.meta)
+    this.#meta ??= parseMeta(this.job.meta)
     return this.#meta
   }
 
   get signal(): AbortSignal {
     if (this.#abort === undefined) {
       this.#abort = new AbortController()
-      if (this.stopped !== undefined) this.#abort.abort(this.stopped)
+      if (this.stopReason !== undefined) this.#abort.abort(this.stopReason)
     }
     return this.#abort.signal
   }
 
   isHeld(): boolean {
     this.#holder.checkExpiry(this)
-    return this.stopped === undefined
+    return this.stopReason === undefined
   }
 
   onChange(listener: (() => void) | undefined): void {
     this.#listener = listener
   }
 
-  write(write: Pending['write']): Promise<ClaimWriteResult> {
+  write(write: PendingWrite['write']): Promise<ClaimWriteResult> {
     return new Promise((resolve, reject) => {
-      if (this.isGone) return reject(this.stopped ?? this.#lostError('it has been given back'))
+      if (this.hasLeaseEnded)
+        return reject(this.stopReason ?? this.#leaseLostError('it has been given back'))
       this.#pending.push({ write, resolve, reject })
       this.#holder.onWriteQueued(this)
     })
@@ -113,7 +114,7 @@ export class LeasedJob implements Claim {
     this.job = { ...this.job, attempt: this.job.attempt - 1 }
   }
 
-  async putBack(inMs: number, requeue?: boolean): Promise<void> {
+  async releaseUnstarted(inMs: number, requeue?: boolean): Promise<void> {
     this.#holder.onNotStarted(this.job)
     await this.release(inMs, { attempt: this.job.attempt - 1 }, requeue)
   }
@@ -122,11 +123,11 @@ export class LeasedJob implements Claim {
     const { options, internals } = this.#holder.core
     const { status, result } = end
     this.#retainMinMs = retainMinMs
-    const inMs = Math.max(retainMinMs, retainMsOf(options, status))
+    const inMs = Math.max(retainMinMs, resolveRetainMs(options, status))
     const move = { to: 'end', inMs, status, result } as const
     const written = await this.write(write === undefined ? { move } : { move, ...write })
     if (written.outcome === 'applied' && this.meta.parent !== undefined) {
-      await internals.report({ ...this.job, ...end })
+      await internals.notifyParent({ ...this.job, ...end })
     }
     return written
   }
@@ -136,14 +137,14 @@ export class LeasedJob implements Claim {
    * lost.
    */
   stop(reason: Error): void {
-    if (this.stopped !== undefined) return
-    this.stopped = reason
+    if (this.stopReason !== undefined) return
+    this.stopReason = reason
     this.#abort?.abort(reason)
     this.#listener?.()
   }
 
   expire(): void {
-    this.stop(this.#lostError('the worker missed its heartbeat or lost its connection'))
+    this.stop(this.#leaseLostError('the worker missed its heartbeat or lost its connection'))
   }
 
   drain(): void {
@@ -153,26 +154,26 @@ export class LeasedJob implements Claim {
 
   /** Gives up the lease locally, and rejects all pending and future writes. */
   abandon(reason: Error): void {
-    const parts = [...(this.#sent?.parts ?? []), ...this.#pending]
-    this.#leave()
+    const parts = [...(this.#inFlight?.parts ?? []), ...this.#pending]
+    this.#endLease()
     this.stop(reason)
-    for (const { reject } of parts) reject(this.stopped)
+    for (const { reject } of parts) reject(this.stopReason)
   }
 
   get hasWrites(): boolean {
-    return this.#sent !== undefined || this.#pending.length > 0
+    return this.#inFlight !== undefined || this.#pending.length > 0
   }
 
   /** Returns the write to send next. Unconditional writes are merged, so that a thousand parallel steps need few round trips. */
   nextWrite(): JobWrite | undefined {
-    if (this.#sent !== undefined || this.#pending.length === 0) return this.#sent?.write
-    const parts = this.#pending.splice(0, mergeable(this.#pending))
+    if (this.#inFlight !== undefined || this.#pending.length === 0) return this.#inFlight?.write
+    const parts = this.#pending.splice(0, countMergeable(this.#pending))
     const { id, lease } = this.job
     const writes = parts.map(({ write }) => write)
     const { seen, clears, keepsLater, entries, output, tags, progress, attempt, status, move } =
-      writes.reduce(merged)
-    this.#serial += 1
-    const receipt = receiptOf(lease, this.#serial)
+      writes.reduce(mergeWrites)
+    this.#writeCount += 1
+    const receipt = formatReceipt(lease, this.#writeCount)
     const write = {
       id,
       lease,
@@ -185,40 +186,42 @@ export class LeasedJob implements Claim {
       tags,
       progress,
       attempt:
-        attempt === undefined && move === undefined ? undefined : this.#storedAttempt(attempt),
+        attempt === undefined && move === undefined ? undefined : this.#encodeAttempt(attempt),
       status,
       move,
     }
-    this.#sent = { write, parts }
-    return this.#sent.write
+    this.#inFlight = { write, parts }
+    return this.#inFlight.write
   }
 
-  #storedAttempt(attempt: number | undefined): number | undefined {
-    const own = this.#ownAttemptsMax
-    return own === undefined ? attempt : storedAttempt(attempt ?? this.job.attempt, own)
+  #encodeAttempt(attempt: number | undefined): number | undefined {
+    const jobAttemptsMax = this.#jobAttemptsMax
+    return jobAttemptsMax === undefined
+      ? attempt
+      : encodeAttempt(attempt ?? this.job.attempt, jobAttemptsMax)
   }
 
   /** Handles the store's result for the write from `nextWrite`. */
   onWritten(result: WriteResult): void {
-    if (this.#sent === undefined) return
+    if (this.#inFlight === undefined) return
     if (result.outcome === 'absent' || result.outcome === 'refused') {
-      this.abandon(this.#refusal(result))
+      this.abandon(this.#toStopReason(result))
       return
     }
-    const { write, parts } = this.#sent
+    const { write, parts } = this.#inFlight
     const outcome = result.outcome === 'behind' ? 'behind' : 'applied'
-    const before = this.entries
-    this.#sent = undefined
-    this.entries = write.clears
+    const previousLength = this.journalLength
+    this.#inFlight = undefined
+    this.journalLength = write.clears
       ? result.entries
-      : Math.max(result.entries, this.#entriesByHeartbeat)
-    if (outcome === 'applied') this.#applied(write, result.status)
-    let later = write.entries?.length ?? 0
+      : Math.max(result.entries, this.#lengthAtHeartbeat)
+    if (outcome === 'applied') this.#onApplied(write, result.status)
+    let laterEntries = write.entries?.length ?? 0
     for (const part of parts) {
-      later -= part.write.entries?.length ?? 0
-      part.resolve({ outcome, entries: result.entries - later })
+      laterEntries -= part.write.entries?.length ?? 0
+      part.resolve({ outcome, entries: result.entries - laterEntries })
     }
-    if (this.entries !== before && !this.isGone) this.#listener?.()
+    if (this.journalLength !== previousLength && !this.hasLeaseEnded) this.#listener?.()
   }
 
   /**
@@ -226,8 +229,8 @@ export class LeasedJob implements Claim {
    * cause.
    */
   onValueRefused(error: unknown): void {
-    const parts = this.#sent?.parts ?? []
-    this.#sent = undefined
+    const parts = this.#inFlight?.parts ?? []
+    this.#inFlight = undefined
     if (parts.length > 1) {
       this.#pending.unshift(...parts.map((part) => ({ ...part, isSuspect: true as const })))
       return
@@ -241,21 +244,21 @@ export class LeasedJob implements Claim {
 
   /** @returns whether the lease is still held. */
   onHeartbeat(result: WriteResult): boolean {
-    if (this.isGone) return false
+    if (this.hasLeaseEnded) return false
     if (result.outcome === 'absent' || result.outcome === 'refused') {
       // The write in flight may itself have ended the lease, in which case its result decides.
-      if (this.#sent?.write.move === undefined) this.abandon(this.#refusal(result))
+      if (this.#inFlight?.write.move === undefined) this.abandon(this.#toStopReason(result))
       return false
     }
-    this.#entriesByHeartbeat = Math.max(this.#entriesByHeartbeat, result.entries)
-    if (this.#sent === undefined && result.entries > this.entries) {
-      this.entries = result.entries
+    this.#lengthAtHeartbeat = Math.max(this.#lengthAtHeartbeat, result.entries)
+    if (this.#inFlight === undefined && result.entries > this.journalLength) {
+      this.journalLength = result.entries
       this.#listener?.()
     }
     return true
   }
 
-  #applied({ progress, move }: JobWrite, status: StoredJob['status']): void {
+  #onApplied({ progress, move }: JobWrite, status: StoredJob['status']): void {
     const { options, internals } = this.#holder.core
     const { id, attempt } = this.job
     this.#progress = progress ?? this.#progress
@@ -268,47 +271,48 @@ export class LeasedJob implements Claim {
       internals.recorder.count(options.name, move.status)
       if (move.status === 'failed') markFailure(options, id, move.inMs)
     }
-    const late = this.#pending
-    this.#leave()
-    for (const { reject } of late) reject(this.stopped ?? this.#lostError('it has been given back'))
+    const unsent = this.#pending
+    this.#endLease()
+    for (const { reject } of unsent)
+      reject(this.stopReason ?? this.#leaseLostError('it has been given back'))
   }
 
-  #leave(): void {
-    this.#sent = undefined
+  #endLease(): void {
+    this.#inFlight = undefined
     this.#pending = []
-    if (this.isGone) return
-    this.isGone = true
+    if (this.hasLeaseEnded) return
+    this.hasLeaseEnded = true
     this.#holder.onLeaseEnded(this)
   }
 
-  #refusal(written: WriteResult): Error {
+  #toStopReason(written: WriteResult): Error {
     const { subject, options } = this.#holder.core
     const { id } = this.job
     // Without retention, a cancelled job is gone at once.
-    const isInstant = options.retainMs === 0 && this.stopped === undefined
-    if (written.outcome === 'absent' ? isInstant : written.status === 'cancelled') {
+    const hasZeroRetention = options.retainMs === 0 && this.stopReason === undefined
+    if (written.outcome === 'absent' ? hasZeroRetention : written.status === 'cancelled') {
       return new CancelledError(`"${id}" of ${subject} was cancelled`, { details: { id } })
     }
-    if (this.stopped === undefined)
+    if (this.stopReason === undefined)
       options.node.observer.event('jobLeaseLost', { kind: options.kind, name: options.name, id })
-    return this.#lostError(
+    return this.#leaseLostError(
       written.outcome === 'absent' ? 'it is no longer stored' : 'another worker may have it',
     )
   }
 
-  #lostError(why: string): LeaseLostError {
+  #leaseLostError(reason: string): LeaseLostError {
     return new LeaseLostError(
-      `lost the lease on "${this.job.id}" of ${this.#holder.core.subject}: ${why}`,
+      `lost the lease on "${this.job.id}" of ${this.#holder.core.subject}: ${reason}`,
     )
   }
 }
 
 /** Counts the writes at the head of the queue that can be merged into one. */
-function mergeable(pending: readonly Pending[]): number {
+function countMergeable(pending: readonly PendingWrite[]): number {
   let length = 0
-  for (const [index, { write, isSuspect }] of pending.entries()) {
+  for (const [index, { write, mustSendAlone }] of pending.entries()) {
     const isPlain =
-      !isSuspect &&
+      !mustSendAlone &&
       write.seen === undefined &&
       !write.clears &&
       write.output === undefined &&
@@ -316,12 +320,15 @@ function mergeable(pending: readonly Pending[]): number {
       write.entries?.[0]?.key === undefined
     if (!isPlain || length >= requestLengthMax) return Math.max(1, index)
     if (write.move !== undefined) return index + 1
-    length += lengthOfWrite(write)
+    length += writeLength(write)
   }
   return pending.length
 }
 
-function merged(first: Pending['write'], second: Pending['write']): Pending['write'] {
+function mergeWrites(
+  first: PendingWrite['write'],
+  second: PendingWrite['write'],
+): PendingWrite['write'] {
   return {
     entries: (first.entries ?? []).concat(second.entries ?? []),
     progress: second.progress ?? first.progress,

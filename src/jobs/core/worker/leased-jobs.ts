@@ -13,14 +13,14 @@ import type { JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import type { Locked } from '../../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import type { JobCore, WorkerOptions } from '../core-contract.ts'
+import type { JobClient, WorkerOptions } from '../core-contract.ts'
 import { isLocked, requestLengthMax } from '../store/lock-waits.ts'
-import { lengthOfWrite, writesMax } from '../store/store-client.ts'
-import { isolationTurn } from './crash-isolation.ts'
+import { writeLength, writesMax } from '../store/store-client.ts'
+import { tryIsolate } from './crash-isolation.ts'
 import { type HeartbeatOptions, Heartbeats } from './heartbeats.ts'
 import { LeasedJob, type LeaseHolder } from './leased-job.ts'
 
-export interface WorkerContext extends Pick<HeartbeatOptions, 'store' | 'client' | 'signal'> {
+export interface ExecutorContext extends Pick<HeartbeatOptions, 'store' | 'client' | 'signal'> {
   /** Called when there is something to write, or a slot has become free. */
   onChange(): void
   onNotStarted(job: StoredJob): void
@@ -41,17 +41,17 @@ export interface OutgoingWrites {
 }
 
 /** A job whose work threw is tried again after this time. */
-const faultDelayMs = 5_000
+const retryAfterErrorMs = 5_000
 const reconnect = { tries: 10, pauseMs: 200 } as const
 /** Work that goes on after its job was cancelled or lost keeps its slot for this long. */
 const cleanupMs = 3_000
 
-export class LeasedJobs implements LeaseHolder {
-  readonly core: JobCore
+export class JobExecutor implements LeaseHolder {
+  readonly core: JobClient
   /** The number of leased jobs that have neither started nor been released. */
-  starting = 0
+  startingCount = 0
   readonly #options: WorkerOptions
-  readonly #context: WorkerContext
+  readonly #context: ExecutorContext
   readonly #heartbeats: Heartbeats
   /** Maps each leased job to the function that makes the status poller resume polling it. */
   readonly #leased = new Map<LeasedJob, () => void>()
@@ -64,7 +64,7 @@ export class LeasedJobs implements LeaseHolder {
   readonly #writingSeparately = new Set<LeasedJob>()
   #isDraining = false
 
-  constructor(core: JobCore, options: WorkerOptions, context: WorkerContext) {
+  constructor(core: JobClient, options: WorkerOptions, context: ExecutorContext) {
     this.core = core
     this.#options = options
     this.#context = context
@@ -88,11 +88,11 @@ export class LeasedJobs implements LeaseHolder {
   add(stored: StoredJob, sentAtMs: number): void {
     const job = new LeasedJob(this, stored, this.#options.attemptsMax)
     const { waiters } = this.core.internals
-    this.#leased.set(job, waiters.hold(stored.id))
+    this.#leased.set(job, waiters.markLeased(stored.id))
     this.#usingSlot.add(job)
     this.#working.add(job)
     this.#heartbeats.add(job, sentAtMs)
-    this.starting += 1
+    this.startingCount += 1
     waiters.publish(job.job)
     handlerTurnsOf(this.core.options.node.runtime)(() => void this.#run(job))
   }
@@ -125,7 +125,7 @@ export class LeasedJobs implements LeaseHolder {
     this.#heartbeats.probeSoon()
   }
 
-  outgoing(nowMs: number): OutgoingWrites {
+  collectWrites(nowMs: number): OutgoingWrites {
     const jobs: LeasedJob[] = []
     const writes: JobWrite[] = []
     const renewals: (readonly [LeasedJob, JobWrite])[] = []
@@ -135,8 +135,8 @@ export class LeasedJobs implements LeaseHolder {
       const write = job.nextWrite() as JobWrite
       jobs.push(job)
       writes.push(write)
-      length += lengthOfWrite(write)
-      const renewal = this.#heartbeats.renewalFor(job, write, nowMs)
+      length += writeLength(write)
+      const renewal = this.#heartbeats.renewalToAttach(job, write, nowMs)
       if (renewal !== undefined) renewals.push([job, renewal])
       if (write.move !== undefined && this.#usingSlot.has(job)) freedSlots += 1
     }
@@ -203,7 +203,7 @@ export class LeasedJobs implements LeaseHolder {
     write: JobWrite,
     reason: 'lock' | 'refusal',
   ): Promise<void> {
-    if (job.isGone) return
+    if (job.hasLeaseEnded) return
     this.#writing.delete(job)
     this.#writingSeparately.add(job)
     if (write.move !== undefined) this.#usingSlot.delete(job)
@@ -230,7 +230,7 @@ export class LeasedJobs implements LeaseHolder {
   async #requireWritable(job: LeasedJob, triesLeft: number = reconnect.tries): Promise<void> {
     const { node, name } = this.core.options
     try {
-      await this.#context.client.writes.send({ name, write: this.#heartbeats.renewalOf(job) })
+      await this.#context.client.writes.send({ name, write: this.#heartbeats.buildRenewal(job) })
     } catch (error) {
       if (triesLeft === 1 || outcomeOf(error) === 'invalid') throw error
       await sleep(node.runtime.timers, reconnect.pauseMs)
@@ -265,31 +265,31 @@ export class LeasedJobs implements LeaseHolder {
   async #run(job: LeasedJob): Promise<void> {
     const { node, kind, name } = this.core.options
     const { id } = job.job
-    let started: { end(): void } | undefined
+    let permit: { end(): void } | undefined
     let delayMs = 0
     try {
-      const isOrdinary = !this.#mayHaveRun(job) && !this.#mustConfirm(job)
+      const canStartAtOnce = !this.#mayHaveRun(job) && !this.#mustStoreAttempt(job)
       try {
-        started = isOrdinary ? notIsolated : await this.#prepare(job)
+        permit = canStartAtOnce ? notIsolated : await this.#prepareAttempt(job)
       } finally {
-        if (--this.starting === 0) this.#context.onChange()
+        if (--this.startingCount === 0) this.#context.onChange()
       }
       if (this.#isDraining || !job.isHeld()) {
-        started?.end()
-        started = undefined
+        permit?.end()
+        permit = undefined
       }
-      if (started !== undefined) await this.#options.work(job)
+      if (permit !== undefined) await this.#options.work(job)
     } catch (error) {
-      if (job.stopped === undefined) {
-        delayMs = faultDelayMs
+      if (job.stopReason === undefined) {
+        delayMs = retryAfterErrorMs
         const fields = { kind, name, id, retryMs: delayMs, ...errorFields(error) }
         node.observer.event('jobInterrupted', fields)
       }
     }
-    started?.end()
+    permit?.end()
     this.#working.delete(job)
-    if (job.isGone) this.#usingSlot.delete(job)
-    else this.#release(job, delayMs, job.job.attempt - (started === undefined ? 1 : 0))
+    if (job.hasLeaseEnded) this.#usingSlot.delete(job)
+    else this.#release(job, delayMs, job.job.attempt - (permit === undefined ? 1 : 0))
     this.#context.onChange()
   }
 
@@ -302,7 +302,7 @@ export class LeasedJobs implements LeaseHolder {
    * Whether the worker must store the attempt count before it starts the job: either the take did not count this attempt, or
    * it is the job's last.
    */
-  #mustConfirm({ job: { attempt }, attemptsMax = Infinity }: LeasedJob): boolean {
+  #mustStoreAttempt({ job: { attempt }, attemptsMax = Infinity }: LeasedJob): boolean {
     return (
       attempt <= attemptsMax &&
       attempt >= Math.min(attemptsMax, this.#options.attemptsMax ?? Infinity)
@@ -313,25 +313,25 @@ export class LeasedJobs implements LeaseHolder {
    * Handles earlier crashes and stores the attempt count, before a retry or a last attempt.
    * @returns a permit to end after the work, or `undefined` if the job was released or has ended.
    */
-  async #prepare(job: LeasedJob): Promise<{ end(): void } | undefined> {
+  async #prepareAttempt(job: LeasedJob): Promise<{ end(): void } | undefined> {
     const { runtime } = this.core.options.node
     const isolationMs = this.#mayHaveRun(job) ? await this.#options.beforeRetry(job) : 0
-    if (job.isGone) return undefined
-    const turn = isolationMs === 0 ? notIsolated : isolationTurn(runtime, isolationMs)
-    if ('retryInMs' in turn) {
-      await job.putBack(turn.retryInMs)
+    if (job.hasLeaseEnded) return undefined
+    const permit = isolationMs === 0 ? notIsolated : tryIsolate(runtime, isolationMs)
+    if ('retryInMs' in permit) {
+      await job.releaseUnstarted(permit.retryInMs)
       return undefined
     }
-    if (turn === notIsolated && !this.#mustConfirm(job)) return turn
+    if (permit === notIsolated && !this.#mustStoreAttempt(job)) return permit
     try {
       // The releases of deferred suspects are stored with this write, so they lose no attempt if this job crashes.
       await job.write({ attempt: job.job.attempt })
     } catch (error) {
-      turn.end()
+      permit.end()
       throw error
     }
     await new Promise<void>(handlerTurnsOf(runtime))
-    return turn
+    return permit
   }
 
   #release(job: LeasedJob, inMs: number, attempt: number): void {

@@ -8,17 +8,17 @@
 import type { Exchange, Share, SurveyResult, TakeShares } from '../../../ports/jobs/job-exchange.ts'
 import type { BatchExchangeResult } from '../../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
-import type { CoreOptions } from '../core-contract.ts'
-import { type Admission, admit, type RateStates, rateLifeMs } from './limits.ts'
+import type { JobClientOptions } from '../core-contract.ts'
+import { type Admission, admit, type RateStates, rateStateTtlMs } from './limits.ts'
 
 export type LeaseTerms = Pick<TakeShares, 'lease' | 'ttlMs' | 'pins' | 'countedAttemptsMax'>
-type Request = Pick<Exchange, 'take' | 'survey'>
+type LimitRequest = Pick<Exchange, 'take' | 'survey'>
 
 export interface LimitPlanner {
   readonly hasRate: boolean
-  nextRequest(after: string, freeSlots: number): Request
+  nextRequest(after: string, freeSlots: number): LimitRequest
   /** @returns the pause before the next request. */
-  onResponse(request: Request, response: BatchExchangeResult): number
+  onResponse(request: LimitRequest, response: BatchExchangeResult): number
   onNotStarted(job: StoredJob): void
 }
 
@@ -42,10 +42,13 @@ interface LastTake {
   needsRefund: boolean
 }
 
-export function limitPlanner(options: CoreOptions, nextLease: () => LeaseTerms): LimitPlanner {
+export function createLimitPlanner(
+  options: JobClientOptions,
+  nextLease: () => LeaseTerms,
+): LimitPlanner {
   const { clock, random } = options.node.runtime
   const hasRate = options.rate !== undefined || options.groups?.rate !== undefined
-  const rateMs = rateLifeMs(options.groups)
+  const rateMs = rateStateTtlMs(options.groups)
   let latest: { readonly survey: SurveyResult; readonly atMs: number } | undefined
   /**
    * Set if the latest survey was requested for an immediate take. It is then used however long a busy event loop delays that
@@ -60,8 +63,8 @@ export function limitPlanner(options: CoreOptions, nextLease: () => LeaseTerms):
   const admitNow = (survey: SurveyResult, atMs: number, slots: number): Admission =>
     admit(options, survey, survey.nowMs + Math.floor(clock.monotonicMs() - atMs), slots)
 
-  function nextRequest(after: string, freeSlots: number): Request {
-    const known = latest
+  function nextRequest(after: string, freeSlots: number): LimitRequest {
+    const previous = latest
     const refund = lastTake?.needsRefund
       ? lastTake.admission.ratesAfter(lastTake.started)
       : undefined
@@ -71,20 +74,26 @@ export function limitPlanner(options: CoreOptions, nextLease: () => LeaseTerms):
       groupsMax: scan === undefined ? freeSlots : scanPage,
       waitingMax: freeSlots,
     }
-    if (known === undefined) return { survey }
-    const isStale = !isTakeNext && clock.monotonicMs() - known.atMs > surveyFreshMs
+    if (previous === undefined) return { survey }
+    const isStale = !isTakeNext && clock.monotonicMs() - previous.atMs > surveyFreshMs
     if (isStale && refund === undefined) return { survey }
-    admission = admitNow(withRates(known.survey, refund), known.atMs, freeSlots)
+    admission = admitNow(withRates(previous.survey, refund), previous.atMs, freeSlots)
     if (admission.shares.length === 0 && refund === undefined) return { survey }
     scan = undefined
     const shares = [...admission.shares, ...refundShares(admission.shares, refund)]
-    const most = Math.max(1, ...shares.map(({ count }) => count))
-    const last = shares.findLast(({ count }) => count === most)?.group ?? after
-    const take = { ...nextLease(), gate: known.survey.gate, shares, rate: admission.rate, rateMs }
+    const largestCount = Math.max(1, ...shares.map(({ count }) => count))
+    const last = shares.findLast(({ count }) => count === largestCount)?.group ?? after
+    const take = {
+      ...nextLease(),
+      gate: previous.survey.gate,
+      shares,
+      rate: admission.rate,
+      rateMs,
+    }
     return { take, survey: { ...survey, after: last, groupsMax: freeSlots } }
   }
 
-  function onResponse({ take, survey }: Request, response: BatchExchangeResult): number {
+  function onResponse({ take, survey }: LimitRequest, response: BatchExchangeResult): number {
     const { surveyed, taken } = response
     isTakeNext = false
     if (take !== undefined) conflicts = taken.length === 0 ? conflicts + 1 : 0
@@ -135,9 +144,9 @@ export function limitPlanner(options: CoreOptions, nextLease: () => LeaseTerms):
 
 function withRates(survey: SurveyResult, rates: RateStates | undefined): SurveyResult {
   if (rates === undefined) return survey
-  const groups = survey.groups.map((one) => ({
-    ...one,
-    rate: rates.groups.get(one.group) ?? one.rate,
+  const groups = survey.groups.map((counts) => ({
+    ...counts,
+    rate: rates.groups.get(counts.group) ?? counts.rate,
   }))
   return { ...survey, rate: rates.rate, groups }
 }

@@ -27,7 +27,7 @@ export const isLimited = ({ permits, rate, groups }: SharedOptions): boolean =>
   [permits, rate, groups?.permits, groups?.rate].some((limit) => limit !== undefined)
 
 /** After this time without a start, a rate limiter's state has no effect and can be deleted. */
-export function rateLifeMs(limits: JobLimits | undefined): number {
+export function rateStateTtlMs(limits: JobLimits | undefined): number {
   if (limits?.rate === undefined) return 0
   const { count, everyMs, burst = count } = limits.rate.rule
   return Math.min(3_153_600_000_000, Math.ceil(everyMs * Math.max(2, burst / count)) + 1_000)
@@ -39,66 +39,79 @@ export function admit(
   nowMs: number,
   slots: number,
 ): Admission {
-  const whole = roomOf(options, survey, nowMs)
-  const rooms = survey.groups.map((group) => roomOf(options.groups ?? {}, group, nowMs))
-  const offers = survey.groups.map(({ waiting }, index) =>
-    Math.min(waiting, rooms[index]?.starts ?? 0),
+  const overall = computeCapacity(options, survey, nowMs)
+  const capacities = survey.groups.map((group) =>
+    computeCapacity(options.groups ?? {}, group, nowMs),
   )
-  const counts = offers.map(() => 0)
+  const startable = survey.groups.map(({ waiting }, index) =>
+    Math.min(waiting, capacities[index]?.starts ?? 0),
+  )
+  const counts = startable.map(() => 0)
   const total = Math.min(
     slots,
-    whole.starts,
-    offers.reduce((sum, offer) => sum + offer, 0),
+    overall.starts,
+    startable.reduce((sum, count) => sum + count, 0),
   )
-  for (let left = total, index = 0; left > 0; index = (index + 1) % offers.length) {
-    if (counts[index] === offers[index]) continue
+  for (let left = total, index = 0; left > 0; index = (index + 1) % startable.length) {
+    if (counts[index] === startable[index]) continue
     counts[index] = (counts[index] ?? 0) + 1
     left -= 1
   }
   const shares = survey.groups.flatMap(({ group }, index) => {
     const count = counts[index] ?? 0
-    return count === 0 ? [] : [{ group, count, rate: rooms[index]?.after(count) }]
+    return count === 0 ? [] : [{ group, count, rate: capacities[index]?.stateAfter(count) }]
   })
-  const isExhausted = whole.starts === 0
-  const retryInMs = Math.min(...(isExhausted ? [whole] : rooms).map(({ nextInMs }) => nextInMs))
+  const isExhausted = overall.starts === 0
+  const retryInMs = Math.min(
+    ...(isExhausted ? [overall] : capacities).map(({ nextInMs }) => nextInMs),
+  )
   const ratesAfter = (started: ReadonlyMap<string, number>): RateStates => ({
-    rate: whole.after([...started.values()].reduce((sum, count) => sum + count, 0)),
+    rate: overall.stateAfter([...started.values()].reduce((sum, count) => sum + count, 0)),
     groups: new Map(
       survey.groups.flatMap(({ group }, index) =>
-        counts[index] === 0 ? [] : [[group, rooms[index]?.after(started.get(group) ?? 0)]],
+        counts[index] === 0
+          ? []
+          : [[group, capacities[index]?.stateAfter(started.get(group) ?? 0)]],
       ),
     ),
   })
-  return { shares, rate: whole.after(total), isExhausted, retryInMs, ratesAfter }
+  return { shares, rate: overall.stateAfter(total), isExhausted, retryInMs, ratesAfter }
 }
 
-interface Room {
+interface Capacity {
   readonly starts: number
   /** The time until the rate limit allows a start, or infinity if it is not what blocks. */
   readonly nextInMs: number
-  after(starts: number): string | undefined
+  stateAfter(starts: number): string | undefined
 }
 
-function roomOf(
+function computeCapacity(
   limits: JobLimits,
   used: { running: number; rate: string | undefined },
   nowMs: number,
-): Room {
+): Capacity {
   const free = Math.max(0, (limits.permits ?? Number.POSITIVE_INFINITY) - used.running)
   if (limits.rate === undefined)
-    return { starts: free, nextInMs: Number.POSITIVE_INFINITY, after: () => undefined }
+    return { starts: free, nextInMs: Number.POSITIVE_INFINITY, stateAfter: () => undefined }
   const { rule } = limits.rate
-  const state = stateFor(rule, used.rate, nowMs)
-  const rate = rule.algorithm === 'bucket' ? bucket(rule, state, nowMs) : window(rule, state, nowMs)
+  const state = parseRateState(rule, used.rate, nowMs)
+  const rate =
+    rule.algorithm === 'bucket'
+      ? bucketCapacity(rule, state, nowMs)
+      : windowCapacity(rule, state, nowMs)
   return {
     starts: Math.min(free, rate.starts),
     nextInMs: rate.starts > 0 ? Number.POSITIVE_INFINITY : Math.max(1, Math.ceil(rate.nextInMs)),
-    after: (starts) => [rule.algorithm, ...rate.after(starts)].join(' '),
+    stateAfter: (starts) => [rule.algorithm, ...rate.stateAfter(starts)].join(' '),
   }
 }
 
 /** Converts a state that another algorithm stored, so that old and new workers share one limit during a deploy. */
-function stateFor(rule: RateRule, stored: string | undefined, nowMs: number): readonly number[] {
+function parseRateState(
+  rule: RateRule,
+  stored: string | undefined,
+  nowMs: number,
+): readonly number[] {
   if (!stored) return []
   const { count, everyMs, burst = count } = rule
   const [algorithm, ...texts] = stored.split(' ')
@@ -112,26 +125,26 @@ function stateFor(rule: RateRule, stored: string | undefined, nowMs: number): re
   return [lastMs, Math.max(0, burst - used)]
 }
 
-type Counted = Omit<Room, 'after'> & { after(starts: number): readonly number[] }
+type RateCapacity = Omit<Capacity, 'after'> & { stateAfter(starts: number): readonly number[] }
 
 /** The state is a time, the tokens at that time, and how many were missing then. */
-function bucket(rule: RateRule, state: readonly number[], nowMs: number): Counted {
+function bucketCapacity(rule: RateRule, state: readonly number[], nowMs: number): RateCapacity {
   const { count, everyMs, burst = count } = rule
-  const [atMs = nowMs, had = burst] = state
-  const tokens = Math.min(burst, had + (Math.max(0, nowMs - atMs) * count) / everyMs)
+  const [atMs = nowMs, storedTokens = burst] = state
+  const tokens = Math.min(burst, storedTokens + (Math.max(0, nowMs - atMs) * count) / everyMs)
   return {
     starts: Math.max(0, Math.floor(tokens + 1e-9)),
     nextInMs: ((1 - tokens) * everyMs) / count,
-    after: (starts) => [Math.max(atMs, nowMs), tokens - starts, burst - tokens + starts],
+    stateAfter: (starts) => [Math.max(atMs, nowMs), tokens - starts, burst - tokens + starts],
   }
 }
 
 /** The state is the start of a window, the starts in it, those in the window before, and the time of the last. */
-function window(
+function windowCapacity(
   { algorithm, count, everyMs }: RateRule,
   state: readonly number[],
   nowMs: number,
-): Counted {
+): RateCapacity {
   const [storedMs = 0, stored = 0, storedBefore = 0] = state
   const beganMs = Math.max(storedMs, nowMs - (nowMs % everyMs))
   const used = beganMs === storedMs ? stored : 0
@@ -144,6 +157,6 @@ function window(
   return {
     starts: Math.max(0, Math.floor(count - used - carried + 1e-9)),
     nextInMs: carried > 0 ? Math.min(leftMs, (excess * everyMs) / before) : leftMs,
-    after: (starts) => [beganMs, used + starts, before, nowMs],
+    stateAfter: (starts) => [beganMs, used + starts, before, nowMs],
   }
 }

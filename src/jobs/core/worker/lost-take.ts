@@ -4,7 +4,7 @@
 import type { JobPage, JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import { type RetryOptions, retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
-import type { JobCore, WorkerOptions } from '../core-contract.ts'
+import type { JobClient, WorkerOptions } from '../core-contract.ts'
 
 export interface LostTake extends Pick<RetryOptions, 'outage' | 'backoff' | 'signal'> {
   readonly lease: string
@@ -12,15 +12,15 @@ export interface LostTake extends Pick<RetryOptions, 'outage' | 'backoff' | 'sig
 }
 
 /** Never rejects. It gives up when the worker has stopped, or when the lease has expired. */
-export async function jobsOfLostTake(
-  core: JobCore,
+export async function recoverLostTake(
+  core: JobClient,
   store: JobStore,
   { ttlMs, attemptsMax = Number.POSITIVE_INFINITY }: WorkerOptions,
   { lease, sentAtMs, ...retry }: LostTake,
 ): Promise<readonly StoredJob[]> {
   const { node, name } = core.options
   const { runtime } = node
-  const found: StoredJob[] = []
+  const jobs: StoredJob[] = []
   let page: JobPage = {
     status: 'running',
     fromMs: 0,
@@ -38,8 +38,8 @@ export async function jobsOfLostTake(
       () => undefined,
     )
     if (listing === undefined) return []
-    found.push(...listing.jobs.filter((job) => job.lease === lease))
-    if (listing.next === undefined) return found.map((job) => asTaken(job, attemptsMax - 1))
+    jobs.push(...listing.jobs.filter((job) => job.lease === lease))
+    if (listing.next === undefined) return jobs.map((job) => asTaken(job, attemptsMax - 1))
     page = { ...page, after: listing.next }
   }
 }

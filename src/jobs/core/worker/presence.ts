@@ -8,8 +8,8 @@ import type { HoldfastNode } from '../../../ports/node.ts'
 import { currentKeyId } from '../../../primitives/encryption/keyring.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import type { LiveWorker } from '../contract.ts'
-import type { AnnouncedDefinition, JobCore, PassedOn } from '../core-contract.ts'
-import { workerIdOf } from './lease-names.ts'
+import type { AnnouncedDefinition, JobClient, SkippedJob } from '../core-contract.ts'
+import { parseWorkerId } from './lease-names.ts'
 
 /** Stored format. */
 export interface AnnouncedWorker {
@@ -19,7 +19,7 @@ export interface AnnouncedWorker {
   readonly ttlMs: number
   readonly startedAtMs: number
   readonly definition?: AnnouncedDefinition | undefined
-  readonly passedOn?: PassedOn | undefined
+  readonly passedOn?: SkippedJob | undefined
 }
 
 /** Stored format. */
@@ -46,13 +46,13 @@ const failuresBeforeWarning = 3
 
 const presences = new WeakMap<HoldfastNode, Presence>()
 
-export function presenceOf(node: HoldfastNode, admin: JobAdmin): Presence {
-  const found = presences.get(node) ?? presence(node, admin)
-  presences.set(node, found)
-  return found
+export function getPresence(node: HoldfastNode, admin: JobAdmin): Presence {
+  const shared = presences.get(node) ?? createPresence(node, admin)
+  presences.set(node, shared)
+  return shared
 }
 
-function presence(node: HoldfastNode, admin: JobAdmin): Presence {
+function createPresence(node: HoldfastNode, admin: JobAdmin): Presence {
   const { runtime, observer, release, encryption } = node
   const keyId = currentKeyId(encryption)
   const { process, machine } = runtime.identity
@@ -67,9 +67,9 @@ function presence(node: HoldfastNode, admin: JobAdmin): Presence {
     isQueued = false
     renewal?.cancel()
     const workers = [...byId.values()]
-    const times = workers.map(listedMs)
+    const ttlsMs = workers.map(listedMs)
     if (workers.length > 0)
-      renewal = runtime.timers.schedule(Math.min(...times) / 3, announce, { background: true })
+      renewal = runtime.timers.schedule(Math.min(...ttlsMs) / 3, announce, { background: true })
     const value = JSON.stringify({
       process,
       machine,
@@ -78,7 +78,7 @@ function presence(node: HoldfastNode, admin: JobAdmin): Presence {
       workers,
     } satisfies AnnouncedNode)
     try {
-      await admin.announce(id as string, value, Math.max(0, ...times))
+      await admin.announce(id as string, value, Math.max(0, ...ttlsMs))
       failures = 0
     } catch (error) {
       if (++failures === failuresBeforeWarning)
@@ -105,49 +105,56 @@ function presence(node: HoldfastNode, admin: JobAdmin): Presence {
 }
 
 /** A job that no process can run is skipped again within this time. */
-export const passedOnAgainMs = 90_000
+export const skippedAgainWithinMs = 90_000
 
 /** A skipped job is stored like any delayed job, so the console learns of it from the next announcement. */
-export function notePassedOn({ options, internals }: JobCore, id: string, version?: number): void {
+export function recordSkippedJob(
+  { options, internals }: JobClient,
+  id: string,
+  version?: number,
+): void {
   const atMs = Math.floor(options.node.runtime.clock.wallMs())
   const last = internals.passedOn
-  const sinceMs = last !== undefined && atMs - last.atMs < passedOnAgainMs ? last.sinceMs : atMs
+  const sinceMs =
+    last !== undefined && atMs - last.atMs < skippedAgainWithinMs ? last.sinceMs : atMs
   internals.passedOn = { id, atMs, sinceMs, version }
 }
 
 export type ListedWorker = AnnouncedWorker & Omit<AnnouncedNode, 'workers'>
 
 /** The live workers of all names, oldest first. */
-export async function announcedWorkers(admin: JobAdmin): Promise<ListedWorker[]> {
-  const found = (await admin.announcements()).flatMap(({ value, ageMs }) => {
+export async function readAnnouncedWorkers(admin: JobAdmin): Promise<ListedWorker[]> {
+  const listed = (await admin.announcements()).flatMap(({ value, ageMs }) => {
     const { workers, ...node }: AnnouncedNode = JSON.parse(value)
-    return workers.filter((one) => ageMs < listedMs(one)).map((one) => ({ ...node, ...one }))
+    return workers
+      .filter((worker) => ageMs < listedMs(worker))
+      .map((worker) => ({ ...node, ...worker }))
   })
-  return found.sort((one, other) => one.startedAtMs - other.startedAtMs)
+  return listed.sort((worker, other) => worker.startedAtMs - other.startedAtMs)
 }
 
 /** The live workers of a name, oldest first. */
-export async function liveWorkers(
+export async function listLiveWorkers(
   node: HoldfastNode,
   admin: JobAdmin,
   name: string,
 ): Promise<LiveWorker[]> {
   await presences.get(node)?.settled()
   const [announced, leases] = await Promise.all([
-    announcedWorkers(admin),
+    readAnnouncedWorkers(admin),
     admin.leases(name, false),
   ])
-  const held = new Map<string, string[]>()
+  const jobIdsByWorker = new Map<string, string[]>()
   for (const { id, lease } of leases) {
-    const ids = held.get(workerIdOf(lease)) ?? []
-    held.set(workerIdOf(lease), ids)
+    const ids = jobIdsByWorker.get(parseWorkerId(lease)) ?? []
+    jobIdsByWorker.set(parseWorkerId(lease), ids)
     ids.push(id)
   }
   return announced
     .filter((worker) => worker.name === name)
     .map(({ id, process, machine, release, concurrency, startedAtMs }) => {
-      const jobIds = (held.get(id) ?? []).sort()
-      const about = { id, process, machine, ...(release !== undefined && { release }) }
-      return { ...about, concurrency, inFlight: jobIds.length, jobIds, startedAtMs }
+      const jobIds = (jobIdsByWorker.get(id) ?? []).sort()
+      const identity = { id, process, machine, ...(release !== undefined && { release }) }
+      return { ...identity, concurrency, inFlight: jobIds.length, jobIds, startedAtMs }
     })
 }

@@ -15,14 +15,14 @@ import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
 import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
-import type { JobCore, WorkerOptions } from '../core-contract.ts'
-import { storeClientOf } from '../store/store-client.ts'
-import { dispatcherOf } from './dispatcher.ts'
-import { type FetchRequest, fetchPlanner, retryMaxMs } from './fetch-planner.ts'
+import type { JobClient, WorkerOptions } from '../core-contract.ts'
+import { getStoreClient } from '../store/store-client.ts'
+import { getDispatcher } from './dispatcher.ts'
+import { createFetchPlanner, type FetchRequest, retryMaxMs } from './fetch-planner.ts'
 import { hasLostLease, newWorkerId } from './lease-names.ts'
-import { LeasedJobs, type OutgoingWrites } from './leased-jobs.ts'
-import { jobsOfLostTake } from './lost-take.ts'
-import { type Presence, presenceOf } from './presence.ts'
+import { JobExecutor, type OutgoingWrites } from './leased-jobs.ts'
+import { recoverLostTake } from './lost-take.ts'
+import { getPresence, type Presence } from './presence.ts'
 
 /** What `consume` returns. */
 export interface JobWorker extends Running {
@@ -34,7 +34,7 @@ export interface JobWorker extends Running {
 }
 
 interface RunningWorker {
-  readonly leasedJobs: LeasedJobs
+  readonly executor: JobExecutor
   onResized(): void
   /** Stops fetching. Resolves when the worker has no jobs and no request in flight. */
   drain(): Promise<void>
@@ -46,7 +46,7 @@ const lastWritesMs = 2_000
 /** How long a start or stop waits until `workers()` shows it. */
 const announceMs = 500
 
-export function jobWorker(core: JobCore, options: WorkerOptions): Part & JobWorker {
+export function createWorker(core: JobClient, options: WorkerOptions): Part & JobWorker {
   const { node, name, kind } = core.options
   const { timers, clock } = node.runtime
   const task = `the worker of ${core.subject}`
@@ -74,7 +74,7 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part & JobWork
       if (running === undefined) return
       const drained = running.drain()
       await settledWithin(timers, drainMs, drained)
-      running.leasedJobs.releaseAll(reason)
+      running.executor.releaseAll(reason)
       await settledWithin(timers, lastWritesMs, drained)
     },
     async close(reason) {
@@ -98,11 +98,11 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part & JobWork
         worker.id = newWorkerId(node.runtime)
         worker.startedAtMs = Math.floor(clock.wallMs())
         running = runWorker(core, options, store, { task, signal: lifecycle.signal, worker })
-        const { leasedJobs } = running
+        const { executor } = running
         const snapshot = () => ({
           kind,
           name,
-          inFlight: leasedJobs.slotsInUse,
+          inFlight: executor.slotsInUse,
           concurrency: worker.concurrency,
         })
         unpublish = node.observer.snapshot(`job-workers/${name}`, snapshot)
@@ -112,7 +112,7 @@ export function jobWorker(core: JobCore, options: WorkerOptions): Part & JobWork
         node.observer.count('jobLeasesExpired', { name }, 0)
         // `retainedMax` may have been lowered.
         for (const status of endStatuses) core.internals.retention.trimSoon(status)
-        presence = store.admin && presenceOf(node, store.admin)
+        presence = store.admin && getPresence(node, store.admin)
         if (presence) await settledWithin(timers, announceMs, presence.set(worker))
       })
     },
@@ -133,7 +133,7 @@ interface WorkerIdentity {
 }
 
 function runWorker(
-  core: JobCore,
+  core: JobClient,
   options: WorkerOptions,
   store: JobStore,
   { task, signal, worker }: WorkerIdentity,
@@ -141,16 +141,16 @@ function runWorker(
   const { node, name, kind } = core.options
   const { runtime } = node
   const { ttlMs } = options
-  const client = storeClientOf(node, store, name)
+  const client = getStoreClient(node, store, name)
   const health = outage(node, { task, fields: { kind, name }, answerWithinMs: 3_500, signal })
   const backoff = { baseMs: 50, capMs: retryMaxMs(ttlMs), jitter: 'equal' } as const
-  const planner = fetchPlanner(core.options, options, store, worker.id)
-  const leasedJobs = new LeasedJobs(core, options, {
+  const planner = createFetchPlanner(core.options, options, store, worker.id)
+  const executor = new JobExecutor(core, options, {
     ...{ store, client, signal, onChange, onFailure },
     onNotStarted: planner.onNotStarted,
     onReleased: planner.markJobsAvailable,
   })
-  let sent: { readonly outgoing: OutgoingWrites; readonly fetch: FetchRequest }
+  let lastRequest: { readonly outgoing: OutgoingWrites; readonly fetch: FetchRequest }
   /** Stays set until the whole response is handled, so that a drain cannot finish before its jobs are added. */
   let isInFlight = false
   let failures = 0
@@ -160,11 +160,11 @@ function runWorker(
   let onDrained: (() => void) | undefined
 
   const mayFetch = (): boolean =>
-    onDrained === undefined && !isRecovering && !planner.mustWaitForStarts(leasedJobs.starting)
+    onDrained === undefined && !isRecovering && !planner.mustWaitForStarts(executor.startingCount)
 
   function onChange(): void {
-    membership.wake()
-    if (onDrained && leasedJobs.isIdle && !isRecovering && !isInFlight) onDrained()
+    registration.wake()
+    if (onDrained && executor.isIdle && !isRecovering && !isInFlight) onDrained()
   }
 
   function onFailure(error: unknown): void {
@@ -178,51 +178,50 @@ function runWorker(
   async function recover(lease: string, sentAtMs: number): Promise<void> {
     isRecovering = true
     const lost = { lease, sentAtMs, outage: health, backoff, signal }
-    for (const job of await jobsOfLostTake(core, store, options, lost))
-      leasedJobs.add(job, sentAtMs)
+    for (const job of await recoverLostTake(core, store, options, lost)) executor.add(job, sentAtMs)
     isRecovering = false
     onChange()
   }
 
-  const dispatch = dispatcherOf(runtime, client)
-  const membership = dispatch({
+  const register = getDispatcher(runtime, client)
+  const registration = register({
     name,
     isFailing: () => failures >= 2,
     watch: health.watch,
     dueAtMs() {
-      if (leasedJobs.hasWrites) return retryAtMs
+      if (executor.hasWrites) return retryAtMs
       if (onDrained !== undefined || isRecovering) return Number.POSITIVE_INFINITY
       return Math.max(
         retryAtMs,
-        planner.dueAtMs(mayFetch() ? worker.concurrency - leasedJobs.slotsInUse : 0),
+        planner.dueAtMs(mayFetch() ? worker.concurrency - executor.slotsInUse : 0),
       )
     },
     nextRequest(nowMs) {
-      const outgoing = leasedJobs.outgoing(nowMs)
+      const outgoing = executor.collectWrites(nowMs)
       const freeSlots = mayFetch()
-        ? worker.concurrency - leasedJobs.slotsInUse + outgoing.freedSlots
+        ? worker.concurrency - executor.slotsInUse + outgoing.freedSlots
         : 0
       const fetch = onDrained ? {} : planner.nextRequest(freeSlots, outgoing.freedSlots > 0, nowMs)
-      sent = { outgoing, fetch }
+      lastRequest = { outgoing, fetch }
       isInFlight = true
       return { writes: outgoing.writes, ...fetch }
     },
     onResponse(response, sentAtMs) {
       failures = 0
       health.recovered()
-      planner.onResponse(sent.fetch, response)
-      sent.outgoing.onResponse(response.written)
+      planner.onResponse(lastRequest.fetch, response)
+      lastRequest.outgoing.onResponse(response.written)
       for (const job of response.taken) {
         if (hasLostLease(job)) node.observer.count('jobLeasesExpired', { name })
-        leasedJobs.add(job, sentAtMs)
+        executor.add(job, sentAtMs)
       }
       for (const child of response.unreported)
-        runtime.tasks.spawn(task, () => core.internals.report(child))
+        runtime.tasks.spawn(task, () => core.internals.notifyParent(child))
       isInFlight = false
       if (onDrained) onChange()
     },
     onError(error, sentAtMs) {
-      const { outgoing, fetch } = sent
+      const { outgoing, fetch } = lastRequest
       isInFlight = false
       planner.markJobsAvailable()
       if (isRefusedValue(error) && outgoing.writes.length > 0) return outgoing.sendSeparately()
@@ -236,31 +235,31 @@ function runWorker(
     },
   })
 
-  const onReady = (mark: () => void) => (): void => {
+  const wakeAfter = (mark: () => void) => (): void => {
     mark()
-    membership.wake()
+    registration.wake()
   }
-  const onLocalReady = onReady(planner.markJobsAvailable)
+  const onLocalReady = wakeAfter(planner.markJobsAvailable)
   const subscriptions = [
-    store.watch(name, 'ready', onReady(planner.onNotification)),
-    store.watch(name, 'interrupted', () => leasedJobs.probeSoon()),
-    core.internals.localHints.add((hint) =>
-      hint === 'ready' ? onLocalReady() : leasedJobs.probeSoon(),
+    store.watch(name, 'ready', wakeAfter(planner.onNotification)),
+    store.watch(name, 'interrupted', () => executor.probeSoon()),
+    core.internals.localNotifications.add((notification) =>
+      notification === 'ready' ? onLocalReady() : executor.probeSoon(),
     ),
   ]
 
   return {
-    leasedJobs,
+    executor,
     onResized: onLocalReady,
     drain: () =>
       new Promise((resolve) => {
         onDrained = resolve
-        leasedJobs.drain()
+        executor.drain()
         onChange()
       }),
     close(reason) {
-      membership.leave()
-      leasedJobs.close(reason)
+      registration.leave()
+      executor.close(reason)
       for (const unsubscribe of subscriptions) unsubscribe()
     },
   }

@@ -5,8 +5,8 @@
 import { hasEnded, type JournalEntry, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { BulkCommand } from '../../core/bulk.ts'
 import type { JobError } from '../../core/contract.ts'
-import type { JobCore } from '../../core/core-contract.ts'
-import { retainMsOf } from '../../core/options.ts'
+import type { JobClient } from '../../core/core-contract.ts'
+import { resolveRetainMs } from '../../core/options.ts'
 import { type Entry, partsOf } from '../replay/entries.ts'
 import type { History } from '../replay/history.ts'
 import { reportEnd } from '../worker/exits.ts'
@@ -16,12 +16,12 @@ import { readHistory } from './view.ts'
 const wake = { to: 'wake' } as const
 const unstarted: readonly StoredStatus[] = ['delayed', 'waiting']
 
-const nowOf = (core: JobCore): number => Math.floor(core.options.node.runtime.clock.wallMs())
+const nowOf = (core: JobClient): number => Math.floor(core.options.node.runtime.clock.wallMs())
 
-const entryOf = (core: JobCore, id: string, entry: Entry): JournalEntry =>
-  core.values.entry(id, 'a journal entry', entry)
+const entryOf = (core: JobClient, id: string, entry: Entry): JournalEntry =>
+  core.values.encodeEntry(id, 'a journal entry', entry)
 
-export async function cancelRun(core: JobCore, id: string): Promise<boolean> {
+export async function cancelRun(core: JobClient, id: string): Promise<boolean> {
   const { node, name: workflow } = core.options
   const early = await core.cancel(id, unstarted)
   if (early.outcome === 'applied') reportEnd(node, { workflow, id }, 'cancelled')
@@ -40,7 +40,7 @@ export async function cancelRun(core: JobCore, id: string): Promise<boolean> {
   return hasExpired
 }
 
-export function cancelling(core: JobCore): BulkCommand {
+export function cancelling(core: JobClient): BulkCommand {
   // A run that has started keeps its status until a worker has seen the cancel, so it can be listed twice.
   const started = new Set<string>()
   return {
@@ -58,7 +58,7 @@ export function cancelling(core: JobCore): BulkCommand {
 }
 
 async function cancelUnstarted(
-  core: JobCore,
+  core: JobClient,
   id: string,
   from: readonly StoredStatus[],
 ): Promise<boolean> {
@@ -70,10 +70,10 @@ async function cancelUnstarted(
 
 /** @param act writes if the journal is still `seen` long, or gives `undefined` to refuse. */
 async function ifParked(
-  core: JobCore,
+  core: JobClient,
   id: string,
   command: string,
-  act: (history: History) => ReturnType<JobCore['write']> | undefined,
+  act: (history: History) => ReturnType<JobClient['write']> | undefined,
 ): Promise<boolean> {
   const { node, name: workflow } = core.options
   for (;;) {
@@ -87,24 +87,24 @@ async function ifParked(
 }
 
 function resume(
-  core: JobCore,
+  core: JobClient,
   id: string,
   history: History,
   entry: Entry,
-): ReturnType<JobCore['write']> {
+): ReturnType<JobClient['write']> {
   const status =
     history.stop === undefined && entry.type !== 'rollBack' ? 'running' : 'compensating'
   const entries = [entryOf(core, id, entry)]
   return core.write({ id, from: ['parked'], seen: history.length, entries, status, move: wake })
 }
 
-export function retryRun(core: JobCore, id: string): Promise<boolean> {
+export function retryRun(core: JobClient, id: string): Promise<boolean> {
   return ifParked(core, id, 'retry', (history) =>
     resume(core, id, history, { type: 'retry', atMs: nowOf(core) }),
   )
 }
 
-export function skipStep(core: JobCore, id: string, step: string | undefined): Promise<boolean> {
+export function skipStep(core: JobClient, id: string, step: string | undefined): Promise<boolean> {
   return ifParked(core, id, 'skip', (history) => {
     const key = history.parked?.keys[0]
     if (key === undefined || partsOf(key).name !== (step ?? partsOf(key).name)) return undefined
@@ -130,7 +130,7 @@ export function isParkedAtPivot(history: History): boolean {
   return pivot.end !== 'completed' && pivot.end !== 'skipped'
 }
 
-export function rollBackRun(core: JobCore, id: string, reason: string): Promise<boolean> {
+export function rollBackRun(core: JobClient, id: string, reason: string): Promise<boolean> {
   return ifParked(core, id, 'rollBack', (history) => {
     if (!isParkedAtPivot(history)) return undefined
     const error = operatorError(history, 'rolled-back', reason)
@@ -138,11 +138,11 @@ export function rollBackRun(core: JobCore, id: string, reason: string): Promise<
   })
 }
 
-export async function forceRun(core: JobCore, id: string, reason: string): Promise<boolean> {
+export async function forceRun(core: JobClient, id: string, reason: string): Promise<boolean> {
   const { node, name: workflow } = core.options
-  const retainMs = retainMsOf(core.options, 'failed')
+  const retainMs = resolveRetainMs(core.options, 'failed')
   const isForced = await ifParked(core, id, 'force', (history) => {
-    const end = core.values.end(id, {
+    const end = core.values.encodeEnd(id, {
       status: 'failed',
       error: operatorError(history, 'forced', reason),
     })
@@ -158,6 +158,6 @@ export async function forceRun(core: JobCore, id: string, reason: string): Promi
   node.observer.count('workflowsEnded', { name: workflow, status: 'failed' })
   // If this fails, a worker tells the parent.
   const job = await core.get(id).catch(() => undefined)
-  if (job?.state === 'reporting') await core.internals.report(job)
+  if (job?.state === 'reporting') await core.internals.notifyParent(job)
   return true
 }

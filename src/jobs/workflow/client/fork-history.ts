@@ -3,7 +3,7 @@
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import { hasEnded, type JobTags, type StoredJob } from '../../../ports/jobs/stored-job.ts'
-import type { JobCore } from '../../core/core-contract.ts'
+import type { JobClient } from '../../core/core-contract.ts'
 import type { ForkOptions } from '../contract.ts'
 import type { CallRecord } from '../replay/call-record.ts'
 import { describeCall } from '../replay/difference.ts'
@@ -36,7 +36,7 @@ export const tagsAt = (history: History, cut: number): JobTags | undefined =>
 
 /** @throws {InvalidArgumentError} the fork would rely on work that was undone, or on a child without a result. */
 export function entriesBefore(
-  { values }: JobCore,
+  { values }: JobClient,
   { id, status }: StoredJob,
   history: History,
   call: CallRecord,

@@ -5,9 +5,9 @@
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, KeyReusedError, OutcomeUnknownError } from '../../../errors.ts'
 import type { JournalEntry, StoredJob } from '../../../ports/jobs/stored-job.ts'
-import type { JobCore } from '../../core/core-contract.ts'
+import type { JobClient } from '../../core/core-contract.ts'
 import { durationMaxMs } from '../../core/options.ts'
-import { metaOf, versionOf } from '../../core/values.ts'
+import { parseMeta, versionOf } from '../../core/values.ts'
 import type { ForkOptions } from '../contract.ts'
 import type { Entry } from '../replay/entries.ts'
 import { type Copied, callToFork, entriesBefore, tagsAt } from './fork-history.ts'
@@ -17,7 +17,7 @@ import { readHistory } from './view.ts'
 const countMax = 500
 const lengthMax = 1_000_000
 
-export async function forkRun(core: JobCore, id: string, options: ForkOptions): Promise<string> {
+export async function forkRun(core: JobClient, id: string, options: ForkOptions): Promise<string> {
   const { node, name: workflow } = core.options
   const origin = await core.get(id)
   if (origin === undefined) {
@@ -28,7 +28,7 @@ export async function forkRun(core: JobCore, id: string, options: ForkOptions): 
   const history = await readHistory(core, id)
   const call = callToFork(`run "${id}" of ${core.subject}`, history, options)
   const cut = call.firstAt
-  const meta = metaOf(origin.meta)
+  const meta = parseMeta(origin.meta)
   const { timeoutMs } = meta
   const forked: Entry = {
     type: 'forked',
@@ -42,7 +42,7 @@ export async function forkRun(core: JobCore, id: string, options: ForkOptions): 
   const { group, priority } = origin
   const tags = tagsAt(history, cut) ?? origin.tags
   const job = core.prepare(
-    core.values.readInput(origin),
+    core.values.decodeInput(origin),
     {
       priority,
       delayMs: durationMaxMs,
@@ -52,9 +52,11 @@ export async function forkRun(core: JobCore, id: string, options: ForkOptions): 
     },
     { version: versionOf(meta), timeoutMs, forkOf },
   )
-  const entries = copy.map(({ entry, key }) => core.values.entry(job.id, 'an entry', entry, key))
+  const entries = copy.map(({ entry, key }) =>
+    core.values.encodeEntry(job.id, 'an entry', entry, key),
+  )
   const found = (await core.add(job)).isNew ? undefined : await core.get(job.id)
-  if (found !== undefined && metaOf(found.meta).forkOf !== forkOf) {
+  if (found !== undefined && parseMeta(found.meta).forkOf !== forkOf) {
     throw new KeyReusedError(`${core.subject} already has another run with the id "${job.id}"`, {
       details: { id: job.id },
     })
@@ -70,7 +72,7 @@ export async function forkRun(core: JobCore, id: string, options: ForkOptions): 
 
 /** @param found the run, if an earlier call has added it. */
 async function fill(
-  core: JobCore,
+  core: JobClient,
   id: string,
   copy: readonly Copied[],
   entries: readonly JournalEntry[],
@@ -87,7 +89,7 @@ async function fill(
   // Another call may have copied a part. Anything else in between would shift the positions.
   const stored = isShared ? await core.journal(id) : []
   const typeAt = (at: number): string =>
-    (core.values.readEntry(id, stored[at] as JournalEntry) as Entry).type
+    (core.values.decodeEntry(id, stored[at] as JournalEntry) as Entry).type
   if (isShared && copy.some(({ entry }, at) => typeAt(at) !== entry.type))
     throw new Error('it got a signal before it was complete, so cancel and discard it first')
   await core.write({ id, from, move: { to: 'promote' } })

@@ -6,8 +6,8 @@ import type { WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import type { NewJob } from '../../../ports/jobs/job-store.ts'
 import type { JournalEntry, StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import type { JobCore } from '../../core/core-contract.ts'
-import { metaOf, versionOf } from '../../core/values.ts'
+import type { JobClient } from '../../core/core-contract.ts'
+import { parseMeta, versionOf } from '../../core/values.ts'
 import type { Entry, SignalEntry } from '../replay/entries.ts'
 import { readHistory } from './view.ts'
 
@@ -27,20 +27,20 @@ const endingMs = 25
 const hashKey = new Uint8Array(32)
 
 /** A name may have a NUL, which some engines cannot store in a key. */
-function storableKey(core: JobCore, key: string): string {
+function storableKey(core: JobClient, key: string): string {
   if (!key.includes('\0')) return key
   const hash = core.options.node.runtime.cryptography.hmac(hashKey, key)
   return `${key.slice(0, key.indexOf(':'))}:#${hash}`
 }
 
 /** Release 0.3 stored such a key as it is, on the engines that can. */
-async function isStoredUnhashed(core: JobCore, id: string, hashed: string): Promise<boolean> {
+async function isStoredUnhashed(core: JobClient, id: string, hashed: string): Promise<boolean> {
   const journal = await core.journal(id)
   return journal.some(({ key }) => key?.includes('\0') && storableKey(core, key) === hashed)
 }
 
 /** @throws {InvalidArgumentError} the payload cannot be stored. */
-export function messageEntry(core: JobCore, id: string, message: Message): JournalEntry {
+export function messageEntry(core: JobClient, id: string, message: Message): JournalEntry {
   const { kind, name, payload } = message
   const key =
     message.id === undefined
@@ -48,11 +48,11 @@ export function messageEntry(core: JobCore, id: string, message: Message): Journ
       : storableKey(core, `${kind}:${name.length}:${name}:${message.id}`)
   const atMs = Math.floor(core.options.node.runtime.clock.wallMs())
   const entry: Entry = { type: kind, name, atMs, ...(payload === undefined ? {} : { payload }) }
-  return core.values.entry(id, `payload of ${kind} "${name}"`, entry, key)
+  return core.values.encodeEntry(id, `payload of ${kind} "${name}"`, entry, key)
 }
 
 export const appendMessage = (
-  core: JobCore,
+  core: JobClient,
   id: string,
   entry: JournalEntry,
 ): Promise<WriteResult> =>
@@ -60,7 +60,7 @@ export const appendMessage = (
 
 /** @returns the status that refused it, `unknown` if there is no such run, or `undefined` if it is stored. */
 export async function offerSignal(
-  core: JobCore,
+  core: JobClient,
   id: string,
   entry: JournalEntry,
 ): Promise<StoredStatus | 'unknown' | undefined> {
@@ -75,7 +75,7 @@ export async function offerSignal(
 }
 
 export function notRunning(
-  core: JobCore,
+  core: JobClient,
   id: string,
   status: string,
   kind: Message['kind'] = 'signal',
@@ -85,22 +85,22 @@ export function notRunning(
   return new HoldfastError('not-running', 'not-applied', message, { details: { id, status } })
 }
 
-export async function sendSignal(core: JobCore, id: string, entry: JournalEntry): Promise<void> {
+export async function sendSignal(core: JobClient, id: string, entry: JournalEntry): Promise<void> {
   const refused = await offerSignal(core, id, entry)
   if (refused !== undefined) throw notRunning(core, id, refused)
 }
 
 /** @param job has the signal as its first entry. @returns whether it has begun a run. */
 export async function signalOrBegin(
-  core: JobCore,
+  core: JobClient,
   job: NewJob,
   entry: JournalEntry,
 ): Promise<boolean> {
   const { id } = job
   const { values } = core
-  const orBegin = { input: values.readInput(job), version: versionOf(metaOf(job.meta)) }
-  const signal: Entry = { ...(values.readEntry(id, entry) as SignalEntry), orBegin }
-  const offered = values.entry(id, 'payload and input of signalOrBegin()', signal, entry.key)
+  const orBegin = { input: values.decodeInput(job), version: versionOf(parseMeta(job.meta)) }
+  const signal: Entry = { ...(values.decodeEntry(id, entry) as SignalEntry), orBegin }
+  const offered = values.encodeEntry(id, 'payload and input of signalOrBegin()', signal, entry.key)
   for (let tries = 1; ; tries++) {
     const refused = await offerSignal(core, id, offered)
     if (refused === undefined) return false

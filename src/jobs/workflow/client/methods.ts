@@ -14,11 +14,11 @@ import {
   optionNames,
 } from '../../../ports/options/option-names.ts'
 import { parseMaybeAsync } from '../../../ports/schema.ts'
-import { applyToAll, discarding } from '../../core/bulk.ts'
+import { applyToAll, discardCommand } from '../../core/bulk.ts'
 import type { BeginOptions } from '../../core/contract.ts'
-import type { JobCore } from '../../core/core-contract.ts'
+import type { JobClient } from '../../core/core-contract.ts'
 import { requireKey } from '../../core/options.ts'
-import { followingAliases } from '../../core/outbox/aliases.ts'
+import { withAliasFallback } from '../../core/outbox/aliases.ts'
 import type { Producer } from '../../core/producer.ts'
 import { targets } from '../../core/targets.ts'
 import type {
@@ -63,7 +63,7 @@ function beginOptionsOf(id: string, options: SignalOrBeginOptions): BeginOptions
 }
 
 export function methodsOf(
-  core: JobCore,
+  core: JobClient,
   { version, requireDeclared }: Definition,
   { methods, prepare }: Producer,
   { signals, requests }: WorkflowOptions,
@@ -177,7 +177,7 @@ export function methodsOf(
         statuses: ['parked'],
         apply: ({ id }) => retryRun(core, id),
       }),
-    discardAll: (filter) => applyToAll(core, filter, discarding(core)),
+    discardAll: (filter) => applyToAll(core, filter, discardCommand(core)),
     pause: () => core.pause(true),
     resume: () => core.pause(false),
   }
@@ -191,17 +191,20 @@ export function methodsOf(
   return following
 }
 
-function withAliases(core: JobCore, made: Workflow<unknown, unknown>): Workflow<unknown, unknown> {
+function withAliases(
+  core: JobClient,
+  made: Workflow<unknown, unknown>,
+): Workflow<unknown, unknown> {
   return {
     ...made,
-    find: followingAliases(core, made.find),
-    signal: followingAliases(core, made.signal, () => false),
-    ask: followingAliases(core, made.ask, () => false) as typeof made.ask,
-    cancel: followingAliases(core, made.cancel),
-    retry: followingAliases(core, made.retry),
-    skip: followingAliases(core, made.skip),
-    rollBack: followingAliases(core, made.rollBack),
-    force: followingAliases(core, made.force),
-    discard: followingAliases(core, made.discard),
+    find: withAliasFallback(core, made.find),
+    signal: withAliasFallback(core, made.signal, () => false),
+    ask: withAliasFallback(core, made.ask, () => false) as typeof made.ask,
+    cancel: withAliasFallback(core, made.cancel),
+    retry: withAliasFallback(core, made.retry),
+    skip: withAliasFallback(core, made.skip),
+    rollBack: withAliasFallback(core, made.rollBack),
+    force: withAliasFallback(core, made.force),
+    discard: withAliasFallback(core, made.discard),
   }
 }

@@ -10,7 +10,7 @@ import { outage } from '../../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
 import { cancelled } from '../../../runtime/lifecycle/until-aborted.ts'
 import { type Notifier, notifier } from '../../../runtime/notifier.ts'
-import type { JobCore } from '../../core/core-contract.ts'
+import type { JobClient } from '../../core/core-contract.ts'
 import { type ReplyEntry, replyKeyOf } from '../replay/entries.ts'
 import type { History } from '../replay/history.ts'
 import { thrownOf } from '../replay/stored-error.ts'
@@ -43,7 +43,7 @@ const backoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
 /** A read that overlaps `continueAsNew` can miss a reply, so the whole journal is read again at doubling intervals from this one. */
 const rereadMs = 5_000
 
-export function requester(core: JobCore): Ask {
+export function requester(core: JobClient): Ask {
   const readers = new Map<string, ReplyReader>()
 
   function answerTo(id: string, key: string, from?: Anchor, signal?: AbortSignal): Promise<Answer> {
@@ -76,7 +76,7 @@ export function requester(core: JobCore): Ask {
     if (!isStored) throw notRunning(core, id, written.status, 'request')
     const answer = await answerTo(id, replyKeyOf(key), from, signal).catch(unknown)
     if ('history' in answer) throw unanswered(core, answer.history, key, details)
-    const { value, error } = core.values.readEntry(id, answer.reply) as ReplyEntry
+    const { value, error } = core.values.decodeEntry(id, answer.reply) as ReplyEntry
     if (error === undefined) return value
     if (error.outcome !== 'unknown') throw thrownOf(error)
     throw new HoldfastError('no-reply', 'unknown', error.message, { details })
@@ -84,7 +84,7 @@ export function requester(core: JobCore): Ask {
 }
 
 function unanswered(
-  { subject }: JobCore,
+  { subject }: JobClient,
   history: History,
   key: string,
   details: { readonly id: string },
@@ -104,7 +104,7 @@ function unanswered(
 }
 
 class ReplyReader {
-  readonly #core: JobCore
+  readonly #core: JobClient
   readonly #id: string
   readonly #waiters = new Map<string, Set<Waiter>>()
   readonly #closed = new AbortController()
@@ -116,7 +116,7 @@ class ReplyReader {
   /** The run may have been cancelled or have failed since its history was read. */
   #mayHaveStopped = false
 
-  constructor(core: JobCore, id: string, onClose: () => void) {
+  constructor(core: JobClient, id: string, onClose: () => void) {
     const { tasks, timers } = core.options.node.runtime
     this.#core = core
     this.#id = id

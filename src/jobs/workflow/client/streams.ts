@@ -4,7 +4,7 @@
 import { InvalidArgumentError, OutcomeUnknownError } from '../../../errors.ts'
 import { shownValue } from '../../../ports/arguments.ts'
 import { hasEnded } from '../../../ports/jobs/stored-job.ts'
-import type { JobCore } from '../../core/core-contract.ts'
+import type { JobClient } from '../../core/core-contract.ts'
 import type { StreamItem, StreamOptions } from '../contract.ts'
 import type { StreamRecord } from '../replay/entries.ts'
 
@@ -12,7 +12,7 @@ import type { StreamRecord } from '../replay/entries.ts'
 const cursorForm = /^([0-9a-z]{1,12})\.(\d{1,15})$/
 
 export async function* readStream(
-  core: JobCore,
+  core: JobClient,
   id: string,
   name: string,
   { after, signal }: StreamOptions,
@@ -49,7 +49,7 @@ export async function* readStream(
           name: own,
           value,
           ...origin
-        } = core.values.readEntry(run.id, {
+        } = core.values.decodeEntry(run.id, {
           value: stored,
         }) as StreamRecord
         if (own === name) yield { value, cursor: `${stamp}.${position}`, ...origin }

@@ -3,9 +3,9 @@
  */
 
 import { hasEnded } from '../../../ports/jobs/stored-job.ts'
-import type { JobCore } from '../../core/core-contract.ts'
-import { isImpossibleId } from '../../core/options.ts'
-import { metaOf, versionOf } from '../../core/values.ts'
+import type { JobClient } from '../../core/core-contract.ts'
+import { isInvalidId } from '../../core/options.ts'
+import { parseMeta, versionOf } from '../../core/values.ts'
 import type {
   WorkflowCall,
   WorkflowCallProgress,
@@ -16,25 +16,25 @@ import type { CallRecord } from '../replay/call-record.ts'
 import { type ParkedEntry, partsOf, type SignalEntry, undoKeyOf } from '../replay/entries.ts'
 import { History } from '../replay/history.ts'
 
-export async function readHistory(core: JobCore, id: string): Promise<History> {
+export async function readHistory(core: JobClient, id: string): Promise<History> {
   const history = new History(id, core.values)
   for (const stored of await core.journal(id)) history.append(stored)
   return history
 }
 
 export async function findRun(
-  core: JobCore,
+  core: JobClient,
   id: string,
 ): Promise<WorkflowView<unknown, unknown> | undefined> {
-  const job = isImpossibleId(id) ? undefined : await core.get(id)
+  const job = isInvalidId(id) ? undefined : await core.get(id)
   if (job === undefined) return undefined
   const history = job.entries === 0 ? new History(id, core.values) : await readHistory(core, id)
   const { records, messages, parked, stop, continuations } = history
   const isOver = hasEnded(job.status)
-  const { forkOf } = metaOf(job.meta)
+  const { forkOf } = parseMeta(job.meta)
   return {
-    ...core.summaryOf(job),
-    version: versionOf(metaOf(job.meta)),
+    ...core.toSummary(job),
+    version: versionOf(parseMeta(job.meta)),
     continuations,
     ...(forkOf !== undefined && { forkOf: forkOf.slice(0, forkOf.lastIndexOf('@')) }),
     steps: [...records.values()].flatMap((record) =>

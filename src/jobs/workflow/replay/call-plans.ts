@@ -20,7 +20,7 @@ import {
 } from '../../../ports/options/option-names.ts'
 import type { Database } from '../../../ports/transaction.ts'
 import type { Backoff } from '../../../runtime/backoff.ts'
-import { targetOf } from '../../core/targets.ts'
+import { getTarget } from '../../core/targets.ts'
 import { decodeValue, encodeValue } from '../../core/values.ts'
 import type {
   ChildOptions,
@@ -132,7 +132,7 @@ export function childPlan(
   input: string,
   given: ChildOptions<unknown> | undefined,
 ): CallPlan {
-  const target = targetOf(subject, child)
+  const target = getTarget(subject, child)
   if (target.core.options.node !== node) {
     throw new InvalidArgumentError(`${subject} is defined on another node than its parent`)
   }
@@ -199,7 +199,7 @@ export function signalPlan(
   payload: unknown,
   history: Pick<History, 'presentIdOf'>,
 ): CallPlan {
-  const target = targetOf(`receiver of ${subject}`, workflow)
+  const target = getTarget(`receiver of ${subject}`, workflow)
   const { receiver } = target
   if (receiver === undefined) {
     throw new InvalidArgumentError(

@@ -3,7 +3,7 @@
  */
 import { errorText } from '../../../errors/describe-error.ts'
 import type { JobError } from '../../core/contract.ts'
-import { jobErrorOf } from '../../core/values.ts'
+import { toJobError } from '../../core/values.ts'
 import { partsOf } from './entries.ts'
 
 export interface Difference {
@@ -67,7 +67,7 @@ export function addedValue(key: string): Difference {
 export function programmingError(thrown: unknown): Difference {
   const got = errorText(thrown)
   const reason = `the workflow function has a bug, so nothing is undone: ${got}; fix it, or roll the deploy back`
-  return { keys: [], expected: 'no programming error', got, reason, error: jobErrorOf(thrown) }
+  return { keys: [], expected: 'no programming error', got, reason, error: toJobError(thrown) }
 }
 
 export const foreignAwait: Difference = {

@@ -7,7 +7,7 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, isRefusal } from '../../../errors.ts'
 import { requireObject, requireText } from '../../../ports/arguments.ts'
 import type { Clock } from '../../../runtime/clock.ts'
-import { encodeValue, type JobValues, jobErrorOf } from '../../core/values.ts'
+import { encodeValue, type JobValues, toJobError } from '../../core/values.ts'
 import { nameLengthMax } from './call-plans.ts'
 import {
   type EffectsEntry,
@@ -31,7 +31,7 @@ export interface EffectSink {
 /** @throws {InvalidArgumentError} */
 export function encodeStreamRecord(values: JobValues, id: string, record: StreamRecord): string {
   requireText('name of a stream', record.name, nameLengthMax)
-  return values.entry(id, `a value of stream "${record.name}"`, record).value
+  return values.encodeEntry(id, `a value of stream "${record.name}"`, record).value
 }
 
 export class Effects {
@@ -53,7 +53,9 @@ export class Effects {
   }
 
   progress(value: unknown): void {
-    this.#guarded('progress', (sink) => sink.setProgress(this.#values.progress(this.#id, value)))
+    this.#guarded('progress', (sink) =>
+      sink.setProgress(this.#values.encodeProgress(this.#id, value)),
+    )
   }
 
   emit(name: string, value: unknown): void {
@@ -79,21 +81,21 @@ export class Effects {
       this.#replied.add(key)
       if (history.replies.has(key)) return
       const entry = this.#replyOf(value)
-      this.#store({ entry, stored: this.#values.entry(this.#id, 'a reply', entry, key) })
+      this.#store({ entry, stored: this.#values.encodeEntry(this.#id, 'a reply', entry, key) })
     })
   }
 
   /** The caller of `ask` gets the error of a reply that cannot be stored. */
   #replyOf(value: unknown): ReplyEntry {
     const atMs = Math.floor(this.#clock.wallMs())
-    if (isRefusal(value)) return { type: 'reply', error: jobErrorOf(value), atMs }
+    if (isRefusal(value)) return { type: 'reply', error: toJobError(value), atMs }
     try {
       encodeValue('its reply', value)
       return { type: 'reply', value, atMs }
     } catch (cause) {
       this.#sink?.onDropped('a reply', cause)
       const error = new Error(`the run has handled the request, but ${errorMessage(cause)}`)
-      return { type: 'reply', error: jobErrorOf(error), atMs }
+      return { type: 'reply', error: toJobError(error), atMs }
     }
   }
 

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { History } from './history.ts'
 
 function historyOf(...entries) {
-  const history = new History('r', { readEntry: (_, { value }) => JSON.parse(value) })
+  const history = new History('r', { decodeEntry: (_, { value }) => JSON.parse(value) })
   for (const entry of entries) history.append({ value: JSON.stringify({ atMs: 1, ...entry }) })
   return history
 }

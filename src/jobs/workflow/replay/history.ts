@@ -110,7 +110,7 @@ export class History {
 
   /** A new copy of the entry at this position. */
   read(at: number): Entry {
-    return this.#codec.readEntry(this.#id, this.stored[at] as JournalEntry) as Entry
+    return this.#codec.decodeEntry(this.#id, this.stored[at] as JournalEntry) as Entry
   }
 
   /** A new copy of the result of a step or child, or of the payload that a wait got. */
@@ -131,7 +131,7 @@ export class History {
 
   /** @param known the decoded entry, if the caller has it. */
   append(stored: JournalEntry, known?: Entry): void {
-    const entry = known ?? (this.#codec.readEntry(this.#id, stored) as Entry)
+    const entry = known ?? (this.#codec.decodeEntry(this.#id, stored) as Entry)
     const at = this.stored.length
     this.#apply(entry, at, stored.key)
     if (signsOfProgress.has(entry.type)) this.passedTo = at

@@ -13,7 +13,7 @@ import {
 } from '../../../errors.ts'
 import { continuation } from '../../../runtime/lifecycle/continuation.ts'
 import type { Runtime, TurnListener } from '../../../runtime/runtime.ts'
-import { jobErrorOf } from '../../core/values.ts'
+import { toJobError } from '../../core/values.ts'
 import { type Call, type CallPlan, type FunctionEnd, resolveCall } from './call.ts'
 import { CallRecord, type ValueRecord } from './call-record.ts'
 import { Completions } from './completions.ts'
@@ -153,7 +153,7 @@ export class Replay {
     if (keys.length === 0) return undefined
     const { end, pending, history } = this
     if (end?.kind === 'threw')
-      return unreachedCalls(keys, errorText(end.error), jobErrorOf(end.error))
+      return unreachedCalls(keys, errorText(end.error), toJobError(end.error))
     const [call] = [...pending].sort(
       (one, other) => Number(history.records.has(one.key)) - Number(history.records.has(other.key)),
     )

@@ -21,7 +21,7 @@ import { notSynchronous } from '../../../runtime/sqlite/synchronous-work.ts'
 import { retryConflicts } from '../../../transactions/isolation/conflict-retry.ts'
 import { isSqlConflict } from '../../../transactions/isolation/transaction.ts'
 import { runAsync, runSync, type Steps } from '../../../transactions/participant/savepoints.ts'
-import type { JobCore } from '../../core/core-contract.ts'
+import type { JobClient } from '../../core/core-contract.ts'
 import { decodeValue, encodeValue } from '../../core/values.ts'
 import type { WorkflowStepContext } from '../flow-contract.ts'
 import type { Call, CallPlan } from '../replay/call.ts'
@@ -54,7 +54,7 @@ const conflictsMax = 20
 
 const planOf = (call: Call) => call.plan.transaction as NonNullable<CallPlan['transaction']>
 
-export function transactionSteps(core: JobCore): TransactionSteps {
+export function transactionSteps(core: JobClient): TransactionSteps {
   const { node, name } = core.options
   const { encryption, runtime } = node
   const scope = `${node.namespace}/${name}`

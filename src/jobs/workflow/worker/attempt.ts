@@ -14,7 +14,7 @@ import {
 import type { Span } from '../../../observability/observer.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
 import { continuation } from '../../../runtime/lifecycle/continuation.ts'
-import { jobErrorOf } from '../../core/values.ts'
+import { toJobError } from '../../core/values.ts'
 import type { WorkflowStepContext } from '../flow-contract.ts'
 import type { Call } from '../replay/call.ts'
 import { defaultBackoff } from '../replay/call-plans.ts'
@@ -174,11 +174,11 @@ export class Attempt {
     this.#isOver = true
     this.note('ran')
     node.observer.measure('workflowStepMs', clock.monotonicMs() - fromMs, { name: about.workflow })
-    if (this.#context.claim.stopped !== undefined) return
+    if (this.#context.claim.stopReason !== undefined) return
     failure ??= this.#completed(result)
     if (failure === undefined) return
     this.#context.core.internals.recorder.count(about.workflow, 'failedAttempts')
-    span.set('error.type', jobErrorOf(failure.thrown).name ?? 'Error')
+    span.set('error.type', toJobError(failure.thrown).name ?? 'Error')
     await this.#failed(failure.thrown)
   }
 
@@ -285,7 +285,7 @@ export class Attempt {
     const { history } = this.#replay
     if (this.#isAbandoned && !this.isUndo && thrown === this.#replay.blockedStep) {
       const fields = this.#fields()
-      const error = jobErrorOf(thrown)
+      const error = toJobError(thrown)
       this.#journal.add({
         type: 'failed',
         ...fields,
@@ -308,7 +308,7 @@ export class Attempt {
       (thrown.code === 'not-running' || thrown.outcome === 'invalid')
     // An earlier attempt may have stored the signal in a run that has expired since.
     const isKnown = isNotSent && this.#stepContext.attempt === 1
-    const error = jobErrorOf(thrown, isKnown ? thrown.outcome : 'unknown')
+    const error = toJobError(thrown, isKnown ? thrown.outcome : 'unknown')
     // An `invalid` error would come again. Its outcome is that of one call, so the step may still have had an effect.
     const isFinal =
       isRefused || isNotSent || failures >= attemptsMax || innerOutcomeOf(thrown) === 'invalid'

@@ -3,7 +3,7 @@
  * over after a crash knows of every child that may exist.
  */
 import { outcomeOf } from '../../../errors.ts'
-import { decodeValue, jobErrorOf } from '../../core/values.ts'
+import { decodeValue, toJobError } from '../../core/values.ts'
 import type { Call, CallPlan } from '../replay/call.ts'
 import type { History } from '../replay/history.ts'
 import type { Journal } from './journal.ts'
@@ -42,7 +42,7 @@ export function childrenOf(context: RunContext, history: History, journal: Journ
       if (claim.isHeld()) await persistently(context, () => target.core.add(job))
     } catch (thrown) {
       if (outcomeOf(thrown) !== 'invalid') throw thrown
-      const error = jobErrorOf(thrown, 'invalid')
+      const error = toJobError(thrown, 'invalid')
       const atMs = Math.floor(node.runtime.clock.wallMs())
       journal.add({ type: 'ended', key: call.key, status: 'failed', error, atMs })
     }

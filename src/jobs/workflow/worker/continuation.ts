@@ -50,7 +50,7 @@ export function journalAfter(
   const { history } = replay
   const unread = unreadMessages(replay)
   const entryOf = (entry: Entry, key?: string): JournalEntry =>
-    core.values.entry(about.id, 'input of continueAsNew', entry, key)
+    core.values.encodeEntry(about.id, 'input of continueAsNew', entry, key)
   const readKeys = (prefix: string): string[] =>
     history.stored.flatMap(({ key }, at) => (key?.startsWith(prefix) && !unread.has(at) ? key : []))
 

@@ -70,7 +70,9 @@ export async function leave(
     const inMs = Math.min(neverMs, Math.max(0, Math.ceil(exit.untilMs - nowMs)))
     // The end of a child leaves no sign of whether the function has got it, and `flow.patched` must know.
     const entries =
-      turn > history.passedTo ? [core.values.entry(about.id, 'a marker', { type: 'read' })] : []
+      turn > history.passedTo
+        ? [core.values.encodeEntry(about.id, 'a marker', { type: 'read' })]
+        : []
     return release(context, history, inMs, { entries }, options, exit.isYielding)
   }
   if (exit.kind === 'continue') {
@@ -168,7 +170,7 @@ async function park(
   const inMs = cause === 'code' ? Math.min(recheckMaxMs, Math.max(recheckMinMs, parkedMs)) : neverMs
   const isNews = parked?.reason !== reason
   const entry: Entry = { type: 'parked', ...parking, seen: history.length, atMs }
-  const entries = isNews ? [core.values.entry(about.id, 'a journal entry', entry)] : []
+  const entries = isNews ? [core.values.encodeEntry(about.id, 'a journal entry', entry)] : []
   if (!(await release(context, history, inMs, { status: 'parked', entries }, options))) return false
   if (!isNews) return true
   const step = keys[0] === undefined ? {} : { step: partsOf(keys[0]).name }

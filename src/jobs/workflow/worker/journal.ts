@@ -7,8 +7,8 @@ import { CapabilityMissingError } from '../../../errors.ts'
 import type { JobTags, JournalEntry } from '../../../ports/jobs/stored-job.ts'
 import type { ClaimWrite } from '../../core/core-contract.ts'
 import { requireTags } from '../../core/options.ts'
-import { storableRefusal } from '../../core/store/refusal.ts'
-import { jobErrorOf } from '../../core/values.ts'
+import { toStorableError } from '../../core/store/refusal.ts'
+import { toJobError } from '../../core/values.ts'
 import type { EffectsEntry, Entry, PendingWrite } from '../replay/entries.ts'
 import type { History } from '../replay/history.ts'
 import { persistently, type RunContext } from './run-context.ts'
@@ -62,7 +62,7 @@ export class Journal {
   }
 
   get isCurrent(): boolean {
-    return !this.hasUnstored && this.#context.claim.entries <= this.#history.length
+    return !this.hasUnstored && this.#context.claim.journalLength <= this.#history.length
   }
 
   /** @throws {InvalidArgumentError} it holds a value that cannot be stored. */
@@ -79,7 +79,7 @@ export class Journal {
       else this.#queue.push(write)
       return
     }
-    if (this.#context.core.internals.current()?.output === undefined)
+    if (this.#context.core.internals.storeIfOpen()?.output === undefined)
       throw new CapabilityMissingError('the driver of jobs keeps neither streams nor tags')
     if ('output' in write) {
       this.#extend(true)
@@ -99,7 +99,7 @@ export class Journal {
     let left = this.#queue.length
     if (left === 0 && this.progress !== undefined) await this.#write(0)
     while (left > 0 || this.status !== undefined) left -= await this.#write(countMax)
-    if (this.#context.claim.entries > this.#history.length) await this.read()
+    if (this.#context.claim.journalLength > this.#history.length) await this.read()
   }
 
   async read(): Promise<void> {
@@ -119,7 +119,7 @@ export class Journal {
 
   #encode(entry: Entry, subject = 'a journal entry', key?: string): JournalEntry {
     const { core, about } = this.#context
-    return core.values.entry(about.id, subject, entry, key)
+    return core.values.encodeEntry(about.id, subject, entry, key)
   }
 
   #extend(hasOutput: boolean): void {
@@ -194,7 +194,7 @@ export class Journal {
     if (first !== undefined && first.entry === undefined) return this.#take(1).length
     const entry = first?.entry && !first.isStandIn ? standInFor(first.entry, cause) : undefined
     if (entry === undefined)
-      throw new RefusedEntry(storableRefusal('an entry of its journal', cause).message, { cause })
+      throw new RefusedEntry(toStorableError('an entry of its journal', cause).message, { cause })
     const stored = this.#encode(entry, undefined, first?.stored?.key)
     this.#queue[0] = { stored, entry, isStandIn: true }
     return this.#write(1)
@@ -209,14 +209,14 @@ function isBeyondRelease03(entry: Entry): boolean {
 
 function standInFor(entry: Entry, cause: unknown): Entry | undefined {
   if (entry.type === 'reply') {
-    const error = jobErrorOf(storableRefusal('the reply to a request that was handled', cause))
+    const error = toJobError(toStorableError('the reply to a request that was handled', cause))
     return { type: 'reply', error, atMs: entry.atMs }
   }
   if (entry.type === 'ended' && entry.result !== undefined) {
     const { result: _, ...rest } = entry
-    const error = jobErrorOf(storableRefusal('the result of a step that has run', cause))
+    const error = toJobError(toStorableError('the result of a step that has run', cause))
     return { ...rest, status: 'failed', error }
   }
   if (!('error' in entry) || entry.error === undefined) return undefined
-  return { ...entry, error: jobErrorOf(storableRefusal('an error', cause), entry.error.outcome) }
+  return { ...entry, error: toJobError(toStorableError('an error', cause), entry.error.outcome) }
 }

@@ -5,7 +5,7 @@
 import type { JournalEntry, StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { Timer } from '../../../runtime/clock.ts'
-import type { JobCore } from '../../core/core-contract.ts'
+import type { JobClient } from '../../core/core-contract.ts'
 import type { Execution } from './execution.ts'
 import { persistently, type RunContext } from './run-context.ts'
 
@@ -46,7 +46,7 @@ interface Budget {
 
 const budgets = new WeakMap<HoldfastNode, Budget>()
 
-export function keptExecutions(core: JobCore): KeptExecutions {
+export function keptExecutions(core: JobClient): KeptExecutions {
   const { node, name } = core.options
   const { timers, random } = node.runtime
   const byId = new Map<string, Kept>()

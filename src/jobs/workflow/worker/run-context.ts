@@ -65,7 +65,7 @@ export async function persistently<Result>(
     try {
       return await work()
     } catch (error) {
-      if (claim.stopped !== undefined || outcomeOf(error) === 'invalid') throw error
+      if (claim.stopReason !== undefined || outcomeOf(error) === 'invalid') throw error
       const retryMs = Math.round(backoffMs(outageBackoff, random, 'workflow-outage', failures))
       node.observer.event('workflowStoreFailed', { ...about, retryMs, ...errorFields(error) })
       await sleep(timers, retryMs, { signal: claim.signal })

@@ -7,10 +7,10 @@ import { errorFields, errorText } from '../../../errors/describe-error.ts'
 import { SchemaMismatchError } from '../../../errors.ts'
 import { causedBy } from '../../../observability/tracing/propagation.ts'
 import { deadlines as deadlinesOf } from '../../../runtime/lifecycle/deadlines.ts'
-import type { Claim, JobCore } from '../../core/core-contract.ts'
-import { jobErrorOf, versionOf } from '../../core/values.ts'
-import { isolationAfter } from '../../core/worker/crash-isolation.ts'
-import { notePassedOn } from '../../core/worker/presence.ts'
+import type { Claim, JobClient } from '../../core/core-contract.ts'
+import { toJobError, versionOf } from '../../core/values.ts'
+import { isolationMsAfter } from '../../core/worker/crash-isolation.ts'
+import { recordSkippedJob } from '../../core/worker/presence.ts'
 import type { Definition } from '../definition.ts'
 import { History } from '../replay/history.ts'
 import { transactionSteps } from '../transactions/transaction-steps.ts'
@@ -37,7 +37,7 @@ const reportEveryMs = 60_000
 const blockedMax = 100_000
 
 /** @param definitions by version. More may be added later. */
-export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definition>): Runner {
+export function runnerOf(core: JobClient, definitions: ReadonlyMap<number, Definition>): Runner {
   const { node, name: workflow } = core.options
   const { observer, runtime } = node
   const deadlines = deadlinesOf(runtime.clock, runtime.timers)
@@ -60,7 +60,7 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
       report()
     }
     observer.count('workflowsPassedOn', { name: workflow, cause })
-    await (hadStarted ? claim.release(passOnMs, { attempt: 1 }) : claim.putBack(passOnMs))
+    await (hadStarted ? claim.release(passOnMs, { attempt: 1 }) : claim.releaseUnstarted(passOnMs))
   }
 
   async function execute(context: RunContext): Promise<void> {
@@ -70,7 +70,7 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
     const history = resumed?.replay.history ?? new History(claim.job.id, core.values)
     const journal = new Journal(context, history)
     if (found !== undefined) journal.append(found.later)
-    if (claim.entries > history.length) await journal.read()
+    if (claim.journalLength > history.length) await journal.read()
     const blockedKey = (): string => `${claim.job.id}@${claim.job.createdAtMs}:${history.revision}`
     if (await staysParked(context, history, journal, () => blocked.has(blockedKey()))) return
     let execution: Execution
@@ -98,12 +98,12 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
       const definition = definitions.get(version)
       if (definition === undefined) {
         const report = (): void => observer.event('workflowVersionMissing', { ...about, version })
-        notePassedOn(core, job.id, version)
+        recordSkippedJob(core, job.id, version)
         return passOn(claim, `version ${version}`, false, report)
       }
       const readInput = (): unknown => {
         try {
-          return core.values.readInput(job)
+          return core.values.decodeInput(job)
         } catch (cause) {
           throw new UnreadableRun('its input cannot be read', { cause })
         }
@@ -121,22 +121,22 @@ export function runnerOf(core: JobCore, definitions: ReadonlyMap<number, Definit
         isInDoubt,
         readInput,
       }
-      core.internals.recorder.started(workflow, job)
+      core.internals.recorder.countStart(workflow, job)
       const options = causedBy(claim.meta, 'consumer', { workflow, id: job.id, version })
       try {
         await observer.span(`run ${workflow}`, options, () => execute(context))
       } catch (error) {
-        if (claim.stopped !== undefined) return
+        if (claim.stopReason !== undefined) return
         if (error instanceof RefusedEntry) return parkAfterRefusal(context, error)
         if (!(error instanceof UnreadableRun)) throw error
         const fields = { ...about, ...errorFields(error.cause) }
         const report = (): void => observer.event('workflowUnreadable', fields)
-        notePassedOn(core, job.id)
+        recordSkippedJob(core, job.id)
         await passOn(claim, 'unreadable', error.hadStarted, report)
       }
     },
     beforeRetry: ({ job: { attempt } }) =>
-      attempt > crashesBeforeIsolation ? isolationAfter(attempt - crashesBeforeIsolation + 1) : 0,
+      attempt > crashesBeforeIsolation ? isolationMsAfter(attempt - crashesBeforeIsolation + 1) : 0,
     close() {
       deadlines.close()
       kept.clear()
@@ -195,9 +195,13 @@ async function parkAfterRefusal(
 
 /** If the schema has changed under a run that has done work, that work cannot be compensated without the function. */
 function exitAtInput({ core, about }: RunContext, history: History, thrown: Error): Exit {
-  const error = jobErrorOf(thrown, 'invalid')
+  const error = toJobError(thrown, 'invalid')
   const reason = errorText(thrown)
   if (history.records.size > 0)
     return { kind: 'park', parking: { cause: 'code', keys: [], reason, error } }
-  return { kind: 'end', end: core.values.end(about.id, { status: 'failed', error }), error: reason }
+  return {
+    kind: 'end',
+    end: core.values.encodeEnd(about.id, { status: 'failed', error }),
+    error: reason,
+  }
 }

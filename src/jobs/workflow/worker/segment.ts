@@ -7,8 +7,8 @@ import { isRefusedValue } from '../../../drivers/shared/batcher.ts'
 import { errorFields, errorText } from '../../../errors/describe-error.ts'
 import { CancelledError, DeadlineExceededError } from '../../../errors.ts'
 import type { JobError } from '../../core/contract.ts'
-import { storableRefusal } from '../../core/store/refusal.ts'
-import { jobErrorOf, type StoredEnd } from '../../core/values.ts'
+import { toStorableError } from '../../core/store/refusal.ts'
+import { type StoredEnd, toJobError } from '../../core/values.ts'
 import { isMisfit, passedToOf } from '../definition.ts'
 import { type Difference, keysMax } from '../replay/difference.ts'
 import type { History } from '../replay/history.ts'
@@ -67,11 +67,11 @@ export class Segment {
     const journal = this.#journal
     Object.assign(this.#execution.host, { journal, wake: activities.wake })
     claim.onChange(() => {
-      if (claim.stopped !== undefined) activities.abortAll(claim.stopped)
+      if (claim.stopReason !== undefined) activities.abortAll(claim.stopReason)
       activities.wake()
     })
     try {
-      for (let misses = 0; claim.stopped === undefined; ) {
+      for (let misses = 0; claim.stopReason === undefined; ) {
         const exit = await this.#advance()
         if (exit === undefined) continue
         if (await this.#leave(exit, misses))
@@ -107,7 +107,7 @@ export class Segment {
       this.#journal.progress = undefined
       if (progress !== undefined) return false
       const isOwn = exit.kind === 'continue' || (exit.kind === 'end' && exit.end === this.#result)
-      const thrown = storableRefusal(isOwn ? 'the result of the run' : 'its new state', cause)
+      const thrown = toStorableError(isOwn ? 'the result of the run' : 'its new state', cause)
       if (!isOwn) throw new RefusedEntry(thrown.message, { cause })
       this.#failure = { thrown }
       return false
@@ -163,7 +163,7 @@ export class Segment {
       await planner.plan(nowMs, () => this.#unpark(nowMs))
       this.#failIfFinal(nowMs)
     }
-    if (!journal.isCurrent || history.length !== length || claim.stopped !== undefined)
+    if (!journal.isCurrent || history.length !== length || claim.stopReason !== undefined)
       return undefined
     if (activities.busy.size > 0) {
       const timerMs = planner.isCutShort ? Infinity : waits.earliestMs
@@ -241,7 +241,7 @@ export class Segment {
     if (end.kind === 'threw') this.#failure = { thrown: end.error }
     try {
       if (end.kind === 'returned')
-        this.#result = core.values.end(about.id, { status: 'completed', result: end.result })
+        this.#result = core.values.encodeEnd(about.id, { status: 'completed', result: end.result })
     } catch (thrown) {
       this.#failure = { thrown }
     }
@@ -264,7 +264,7 @@ export class Segment {
   #failIfLate(nowMs: number): boolean {
     if (this.#deadlineAtMs > nowMs) return false
     const error = new DeadlineExceededError('unknown', 'the run did not end within its timeoutMs')
-    if (this.#isForward) this.#fail(jobErrorOf(error), nowMs)
+    if (this.#isForward) this.#fail(toJobError(error), nowMs)
     this.#hasTimedOut = true
     this.#activities.abortAll(error)
     this.#activities.abandonAt(nowMs + timeoutGraceMs, error)
@@ -276,7 +276,7 @@ export class Segment {
     const history = this.#history
     if (this.#failure === undefined || history.stop !== undefined || history.isPastPivot) return
     if (this.#planner.parking !== undefined || this.#planner.isCutShort) return
-    this.#fail(jobErrorOf(this.#failure.thrown), nowMs)
+    this.#fail(toJobError(this.#failure.thrown), nowMs)
   }
 
   #fail(error: JobError, atMs: number): void {
@@ -327,7 +327,7 @@ export class Segment {
     const next = this.#compensations.next(nowMs, () => this.#unpark(nowMs))
     if (next !== 'done') return next
     if (error !== undefined) {
-      const end = core.values.end(about.id, { status: 'failed', error })
+      const end = core.values.encodeEnd(about.id, { status: 'failed', error })
       return { kind: 'end', end, error: errorText(thrownOf(error)) }
     }
     if (replay.cancelHandlers.length === 0 && !this.#history.hasCleanup) return this.#cancelled()
@@ -339,7 +339,7 @@ export class Segment {
 
   #cancelled(): Exit {
     const { core, about } = this.#context
-    return { kind: 'end', end: core.values.end(about.id, { status: 'cancelled' }) }
+    return { kind: 'end', end: core.values.encodeEnd(about.id, { status: 'cancelled' }) }
   }
 
   /** Parks at the call whose error ended the function. `retry` also takes back failures that the function has not seen. */
@@ -355,6 +355,6 @@ export class Segment {
     const [cause, what] = replay.matcher.isCleanup
       ? (['compensation', 'an onCancel handler failed'] as const)
       : (['failed', 'it failed after its pivot, so nothing is undone'] as const)
-    return { cause, keys, reason: `${what}: ${errorText(thrown)}`, error: jobErrorOf(thrown) }
+    return { cause, keys, reason: `${what}: ${errorText(thrown)}`, error: toJobError(thrown) }
   }
 }
