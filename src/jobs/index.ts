@@ -1,4 +1,6 @@
 export type { BegunInTransaction } from './core/begin-in.ts'
+export type { HistoryOptions, HistoryPeriod, HistoryPoint } from './core/history/types.ts'
+export type { Beginning } from './core/producer.ts'
 export type {
   AttemptOptions,
   BeginOptions,
@@ -22,10 +24,9 @@ export type {
   Unique,
   UnreadableValues,
   WatchAllOptions,
-} from './core/contract.ts'
-export type { HistoryOptions, HistoryPeriod, HistoryPoint } from './core/history/contract.ts'
-export type { Beginning } from './core/producer.ts'
+} from './core/types.ts'
 export type { JobWorker } from './core/worker/worker.ts'
+export { job } from './job/job.ts'
 export type {
   AttemptEvent,
   BackoffFunction,
@@ -42,8 +43,7 @@ export type {
   JobOptions,
   RescheduleOptions,
   RunLater,
-} from './job/contract.ts'
-export { job } from './job/job.ts'
+} from './job/types.ts'
 export type {
   FoundSchedule,
   ScheduledJobOptions,

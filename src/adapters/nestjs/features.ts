@@ -3,8 +3,8 @@
  */
 import type { DynamicModule, FactoryProvider, Provider } from '@nestjs/common'
 import { ConfigurationError } from '../../errors.ts'
-import type { Job, JobOptions } from '../../jobs/job/contract.ts'
 import { job } from '../../jobs/job/job.ts'
+import type { Job, JobOptions } from '../../jobs/job/types.ts'
 import type { ScheduleEntry, SchedulesOptions } from '../../jobs/schedules/contract.ts'
 import type { WorkflowOptions } from '../../jobs/workflow/contract.ts'
 import { workflow } from '../../jobs/workflow/workflow.ts'

@@ -3,7 +3,7 @@
  */
 import { errorFields } from '../../errors/describe-error.ts'
 import { ConfigurationError } from '../../errors.ts'
-import type { Job, JobEvents } from '../../jobs/job/contract.ts'
+import type { Job, JobEvents } from '../../jobs/job/types.ts'
 import { requireOneOf, requireOptions, requireText } from '../../ports/arguments.ts'
 import { getJobToken } from './tokens.ts'
 import { type MarkedMethod, marking } from './worker-decorators.ts'

@@ -8,7 +8,7 @@ import type { ApplicationConfig, DiscoveryService, HttpAdapterHost } from '@nest
 import type { Sessions } from '../../data/sessions/sessions.ts'
 import { errorReport, errorText } from '../../errors/describe-error.ts'
 import { HoldfastError } from '../../errors.ts'
-import type { JobOptions } from '../../jobs/job/contract.ts'
+import type { JobOptions } from '../../jobs/job/types.ts'
 import type { WorkflowOptions } from '../../jobs/workflow/contract.ts'
 import type { QueueOptions } from '../../messaging/queue/queue.ts'
 import {

@@ -5,7 +5,7 @@
 import { type ScheduleOptions, schedule } from '../../compute/schedule/schedule.ts'
 import { ConfigurationError } from '../../errors.ts'
 import type { JobWorker } from '../../jobs/core/worker/worker.ts'
-import type { JobConsumeOptions } from '../../jobs/job/contract.ts'
+import type { JobConsumeOptions } from '../../jobs/job/types.ts'
 import type { ConsumeOptions } from '../../messaging/queue/consume-options.ts'
 import type { Queue } from '../../messaging/queue/queue.ts'
 import {

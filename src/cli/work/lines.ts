@@ -9,7 +9,7 @@ import type {
   WorkRef,
   WorkValue,
 } from '../../console/work/contract.ts'
-import type { LiveWorker } from '../../jobs/core/contract.ts'
+import type { LiveWorker } from '../../jobs/core/types.ts'
 
 const time = (atMs: number | undefined): string =>
   atMs === undefined ? '' : (new Date(atMs).toJSON() ?? 'never')

@@ -1,7 +1,7 @@
 /**
  * The stored history of jobs and workflows, as one array for each measure: many names fit in a small answer.
  */
-import type { HistoryPeriod, HistoryPoint } from '../../jobs/core/history/contract.ts'
+import type { HistoryPeriod, HistoryPoint } from '../../jobs/core/history/types.ts'
 
 export interface HistoryQuery {
   /** Absent: every name that was active in the last hour, which is then the only period. */

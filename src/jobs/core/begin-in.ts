@@ -14,7 +14,7 @@ import { join } from '../../primitives/join/join.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
-import type { JobClient } from './core-contract.ts'
+import type { JobClient } from './internal-types.ts'
 import { requireOptionSupport } from './options.ts'
 import { findOutboxDatabase, newAliasId } from './outbox/aliases.ts'
 import {
@@ -22,7 +22,7 @@ import {
   getExtendedDestination,
   outboxName,
   type RelayedJob,
-} from './outbox/inlet.ts'
+} from './outbox/destination.ts'
 
 export interface BegunInTransaction {
   readonly id: string

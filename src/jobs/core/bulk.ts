@@ -6,10 +6,10 @@ import { InvalidArgumentError, OutcomeUnknownError, outcomeOf } from '../../erro
 import { endStatuses, type StoredJob, type StoredStatus } from '../../ports/jobs/stored-job.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { cancelled } from '../../runtime/lifecycle/until-aborted.ts'
-import type { ListOptions } from './contract.ts'
-import { statusesByKind } from './core.ts'
-import type { JobClient } from './core-contract.ts'
+import type { JobClient } from './internal-types.ts'
+import { statusesByKind } from './job-client.ts'
 import { listMerged, toPageRequests } from './listing.ts'
+import type { ListOptions } from './types.ts'
 
 export interface BulkCommand {
   readonly method: string

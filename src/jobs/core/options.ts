@@ -27,7 +27,7 @@ import type {
   JobLimits,
   SharedOptions,
   Unique,
-} from './contract.ts'
+} from './types.ts'
 
 const dayMs = 86_400_000
 /** 100 years. */

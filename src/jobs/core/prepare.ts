@@ -3,8 +3,7 @@
  */
 import { creationContext } from '../../observability/tracing/propagation.ts'
 import type { NewJob } from '../../ports/jobs/job-store.ts'
-import type { JobBeginOptions } from './contract.ts'
-import type { BeginExtras, JobClient } from './core-contract.ts'
+import type { BeginExtras, JobClient } from './internal-types.ts'
 import {
   checkAttemptOptions,
   checkBeginOptions,
@@ -13,6 +12,7 @@ import {
   keyLengthMax,
   retainMsToStore,
 } from './options.ts'
+import type { JobBeginOptions } from './types.ts'
 import type { JobMeta } from './values.ts'
 
 export function prepareJob(

@@ -16,9 +16,9 @@ import { parseMaybeAsync, type Schema } from '../../ports/schema.ts'
 import type { Joined, Transaction } from '../../ports/transaction.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { type BegunInTransaction, createTransactionalProducer, isSynchronous } from './begin-in.ts'
-import type { BeginOptions, Begun, JobBeginOptions, JobEnd } from './contract.ts'
-import type { BeginExtras, JobClient, Target } from './core-contract.ts'
+import type { BeginExtras, JobClient, Target } from './internal-types.ts'
 import { attemptAliases, attemptNames, beginAliases, beginNames } from './options.ts'
+import type { BeginOptions, Begun, JobBeginOptions, JobEnd } from './types.ts'
 
 /** The ways to begin a job or workflow. */
 export interface Beginning<Input, Result, Options = BeginOptions> {

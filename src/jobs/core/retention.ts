@@ -9,7 +9,7 @@ import type { EndStatus } from '../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import type { SharedOptions } from './contract.ts'
+import type { SharedOptions } from './types.ts'
 
 export interface Retention {
   /**

@@ -4,7 +4,7 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
-import type { Target } from './core-contract.ts'
+import type { Target } from './internal-types.ts'
 
 /** Keyed by the object that `job()` or `workflow()` returned. */
 export const targets: WeakMap<object, Target> = processWide('jobs.targets', () => new WeakMap())

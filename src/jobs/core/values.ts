@@ -9,7 +9,7 @@ import { InvalidArgumentError, isHoldfastError, isRefusal, type Outcome } from '
 import type { TraceHeaders } from '../../observability/tracing/propagation.ts'
 import type { Encryption } from '../../ports/data/encryption.ts'
 import type { JournalEntry, StoredJob } from '../../ports/jobs/stored-job.ts'
-import type { AttemptOptions, JobEnd, JobError } from './contract.ts'
+import type { AttemptOptions, JobEnd, JobError } from './types.ts'
 
 /** The maximum encoded length of an input, result or journal entry, in characters. */
 export const valueLengthMax = 1_048_576

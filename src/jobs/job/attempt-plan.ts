@@ -4,10 +4,10 @@
 import { errorMessage } from '../../errors/describe-error.ts'
 import { isHoldfastError, type Outcome, outcomeOf, SchemaMismatchError } from '../../errors.ts'
 import type { Deadlines } from '../../runtime/lifecycle/deadlines.ts'
-import type { Claim, JobClient } from '../core/core-contract.ts'
+import type { Claim, JobClient } from '../core/internal-types.ts'
 import { versionOf } from '../core/values.ts'
-import type { JobConsumeOptions, JobEvents, JobHandler, JobOptions } from './contract.ts'
 import type { HandlerThreads } from './threads.ts'
+import type { JobConsumeOptions, JobEvents, JobHandler, JobOptions } from './types.ts'
 
 type Events = JobEvents<unknown, unknown>
 

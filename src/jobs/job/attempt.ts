@@ -15,16 +15,16 @@ import { causedBy } from '../../observability/tracing/propagation.ts'
 import { parseMaybeAsync } from '../../ports/schema.ts'
 import { spreadMs } from '../../runtime/backoff.ts'
 import { deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
-import type { Claim, JobClient } from '../core/core-contract.ts'
+import type { Claim, JobClient } from '../core/internal-types.ts'
 import { toStorableError } from '../core/store/refusal.ts'
 import type { StoredEnd } from '../core/values.ts'
 import { recordSkippedJob } from '../core/worker/presence.ts'
 import { type ConsumerConfig, readInput } from './attempt-plan.ts'
 import { AttemptContext, getRunLaterMs } from './context.ts'
-import type { JobHandler } from './contract.ts'
 import { toAttemptEvent } from './events.ts'
 import { type Failure, failExhaustedJob, storeFailure } from './failure.ts'
 import { StopListener } from './stop-request.ts'
+import type { JobHandler } from './types.ts'
 
 type HandlerOutcome =
   | { readonly end: StoredEnd; readonly result: unknown }

@@ -6,11 +6,11 @@ import type { JobMove } from '../../ports/jobs/job-exchange.ts'
 import type { StoredJob, StoredStatus } from '../../ports/jobs/stored-job.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { applyToAll, discardCommand } from '../core/bulk.ts'
-import type { JobClient, Target } from '../core/core-contract.ts'
+import type { JobClient, Target } from '../core/internal-types.ts'
 import { checkTiming, requireAdmin, requireKey } from '../core/options.ts'
 import { type JobMeta, parseMeta, versionOf } from '../core/values.ts'
-import type { CancelOptions, Job, RescheduleOptions } from './contract.ts'
-import { countFailedAttempts, type JobEntry } from './history.ts'
+import { countFailedAttempts, type JobEntry } from './journal.ts'
+import type { CancelOptions, Job, RescheduleOptions } from './types.ts'
 
 const queuedStatuses = ['delayed', 'waiting'] as const
 const activeStatuses = [...queuedStatuses, 'running'] as const

@@ -8,15 +8,15 @@ import type { Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { resolveUpgrades } from '../../ports/values/upgrades.ts'
 import { deadlines } from '../../runtime/lifecycle/deadlines.ts'
-import type { JobClient } from '../core/core-contract.ts'
+import type { JobClient } from '../core/internal-types.ts'
 import { attemptAliases, attemptNames, checkAttemptOptions } from '../core/options.ts'
 import { createWorker, type JobWorker } from '../core/worker/worker.ts'
 import { attempt } from './attempt.ts'
 import type { ConsumerConfig, JobEmitter } from './attempt-plan.ts'
-import type { JobConsumeOptions, JobHandler, JobOptions } from './contract.ts'
 import { beforeRetry } from './crashes.ts'
 import { defaultBackoff } from './failure.ts'
 import { createHandlerThreads } from './threads.ts'
+import type { JobConsumeOptions, JobHandler, JobOptions } from './types.ts'
 
 const names = optionNames<JobConsumeOptions>(
   { concurrency: true, ...attemptNames, crashesMax: true, ttlMs: true },

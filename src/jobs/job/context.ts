@@ -4,11 +4,11 @@
 import { errorFields, errorText } from '../../errors/describe-error.ts'
 import { redact } from '../../errors/redact.ts'
 import { requireInteger } from '../../ports/arguments.ts'
-import type { JobTags } from '../core/contract.ts'
-import type { Claim, JobClient } from '../core/core-contract.ts'
+import type { Claim, JobClient } from '../core/internal-types.ts'
 import { durationMaxMs } from '../core/options.ts'
-import type { JobContext, RunLater } from './contract.ts'
-import { type JobEntry, logLinesMax } from './history.ts'
+import type { JobTags } from '../core/types.ts'
+import { type JobEntry, logLinesMax } from './journal.ts'
+import type { JobContext, RunLater } from './types.ts'
 
 const runLaterKey = 'holdfast.runLater'
 const lineLengthMax = 2_000

@@ -3,13 +3,13 @@
  * crashed. A crash is called free if `crashesMax` exempts it from counting as an attempt.
  */
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
-import type { Claim, JobClient } from '../core/core-contract.ts'
+import type { Claim, JobClient } from '../core/internal-types.ts'
 import { isolationMaxMs, isolationMsAfter } from '../core/worker/crash-isolation.ts'
 import { hasLostLease, parseProcessName } from '../core/worker/lease-names.ts'
 import { type ConsumerConfig, readInput } from './attempt-plan.ts'
 import { toAttemptEvent } from './events.ts'
 import { claimsWithFreeCrash, failExhaustedJob, lostAttemptError } from './failure.ts'
-import { entriesMax, type JobEntry } from './history.ts'
+import { entriesMax, type JobEntry } from './journal.ts'
 
 /** @returns as `WorkerOptions.beforeRetry`. */
 export async function beforeRetry(config: ConsumerConfig, claim: Claim): Promise<number> {

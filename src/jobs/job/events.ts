@@ -5,9 +5,9 @@ import { errorFields, errorMessage } from '../../errors/describe-error.ts'
 import { closestWord } from '../../errors/suggestion.ts'
 import { requireFunction, requireText } from '../../ports/arguments.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
-import type { Claim, JobClient } from '../core/core-contract.ts'
+import type { Claim, JobClient } from '../core/internal-types.ts'
 import type { ConsumerConfig, InputResult, JobEmitter } from './attempt-plan.ts'
-import type { AttemptEvent } from './contract.ts'
+import type { AttemptEvent } from './types.ts'
 
 const names: readonly string[] = ['started', 'completed', 'attemptFailed', 'failed', 'leaseLost']
 const aliases = new Map([

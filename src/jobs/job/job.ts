@@ -10,8 +10,8 @@ import { requireSchema } from '../../ports/schema.ts'
 import { resolveUpgrades } from '../../ports/values/upgrades.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { createJobClient } from '../core/core.ts'
-import type { JobClient } from '../core/core-contract.ts'
+import type { JobClient } from '../core/internal-types.ts'
+import { createJobClient } from '../core/job-client.ts'
 import {
   checkSharedOptions,
   isInvalidId,
@@ -25,9 +25,9 @@ import { targets } from '../core/targets.ts'
 import { watchAll } from '../core/waiting/watch-all.ts'
 import { cancelJob, createBulkMethods, rescheduleJob, retryJob } from './commands.ts'
 import { createConsumer } from './consumer.ts'
-import type { FoundJob, Job, JobOptions } from './contract.ts'
 import { createJobEmitter } from './events.ts'
-import { type JobEntry, summarizeJournal } from './history.ts'
+import { type JobEntry, summarizeJournal } from './journal.ts'
+import type { FoundJob, Job, JobOptions } from './types.ts'
 
 const names = optionNames<JobOptions<unknown>>(
   { ...sharedOptionNames, schema: true, resultSchema: true, version: true, upgrade: true },

@@ -9,9 +9,9 @@ import { CancelledError, LeaseLostError } from '../../errors.ts'
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
-import type { Claim, JobClient } from '../core/core-contract.ts'
+import type { Claim, JobClient } from '../core/internal-types.ts'
 import { AttemptContext } from './context.ts'
-import type { JobEntry } from './history.ts'
+import type { JobEntry } from './journal.ts'
 
 const stopKey = ({ lease }: StoredJob): string => `stop:${lease}`
 

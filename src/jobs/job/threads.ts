@@ -8,8 +8,8 @@ import type { HandlerThread } from '../../runtime/tasks.ts'
 import { durationMaxMs } from '../core/options.ts'
 import { progressLengthMax } from '../core/values.ts'
 import { AttemptContext } from './context.ts'
-import type { JobContext, JobHandler } from './contract.ts'
 import { createThreadPool } from './thread-pool.ts'
+import type { JobContext, JobHandler } from './types.ts'
 
 type Handler = JobHandler<unknown, unknown>
 

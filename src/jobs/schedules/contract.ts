@@ -2,7 +2,7 @@
  * The public types of `schedules()`.
  */
 import type { Page } from '../../ports/node.ts'
-import type { JobBeginOptions } from '../core/contract.ts'
+import type { JobBeginOptions } from '../core/types.ts'
 
 export interface SchedulesOptions<Input> {
   /** The job or workflow that each due time begins. */

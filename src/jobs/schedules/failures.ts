@@ -5,7 +5,7 @@
 import { errorFields } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
-import type { SharedOptions } from '../core/contract.ts'
+import type { SharedOptions } from '../core/types.ts'
 
 type Marking = SharedOptions & { readonly node: HoldfastNode; readonly name: string }
 

@@ -2,7 +2,7 @@
  * The checked definition of a set of schedules.
  */
 import type { HoldfastNode } from '../../ports/node.ts'
-import type { Target } from '../core/core-contract.ts'
+import type { Target } from '../core/internal-types.ts'
 import type { TimesOf } from './stored-schedule.ts'
 
 export interface RunnerPlan {

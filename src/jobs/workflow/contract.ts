@@ -3,6 +3,8 @@
  */
 import type { Waiting } from '../../ports/node.ts'
 import type { Schema, SchemaInput, SchemaOutput } from '../../ports/schema.ts'
+import type { HistoryOptions, HistoryPoint } from '../core/history/types.ts'
+import type { Beginning } from '../core/producer.ts'
 import type {
   BeginOptions,
   ByStatus,
@@ -16,9 +18,7 @@ import type {
   ListOptions,
   LiveWorker,
   SharedOptions,
-} from '../core/contract.ts'
-import type { HistoryOptions, HistoryPoint } from '../core/history/contract.ts'
-import type { Beginning } from '../core/producer.ts'
+} from '../core/types.ts'
 import type { AnySignals } from './flow-contract.ts'
 
 /** A run that has started is `running` also while it sleeps or waits. `delayed` and `waiting` mean that it has not started. */

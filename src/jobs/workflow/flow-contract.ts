@@ -5,7 +5,7 @@ import type { Refusal } from '../../errors.ts'
 import type { JobTags } from '../../ports/jobs/stored-job.ts'
 import type { Database, Isolation } from '../../ports/transaction.ts'
 import type { Backoff } from '../../runtime/backoff.ts'
-import type { JobEnd } from '../core/contract.ts'
+import type { JobEnd } from '../core/types.ts'
 
 /** Payloads by the name of their signal. */
 export type AnySignals = Readonly<Record<string, unknown>>

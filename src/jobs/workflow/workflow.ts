@@ -20,7 +20,7 @@ import {
   type SchemaOutput,
 } from '../../ports/schema.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { createJobClient } from '../core/core.ts'
+import { createJobClient } from '../core/job-client.ts'
 import {
   checkSharedOptions,
   durationMaxMs,

@@ -2,13 +2,14 @@
  * What the application's definition of a name would put into a new job, for a console that may lack it. The evidence is, in this
  * order: the definition on this node, what the live workers announce, and the newest stored job.
  */
-import { createJobClient, statusesByKind } from '../../../jobs/core/core.ts'
-import type { AnnouncedDefinition, JobClient } from '../../../jobs/core/core-contract.ts'
+
+import type { AnnouncedDefinition, JobClient } from '../../../jobs/core/internal-types.ts'
+import { createJobClient, statusesByKind } from '../../../jobs/core/job-client.ts'
 import { isInvalidId } from '../../../jobs/core/options.ts'
 import { targets } from '../../../jobs/core/targets.ts'
 import { parseMeta, versionOf } from '../../../jobs/core/values.ts'
 import { readAnnouncedWorkers } from '../../../jobs/core/worker/presence.ts'
-import type { JobOptions } from '../../../jobs/job/contract.ts'
+import type { JobOptions } from '../../../jobs/job/types.ts'
 import type { Versions } from '../../../jobs/workflow/definition.ts'
 import type { JobKind, JobName, JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'

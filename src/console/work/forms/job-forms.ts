@@ -2,7 +2,7 @@
  * The forms on jobs and runs: begin, reschedule and fork.
  */
 import { KeyReusedError } from '../../../errors.ts'
-import type { JobClient } from '../../../jobs/core/core-contract.ts'
+import type { JobClient } from '../../../jobs/core/internal-types.ts'
 import { requireAdmin } from '../../../jobs/core/options.ts'
 import { parseMeta, versionOf } from '../../../jobs/core/values.ts'
 import { forkRun } from '../../../jobs/workflow/client/fork.ts'

@@ -1,7 +1,7 @@
 /**
  * Why work waits although it has workers: their limits, and jobs that none of them can run.
  */
-import type { SharedLimits } from '../../../jobs/core/core-contract.ts'
+import type { SharedLimits } from '../../../jobs/core/internal-types.ts'
 import { type ListedWorker, skippedAgainWithinMs } from '../../../jobs/core/worker/presence.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { hasEnded } from '../../../ports/jobs/stored-job.ts'

@@ -2,8 +2,8 @@
  * The actions on jobs and workflow runs. They are the features' own commands, on a core that has no worker.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
-import { createJobClient } from '../../../jobs/core/core.ts'
-import type { JobClient } from '../../../jobs/core/core-contract.ts'
+import type { JobClient } from '../../../jobs/core/internal-types.ts'
+import { createJobClient } from '../../../jobs/core/job-client.ts'
 import { parseMeta } from '../../../jobs/core/values.ts'
 import { retryJob } from '../../../jobs/job/commands.ts'
 import {

@@ -2,7 +2,7 @@
  * Begins an ended job or run again under a new id, with its input or an edited one. The new id follows from the old one,
  * so a repeated request begins nothing more.
  */
-import type { JobClient } from '../../../jobs/core/core-contract.ts'
+import type { JobClient } from '../../../jobs/core/internal-types.ts'
 import { encodeValue, parseMeta, versionOf } from '../../../jobs/core/values.ts'
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'

@@ -2,10 +2,10 @@
  * What jobs and workflow runs show alike: the row of a list, facts and values.
  */
 import { errorMessage, formatErrorText } from '../../../errors/describe-error.ts'
-import type { JobError } from '../../../jobs/core/contract.ts'
+import type { JobError } from '../../../jobs/core/types.ts'
 import { type JobValues, parseMeta, versionOf } from '../../../jobs/core/values.ts'
 import { decodeAttempt } from '../../../jobs/core/worker/attempt-count.ts'
-import type { JobEntry } from '../../../jobs/job/history.ts'
+import type { JobEntry } from '../../../jobs/job/journal.ts'
 import type { Entry } from '../../../jobs/workflow/replay/entries.ts'
 import type { JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
 import { hasEnded, neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'

@@ -1,7 +1,7 @@
 /**
  * One workflow run: where it is, why it is parked, its timeline and its streams.
  */
-import { readJournal } from '../../../jobs/core/core.ts'
+import { readJournal } from '../../../jobs/core/job-client.ts'
 import { isParkedAtPivot } from '../../../jobs/workflow/client/commands.ts'
 import { type ParkedEntry, partsOf } from '../../../jobs/workflow/replay/entries.ts'
 import { History } from '../../../jobs/workflow/replay/history.ts'

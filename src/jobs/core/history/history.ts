@@ -3,10 +3,10 @@
  */
 import { requireOneOf, requireOptions } from '../../../ports/arguments.ts'
 import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
-import type { JobClient } from '../core-contract.ts'
+import type { JobClient } from '../internal-types.ts'
 import { requireAdmin } from '../options.ts'
-import type { HistoryOptions, HistoryPoint } from './contract.ts'
 import { historyPeriods, readHistory } from './reader.ts'
+import type { HistoryOptions, HistoryPoint } from './types.ts'
 
 const names = optionNames<HistoryOptions>({ period: true })
 

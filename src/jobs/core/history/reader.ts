@@ -8,8 +8,8 @@ import {
   minuteMs,
   quarterHourMs,
 } from '../../../ports/jobs/job-history.ts'
-import type { HistoryPeriod, HistoryPoint } from './contract.ts'
 import { addCounts, bucketStartMs, emptyCounts } from './counts.ts'
+import type { HistoryPeriod, HistoryPoint } from './types.ts'
 
 interface Spacing {
   readonly widthMs: BucketWidthMs

@@ -8,7 +8,7 @@ import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { RecordStore, StoredRecord } from '../../../ports/record-store.ts'
-import type { JobClient } from '../core-contract.ts'
+import type { JobClient } from '../internal-types.ts'
 import { isInvalidId } from '../options.ts'
 
 /** Stored format. */

@@ -14,7 +14,7 @@ import type {
   NamedJob,
 } from '../../../ports/jobs/job-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import { createIsolatedBatch, type IsolatedBatch, locked } from './lock-waits.ts'
+import { createIsolatedBatch, type IsolatedBatch, locked } from './isolated-batch.ts'
 
 export interface NamedWrite {
   readonly name: string

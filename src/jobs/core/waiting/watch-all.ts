@@ -9,12 +9,12 @@ import { endStatuses, neverMs, type StoredJob } from '../../../ports/jobs/stored
 import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
 import { outage } from '../../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../../runtime/notifier.ts'
-import type { JobChange, WatchAllOptions } from '../contract.ts'
-import type { JobClient } from '../core-contract.ts'
+import type { JobClient } from '../internal-types.ts'
 import { listMerged, toListedJob } from '../listing.ts'
 import { requireAdmin } from '../options.ts'
+import type { JobChange, WatchAllOptions } from '../types.ts'
 import { decodeAttempt } from '../worker/attempt-count.ts'
-import { EndedJobReader, parseCursor } from './end-reader.ts'
+import { EndedJobReader, parseCursor } from './ended-job-reader.ts'
 
 type Change = JobChange<unknown, unknown>
 

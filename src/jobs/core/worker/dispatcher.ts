@@ -13,7 +13,7 @@ import type { Exchange } from '../../../ports/jobs/job-exchange.ts'
 import type { BatchExchangeResult, NamedExchange } from '../../../ports/jobs/job-store.ts'
 import { type Deadline, deadlineOf, deadlines } from '../../../runtime/lifecycle/deadlines.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { requestLengthMax } from '../store/lock-waits.ts'
+import { requestLengthMax } from '../store/isolated-batch.ts'
 import { type StoreClient, writeLength } from '../store/store-client.ts'
 
 export interface DispatchedWorker {

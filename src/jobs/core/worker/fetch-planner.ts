@@ -8,7 +8,7 @@
 import type { Exchange } from '../../../ports/jobs/job-exchange.ts'
 import type { BatchExchangeResult, JobStore } from '../../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
-import type { JobClientOptions, WorkerOptions } from '../core-contract.ts'
+import type { JobClientOptions, WorkerOptions } from '../internal-types.ts'
 import { createNotificationBackoff } from './hint-backoff.ts'
 import { createLeaseNamer } from './lease-names.ts'
 import { blockedPollMs, createLimitPlanner, type LeaseTerms } from './limit-planner.ts'

@@ -12,8 +12,8 @@ import {
   deadlines,
 } from '../../../runtime/lifecycle/deadlines.ts'
 import { type Outage, outage } from '../../../runtime/lifecycle/outage.ts'
-import type { JobClient } from '../core-contract.ts'
-import { isLocked } from '../store/lock-waits.ts'
+import type { JobClient } from '../internal-types.ts'
+import { isLocked } from '../store/isolated-batch.ts'
 import type { StoreClient } from '../store/store-client.ts'
 import { nextMultiple } from './fetch-planner.ts'
 import type { LeasedJob } from './leased-job.ts'

@@ -8,7 +8,7 @@
 import type { Exchange, Share, SurveyResult, TakeShares } from '../../../ports/jobs/job-exchange.ts'
 import type { BatchExchangeResult } from '../../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
-import type { JobClientOptions } from '../core-contract.ts'
+import type { JobClientOptions } from '../internal-types.ts'
 import { type Admission, admit, type RateStates, rateStateTtlMs } from './limits.ts'
 
 export type LeaseTerms = Pick<TakeShares, 'lease' | 'ttlMs' | 'pins' | 'countedAttemptsMax'>

@@ -3,7 +3,7 @@
  */
 import type { Share, SurveyResult } from '../../../ports/jobs/job-exchange.ts'
 import type { RateRule } from '../../../ports/rate-store.ts'
-import type { JobLimits, SharedOptions } from '../contract.ts'
+import type { JobLimits, SharedOptions } from '../types.ts'
 
 export interface Admission {
   readonly shares: readonly Share[]

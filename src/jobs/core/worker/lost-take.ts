@@ -4,7 +4,7 @@
 import type { JobPage, JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import { type RetryOptions, retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
-import type { JobClient, WorkerOptions } from '../core-contract.ts'
+import type { JobClient, WorkerOptions } from '../internal-types.ts'
 
 export interface LostTake extends Pick<RetryOptions, 'outage' | 'backoff' | 'signal'> {
   readonly lease: string

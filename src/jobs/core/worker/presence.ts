@@ -7,8 +7,8 @@ import type { JobAdmin } from '../../../ports/jobs/job-admin.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { currentKeyId } from '../../../primitives/encryption/keyring.ts'
 import type { Timer } from '../../../runtime/clock.ts'
-import type { LiveWorker } from '../contract.ts'
-import type { AnnouncedDefinition, JobClient, SkippedJob } from '../core-contract.ts'
+import type { AnnouncedDefinition, JobClient, SkippedJob } from '../internal-types.ts'
+import type { LiveWorker } from '../types.ts'
 import { parseWorkerId } from './lease-names.ts'
 
 /** Stored format. */

@@ -4,9 +4,9 @@
  */
 import { hasEnded, type JournalEntry, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { BulkCommand } from '../../core/bulk.ts'
-import type { JobError } from '../../core/contract.ts'
-import type { JobClient } from '../../core/core-contract.ts'
+import type { JobClient } from '../../core/internal-types.ts'
 import { resolveRetainMs } from '../../core/options.ts'
+import type { JobError } from '../../core/types.ts'
 import { type Entry, partsOf } from '../replay/entries.ts'
 import type { History } from '../replay/history.ts'
 import { reportEnd } from '../worker/exits.ts'

@@ -3,7 +3,7 @@
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import { hasEnded, type JobTags, type StoredJob } from '../../../ports/jobs/stored-job.ts'
-import type { JobClient } from '../../core/core-contract.ts'
+import type { JobClient } from '../../core/internal-types.ts'
 import type { ForkOptions } from '../contract.ts'
 import type { CallRecord } from '../replay/call-record.ts'
 import { describeCall } from '../replay/difference.ts'

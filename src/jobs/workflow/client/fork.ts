@@ -5,7 +5,7 @@
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, KeyReusedError, OutcomeUnknownError } from '../../../errors.ts'
 import type { JournalEntry, StoredJob } from '../../../ports/jobs/stored-job.ts'
-import type { JobClient } from '../../core/core-contract.ts'
+import type { JobClient } from '../../core/internal-types.ts'
 import { durationMaxMs } from '../../core/options.ts'
 import { parseMeta, versionOf } from '../../core/values.ts'
 import type { ForkOptions } from '../contract.ts'

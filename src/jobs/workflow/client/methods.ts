@@ -15,12 +15,12 @@ import {
 } from '../../../ports/options/option-names.ts'
 import { parseMaybeAsync } from '../../../ports/schema.ts'
 import { applyToAll, discardCommand } from '../../core/bulk.ts'
-import type { BeginOptions } from '../../core/contract.ts'
-import type { JobClient } from '../../core/core-contract.ts'
+import type { JobClient } from '../../core/internal-types.ts'
 import { requireKey } from '../../core/options.ts'
 import { withAliasFallback } from '../../core/outbox/aliases.ts'
 import type { Producer } from '../../core/producer.ts'
 import { targets } from '../../core/targets.ts'
+import type { BeginOptions } from '../../core/types.ts'
 import type {
   AskOptions,
   ForkOptions,

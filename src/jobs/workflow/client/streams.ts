@@ -4,7 +4,7 @@
 import { InvalidArgumentError, OutcomeUnknownError } from '../../../errors.ts'
 import { shownValue } from '../../../ports/arguments.ts'
 import { hasEnded } from '../../../ports/jobs/stored-job.ts'
-import type { JobClient } from '../../core/core-contract.ts'
+import type { JobClient } from '../../core/internal-types.ts'
 import type { StreamItem, StreamOptions } from '../contract.ts'
 import type { StreamRecord } from '../replay/entries.ts'
 

@@ -3,7 +3,7 @@
  */
 
 import { hasEnded } from '../../../ports/jobs/stored-job.ts'
-import type { JobClient } from '../../core/core-contract.ts'
+import type { JobClient } from '../../core/internal-types.ts'
 import { isInvalidId } from '../../core/options.ts'
 import { parseMeta, versionOf } from '../../core/values.ts'
 import type {

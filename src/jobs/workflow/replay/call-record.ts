@@ -1,7 +1,7 @@
 /**
  * What a run's journal says about one flow call.
  */
-import type { JobError } from '../../core/contract.ts'
+import type { JobError } from '../../core/types.ts'
 import type { FailedAttempt } from '../contract.ts'
 import { type CallEnd, type CallKind, partsOf, type StartedEntry } from './entries.ts'
 

@@ -2,7 +2,7 @@
  * The ways in which a workflow function can differ from a run's history, and what a parked run says about each.
  */
 import { errorText } from '../../../errors/describe-error.ts'
-import type { JobError } from '../../core/contract.ts'
+import type { JobError } from '../../core/types.ts'
 import { toJobError } from '../../core/values.ts'
 import { partsOf } from './entries.ts'
 

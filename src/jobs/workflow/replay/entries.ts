@@ -3,7 +3,7 @@
  * unknown type leaves the run to a newer one.
  */
 import type { JobTags, JournalEntry } from '../../../ports/jobs/stored-job.ts'
-import type { JobError } from '../../core/contract.ts'
+import type { JobError } from '../../core/types.ts'
 import type { ChildEntry } from '../../core/values.ts'
 import type { ParkCause, WorkflowCall } from '../contract.ts'
 

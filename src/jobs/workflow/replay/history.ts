@@ -4,7 +4,7 @@
  */
 import { FormatTooNewError } from '../../../errors.ts'
 import type { JobTags, JournalEntry } from '../../../ports/jobs/stored-job.ts'
-import type { JobError } from '../../core/contract.ts'
+import type { JobError } from '../../core/types.ts'
 import type { ChildEntry, JobValues } from '../../core/values.ts'
 import { CallRecord, type ValueRecord } from './call-record.ts'
 import {

@@ -4,7 +4,7 @@
  */
 import type { ErrorDescription } from '../../../errors/describe-error.ts'
 import { CancelledError, HoldfastError, Refusal } from '../../../errors.ts'
-import type { JobError } from '../../core/contract.ts'
+import type { JobError } from '../../core/types.ts'
 import { partsOf } from './entries.ts'
 
 const builtIn = new Map<string | undefined, ErrorConstructor>(

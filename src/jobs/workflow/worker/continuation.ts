@@ -2,7 +2,7 @@
  * The journal with which a run starts afresh, after `continueAsNew` or a late `signalOrBegin`.
  */
 import type { JournalEntry } from '../../../ports/jobs/stored-job.ts'
-import type { JobError } from '../../core/contract.ts'
+import type { JobError } from '../../core/types.ts'
 import { type Entry, type ReplyEntry, replyKeyOf, type SignalEntry } from '../replay/entries.ts'
 import type { Replay } from '../replay/replay.ts'
 import { deadlineOf, type RunContext } from './run-context.ts'

@@ -9,7 +9,7 @@
  */
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import type { ClaimWrite } from '../../core/core-contract.ts'
+import type { ClaimWrite } from '../../core/internal-types.ts'
 import { type StoredEnd, versionOf } from '../../core/values.ts'
 import { type Entry, type ParkedEntry, partsOf, type SignalEntry } from '../replay/entries.ts'
 import { type History, inboxOf } from '../replay/history.ts'

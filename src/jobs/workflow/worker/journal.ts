@@ -5,7 +5,7 @@
 import { isRefusedValue } from '../../../drivers/shared/batcher.ts'
 import { CapabilityMissingError } from '../../../errors.ts'
 import type { JobTags, JournalEntry } from '../../../ports/jobs/stored-job.ts'
-import type { ClaimWrite } from '../../core/core-contract.ts'
+import type { ClaimWrite } from '../../core/internal-types.ts'
 import { requireTags } from '../../core/options.ts'
 import { toStorableError } from '../../core/store/refusal.ts'
 import { toJobError } from '../../core/values.ts'

@@ -5,7 +5,7 @@
 import type { JournalEntry, StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { Timer } from '../../../runtime/clock.ts'
-import type { JobClient } from '../../core/core-contract.ts'
+import type { JobClient } from '../../core/internal-types.ts'
 import type { Execution } from './execution.ts'
 import { persistently, type RunContext } from './run-context.ts'
 

@@ -3,7 +3,7 @@
  * something about it has changed, so the cost of a step does not grow with the length of the run.
  */
 import { CancelledError } from '../../../errors.ts'
-import type { JobError } from '../../core/contract.ts'
+import type { JobError } from '../../core/types.ts'
 import type { Call } from '../replay/call.ts'
 import type { CallRecord } from '../replay/call-record.ts'
 import type { Activities } from './activities.ts'

@@ -8,7 +8,7 @@ import type { NewJob } from '../../../ports/jobs/job-store.ts'
 import { tryDecrypt } from './try-decrypt.ts'
 import type { NodeKeyring } from './usage.ts'
 
-/** As `src/jobs/core/outbox/inlet.ts` stores them. */
+/** As `src/jobs/core/outbox/destination.ts` stores them. */
 const outboxName = 'holdfast-jobs'
 interface Message {
   readonly payload: { readonly name: string; readonly job: NewJob }

@@ -15,10 +15,10 @@ import type { Waiting } from '../../../ports/node.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { cancelled } from '../../../runtime/lifecycle/until-aborted.ts'
 import { notifier } from '../../../runtime/notifier.ts'
-import type { JobEnd, JobUpdate } from '../contract.ts'
-import type { JobClient } from '../core-contract.ts'
+import type { JobClient } from '../internal-types.ts'
+import type { JobEnd, JobUpdate } from '../types.ts'
 import { decodeAttempt } from '../worker/attempt-count.ts'
-import type { JobSnapshot, StatusListener, StatusPoller } from './waiters.ts'
+import type { JobSnapshot, StatusListener, StatusPoller } from './status-poller.ts'
 
 export interface WaitContext
   extends Pick<JobClient, 'subject' | 'values' | 'open' | 'add' | 'get'> {

@@ -7,6 +7,10 @@ import type { AddResult, JobKind, JobStore, NewJob } from '../../ports/jobs/job-
 import type { JournalEntry, StoredJob, StoredStatus } from '../../ports/jobs/stored-job.ts'
 import type { HoldfastNode, Waiting } from '../../ports/node.ts'
 import type { Subscribers } from '../../runtime/notifier.ts'
+import type { HistoryRecorder } from './history/recorder.ts'
+import type { HistoryOptions, HistoryPoint } from './history/types.ts'
+import type { ParentNotifier } from './parent-notifier.ts'
+import type { Retention } from './retention.ts'
 import type {
   Begun,
   JobBeginOptions,
@@ -18,13 +22,9 @@ import type {
   ListOptions,
   LiveWorker,
   SharedOptions,
-} from './contract.ts'
-import type { HistoryOptions, HistoryPoint } from './history/contract.ts'
-import type { HistoryRecorder } from './history/recorder.ts'
-import type { ParentNotifier } from './parents.ts'
-import type { Retention } from './retention.ts'
+} from './types.ts'
 import type { JobMeta, JobParent, JobValues, StoredEnd } from './values.ts'
-import type { JobSnapshot, StatusPoller } from './waiting/waiters.ts'
+import type { JobSnapshot, StatusPoller } from './waiting/status-poller.ts'
 
 export interface JobClientOptions extends SharedOptions {
   readonly node: HoldfastNode

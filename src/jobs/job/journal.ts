@@ -2,9 +2,9 @@
  * The journal of a job: its failed attempts and its log.
  */
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
-import type { JobError } from '../core/contract.ts'
+import type { JobError } from '../core/types.ts'
 import { decodeAttempt } from '../core/worker/attempt-count.ts'
-import type { JobAttempt, JobLogLine } from './contract.ts'
+import type { JobAttempt, JobLogLine } from './types.ts'
 
 /**
  * Stored. `retried` holds the number of attempts before an operator's `retry`. `lost` is a crash, which with `isFree` has cost no

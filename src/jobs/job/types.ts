@@ -5,6 +5,8 @@ import type { Refusal } from '../../errors.ts'
 import type { Waiting } from '../../ports/node.ts'
 import type { Schema, Versioned } from '../../ports/schema.ts'
 import type { Backoff } from '../../resilience/backoff.ts'
+import type { HistoryOptions, HistoryPoint } from '../core/history/types.ts'
+import type { Beginning } from '../core/producer.ts'
 import type {
   ByStatus,
   JobBeginOptions,
@@ -21,9 +23,7 @@ import type {
   LiveWorker,
   SharedOptions,
   WatchAllOptions,
-} from '../core/contract.ts'
-import type { HistoryOptions, HistoryPoint } from '../core/history/contract.ts'
-import type { Beginning } from '../core/producer.ts'
+} from '../core/types.ts'
 import type { JobWorker } from '../core/worker/worker.ts'
 
 export interface JobOptions<Payload, Result = unknown, Input = Payload>
