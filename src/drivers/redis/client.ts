@@ -1,10 +1,10 @@
 /**
- * Redis client port: commands, scripts and messages over connections of our own, made from the user's
- * client, which may be ioredis or node-redis.
+ * The driver's connection to Redis, for commands, scripts and pub/sub. It is duplicated from the user's ioredis or node-redis
+ * client.
  *
- * The user's client is not used as it comes: ioredis sends a command again whose answer was lost, so that
- * one `INCR` counts twice and a release that worked is answered with "was not yours". Here a command
- * runs at most once, and an answer that does not come is an `OutcomeUnknownError`.
+ * The user's client is not used directly, because ioredis resends a command whose reply was lost. One `INCR` could then count
+ * twice, and a successful release could report that the lock was not held. Here a command runs at most once, and a missing
+ * reply is an `OutcomeUnknownError`.
  */
 
 import { createHash } from 'node:crypto'
@@ -25,18 +25,22 @@ export type {
   RedisListener,
 } from './server/client-types.ts'
 
-/** What stores use, on one server or on a Redis Cluster. */
+/** The connection that the stores use, to a single server or a Redis Cluster. */
 export interface RedisConnection {
   readonly isCluster: boolean
   /** `host:port` of a server in a cluster. */
   readonly address?: string | undefined
   /** In a cluster: the address of the primary that serves this key, as far as is known. */
   addressOf?(key: string): string | undefined
-  /** `script` adds it to its keys. The caller of `command` must add it. Channels have none, as in the clients. */
+  /**
+   * `script` adds this prefix to its keys, but the caller of `command` must add it. As in the clients, channels have no
+   * prefix.
+   */
   readonly keyPrefix: string
   /**
-   * In a cluster, the second word must be the key.
-   * @throws {UnavailableError} it was not sent or was refused. @throws {OutcomeUnknownError} no answer came.
+   * In a cluster, the key must directly follow the command name.
+   * @throws {UnavailableError} if the command was not sent, or was refused.
+   * @throws {OutcomeUnknownError} if no reply arrived.
    */
   command(...words: readonly (string | number)[]): Promise<unknown>
   /**
@@ -48,23 +52,26 @@ export interface RedisConnection {
     keys: readonly string[],
     values: readonly (string | number)[],
   ): Promise<unknown>
-  /** Uses a second connection, opened by the first call, which reports its own outages. @returns ends it. */
+  /**
+   * Subscribes on a second connection, which the first call opens and which reports its own outages.
+   * @returns a function that unsubscribes.
+   */
   subscribe(channel: string, listener: RedisListener): Promise<() => void>
-  /** A further connection to the same servers, which the caller closes. It connects when it is first used. */
+  /** Creates another connection to the same servers. It connects on first use, and the caller must close it. */
   another(options?: Pick<RedisConnectionOptions, 'blocksMsMax'>): RedisConnection
-  /** The servers that take writes now, in the order of their slots. They add no key prefix. */
+  /** Returns connections to the current primaries, in slot order. They add no key prefix. */
   primaries(): Promise<readonly RedisConnection[]>
-  /** For the background work of the stores. */
+  /** Reports failures of the stores' background work. */
   readonly outages: Outages
   close(): void
 }
 
 export interface ServerConnection extends RedisConnection {
-  /** Closes it once the commands in flight have their answers. */
+  /** Closes the connection once the commands in flight have their replies. */
   drain(): void
 }
 
-/** @param related of all connections to this address: what each does when one of them finds a demoted primary. */
+/** @param reconnectCallbacks shared by all connections to this address, so that all reconnect when one finds a demoted primary. */
 export function redisConnection(
   client: RedisClient,
   options: RedisConnectionOptions,
@@ -76,7 +83,7 @@ export function redisConnection(
   let closed = false
   const commands = openCommands(client, options, {
     outage: outages(`the connection to Redis${address === undefined ? '' : ` at ${address}`}`),
-    opened: () => digests.clear(), // it may reach a server that has restarted
+    opened: () => digests.clear(), // The server may have restarted and lost its scripts.
     demoted() {
       for (const one of related) one()
     },
@@ -132,7 +139,10 @@ export function redisConnection(
   return connection
 }
 
-/** The first call on a link sends the source. The names are in lower case, or ioredis would convert them at each call. */
+/**
+ * The first call on a connection sends the source. Command names are in lower case, or ioredis would convert them on each
+ * call.
+ */
 function scriptWords(
   digests: Map<string, string>,
   source: string,

@@ -1,4 +1,4 @@
-/** For operators: which names are held in Redis, found by a scan over its keys, and their eviction. */
+/** `LeaseInspection` on Redis: lists the held names by scanning keys, and evicts their holders. */
 
 import type { LeaseInspection } from '../../ports/lease-store.ts'
 import { requireLeaseName } from '../shared/lease-arguments.ts'
@@ -7,7 +7,7 @@ import { evictLockScript } from './lease-scripts.ts'
 import { literal } from './namespace/prefix-move.ts'
 import { evictSharedScript, heldScript, ifShared } from './shared-lease-scripts.ts'
 
-/** Keys that the server looks at for a page: some milliseconds of its only thread. */
+/** How many keys the server scans for one page. That blocks its single thread for a few milliseconds. */
 const scannedEach = 1_000
 
 export function redisLeaseInspection(
@@ -17,7 +17,7 @@ export function redisLeaseInspection(
 ): LeaseInspection {
   return {
     async list(prefix, { after = '0/0' } = {}) {
-      const [index, cursor = '0'] = after.split('/') // of the primary, and in it
+      const [index, cursor = '0'] = after.split('/') // The primary's index, and its SCAN cursor.
       const [primary, ...later] = (await connection.primaries()).slice(Number(index))
       if (!primary) return { names: [] }
       const pattern = `${literal(connection.keyPrefix + keyPrefix + prefix)}*}`

@@ -1,23 +1,28 @@
 /**
- * Lua for plain locks in Redis. Everything about a name is one string that lives as long as its lease: mode, token
- * in 16 digits, attempt, blank, holder. Modes: `h` held, `f` free, `R` reserved for the first in line; `H` and `F`
- * if somebody waits. A list beside it is the line: `f` (fair) or `u`, `x` (alone) or `s` (a reader), attempt,
- * blank, channel for the wake. A sorted set has the heartbeat deadline of each entry.
+ * The Lua scripts for exclusive locks in Redis.
+ *
+ * A lock is one string that expires with its lease. It holds the mode, a 16-digit token, the attempt id, a space and the
+ * holder. The modes are `h` (held), `f` (free) and `R` (reserved for the first waiter). `H` and `F` mean held and free with
+ * waiters.
+ *
+ * The wait queue (`line` in the scripts) is a list. Each entry holds `f` (fair) or `u` (unfair), then `x` (exclusive) or `s`
+ * (shared), the attempt id, a space and the waiter's wake-up channel. A sorted set holds each entry's heartbeat deadline. The
+ * argument `place` is `f` or `u` for a caller that joins the queue, and empty otherwise.
  */
 import { waiterHeartbeats as beats } from '../shared/polling/waiter-heartbeats.ts'
 import { whenFull } from './server/when-full.ts'
 
-/** A free name is remembered for a minute, so that its tokens grow even if the clock is set back by less. */
+/** A released lock is kept for a minute, so that its tokens still grow if the clock is set back by less than that. */
 const retainMs = 60_000
-/** The first in line has the name reserved for so long. */
+/** How long a free lock is reserved for the first waiter. */
 export const turnMs = 1_000
-/** Places in one line; each process needs one. */
+/** The most entries in one wait queue. Each process needs one. */
 export const lineMax = 1_000
 
 /**
- * A lock that nobody waits for. A long script costs microseconds before it does anything, so this knows only the common
- * case and answers -1 for the others. `mine` and `ttl` of acquire: "attempt holder", time to live; of release: token,
- * attempt and blank in one, 0.
+ * The fast path for a lock without waiters. A long script costs microseconds before it does anything, so this code handles
+ * only the common case and yields -1 otherwise. To acquire, `mine` is "attempt holder" and `ttl` is the time to live. To
+ * release, `mine` is the token, the attempt and a space, and `ttl` is 0.
  */
 const decideFreeLock = `
 -- pcall: a name used as a semaphore must not spoil the others, and an error undoes nothing in Redis
@@ -45,7 +50,7 @@ local call, sub = redis.call, string.sub
 local key, mine, ttl, floor = KEYS[1], ARGV[1], ARGV[2], nil ${decideFreeLock}
 return answer`)
 
-/** Many in one call. `ARGV`: `mine` and `ttl` of each. */
+/** Handles many locks in one call. `ARGV`: `mine` and `ttl` of each. */
 export const freeLocksScript: string = whenFull(`
 local call, sub = redis.call, string.sub
 local answers, floor = {}, nil
@@ -56,8 +61,9 @@ end
 return answers`)
 
 /**
- * Passes a held lock to an unfair waiter, who may go before the line. `ARGV`: token, attempt and blank in one; the next
- * "attempt holder"; time to live. Gives the new token, negated if others wait; 0: the long script must decide.
+ * Hands a held lock to an unfair waiter, which may skip the wait queue. `ARGV`: the token, attempt and a space as one string;
+ * the next "attempt holder"; time to live. Returns the new token, negated if there are other waiters, or 0 if
+ * `releaseLockScript` must decide.
  */
 export const passLockScript: string = whenFull(`
 local sub, mine = string.sub, ARGV[1]
@@ -70,7 +76,10 @@ local token = math.max(sub(mine, 1, 16) + 1, math.floor((t[1] * 1000000 + t[2]) 
 redis.call('SET', KEYS[1], mode .. string.format('%016.0f', token) .. ARGV[2], 'PX', ARGV[3])
 return mode == 'h' and token or -token`)
 
-/** For plain and shared leases: the clock, tokens, and the line. `KEYS`: the name, its line, its hash, its deadlines. */
+/**
+ * The clock, tokens and wait queue, for both exclusive and shared leases. `KEYS`: the lease, its wait queue, its metadata
+ * hash, and its waiters' deadlines.
+ */
 export const lineFunctions: string = `
 local call, sub, fmt = redis.call, string.sub, string.format
 local key, line, deadlines = KEYS[1], KEYS[2], KEYS[4]
@@ -183,8 +192,8 @@ local token, ms = acquire(ARGV[1], tonumber(ARGV[2]), ARGV[3], ARGV[4], ARGV[5])
 return { token, ms }`)
 
 /**
- * `ARGV`: attempt, token in 16 digits; of who is next, if anybody: attempt, time to live, holder, place, channel.
- * Gives: held (1 or 0), and the answer to the next.
+ * `ARGV`: attempt and 16-digit token; then the successor's attempt (empty if there is none), time to live, holder, place and
+ * channel. Returns whether the lock was held (1 or 0), and the result of the successor's acquire.
  */
 export const releaseLockScript: string = whenFull(`${lockFunctions}
 local attempt, token, following, ttl, holder, place = unpack(ARGV)
@@ -202,7 +211,7 @@ if following == '' then return { held and 1 or 0, 0, 0 } end
 local got, ms = acquire(following, tonumber(ttl), holder, place, ARGV[7])
 return { held and 1 or 0, got, ms }`)
 
-/** `ARGV`: attempt, token in 16 digits, time to live. Gives how long it lives now; 0: it is gone. */
+/** `ARGV`: attempt, 16-digit token, time to live. Returns the remaining time to live, or 0 if the lease is lost. */
 export const renewLockScript: string = `
 local value = redis.call('GET', KEYS[1])
 local mine = ARGV[2] .. ARGV[1] .. ' '
@@ -221,7 +230,7 @@ if value and sub(value, 18, 18 + #ARGV[1]) == ARGV[1] .. ' ' then
 end
 return 0`)
 
-/** Gives 1 if it was held. */
+/** Returns 1 if the lock was held. */
 export const evictLockScript: string = whenFull(`${lockFunctions}
 local value = call('GET', key)
 if not value or not string.find(value, '^[hH]') then return 0 end

@@ -1,6 +1,6 @@
 /**
- * LeaseStore in Redis. Locks that nobody waits for travel many in one call of a short script; all else is a script for
- * each question.
+ * `LeaseStore` on Redis. Operations on uncontended locks are batched into one call of a short script. Every other operation is
+ * one script call.
  */
 import { OutcomeUnknownError } from '../../errors.ts'
 import type {
@@ -68,7 +68,7 @@ export interface RedisLeasesOptions {
 interface FreeLockQuestion {
   readonly key: string
   readonly mine: string
-  /** 0: a release. */
+  /** 0 means a release. */
   readonly ttlMs: number
 }
 
@@ -85,12 +85,12 @@ export function redisLeases(
   }
   const channel = `holdfast:wake:${random.id('redis-leases')}`
   const wakes = leaseWakes(timers, channel, (...to) => connection.subscribe(...to))
-  /** Only what saves a question: leases of unknown origin work as well. */
+  /** This map only saves a round trip. Leases that are not in it work too. */
   const kinds = new WeakMap<Lease, 'shared' | 'contended'>()
 
-  /** -1: the long script must decide. */
+  /** Resolves to -1 if the full script must decide. */
   const askFreeLocks = createBatcher<FreeLockQuestion, number>({
-    // Few, so that client and server work at the same time. In a cluster each name has a slot of its own.
+    // Batches are small, so that client and server work in parallel. In a cluster each name has its own slot.
     sizeMax: connection.isCluster ? 1 : 24,
     inFlightMax: Number.POSITIVE_INFINITY,
     defer: (flush) => process.nextTick(flush),
@@ -138,7 +138,7 @@ export function redisLeases(
     try {
       return { held, next: await store.acquire(next) }
     } catch (cause) {
-      // Whatever became of the next attempt, the lease was released: "nothing happened" would be wrong.
+      // The lease was released whatever happened to the next attempt, so the outcome "not applied" would be wrong.
       throw new OutcomeUnknownError(`"${next.name}" was released, but not handed over`, { cause })
     }
   }

@@ -1,13 +1,12 @@
 /**
- * Queues in Redis: lists of what is ready, one lease for each consumer, and scripts that carry many
- * messages at once. Idle consumers sleep in `BLPOP` of a list with at most one element, so that one
- * message wakes one of them.
+ * `QueueStore` on Redis. Ready messages are in lists, each consumer has one lease, and scripts handle many messages at once.
+ * Idle consumers block in `BLPOP` on a wake-up list, so that one message wakes only one of them.
  *
- * Two things cost what the queue is long, and nobody else is served meanwhile: taking back an old message
- * that is ready (4 ms among 100,000), and parking a key with all that waits behind it.
+ * Two operations block the server for a time proportional to the queue's length: cancelling an old ready message (4 ms among
+ * 100,000), and parking a key with all the messages that wait behind it.
  *
- * Weaker than the port in one case: after a failover to a replica that missed writes, messages that were
- * stored can be missing, and settled ones can come again.
+ * The store is weaker than the port's contract in one case. After a failover to a replica that missed writes, stored messages
+ * can be missing, and settled ones can be redelivered.
  */
 
 import type {
@@ -40,7 +39,7 @@ import { redisQueueValues } from './queue/stored-values.ts'
 
 export interface RedisQueuesOptions {
   readonly runtime: Runtime
-  /** Begins the name of every key. */
+  /** Part of every key. */
   readonly namespace: string
   readonly settings?: StoredSettings
 }
@@ -65,7 +64,7 @@ const capabilities: QueueCapabilities = {
 const batchMax = 1_000
 const published: Readonly<Record<string, Published>> = { s: 'stored', d: 'duplicate', f: 'full' }
 
-/** @param origin the store makes its own connections from it, so large batches do not delay the renewal of a lease. */
+/** @param parent the store duplicates this connection, so that large batches do not delay lease renewals. */
 export function redisQueues(
   origin: RedisConnection,
   options: RedisQueuesOptions,

@@ -1,13 +1,13 @@
 /**
- * The Lua scripts of records in Redis. All keys of a space share one slot, and every key is declared.
+ * The Lua scripts for records in Redis. All keys of a space share one slot, and every key is declared.
  *
- *     versions  hash: key → version; '' → the last version of the space, so that they grow over deletion
- *     values    hash: key → value, apart from the version, so that a sign of life does not write it again
- *     names     sorted set of all keys with score 0: the order of `list`
- *     due       sorted set: key → when it is due, in ms since 1970
- *     ends      sorted set: key → when it expires
+ * - `versions` (hash): key → version. The field `''` holds the space's last version, so that versions grow across deletions.
+ * - `values` (hash): key → value. It is separate from the version, so that a heartbeat does not rewrite the value.
+ * - `names` (sorted set): all keys with score 0, in the order of `list`.
+ * - `due` (sorted set): key → due time, in ms since 1970.
+ * - `ends` (sorted set): key → expiry time.
  *
- * Each write removes up to 50 expired records: more than a write can add, so they cannot pile up.
+ * Each write deletes up to 50 expired records. That is more than a write can add, so they cannot pile up.
  */
 import { whenFull } from './server/when-full.ts'
 
@@ -60,7 +60,7 @@ while left > 0 do
 end
 return page`
 
-/** ARGV: key, expected version, value, due in ms, expires in ms, channel to wake. An empty one is absent. */
+/** ARGV: key, expected version, value, due in ms, expires in ms, channel to notify. An empty string means absent. */
 export const putScript: string = `${writing}
 local key, expected, value, due_in, ends_in, channel = unpack(ARGV)
 if #old == 50 and expired(key) then drop(key) end
@@ -81,7 +81,7 @@ end
 if channel ~= '' then redis.pcall('PUBLISH', channel, '') end
 return version`
 
-/** For a record that exists, or that a worker needs: work in flight can finish on a full server. */
+/** Used for a record that exists or that a worker needs, so that work in flight can finish when Redis is out of memory. */
 export const putWhenFullScript: string = whenFull(putScript)
 
 /** ARGV: limit. Returns in how many ms each of the earliest records is due; below 0 if it is overdue. */
@@ -107,11 +107,11 @@ local soonest = call('ZRANGE', due, 0, 0, 'WITHSCORES')[2]
 return { soonest and math.max(0, math.ceil(soonest - ms)) or -1, taken }`)
 
 /**
- * KEYS: also where the id is remembered. ARGV: key, addend, minimum, maximum, how long to remember the id in ms; an
- * empty one is absent. Returns the sum, `false` if it is refused, or '' if the record is no number.
+ * KEYS[6] is the deduplication key of the id. ARGV: key, addend, minimum, maximum, and how long to keep the id in ms. An empty
+ * string means absent. Returns the sum, `false` if it is refused, or '' if the record is not a number.
  *
- * HINCRBY is exact to 64 bits, Lua only to 53. So bounds are checked before where the sum is exact, which costs no
- * write for what is sold out, and after where it may not be.
+ * HINCRBY is exact to 64 bits, but Lua only to 53. Where Lua is exact, the bounds are checked before the addition, so a
+ * refusal costs no write. They are checked again afterwards for larger numbers.
  */
 export const addScript: string = `${writing}
 local key, addend, min, max, retain = unpack(ARGV)

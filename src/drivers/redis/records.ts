@@ -1,6 +1,6 @@
 /**
- * RecordStore in Redis: one script a call. All records of a space share one hash tag; `cluster/records.ts` spreads a
- * space over several of these stores.
+ * `RecordStore` on Redis. Each call is one script. All records of a space share one hash tag, and `cluster/records.ts` shards
+ * a space across several of these stores.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'

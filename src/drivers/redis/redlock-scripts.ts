@@ -1,6 +1,6 @@
 /**
- * Scripts of Redlock, for one master each. A lock is a text: the attempt, a blank, and the holder for people. Every
- * answer begins with 1 (it is ours) or 0 (it is not), and the milliseconds that it lives.
+ * The Redlock scripts, each of which runs on one master. A lock is a string: the attempt id, a space and the holder's label.
+ * Every reply starts with 1 or 0 for whether the attempt holds the lock, followed by the time to live in milliseconds.
  */
 
 const found = `
@@ -9,9 +9,9 @@ const found = `
   local mine = value and string.match(value, '^[^ ]+') == ARGV[1]`
 
 /**
- * Arguments: attempt, time to live, holder, restart delay, and an attempt that is over (or an empty text), which the
- * answer calls `held` if it had the lock. A master that was started a moment ago may have forgotten a
- * lock, so it has no vote until all that it can have forgotten has ended.
+ * ARGV: attempt, time to live, holder, restart delay, and an attempt to release first (or an empty string). The reply says
+ * `held` if that attempt had the lock. A master that has just started may have lost a lock, so it does not vote until all such
+ * locks have expired.
  */
 export const voteScript: string = `${found}
   local held = ''
@@ -30,13 +30,13 @@ export const voteScript: string = `${found}
   redis.call('SET', KEYS[1], ARGV[1] .. ' ' .. ARGV[3], 'PX', ARGV[2])
   return {1, tonumber(ARGV[2]), held}`
 
-/** Arguments: attempt, time to live. Never moves the end to an earlier time. */
+/** ARGV: attempt, time to live. It never shortens the lease. */
 export const extendScript: string = `${found}
   if not mine then return {0, left} end
   if tonumber(ARGV[2]) > left then redis.call('PEXPIRE', KEYS[1], ARGV[2]) end
   return {1, math.max(left, tonumber(ARGV[2]))}`
 
-/** Argument: attempt. */
+/** ARGV: attempt. */
 export const freeScript: string = `${found}
   if not mine then return {0, 0} end
   redis.call('DEL', KEYS[1])

@@ -1,17 +1,17 @@
 /**
- * A vote among independent masters: the same question goes to all of them at once, and the answer is there as soon as
- * those that are still silent cannot change it.
+ * A vote among independent masters. The same request goes to all of them at once, and the vote ends as soon as the outstanding
+ * replies cannot change the result.
  */
 import { outcomeOf } from '../../errors.ts'
 import type { Timers } from '../../runtime/clock.ts'
 
 export interface Tally {
-  /** What those said that agree, and those that do not. */
+  /** The replies of the masters that agreed. `no` has those of the masters that refused. */
   readonly yes: readonly Reply[]
   readonly no: readonly Reply[]
-  /** Masters that may have agreed: the question left, and no answer is there. */
+  /** The number of masters that may have agreed: the request was sent, but no reply has arrived. */
   readonly unknown: number
-  /** Masters that were not reached: they have done nothing. */
+  /** The number of masters that were not reached, and so have done nothing. */
   readonly away: number
 }
 
@@ -25,14 +25,14 @@ export interface Reply {
 export interface VoteOptions {
   readonly timers: Timers
   readonly masters: number
-  /** Who has not answered by then counts as unknown: much shorter than the lock lives. */
+  /** A master that has not replied by then counts as unknown. It must be much shorter than the lock's time to live. */
   readonly withinMs: number
   isDecided(tally: Tally): boolean
 }
 
 export const quorumOf = (masters: number): number => Math.floor(masters / 2) + 1
 
-/** Can the silent and the unknown no longer make a quorum, or is it there already? */
+/** Whether a quorum has agreed, or cannot be reached even with the unknown votes. */
 export function isElected({ yes, unknown }: Tally, masters: number): boolean {
   return yes.length >= quorumOf(masters) || yes.length + unknown < quorumOf(masters)
 }
@@ -46,7 +46,7 @@ export function vote(
     let unknown = 0
     let away = 0
     let silent = masters
-    // Copies, so that late answers change nothing.
+    // The arrays are copied, so that late replies do not change the result.
     const tally = (): Tally => ({ yes: [...yes], no: [...no], away, unknown: unknown + silent })
     const timer = timers.schedule(withinMs, () => resolve(tally()))
     const count = (): void => {

@@ -1,11 +1,11 @@
 /**
- * Redlock: leases that a majority of independent Redis masters has agreed to (S. Sanfilippo, "Distributed locks with
- * Redis"). It survives the loss of a minority, without replicas and failovers.
+ * Redlock: leases granted by a majority of independent Redis masters (S. Sanfilippo, "Distributed locks with Redis"). It
+ * survives the loss of a minority, without replicas or failovers.
  *
- * Not promised: exclusion. There are no tokens, so a holder that was paused past its deadline can still write, and a
- * clock that jumps on a master ends a lock early (M. Kleppmann, "How to do distributed locking", 2016). S. Sanfilippo's
- * reply is that the holder's own deadline covers all but the pause between the check and the act. Where two holders at
- * once do harm, take an engine with tokens.
+ * It does not guarantee mutual exclusion. There are no fencing tokens, so a holder that was paused past its deadline can still
+ * write, and a clock jump on a master ends a lock early (M. Kleppmann, "How to do distributed locking", 2016). Sanfilippo's
+ * reply is that the holder's own deadline covers everything except a pause between the check and the action. Where two
+ * simultaneous holders would do harm, use an engine with fencing tokens.
  */
 
 import {
@@ -125,7 +125,7 @@ export function redlock(
   }
 }
 
-/** A majority hides the loss of a master from every caller. */
+/** Reports a master's failures, which no caller would see while a majority works. */
 function reported(master: RedisConnection, outage: Outage): RedisConnection {
   return { ...master, script: (...call) => outage.track(master.script(...call)) }
 }
@@ -156,17 +156,17 @@ export function redlockLeases(
   const isAnswered = ({ yes, no }: Tally): boolean => yes.length + no.length >= quorum
   const isDecided = (tally: Tally): boolean => isElected(tally, masters.length)
 
-  /** A master must be much faster than the lock is short. */
+  /** A master must reply within a small fraction of the lock's time to live. */
   const election = (ttlMs: number) => ({ withinMs: Math.min(1_000, ttlMs / 4), isDecided })
 
-  /** On all masters, also on those whose answer was lost. Each hears it after what it was asked before. */
+  /** Releases on all masters, including those whose reply was lost. Each master receives this after the earlier requests. */
   const free = (name: string, attemptId: string): Promise<Tally> =>
     ask(name, [freeScript, attemptId])
 
-  /** The lock lives as long as the last of a quorum. */
+  /** The lock is valid for as long as a quorum of masters still has it. */
   const deadlineOf = (sentMs: number, { yes }: Tally): number => {
     const longest = yes.map(({ ms }) => ms).toSorted((one, other) => other - one)
-    return sentMs + (longest[quorum - 1] ?? 0) * (1 - leaseDriftMargin) - 2 // Redis ends it within a millisecond
+    return sentMs + (longest[quorum - 1] ?? 0) * (1 - leaseDriftMargin) - 2 // Redis expires keys to within a millisecond.
   }
 
   const elect = (request: LeaseRequest, over = ''): Promise<Tally> => {
@@ -183,7 +183,7 @@ export function redlockLeases(
       return { lease: { name, attemptId, validUntilMs } }
     }
     if (yes.length < quorum && yes.length + unknown >= quorum) throw unheard(tally)
-    void free(name, attemptId) // a minority would only keep others away
+    void free(name, attemptId) // A minority of votes would only block others.
     if (yes.length + no.length < quorum) throw outOfReach(tally)
     const warming = no.filter(({ text }) => text === 'warming').length
     if (context && warming > masters.length - quorum) reportWarmingUp(context, restartDelayMs)
@@ -216,7 +216,7 @@ export function redlockLeases(
         ...options,
         isDecided: isExtended,
       })
-      // Masters that were away or have forgotten it can still join, as long as others know of it.
+      // Masters that were unreachable or lost the lock can still join, as long as another master has it.
       if (tally.yes.length > 0 && tally.yes.length < quorum) {
         tally = await elect({ name, attemptId, ttlMs: wantedMs })
       }
@@ -225,7 +225,7 @@ export function redlockLeases(
         return { ...lease, validUntilMs }
       }
       if (tally.no.length > masters.length - quorum) {
-        void free(name, attemptId) // a minority would only keep others away
+        void free(name, attemptId) // A minority of votes would only block others.
         throw lost
       }
       throw tally.unknown > 0 ? unheard(tally) : outOfReach(tally)
@@ -237,7 +237,7 @@ export function redlockLeases(
       const sentMs = clock.monotonicMs()
       const { name, attemptId } = lease
       const wasValid = sentMs < lease.validUntilMs
-      // Two quorums have a master in common, so one that knew the lock is among those that answered.
+      // Any two quorums overlap, so at least one master that had the lock is among those that replied.
       if (next) {
         const tally = await elect(next, attemptId)
         const wasFound = [...tally.yes, ...tally.no].some(({ text }) => text === 'held')

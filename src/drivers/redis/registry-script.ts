@@ -1,18 +1,18 @@
 /**
- * The Lua script of the registry in Redis. All keys of a namespace share one slot, and every key is declared.
+ * The Lua script for the registry in Redis. All keys of a namespace share one slot, and every key is declared.
  *
- *     sessions  sorted set: incarnation → when it ends, in ms since 1970
- *     entries   hash: key → the incarnation, a blank and the value
- *     names     sorted set of all keys with score 0, for prefixes
- *     owned     sorted set of "incarnation key" with score 0: the keys of each session
- *     last      the last incarnation
+ * - `sessions` (sorted set): incarnation → expiry time, in ms since 1970.
+ * - `entries` (hash): key → the incarnation, a space and the value.
+ * - `names` (sorted set): all keys with score 0, for prefix queries.
+ * - `owned` (sorted set): "incarnation key" with score 0, which lists the keys of each session.
+ * - `last`: the last incarnation.
  *
- * Whoever calls removes up to 100 sessions that have ended, and everybody who watches is notified of it.
+ * Every call removes up to 100 expired sessions, and notifies watchers if entries have changed.
  */
 import { whenFull } from './server/when-full.ts'
 export const registryKeys: readonly string[] = ['sessions', 'entries', 'names', 'owned', 'last']
 
-/** ARGV: what to do, incarnation, key or prefix, value or time to live, channel. */
+/** ARGV: operation, incarnation, key or prefix, value or time to live, channel. */
 export const registryScript: string = whenFull(`
 local sessions, entries, names, owned, last = unpack(KEYS)
 local what, id, key, value, channel = unpack(ARGV)

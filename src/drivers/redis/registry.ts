@@ -1,5 +1,5 @@
 /**
- * Registry in Redis: one script does everything, and changes are published to those who watch.
+ * `Registry` on Redis. One script implements all operations, and publishes changes to watchers.
  */
 import type { Registry, RegistryCapabilities } from '../../ports/registry.ts'
 import type { Runtime } from '../../runtime/runtime.ts'

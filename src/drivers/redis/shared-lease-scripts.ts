@@ -1,14 +1,14 @@
 /**
- * Lua for semaphores and read-write locks in Redis. Holders are a sorted set, by the end of their lease: `x` or `s`
- * (a reader), attempt. A hash has "token/capacity holder" of each, and whose turn it is. The line is that of
- * plain locks.
+ * The Lua scripts for semaphores and read-write locks in Redis. Holders are in a sorted set, by lease expiry. Each member is
+ * `x` (exclusive) or `s` (a reader), followed by the attempt id. A hash (`notes`) has "token/capacity holder" for each member,
+ * and the waiter that has a reservation. The wait queue works as in `lease-scripts.ts`.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
 import { lineFunctions, turnMs } from './lease-scripts.ts'
 import { whenFull } from './server/when-full.ts'
 
-/** `KEYS`: the name, its line, its hash, its deadlines. */
+/** `KEYS`: the lease, its wait queue, its metadata hash, and its waiters' deadlines. */
 const functions = `${lineFunctions}
 local notes = KEYS[3]
 for _, dead in ipairs(call('ZRANGEBYSCORE', key, '-inf', nowMs)) do
@@ -39,8 +39,8 @@ local function drop(attempt)
 end`
 
 /**
- * `ARGV`: attempt, time to live, holder, place, channel, kind, capacity (0: a reader or a writer). Gives the token and
- * how long it lives; or 0 (-1: the line is full) and when to ask again.
+ * `ARGV`: attempt, time to live, holder, place, channel, kind, capacity (0 for a read-write lock). Returns the token and its
+ * time to live, or 0 and the delay before the next try. The token is -1 if the wait queue is full.
  */
 export const acquireSharedScript: string = whenFull(`${functions}
 local attempt, ttl, holder, place, channel, kind, capacity = unpack(ARGV)
@@ -94,13 +94,13 @@ keep(ttl)
 if kind == 's' or (capacity > 0 and call('ZCARD', key) < capacity) then tell() end
 return { token, ttl }`)
 
-/** `ARGV`: attempt. Gives 1 if it was held. */
+/** `ARGV`: attempt. Returns 1 if the lease was held. */
 export const releaseSharedScript: string = whenFull(`${functions}
 local held = drop(ARGV[1])
 if held > 0 then tell() end
 return held`)
 
-/** `ARGV`: attempt, time to live. Gives how long it lives now; 0: it is gone. */
+/** `ARGV`: attempt, time to live. Returns the remaining time to live, or 0 if the lease is lost. */
 export const renewSharedScript: string = whenFull(`${functions}
 for _, kind in ipairs({ 'x', 's' }) do
   local me = kind .. ARGV[1]
@@ -119,7 +119,7 @@ drop(ARGV[1])
 tell()
 return 0`)
 
-/** Gives 1 if it was held. */
+/** Returns 1 if the lease was held. */
 export const evictSharedScript: string = `${functions}
 local holders = call('ZRANGE', key, 0, -1)
 if not holders[1] then return 0 end
@@ -128,7 +128,7 @@ call('HDEL', notes, unpack(holders))
 tell()
 return 1`
 
-/** Who holds a name, used in either way. Gives for each: token, holder, how long it lives. */
+/** Returns the token, holder and time to live of each holder of an exclusive or shared lease. */
 export const readScript: string = `
 local value = redis.pcall('GET', KEYS[1])
 if type(value) == 'string' then
@@ -149,7 +149,7 @@ end
 table.sort(answers, function(a, b) return tonumber(a[1]) > tonumber(b[1]) end)
 return answers`
 
-/** Which of the names are held, as 1 or 0. */
+/** Returns 1 or 0 for each key, for whether its lease is held. */
 export const heldScript: string = `
 local t = redis.call('TIME')
 local nowMs = t[1] * 1000 + math.floor(t[2] / 1000)
@@ -162,7 +162,10 @@ for i, key in ipairs(KEYS) do
 end
 return answers`
 
-/** Redis refuses the script of plain locks for a semaphore, before it does anything. */
+/**
+ * Creates an error handler that calls `fallback` if the lease is shared. Redis refuses an exclusive-lock script on such a key
+ * before the script changes anything.
+ */
 export function ifShared<Answer>(ask: () => Promise<Answer>): (error: unknown) => Promise<Answer> {
   return (error) => {
     if (error instanceof InvalidArgumentError) return ask()

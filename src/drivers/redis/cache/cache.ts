@@ -1,8 +1,8 @@
 /**
- * CacheStore in Redis: a string for each value, another for its right to fill, and a short stream of changed keys for each
- * space. A value begins with the server's time at which it ends, so that a hit is a plain `GET` or `MGET` and needs no script.
+ * `CacheStore` on Redis. Each value is a string, its fill lease is a second string, and each space has a short stream of
+ * changed keys. A value starts with its expiry in server time, so a hit is a plain `GET` or `MGET` and needs no script.
  *
- * In a Redis Cluster each key has a slot of its own, so a change is written first and logged second.
+ * In a Redis Cluster each key has its own slot, so a change is written first and logged in a second call.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { OutcomeUnknownError, outcomeOf } from '../../../errors.ts'
@@ -38,7 +38,7 @@ local ends = string.format('%.0f', time[1] * 1000 + math.floor(time[2] / 1000) +
 redis.call('SET', KEYS[1], ends .. ' ' .. ARGV[1], 'PXAT', ends)
 redis.call('DEL', KEYS[2])`
 
-/** The log is the last key; its channel and its new entry are the last values. */
+/** The change log is the last of KEYS. Its channel and the new entry are the last two of ARGV. */
 const append = `
 local id = redis.call('XADD', KEYS[#KEYS], 'MAXLEN', '~', ${changesMax}, '*', 'keys', ARGV[#ARGV])
 redis.call('EXPIRE', KEYS[#KEYS], 86400)
@@ -51,7 +51,7 @@ const DROP = `redis.call('DEL', unpack(KEYS, 1, #KEYS - 1)) ${append}`
 const LOOK = `return { redis.call('GET', KEYS[1]), redis.call('PTTL', KEYS[1]) }`
 const DELETE = `redis.call('DEL', unpack(KEYS))`
 const APPEND = whenFull(append)
-/** An empty log gets an entry, whose absence later shows a flush or a restart. */
+/** Returns the id of the last entry. An empty log gets an entry, whose later absence reveals a flush or a restart. */
 const END = whenFull(`
 local last = redis.call('XREVRANGE', KEYS[1], '+', '-', 'COUNT', 1)[1]
 if last then return last[1] end ${append} return id`)
@@ -75,7 +75,7 @@ export function redisCache(
       ? [`${tagOf(one.space, one.key)}:v`, `${tagOf(one.space, one.key)}:r`]
       : [valueKey(one), prefix + scopeOf(one.space, `r:${one.key}`)]
   const change = (space: string, keys: readonly string[]) => [logOf(space), JSON.stringify(keys)]
-  /** The server's clock less ours. Counted from before the question, so that values rather end early. */
+  /** The server's clock minus ours. It is measured from before the request, so values expire early rather than late. */
   let aheadMs = 0
   let comparedAtMs = Number.NEGATIVE_INFINITY
 
@@ -85,7 +85,7 @@ export function redisCache(
     comparedAtMs = askedMs
   }
 
-  /** Compares the clocks beside a look, once a second. */
+  /** Measures the clock offset alongside a read, once a second. */
   function withClocks(asked: Promise<unknown>, askedMs: number): Promise<unknown> {
     if (askedMs - comparedAtMs <= 1_000) return asked
     return Promise.all([asked, compareClocks(askedMs)]).then(([reply]) => reply)
@@ -99,7 +99,7 @@ export function redisCache(
     return answerOf(...(reply as [string | null, number]))
   }
 
-  /** Logs the keys also if a write has failed, because it may have taken effect. */
+  /** Logs the keys even if a write has failed, because it may have taken effect. */
   async function changeInCluster(
     space: string,
     keys: readonly string[],

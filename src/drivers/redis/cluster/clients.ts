@@ -1,6 +1,6 @@
 /**
- * Redis Cluster clients of ioredis and node-redis. They find the first server and lend their options; no command of ours
- * goes through them, because they send a command again whose answer was lost.
+ * Support for the cluster clients of ioredis and node-redis. The driver uses them only to find a first server and to copy
+ * their options. It sends no store commands through them, because they resend a command whose reply was lost.
  */
 
 import { errorMessage } from '../../../errors/describe-error.ts'
@@ -36,7 +36,7 @@ export interface NodeRedisCluster {
 
 export type RedisClusterClient = IoredisCluster | NodeRedisCluster
 
-/** The way into a cluster: its client, or a client of one of its servers. */
+/** A client through which a cluster is discovered: a cluster client, or a client of one of its servers. */
 export type ClusterEntry = RedisClusterClient | IoredisClient | NodeRedisClient
 
 export const isClusterClient = (client: object): client is RedisClusterClient => 'slots' in client
@@ -71,7 +71,7 @@ export async function seedClient(
   let giveUp: (error: unknown) => void = () => {}
   const timer = timers.schedule(findWithinMs, () => giveUp(new Error('no server answered')))
   for (const event of ['error', 'node error', 'node-error']) {
-    // A wrong password stays wrong however long we wait.
+    // Waiting does not fix a configuration error, such as a wrong password.
     own.on(event, (error) => redisError(error).outcome === 'invalid' && giveUp(error))
   }
   try {
@@ -104,7 +104,7 @@ async function answeringPrimary(own: RedisClusterClient): Promise<IoredisClient 
   return Promise.any(own.masters.map((one) => own.nodeClient(one as never) as NodeRedisClient))
 }
 
-/** A client like `seed` for the server that announces this address, after the user's `natMap` or `nodeAddressMap`. */
+/** Duplicates `seed` for the server that announces this address, applying the user's `natMap` or `nodeAddressMap`. */
 export function clientAt(
   cluster: ClusterEntry,
   seed: IoredisClient | NodeRedisClient,
@@ -117,7 +117,7 @@ export function clientAt(
   const map = options?.natMap ?? _options?.nodeAddressMap
   const name = `${announced.host}:${announced.port}`
   const { host, port } = (typeof map === 'function' ? map(name) : map?.[name]) ?? announced
-  // A server that announces no host is on the host of the one that was asked.
+  // A server that announces no host is on the same host as the server that was queried.
   const address = host ? { host, port } : { port }
   if ('call' in seed) return seed.duplicate({ ...address, lazyConnect: true })
   return seed.duplicate({ url: undefined, socket: { ...seed.options?.socket, ...address } })

@@ -1,8 +1,9 @@
 /**
- * Routing in a Redis Cluster: a script goes to the primary of its first key. It is sent again only if a server has
- * refused it or none got it, so it runs at most once, as on a single server.
+ * Routes each call to the cluster primary that serves its first key. A call is resent only if a server refused it or none
+ * received it, so it runs at most once, as on a single server.
  *
- * `ASK` is not followed: while a slot moves, the keys of one name can lie on two servers. Calls wait for the move's end.
+ * `ASK` redirects are not followed, because the keys of one name can be on two servers while their slot migrates. Calls wait
+ * until the migration has finished.
  */
 
 import { ClosedError, outcomeOf, UnavailableError } from '../../../errors.ts'
@@ -14,14 +15,15 @@ import { type Messages, openMessages } from '../server/messages.ts'
 import type { ClusterEntry } from './clients.ts'
 import { type ClusterServer, hashTagOf, type SlotMap, serverConnections, slotMap } from './slots.ts'
 
-/** How long a call waits for its slot to arrive. */
+/** How long a call waits for the migration of its slot. */
 const moveMsMax = 5_000
 const pauseStepMs = 10
 const pauseMsMax = 100
 
 /**
- * A server runs a script during a migration if it still has all its keys, and fails it halfway when it touches a key that
- * it has just emptied. With one more key that never exists, the script is refused before it begins.
+ * During a migration, a server runs a script if it still has all its keys, and fails it halfway if it touches a key that it
+ * has just emptied. An extra key that never exists makes the server refuse the script before it starts. This prefix hides that
+ * key from the script.
  */
 const dropGuardKey = 'KEYS[#KEYS] = nil '
 
@@ -57,7 +59,7 @@ function routed(
       } catch (error) {
         cause = error
         if (outcomeOf(error) !== 'not-applied' && !isMoved(error) && !isMoving(error)) {
-          // The next call is to find the new primary, if there is one. This one reports the failure.
+          // This call reports the failure. The refresh lets the next call find the new primary, if there is one.
           if (outcomeOf(error) === 'unknown') slots.refresh().catch(() => {})
           throw error
         }
@@ -65,7 +67,7 @@ function routed(
       const pauseMs = Math.min(tries * pauseStepMs, pauseMsMax)
       waitedMs += pauseMs
       await sleep(timers, pauseMs)
-      // The source of a migration answers `MOVED` when it is over.
+      // No refresh is needed yet: the source server replies `MOVED` once the migration has finished.
       if (primary && isMoving(cause)) continue
       if (slots.primaryOf(key) === primary) await slots.refresh()
       if (primary && !isMoved(cause) && slots.primaryOf(key) === primary) throw cause
@@ -116,7 +118,7 @@ function routed(
   }
 }
 
-/** A cluster sends each message to all its servers, so one connection is enough. After a failure it takes the next server. */
+/** A cluster broadcasts each message to all its servers, so one connection is enough. After a failure it uses the next server. */
 function clusterMessages(
   slots: SlotMap,
   options: RedisConnectionOptions,
@@ -134,7 +136,7 @@ function clusterMessages(
     return server.client
   }
   const messages = openMessages(nextClient, options, outages('the pub/sub connection to Redis'))
-  // A server that was removed from the cluster keeps answering, and gets no messages.
+  // A server that was removed from the cluster still responds, but receives no messages.
   slots.onRefresh(() => {
     if (server !== undefined && !slots.has(server)) messages.reconnect()
   })

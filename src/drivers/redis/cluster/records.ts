@@ -1,6 +1,6 @@
 /**
- * RecordStore on a Redis Cluster. The records of a space are spread by key over 16 buckets, each a complete store in a
- * slot of its own. A call about one record costs one round trip; `list` and `take` ask every bucket.
+ * `RecordStore` on a Redis Cluster. The records of a space are sharded by key over 16 buckets, each a complete store in its
+ * own slot. A call for one record costs one round trip, while `list` and `take` query every bucket.
  */
 import { Buffer } from 'node:buffer'
 import type { RecordStore, StoredRecord, Taken, TakeOptions } from '../../../ports/record-store.ts'
@@ -20,7 +20,7 @@ import { checksumOf } from './slots.ts'
 
 export interface ClusterRecordsOptions extends RedisRecordsOptions {
   readonly settings: StoredSettings
-  /** Whether a new space is spread. One that was stored on a single server stays in one slot. */
+  /** Whether new spaces are sharded. A space that was created on a single server stays in one slot. */
   readonly spreads: boolean
 }
 
@@ -66,7 +66,7 @@ export function clusterRecords(
     return (buckets[checksumOf(key) % buckets.length] as Bucket).store
   }
 
-  /** Looks at the due times of all buckets, and takes the earliest. A bucket that fails does not hold up the others. */
+  /** Reads the due times of all buckets and takes the earliest records. A failing bucket does not block the others. */
   async function take(space: string, { limit, holdMs }: TakeOptions): Promise<Taken> {
     const failures: unknown[] = []
     const failed = (error: unknown): undefined => void failures.push(error)
@@ -126,7 +126,7 @@ export function clusterRecords(
   }
 }
 
-/** Merges the buckets in order of key. Each is read in portions a little above its share of the page. */
+/** Merges the buckets in key order. Each is read in chunks slightly larger than its share of the page. */
 async function mergedPage(
   buckets: readonly Bucket[],
   space: string,

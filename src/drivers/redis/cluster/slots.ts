@@ -1,6 +1,6 @@
 /**
- * Slot map of a Redis Cluster: which primary serves a key. The map is only a guess. A server refuses keys that are not its
- * own, and then the map is read again.
+ * The slot map of a Redis Cluster, which says which primary serves a key. The map may be stale. A server refuses keys that it
+ * does not own, and the map is then refreshed.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { ClosedError, ConfigurationError, UnavailableError } from '../../../errors.ts'
@@ -20,26 +20,32 @@ export interface ClusterServer {
 }
 
 export interface SlotMap {
-  /** `undefined`: the map was never read, or nobody serves the slot. */
+  /** Returns `undefined` if the map has not been loaded, or if no server has the slot. */
   primaryOf(key: string): ClusterServer | undefined
-  /** In the order of their slots. */
+  /** Returns the primaries in slot order. */
   primaries(): readonly ClusterServer[]
   /** Whether it serves slots, or is a replica of a server that does. */
   has(server: ClusterServer): boolean
   /** The shared connection to a server of the map. */
   connectionTo(server: ClusterServer): ServerConnection
-  /** Reads the map again; callers at the same time share one reading. @throws {UnavailableError | ConfigurationError} */
+  /**
+   * Reloads the map. Concurrent callers share one request.
+   * @throws {UnavailableError | ConfigurationError}
+   */
   refresh(): Promise<void>
-  /** Called after each reading. @returns ends it. */
+  /**
+   * Calls the listener after each refresh.
+   * @returns a function that removes it.
+   */
   onRefresh(listener: () => void): () => void
   close(): void
 }
 
-/** A line of `CLUSTER SLOTS`; the first server is the primary. */
+/** An entry of the `CLUSTER SLOTS` reply. The first server is the primary. */
 type SlotRange = [first: number, last: number, ...servers: [host: string, port: number][]]
 
 const slotCount = 16_384
-/** Servers asked for the map at once. Each reading begins with the next ones, so an old view does not last. */
+/** How many servers a refresh queries at once. Refreshes rotate through the servers, so one stale view does not persist. */
 const askedEach = 3
 const encoder = new TextEncoder()
 
@@ -57,7 +63,7 @@ export const hashTagOf = (key: string): string | undefined => /^[^{]*\{([^}]+)\}
 
 export const slotOf = (key: string): number => checksumOf(hashTagOf(key) ?? key) % slotCount
 
-/** The connections of one user to the servers of a cluster, each opened when it is first needed. */
+/** A set of connections to the servers of a cluster, each opened on first use. */
 export function serverConnections(options: RedisConnectionOptions): {
   to(server: ClusterServer): ServerConnection
   keepOnly(isWanted: (server: ClusterServer) => boolean): void

@@ -1,8 +1,8 @@
 /**
- * Fencing for data in Redis: one script compares the token with the largest that was seen, and then runs your commands.
- * The lock may be on any engine with tokens.
+ * Fencing for data in Redis. One script compares the token with the largest seen so far, and then runs the user's commands.
+ * The lock may be on any engine that issues fencing tokens.
  *
- * Not promised: anything after Redis has forgotten the key of the fence, by a failover or an eviction.
+ * Nothing is guaranteed once Redis has lost the fence's key in a failover or an eviction.
  */
 import { errorText } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, LeaseLostError, OutcomeUnknownError } from '../../../errors.ts'
@@ -32,8 +32,8 @@ export interface RedisFence {
 export type KeyCommand = readonly [name: string, key: string, ...values: (string | number)[]]
 
 /**
- * `KEYS`: the fence, then the key of each command. `ARGV`: the token, then of each command its name, its number of values
- * and these. Tokens are compared as text of one length: Lua's numbers lose digits above 2^53.
+ * KEYS: the fence, then the key of each command. ARGV: the token, then each command's name, argument count and arguments.
+ * Tokens are compared as strings of equal length, because Lua numbers lose precision above 2^53.
  */
 const script = `
 local seen = redis.call('GET', KEYS[1])

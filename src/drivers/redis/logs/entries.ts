@@ -1,8 +1,8 @@
 /**
- * The entries of logs in Redis: a stream for each partition. All that one turn of the event loop appends or reads is one
- * script, or one for each partition of a log that is spread over a cluster.
+ * The entries of logs in Redis, with a stream for each partition. The appends or reads of one event loop tick are batched into
+ * one script, or one script per partition if the log is sharded across a cluster.
  *
- * A position is `time-sequence-number`: the id of the entry in its stream, and how many the partition has had.
+ * A position is `time-sequence-number`: the entry's stream id, and its running number in the partition.
  */
 import type { Position, StoredEntry } from '../../../ports/log-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -42,7 +42,7 @@ export function redisLogEntries(
     return ids.map((id) => positionOf(...partsOf(id)))
   }
 
-  /** Each partition keeps its own order and has its own outcome, so a primary that is down holds up only its own. */
+  /** Each partition has its own order and outcome, so a primary that is down blocks only its own partitions. */
   function appendApart(log: string, entry: PlacedEntry): Promise<Position> {
     const stream = keys.stream(log, entry.partition)
     const sender =
@@ -115,7 +115,7 @@ function entryOf([id, [, number, , text]]: StreamEntry): StoredEntry {
   return { ...decodeMessage(text).message, position: positionOf(...parts), appendedAtMs: parts[0] }
 }
 
-/** Of a position, or of a stream's id with a number. */
+/** Parses a position, or a stream id followed by a number. */
 export function partsOf(text: string): [timeMs: number, sequence: number, number: number] {
   const [timeMs = 0, sequence = 0, number = 0] = text.split('-').map(Number)
   return [timeMs, sequence, number]
@@ -126,7 +126,7 @@ export function positionOf(timeMs: number, sequence: number, number: number): Po
   return [...padded, String(number).padStart(16, '0')].join('-')
 }
 
-/** Behind everything that was before this time. */
+/** Returns a position that follows all entries older than `timeMs`, and precedes the others. */
 function before(timeMs: number, number: number): Position {
   return timeMs <= 0 ? positionOf(0, 0, number) : positionOf(timeMs - 1, 999_999_999_999, number)
 }

@@ -1,5 +1,5 @@
 /**
- * The groups that read logs in Redis: one hash for each, with the holder and the checkpoint of every partition.
+ * The consumer groups of logs in Redis. Each group is one hash with the owner and checkpoint of every partition.
  */
 
 import type { LogEntries, LogGroups, PartitionClaim } from '../../shared/logs/log-engine.ts'
@@ -17,7 +17,7 @@ import {
 
 const pair = ({ number, epoch }: PartitionClaim): readonly [number, number] => [number, epoch]
 
-/** Where a group began in a partition. Empty: at the oldest entry. */
+/** Returns where a group started in a partition. The empty string means the oldest entry. */
 export const beginOf = (begin: string, partition: number): string =>
   begin.includes(',') ? (begin.split(',')[partition] ?? '') : begin
 
@@ -26,10 +26,10 @@ export function redisLogGroups(
   keys: RedisLogKeys,
   newest: LogEntries['newest'],
 ): LogGroups {
-  /** If Redis loses a group, it begins again where it began, and skips nothing that was sent since the loss. */
+  /** If Redis loses a group, the group restarts at its original start, and so skips nothing that was sent since the loss. */
   const begins = new Map<string, string>()
 
-  /** The primaries of a cluster have different clocks, so no one time is the end of all partitions. */
+  /** The primaries of a cluster have different clocks, so no single time marks the end of all partitions. */
   async function firstBegin(log: string, partitions: number, wanted: string): Promise<string> {
     if (wanted !== 'newest') return ''
     if (!keys.isSpread(log)) return wanted

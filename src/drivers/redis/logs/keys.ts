@@ -1,8 +1,8 @@
 /**
- * The keys of logs in Redis, and their shape.
+ * The keys and settings of logs in Redis.
  *
- * On one server all keys of a log share a hash tag. A log that was created on a Redis Cluster is spread: each partition
- * has a tag of its own, and only the settings and the groups stay together. Its settings say so.
+ * On a single server, all keys of a log share a hash tag. A log that was created on a Redis Cluster is sharded, which its
+ * setting `spread` records. Each partition then has its own hash tag, and only the settings and the groups stay together.
  */
 import type { LogShape } from '../../../ports/log-store.ts'
 import { logDefaults } from '../../shared/logs/log-arguments.ts'
@@ -11,18 +11,18 @@ import type { Settings, StoredSettings } from '../namespace/settings.ts'
 
 export interface RedisLogKeys {
   of(log: string, part: string): string
-  /** Known once the log is declared. */
+  /** The result is valid once the log has been declared. */
   isSpread(log: string): boolean
   stream(log: string, partition: number): string
   /** The hash that counts the entries of the partition. */
   counts(log: string, partition: number): string
-  /** All partitions, in lists whose keys share a slot. */
+  /** Groups the partitions by the slot of their keys. */
   bySlot(log: string, shape: LogShape): readonly (readonly number[])[]
   channel(log: string): string
   declare(log: string, wanted: Partial<LogShape>): Promise<LogShape>
-  /** As it is stored now. */
+  /** Reads the current settings from Redis. */
   shape(log: string): Promise<LogShape>
-  /** As this process has last read it. The number of partitions never changes. */
+  /** Returns the settings that this process last read. The number of partitions never changes. */
   knownShape(log: string): LogShape
 }
 

@@ -1,8 +1,8 @@
 /**
- * Logs in Redis: a stream for each partition, and one hash for each group of readers.
+ * `LogStore` on Redis, with a stream for each partition and a hash for each consumer group.
  *
- * Weaker than the port in one case: after a failover to a replica that missed writes, entries that were appended can
- * be missing, and a group can read again what it had committed.
+ * It is weaker than the port's contract in one case. After a failover to a replica that missed writes, appended entries can be
+ * missing, and a group can read committed entries again.
  */
 
 import type { LogCapabilities } from '../../../ports/log-store.ts'
@@ -17,7 +17,7 @@ import { redisLogKeys } from './keys.ts'
 
 export interface RedisLogsOptions {
   readonly runtime: Runtime
-  /** Begins the name of every key. */
+  /** Part of every key. */
   readonly namespace: string
   readonly settings?: StoredSettings
   /** Whether the partitions of a new log get slots of their own. */

@@ -1,12 +1,12 @@
 /**
- * The Lua scripts of logs in Redis. Each is one atomic step; its keys are declared and share a slot.
+ * The Lua scripts for logs in Redis. Each is atomic, and its keys are declared and share a slot.
  *
- *     settings          hash: partitions, retainMs, lengthMax, and `spread` if each partition has a slot and counts of its own
- *     counts            hash: partition → how many entries it has had
- *     entries:N         stream of partition N; each entry has its number `n` and its text `e`
- *     group:G           hash: where the group began (in a spread log, for each partition, with commas),
- *                       and epoch, owner, until and position of each partition
- *     members:G         sorted set of members by the end of their time
+ * - `settings` (hash): partitions, retainMs, lengthMax, and `spread` if each partition has its own slot and counts.
+ * - `counts` (hash): the number of entries ever appended to each partition.
+ * - `entries:N` (stream): partition N. Each entry has its number `n` and its text `e`.
+ * - `group:G` (hash): where the group started, and the epoch, owner, lease expiry (`until`) and position of each partition. In
+ *   a sharded log, the start is a comma-separated list with a position for each partition.
+ * - `members:G` (sorted set): the group's members by expiry time.
  */
 import { whenFull } from '../server/when-full.ts'
 
@@ -15,7 +15,7 @@ local call = redis.call
 local time = call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)`
 
-/** KEYS: counts, the streams. ARGV: channel; then for each entry the number of its key, its partition, its text. */
+/** KEYS: counts, then the streams. ARGV: channel, then for each entry its stream's index in KEYS, its partition and its text. */
 export const appendScript: string = `
 local call = redis.call
 local positions, touched, list = {}, {}, {}
@@ -32,7 +32,7 @@ end
 redis.pcall('PUBLISH', ARGV[1], 'e ' .. table.concat(list, ','))
 return positions`
 
-/** KEYS: the stream of each question. ARGV: the id after which it begins, and how many entries at most. */
+/** KEYS: the stream of each request. ARGV: for each, the id after which to read and the maximum number of entries. */
 export const readScript: string = `
 local pages = {}
 for at, key in ipairs(KEYS) do
@@ -40,25 +40,27 @@ for at, key in ipairs(KEYS) do
 end
 return pages`
 
-/** KEYS: counts, stream. ARGV: partition, time. The number before the first entry of that time, and the time. */
+/** KEYS: counts, stream. ARGV: partition, time. Returns the time, capped at now, and the number of the last entry before it. */
 export const atScript: string = `${clock}
 local count = tonumber(call('HGET', KEYS[1], ARGV[1]) or 0)
 local from = math.min(tonumber(ARGV[2]), now)
 local first = call('XRANGE', KEYS[2], string.format('%.0f', from), '+', 'COUNT', 1)[1]
 return { from, first and tonumber(first[2][2]) - 1 or count }`
 
-/** KEYS: counts, stream. ARGV: partition. The last id, if there is one; else the time. */
+/** KEYS: counts, stream. ARGV: partition. Returns the last id (empty if there is none), the server time and the entry count. */
 export const newestScript: string = `${clock}
 local count = tonumber(call('HGET', KEYS[1], ARGV[1]) or 0)
 local last = call('XREVRANGE', KEYS[2], '+', '-', 'COUNT', 1)[1]
 return { last and last[1] or '', now, count }`
 
 /**
- * KEYS: group, members. ARGV: member, ttlMs, partitions, where a new group begins (`newest`, or as stored), channel, group, how many of the
- * holdings it keeps; then number and epoch of each holding, the kept ones first.
+ * Renews a member and its partitions, and assigns it free partitions up to its share.
  *
- * A position that is made here has the largest number, so that nothing counts as missed after it. Epochs start at the
- * clock, so that they also grow after the group was lost.
+ * KEYS: group, members. ARGV: member, ttlMs, partitions, where a new group starts (`newest`, or a stored start), channel,
+ * group, how many partitions the member keeps; then the number and epoch of each partition it holds, the kept ones first.
+ *
+ * A start position that is created here has the largest entry number, so that no later entry is reported as missed. Epochs
+ * start at the current time, so that they still grow if Redis has lost the group.
  */
 export const attendScript: string = whenFull(`${clock}
 local GROUP, MEMBERS = KEYS[1], KEYS[2]
@@ -107,7 +109,7 @@ end
 if isNew then redis.pcall('PUBLISH', channel, 'm ' .. group) end
 return { share, kept, taken, call('HGET', GROUP, 'begin') or '' }`)
 
-/** KEYS: group. ARGV: number, epoch and position of each. */
+/** KEYS: group. ARGV: the number, epoch and position of each partition. */
 export const commitScript: string = whenFull(`
 local call = redis.call
 local answers = {}
@@ -122,7 +124,7 @@ for at = 1, #ARGV, 3 do
 end
 return answers`)
 
-/** KEYS: group. ARGV: channel, group; then number and epoch of each. */
+/** KEYS: group. ARGV: channel, group, then the number and epoch of each partition. */
 export const releaseScript: string = whenFull(`
 local call = redis.call
 for at = 3, #ARGV, 2 do
@@ -141,7 +143,7 @@ redis.call('ZREM', KEYS[1], ARGV[3])
 redis.pcall('PUBLISH', ARGV[1], 'm ' .. ARGV[2])
 return 1`
 
-/** KEYS: group, members. ARGV: partitions. The members, where the group began, and its checkpoint in each partition. */
+/** KEYS: group, members. ARGV: partitions. Returns the member count, the group's start, and each partition's checkpoint. */
 export const checkpointsScript: string = `${clock}
 local positions = {}
 for index = 1, tonumber(ARGV[1]) do
@@ -149,7 +151,10 @@ for index = 1, tonumber(ARGV[1]) do
 end
 return { call('ZCOUNT', KEYS[2], '(' .. now, '+inf'), call('HGET', KEYS[1], 'begin') or '', positions }`
 
-/** KEYS: counts, streams. ARGV: for each stream its partition and an id. How many entries follow, and the age of the oldest. */
+/**
+ * KEYS: counts, streams. ARGV: each stream's partition and an id. Returns the number of later entries and the age of the
+ * oldest.
+ */
 export const backlogScript: string = `${clock}
 local waiting, oldest = 0, now
 for at = 2, #KEYS do
@@ -162,8 +167,8 @@ end
 return { waiting, now - oldest }`
 
 /**
- * KEYS: the streams. ARGV: retainMs, lengthMax. Much is removed in parts, by whole nodes of a stream, so that nobody
- * waits long for it.
+ * KEYS: the streams. ARGV: retainMs, lengthMax. A large excess is trimmed over several calls, by whole stream nodes, so that
+ * the server is not blocked for long.
  */
 export const sweepScript: string = `${clock}
 local from = string.format('%.0f', math.max(0, now - ARGV[1]))

@@ -1,9 +1,9 @@
 /**
- * Periodic health check of each primary, for what the calls of stores do not show: lost data, a full memory, and a demoted
- * primary or half-open connection under a process that only reads or is idle.
+ * A periodic health check of each primary. It detects what store calls do not reveal: lost data, full memory, and a demoted
+ * primary or half-open connection in a process that is idle or only reads.
  *
- * Each primary has a key with a random id and a count of the checks. Another id means that the server was emptied, and a
- * count that has not grown means that it went back to an earlier state.
+ * Each primary has a probe key with a random id and a count of the checks. A different id means that the server was emptied,
+ * and a count that has not grown means that it reverted to an earlier state.
  */
 import { UnavailableError } from '../../../errors.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
@@ -12,18 +12,18 @@ import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
 
 export interface HealthCheck {
-  /** Reads the values that later checks compare, and starts them. */
+  /** Runs a first check as the baseline, and schedules the following ones. */
   start(options: { readonly reportsLoss: boolean }): Promise<void>
   stop(): void
 }
 
 const everyMs = 5_000
-/** Finds servers that have joined or left, also in a process that no server has redirected. */
+/** Refreshing the slot map finds servers that have joined or left, even if this process was never redirected. */
 const mapEveryChecks = 6
-/** Enough to reach each primary that has a usual share of the slots. */
+/** This many candidate keys are enough to reach each primary that has a typical share of the slots. */
 const keysPerPrimary = 16
 
-/** ARGV: a new id. Gives the id, the count, and 1 if memory is full. After the `DEL`, a full server takes writes. */
+/** ARGV: a new id. Returns the id, the count, and 1 if memory is full. After the `DEL`, even a full server accepts writes. */
 const checkScript = `
 local trial = redis.pcall('SET', KEYS[1] .. '\\0', '', 'XX')
 redis.call('DEL', KEYS[1] .. '\\0')
@@ -31,7 +31,7 @@ redis.call('HSETNX', KEYS[1], 'id', ARGV[1])
 local isFull = type(trial) == 'table' and string.find(trial.err or '', 'OOM')
 return { redis.call('HGET', KEYS[1], 'id'), redis.call('HINCRBY', KEYS[1], 'count', 1), isFull and 1 or 0 }`
 
-/** @param restore stores again what this process needs. It is repeated until it succeeds. */
+/** @param restore rewrites the data that this process needs after a loss. It is retried until it succeeds. */
 export function healthCheck(
   connection: RedisConnection,
   { runtime, namespace, observer }: DriverContext,
@@ -49,7 +49,7 @@ export function healthCheck(
   let isLost = false
   let isStopped = false
 
-  /** One for each primary; those of earlier checks come first, also if their slots have moved. */
+  /** Picks one key for each primary. Keys of earlier checks are preferred, even if their slots have moved. */
   async function currentKeys(): Promise<readonly string[]> {
     if (!connection.isCluster) return [keyOf(0)]
     if (rounds % mapEveryChecks === 0) primaries = (await connection.primaries()).length

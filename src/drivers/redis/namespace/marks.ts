@@ -1,9 +1,10 @@
 /**
- * The marks of a namespace in Redis: the format of its data, and whether its keys have the client's `keyPrefix`.
+ * The marker keys of a namespace in Redis. One holds the data format, and the other says whether the keys have the client's
+ * `keyPrefix`.
  *
- * Release 0.2 ignored the prefix. It left a format mark without a note, and such a namespace keeps its keys until
- * `holdfast migrate` moves them. The note says `new` if a later release has created the namespace, and `moving` or `moved`
- * with the prefix.
+ * Release 0.2 ignored the prefix and wrote only the format marker. Such a namespace keeps its unprefixed keys until `holdfast
+ * migrate` moves them. The prefix marker is `new` if a later release created the namespace, or else `moving` or `moved`
+ * followed by the prefix.
  */
 import { ConfigurationError, FormatTooNewError, UnavailableError } from '../../../errors.ts'
 import type { ServerFinding } from '../../../ports/data/server-findings.ts'
@@ -12,13 +13,13 @@ import type { RedisConnection } from '../client.ts'
 import { isDenied } from '../server/errors.ts'
 import { whenFull } from '../server/when-full.ts'
 
-/** Of keys and values. Raised only when processes of the version before can no longer work with them. */
+/** The version of the stored keys and values. Raise it only when the previous release can no longer work with them. */
 export const redisFormat = 1
 
 export interface Placement {
   /** The prefix that the stores use. */
   readonly keyPrefix: string
-  /** `unprefixed`: 0.2 has stored it without the prefix. `both`: it has done so beside a prefixed namespace. */
+  /** `unprefixed`: release 0.2 stored the namespace without the prefix. `both`: a prefixed namespace exists as well. */
   readonly state: 'settled' | 'unprefixed' | 'moving' | 'both'
 }
 
@@ -33,7 +34,7 @@ export const moveMarkKey = (namespace: string): string =>
 
 const readScript = `return { redis.call('GET', KEYS[1]), redis.call('GET', KEYS[2]) }`
 
-/** ARGV: format, note. The last write changes nothing, and shows that the server takes writes. */
+/** ARGV: the values of both markers. The final `DEL` changes nothing, but proves that the server accepts writes. */
 const markScript = whenFull(`
 local found = redis.call('GET', KEYS[1])
 if not found then
@@ -61,7 +62,10 @@ export function withKeyPrefix(connection: RedisConnection, keyPrefix: string): R
 const readMarks = (connection: RedisConnection, namespace: string): Promise<Marks> =>
   connection.script(readScript, markKeys(namespace), []) as Promise<Marks>
 
-/** Only reads. @param connection without a prefix. */
+/**
+ * Finds out where the namespace's keys are, without writing.
+ * @param connection a connection without a key prefix.
+ */
 export async function placementOf(
   connection: RedisConnection,
   namespace: string,
@@ -71,7 +75,7 @@ export async function placementOf(
   const [[own], [format, note]] = await Promise.all([
     readMarks(withKeyPrefix(connection, keyPrefix), namespace),
     readMarks(connection, namespace).catch((error: unknown): Marks => {
-      // A user who is confined to the prefix could not run 0.2.
+      // An ACL user that is confined to the prefix cannot have run release 0.2.
       if (isDenied(error)) return [null, null]
       throw error
     }),
@@ -114,7 +118,7 @@ export const moveCommand = (namespace: string, keyPrefix: string): string =>
   `npx holdfast migrate 'URL?keyPrefix=${encodeURIComponent(keyPrefix)}' --namespace ${namespace}`
 
 /**
- * Leaves the marks if there are none.
+ * Writes the markers if they are missing, and checks them.
  * @throws {ConfigurationError | FormatTooNewError | UnavailableError}
  */
 export async function markNamespace(
@@ -129,7 +133,7 @@ export async function markNamespace(
   if (fault) throw fault
 }
 
-/** Only reads. */
+/** Returns the error for an unusable stored format, if any, without writing. */
 export async function storedFormatFault(
   connection: RedisConnection,
   namespace: string,

@@ -1,6 +1,6 @@
 /**
- * Opens a namespace on a Redis server or a Redis Cluster: finds out which it is, checks the servers, and decides where the
- * keys are.
+ * Opens a namespace on Redis. It detects whether the server is part of a cluster, checks the servers, and decides which key
+ * prefix applies.
  */
 
 import { errorMessage } from '../../../errors/describe-error.ts'
@@ -50,10 +50,10 @@ export interface RedisTarget {
 }
 
 export interface OpenNamespace {
-  /** With the key prefix that applies. */
+  /** A connection that adds the effective key prefix. */
   readonly connection: RedisConnection
   readonly settings: StoredSettings
-  /** Whether new topics and spaces of records are spread over slots. */
+  /** Whether new topics and record spaces are sharded across slots. */
   readonly spreads: boolean
   readonly migrations: MigrationTarget
   readonly moveMark: string | undefined
@@ -65,7 +65,10 @@ interface Primary {
   readonly facts: ServerFacts
 }
 
-/** A URL or a plain client may name any server of a cluster. Closes the connection if `work` fails. */
+/**
+ * Connects and runs `work`, and closes the connection if that fails. A URL or a single-server client may point to any server
+ * of a cluster.
+ */
 export async function withServers<Result>(
   client: RedisTarget['client'],
   options: RedisConnectionOptions,
@@ -124,7 +127,7 @@ function slotFindings(namespace: string, keyPrefix: string): readonly ServerFind
   return [{ setting, found: JSON.stringify(value), severity: 'warning', breaks, change }]
 }
 
-/** Checks the servers, and migrates the namespace unless no port is wanted. */
+/** Checks the servers, and migrates the namespace unless no port is requested. */
 export function openNamespace(
   { client, keyPrefix }: RedisTarget,
   context: DriverContext,
@@ -160,14 +163,14 @@ export function openNamespace(
       const placed = placementFindings(placement, namespace, keyPrefix)
       reportFindings(observer, 'redis', [...findings, ...slots, ...placed])
       await runMigrations(own, context, options.migrate)
-      // A server that evicts may delete the key of the check, and a cache has nothing to restore.
+      // A server that evicts keys may delete the probe key, and a cache has nothing to restore.
       await health.start({ reportsLoss: !use.mayEvict })
     } else if (placement.state !== 'moving') await mark()
     return {
       connection,
       settings,
       moveMark,
-      // Release 0.2 can work on a cluster with one primary through a plain client, and reads only what is not spread.
+      // Release 0.2 can use a cluster with one primary through a single-server client, but reads only unsharded data.
       spreads: isClusterClient(client) || primaries.length > 1,
       migrations: withPrefixMove(own, plain, { namespace, keyPrefix }),
       close() {
@@ -178,7 +181,7 @@ export function openNamespace(
   })
 }
 
-/** Changes nothing on the servers. */
+/** Collects the findings for `holdfast doctor`. It changes nothing on the servers. */
 export function examineNamespace(
   { client, keyPrefix }: RedisTarget,
   { runtime, namespace }: ExamineContext,
@@ -209,7 +212,7 @@ export function examineNamespace(
   })
 }
 
-/** Scans for the format marks, unless that of `wanted` is there. Changes nothing on the servers. */
+/** Lists namespaces by scanning for format markers. If `wanted` exists, it returns only that one, without a scan. */
 export function storedNamespaces(
   { client, keyPrefix }: RedisTarget,
   { runtime, wanted }: Pick<ExamineContext, 'runtime'> & { readonly wanted?: string | undefined },

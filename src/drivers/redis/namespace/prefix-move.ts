@@ -1,7 +1,7 @@
 /**
- * Moves the keys that release 0.2 stored without the client's `keyPrefix`. Keys move one at a time, so no process may use
- * the namespace meanwhile. The move waits until no key has been used for a while, and raises the old format mark, so that
- * no process of any release starts on the old keys afterwards. It is safe to interrupt and to repeat.
+ * Moves the keys that release 0.2 stored without the client's `keyPrefix`. Keys move one at a time, so no process may use the
+ * namespace meanwhile. The move waits until all keys have been idle for a while. It then raises the old format marker, so that
+ * no release starts on the old keys afterwards. It is safe to interrupt and to repeat.
  */
 import { ConfigurationError, StoreBusyError } from '../../../errors.ts'
 import type { MigrationTarget } from '../../../runtime/migrations/migrator.ts'
@@ -12,7 +12,7 @@ import { whenFull } from '../server/when-full.ts'
 import { markKeys, placementOf, redisFormat, withKeyPrefix } from './marks.ts'
 
 const name = 'key-prefix'
-/** An idle consumer, and every process after 0.2, uses a key more often. */
+/** An idle consumer, and every process of a release after 0.2, touches a key more often than this. */
 const quietSeconds = 7
 
 /** `OBJECT` fails under an LFU policy, which only a server for caches has. */
@@ -59,7 +59,10 @@ async function requireUnused(connection: RedisConnection, namespace: string): Pr
   }
 }
 
-/** Adds the move to the migrations of `holdfast migrate`. @param connection without a prefix. */
+/**
+ * Adds the move to the migrations of `holdfast migrate`.
+ * @param connection a connection without a key prefix.
+ */
 export function withPrefixMove(
   target: MigrationTarget,
   connection: RedisConnection,
@@ -77,7 +80,7 @@ export function withPrefixMove(
     }
     if ((await state()) === 'unprefixed') await requireUnused(connection, namespace)
     await setMarks(connection, redisFormat + 1, `moving ${keyPrefix}`)
-    // A scan can miss keys whose slot is migrating, so the last one must find none.
+    // A scan can miss keys whose slot is migrating, so it is repeated until it finds none.
     for (let moved = 1; moved > 0; ) {
       moved = 0
       for await (const keys of keysOf(connection, namespace)) {

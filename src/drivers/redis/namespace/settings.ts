@@ -1,6 +1,6 @@
 /**
- * Settings that stores keep in hashes, such as the limits of a queue. A process remembers what it has read, and stores it
- * again if Redis has lost its data.
+ * Settings that stores keep in hashes, such as the limits of a queue. A process caches what it has read, and writes it back if
+ * Redis has lost its data.
  */
 import type { RedisConnection } from '../client.ts'
 import { whenFull } from '../server/when-full.ts'
@@ -9,8 +9,8 @@ export type Settings = Readonly<Record<string, number | undefined>>
 
 export interface StoredSettings {
   /**
-   * @param wanted `initial` applies only to a hash that does not exist and is not remembered; `given` always applies.
-   * @returns the settings that hold now.
+   * Stores settings. `initial` applies only to a hash that neither exists nor is cached, while `given` always applies.
+   * @returns the settings now in effect.
    */
   declare(key: string, wanted?: { initial?: Settings; given?: Settings }): Promise<Settings>
   /** What `declare` returned last. */
@@ -18,7 +18,7 @@ export interface StoredSettings {
   restore(): Promise<void>
 }
 
-/** ARGV: three JSON lists of names and values: for a new hash, for missing fields, and for all cases. */
+/** ARGV: three JSON lists of names and values. The first is set in a new hash, the second where missing, and the third always. */
 const declareScript = whenFull(`
 local function each(list, command)
   local words = cjson.decode(list)

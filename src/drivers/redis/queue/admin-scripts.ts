@@ -1,11 +1,11 @@
 /**
- * An operator's scripts for queues in Redis. Each looks at a bounded number of messages, because it blocks the server.
+ * The admin scripts for queues in Redis. A script blocks the server, so each handles a bounded number of messages.
  */
 import { matchesMax } from '../../shared/queue-admin/admin.ts'
 import { whenFull } from '../server/when-full.ts'
 import { shared } from './scripts.ts'
 
-/** A row is segment, message, attempts, and "due time" or "time of death:reason". */
+/** A row holds the segment, message and attempts, and then the due time or, for a dead letter, "time:reason". */
 const reading = `${shared}
 local rows = {}
 local function add(segment, token)
@@ -32,8 +32,8 @@ end
 `
 
 /**
- * ARGV: segment, from, to, limit, and the cursor as a number and a member. The cursor names the first message that was not
- * read, so it outlives the removal of those that were.
+ * ARGV: segment, from, to, limit, and the cursor as a number and a member. The cursor points to the first unread message, so
+ * it stays valid if the messages already read are removed.
  * @returns the rows, and the next cursor if there is one.
  */
 export const listScript: string = `${reading}

@@ -1,5 +1,5 @@
 /**
- * An operator's access to queues in Redis.
+ * `QueueAdmin` on Redis.
  */
 import type { ListedMessage, QueueAdmin } from '../../../ports/data/queue-admin.ts'
 import { badCursor, queueAdmin, type Segment, stateOf } from '../../shared/queue-admin/admin.ts'

@@ -1,8 +1,11 @@
 /**
- * How the parts of the queue store reach the server.
+ * The type through which the parts of the queue store run scripts.
  */
 
-/** Sends a script with the keys of one queue. `own` is the last key, of one consumer. */
+/**
+ * Runs a script with the keys of one queue. `extraKey` names one more key of the queue, such as a consumer's, which comes
+ * last.
+ */
 export type AskQueue = (
   queue: string,
   script: string,

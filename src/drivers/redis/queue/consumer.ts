@@ -1,8 +1,8 @@
 /**
- * A consumer of one queue in Redis: its identity, the numbers of its deliveries, and its sleep.
+ * A consumer of one queue in Redis. It has an id, numbers its deliveries, and blocks while the queue is empty.
  *
- * A receipt is `consumer:number`. When the queue has taken the consumer for dead, it goes on under a new
- * identity, so that nothing said under the old one can count.
+ * A receipt is `consumer:number`. If the queue has declared the consumer dead, it continues under a new id, so that
+ * settlements under the old id have no effect.
  */
 
 import type { Delivery } from '../../../ports/queue-store.ts'
@@ -22,7 +22,7 @@ export interface RedisConsumerOptions {
   readonly keyOf: (queue: string, part: string) => string
 }
 
-/** The longest rest of an inflow. */
+/** The longest time for which an idle consumer blocks. */
 const blocksMsMax = 5_000
 
 export function redisConsumer(options: RedisConsumerOptions): InflowSource {
@@ -56,7 +56,7 @@ export function redisConsumer(options: RedisConsumerOptions): InflowSource {
       }
       const [stored, attempts, lookInMs, silent] = answer as [string[], number[], number, string]
       if (silent !== '') {
-        // Not awaited: if it fails, the next exchange of anybody finds the same one.
+        // Requeues the messages of an expired consumer in the background. If that fails, any later exchange finds it again.
         ask(queue, returnScript, [silent, 0], `consumer:${silent}`).catch(() => {})
       }
       return {
@@ -82,7 +82,7 @@ export function redisConsumer(options: RedisConsumerOptions): InflowSource {
   }
 }
 
-/** Most are done and have no key: they travel as bare numbers and are settled in one step. */
+/** Most settlements acknowledge a message without a key. Those are sent as bare numbers and applied in one step. */
 function settlementValues(settlements: readonly SettledDelivery[]): (string | number)[] {
   const done: string[] = []
   const others: (string | number)[] = []

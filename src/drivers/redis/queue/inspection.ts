@@ -1,5 +1,5 @@
 /**
- * Dead letters of queues in Redis, for operators: a look at them, and the way back.
+ * `QueueInspection` on Redis: lists and redrives dead letters.
  */
 
 import type { QueueInspection } from '../../../ports/queue-store.ts'
@@ -10,7 +10,7 @@ import { deadLettersScript, redriveScript } from './scripts.ts'
 
 type StoredLetter = readonly [position: string, message: string, death: string, attempts: number]
 
-/** As many digits as the largest whole number of a sorted set's score. */
+/** The number of digits in the largest exact integer score of a sorted set. */
 const positionLength = 16
 
 export function redisQueueInspection(ask: AskQueue): QueueInspection {

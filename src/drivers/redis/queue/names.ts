@@ -1,6 +1,6 @@
 /**
- * The names of the queues in a namespace. `declare` adds each to a sorted set. Release 0.2 did not, so its queues are
- * found by a scan of the keys, of which each call does a bounded part.
+ * The names of the queues in a namespace. `declare` adds each to a sorted set. Release 0.2 did not, so its queues are found by
+ * a key scan, which each call continues for a bounded number of steps.
  */
 import type { Clock } from '../../../runtime/clock.ts'
 import { namesMax } from '../../shared/queue-admin/admin.ts'
@@ -18,7 +18,7 @@ const addScript = whenFull(`
 if redis.call('ZCARD', KEYS[1]) < ${namesMax} then redis.call('ZADD', KEYS[1], 0, ARGV[1]) end`)
 const readScript = `return redis.call('ZRANGE', KEYS[1], 0, -1)`
 
-/** Steps of about 1_000 keys, for each server and call. */
+/** The most `SCAN` commands per server and call. Each covers about 1,000 keys. */
 const stepsMax = 50
 const rescanMs = 300_000
 

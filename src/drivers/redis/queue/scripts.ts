@@ -1,31 +1,31 @@
 /**
- * The Lua scripts of queues in Redis. Each is one atomic step, and all keys of a queue share a slot.
+ * The Lua scripts for queues in Redis. Each is atomic, and all keys of a queue share a slot.
  *
- * A message is stored once, in the hash `messages`, as `id NUL key NUL head NUL body`. Everything else
- * holds its token: 12 hex digits that grow, `u` if it is urgent or `n`, and the time of publication.
- * So tokens sort in the order published, and neither a retry nor a delivery copies a body.
+ * A message is stored once, in the hash `messages`, as `id NUL key NUL head NUL body`. All other keys refer to it by its
+ * token: a counter in 12 hex digits, `u` (urgent) or `n` (normal), and the publish time. Tokens therefore sort in publish
+ * order, and neither a retry nor a delivery copies a body.
  */
 import { whenFull } from '../server/when-full.ts'
 
-/** The keys of every script, in this order; a consumer's own deliveries come last, where there are any. */
+/** The keys of every script, in this order. A script that works for a consumer gets the hash of its deliveries last. */
 export const queueKeys = [
   'ready', // list of tokens
   'urgent', // the same, served first
   'delayed', // sorted set of tokens by due time
   'messages', // token → the message
-  'marks', // token → "attempts:ready since", once it is no longer what the token says
-  'ids', // id → the tokens of that id that wait
-  'blocked', // sorted set of "key NUL token", waiting behind the message of the key that is on its way
+  'marks', // token → "attempts:ready since", unless these are 0 and the publish time
+  'ids', // id → the tokens of the waiting messages with that id
+  'blocked', // sorted set of "key NUL token": messages that wait for an earlier one with their key
   'keys', // key → "open", or "parked:reason"; the empty key is there while the queue is paused
-  'seen', // sorted set of remembered ids by the end of their time; cancelled ones begin with NUL
-  'wake', // list of at most two elements, on which idle consumers sleep
+  'seen', // sorted set of deduplication ids by expiry time; cancelled ones begin with NUL
+  'wake', // list of at most two elements, on which idle consumers block
   'counter',
   'settings',
   'dead', // sorted set of tokens by position
-  'letters', // token → "time of death:reason"
+  'letters', // token → "time:reason" of a dead letter
   'letter-index', // sorted set of "i" id NUL token, and of "k" key NUL token
-  'consumers', // sorted set of consumers by the end of their lease
-  'alarm', // when one of the idle consumers looks again
+  'consumers', // sorted set of consumers by lease expiry
+  'alarm', // when one of the idle consumers will poll again
 ] as const
 
 export const shared: string = `
@@ -106,7 +106,11 @@ local function putBack(token, attempts, delayMs)
 end
 `
 
-/** ARGV: for each message its class, delay and `once` in one word (`n0`, `u500remembered`), then itself. @returns a letter for each. */
+/**
+ * ARGV: two values for each message. The first joins its class, delay and `once` (`n0`, `u500remembered`), and the second is
+ * the message.
+ * @returns a character for each: `s` (stored), `d` (duplicate) or `f` (full).
+ */
 export const publishScript: string = `${shared}
 local count = #ARGV / 2
 local settings = call('HMGET', SETTINGS, 'lengthMax', 'retainMs')
@@ -172,11 +176,11 @@ if mustWake or #ready + #urgent > 0 then wake() end
 return table.concat(answers)`
 
 /**
- * Settles, shows a sign of life, and takes the next messages.
+ * Settles deliveries, renews the consumer's lease, and fetches the next messages.
  *
- * ARGV: consumer, ttlMs, take, number of the last delivery it knows, deliveries in flight, how many are
- * plainly done, their numbers; then for each other settlement number, outcome, delayMs, counts, reason, parks.
- * Safe to repeat after a lost answer: what was delivered above the last known number comes again.
+ * ARGV: consumer, ttlMs, how many to fetch, the number of the last delivery received, deliveries in flight, the count of plain
+ * acknowledgements and their numbers; then for each other settlement its number, outcome, delayMs, counts, reason and parks.
+ * The script is safe to repeat after a lost reply, because it returns the deliveries after the last received one again.
  */
 export const exchangeScript: string = whenFull(`${shared}
 local me, ttlMs, take, known = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
@@ -276,7 +280,7 @@ elseif call('LLEN', READY) + call('LLEN', URGENT) > 0 then
 end
 return { entries, attempts, lookInMs, silent }`)
 
-/** ARGV: consumer, `1` if it leaves by itself. What it had in flight waits again, at the front. */
+/** Requeues a consumer's in-flight messages at the front. ARGV: consumer, and `1` if it is leaving rather than expired. */
 export const returnScript: string = whenFull(`${shared}
 local score = call('ZSCORE', CONSUMERS, ARGV[1])
 local leaves = ARGV[2] == '1'
@@ -303,7 +307,10 @@ return #numbers`)
 
 const retention = `local retainMs = tonumber(call('HGET', SETTINGS, 'retainMs') or 600000)`
 
-/** ARGV: an id. @returns 1 if a message was taken back. */
+/**
+ * ARGV: an id.
+ * @returns 1 if a message was cancelled.
+ */
 export const cancelScript: string = whenFull(`${shared}${retention}
 local waiting = call('HGET', IDS, ARGV[1])
 if not waiting then return 0 end
@@ -329,7 +336,10 @@ export const cancelledScript: string = `${shared}${retention}
 local untilMs = tonumber(call('ZSCORE', SEEN, '\\0' .. ARGV[1]) or 0)
 return untilMs > now and math.max(0, now + retainMs - untilMs) or -1`
 
-/** ARGV: after, limit. @returns for each letter position, message, "time:reason", attempts. */
+/**
+ * ARGV: after, limit.
+ * @returns the position, message, "time:reason" and attempts of each dead letter.
+ */
 export const deadLettersScript: string = `${shared}
 local letters = {}
 local found = call('ZRANGEBYSCORE', DEAD, '(' .. ARGV[1], '+inf', 'WITHSCORES', 'LIMIT', 0, ARGV[2])

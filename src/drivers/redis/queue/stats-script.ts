@@ -1,6 +1,6 @@
 /**
- * The statistics of a queue in Redis. What is due, and what a consumer had when its lease ended, is ready even if no
- * consumer is there to move it.
+ * The statistics of a queue in Redis. Due messages and those of expired consumers count as ready, even if no consumer is
+ * running to move them.
  */
 import { shared } from './scripts.ts'
 

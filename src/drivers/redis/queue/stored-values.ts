@@ -1,6 +1,6 @@
 /**
- * The bodies of messages and the reasons of dead letters in Redis, for key rotation. Each is the end of a value in a hash, and
- * stays in its field whatever the state of the message.
+ * Iterates over message bodies and dead-letter reasons, for key rotation. Each is the suffix of a hash value, and stays in the
+ * same field whatever the state of the message.
  */
 import { baseQueueName } from '../../../ports/data/encryption.ts'
 import type { StoredValue, StoredValues } from '../../../ports/data/stored-values.ts'

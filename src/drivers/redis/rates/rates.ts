@@ -1,6 +1,6 @@
 /**
- * Rates in Redis: one short text for each limit, which ends by itself when the limit is full again. All limits of a
- * namespace share a slot of a Redis Cluster, because one question may be about several.
+ * `RateStore` on Redis. Each limit is a short string that expires when the limit has fully refilled. All limits of a namespace
+ * share one cluster slot, because a request may cover several.
  */
 
 import type { RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-store.ts'
@@ -14,8 +14,8 @@ const capabilities: RateCapabilities = {
 }
 
 /**
- * KEYS: one for each limit of each question. ARGV: for each question the number of its limits, then algorithm, count,
- * everyMs, capacity and cost of each. A value is `time:used:previous:everyMs`, read as in `stored-rate.ts`.
+ * KEYS: one for each limit of each request. ARGV: for each request the number of its limits, then the algorithm, count,
+ * everyMs, capacity and cost of each. A stored value is `time:used:previous:everyMs`, interpreted as in `stored-rate.ts`.
  */
 const takeScript = whenFull(`
 local call = redis.call

@@ -1,6 +1,6 @@
 /**
- * The client from which the driver makes its connections: the user's, or one for a URL, which itself never connects. A URL
- * uses ioredis if it is installed, and node-redis otherwise.
+ * Provides the client that the driver duplicates for its connections. It is the user's client, or one created from a URL,
+ * which never connects itself. A URL uses ioredis if it is installed, and node-redis otherwise.
  */
 import { guardClient, type ReportErrors } from '../../shared/connection/client-errors.ts'
 import { missingPackageError, unwrapExports } from '../../shared/connection/client-package.ts'
@@ -16,12 +16,15 @@ interface NodeRedis {
 
 export interface ClientSource<Client = RedisClient> {
   load(): Promise<Client | RedisClient>
-  /** The client's, or the parameter `keyPrefix` of the URL. */
+  /** The client's key prefix, or the URL parameter `keyPrefix`. */
   readonly keyPrefix: string
   readonly reportErrors: ReportErrors
 }
 
-/** Checks a URL at once. @throws {InvalidArgumentError} */
+/**
+ * Validates a URL immediately.
+ * @throws {InvalidArgumentError}
+ */
 export function clientSource<Client extends object>(
   driver: string,
   given: string | Client,

@@ -41,13 +41,13 @@ export interface RedisConnectionOptions {
   readonly timers: Timers
   /** A command waits this long for a connection before it is refused. Default: 2_000. */
   readonly connectWithinMs?: number
-  /** A connection on which a command has had no answer for so long is given up. Default: 5_000. */
+  /** A connection is replaced if a command has had no reply for this long. Default: 5_000. */
   readonly silentMsMax?: number
   /** For a connection that carries blocking commands: how long they block at most. */
   readonly blocksMsMax?: number
   /** For reports: `host:port` of a server in a cluster. */
   readonly address?: string
-  /** Default: background failures are not reported. */
+  /** Receives background failures. By default they are not reported. */
   readonly outages?: Outages
 }
 

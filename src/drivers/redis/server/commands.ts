@@ -1,6 +1,6 @@
 /**
- * The link that carries commands, and its replacement: when it has failed, when it stays silent, and when its server was
- * demoted to a replica. A managed failover moves the address and leaves open connections on the old primary.
+ * Sends commands over one link, and replaces the link when it fails, stops responding, or its server is demoted to a replica.
+ * A managed failover moves the address, but leaves open connections on the old primary.
  */
 
 import { ClosedError, UnavailableError } from '../../../errors.ts'
@@ -17,9 +17,9 @@ type Recover = (error: unknown) => Promise<unknown>
 export interface Commands {
   /** Makes sure that there is a link. @throws {ClosedError} */
   open(): void
-  /** @param recover gets the server's refusal or the loss of the link, and gives the result instead. */
+  /** @param recover is called if the server refuses the command or the link is lost, and supplies the result instead. */
   send(words: readonly string[], recover?: Recover): Promise<unknown>
-  /** The next command opens a new link. Those in flight still get their answers. */
+  /** Makes the next command open a new link. Commands in flight still get their replies. */
   reconnect(): void
   drain(): void
   close(): void
@@ -28,7 +28,7 @@ export interface Commands {
 export interface CommandsListener {
   readonly outage: Outage
   opened(): void
-  /** Must lead to `reconnect`. */
+  /** The listener must call `reconnect`. */
   demoted(): void
 }
 
@@ -39,12 +39,12 @@ interface Line {
   watch: Timer | undefined
 }
 
-/** While the address still leads to the replica, there is one new link in this time. */
+/** The minimum time between new links while the address still points to the replica. */
 const reconnectEveryMs = 250
 const repeatsMax = 2
-/** After a blocked event loop, timers run before the answers that have arrived are read. */
+/** A short extra wait, because after a blocked event loop timers fire before pending replies are read. */
 const lastLookMs = 20
-/** Doubles with each link that it ends, up to 8 times: asking several dead Sentinels takes long. */
+/** The timeout doubles after each stalled handshake, up to 8 times this value, because trying several dead Sentinels is slow. */
 const handshakeMsMax = 10_000
 
 export function openCommands(
@@ -105,7 +105,7 @@ export function openCommands(
 
   function reconnect(): void {
     const line = current
-    // One that is still connecting has looked up the address just now.
+    // A link that is still connecting has only just resolved the address.
     if (line === undefined || !line.link.isReady()) return
     current = undefined
     if (line.inFlight === 0) end(line)
@@ -135,7 +135,7 @@ export function openCommands(
       return answer
     } catch (cause) {
       const error = redisError(cause)
-      // A replica has refused it before its first write, so it is safe to send again.
+      // The replica refused the command before any write, so it is safe to resend.
       if (isDemoted(error) && repeats < repeatsMax) {
         return leaveReplica(line, error).then(() => send(words, recover, repeats + 1))
       }

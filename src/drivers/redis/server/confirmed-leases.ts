@@ -14,7 +14,7 @@ import { whenFull } from './when-full.ts'
 const confirmWithinMs = 1_000
 const markScript = whenFull(`redis.call('SET', KEYS[1], '', 'PX', 60000)`)
 
-/** @param connection one of its own, because `WAIT` blocks it. */
+/** @param connection a dedicated connection, because `WAIT` blocks it. */
 export function confirmedLeases(
   store: LeaseStore,
   connection: RedisConnection,
@@ -24,7 +24,7 @@ export function confirmedLeases(
   const tooFew = ({ name }: Lease): string =>
     `the lease of "${name}" did not reach ${confirmedBy} of the replicas (confirmedBy) within ${confirmWithinMs} ms`
 
-  /** Replicas get writes in order: one that has the marker has all that was answered before it. */
+  /** Replicas apply writes in order, so one that has the marker also has every write acknowledged before it. */
   const replicasWith = createBatcher<Lease, number>({
     sizeMax: 10_000,
     inFlightMax: 1,

@@ -1,5 +1,5 @@
 /**
- * Errors of Redis and its clients, told as "did it happen?": a refusal, a mistake in how it is set up, or no answer.
+ * Classifies the errors of Redis and its clients by outcome: refused, misconfigured, or unknown.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import {
@@ -11,14 +11,14 @@ import {
 } from '../../../errors.ts'
 
 /**
- * Said by the server before it has done anything; in a script, before its first write. `READONLY`, `REDIRECT` and
- * `UNBLOCKED` come from a primary that was demoted. An error that is listed nowhere has an unknown outcome.
+ * The server returns these before it has done anything, or in a script before the first write. `READONLY`, `REDIRECT` and
+ * `UNBLOCKED` come from a demoted primary. An error that this file does not list has an unknown outcome.
  */
 const refusals =
   /^(LOADING|READONLY|REDIRECT|UNBLOCKED|MASTERDOWN|CLUSTERDOWN|TRYAGAIN|OOM|MISCONF|NOREPLICAS|BUSY|NOSCRIPT|ERR max number of clients)\b/
 const neverSent = /enableOfflineQueue|The client is offline|The client is closed/
 
-/** What somebody has to change. */
+/** Errors that an operator must fix, each with its remedy. */
 const settings: readonly (readonly [what: RegExp, remedy: string])[] = [
   [
     /^(WRONGPASS|NOAUTH)\b|invalid password|AUTH .*called without any password/,
@@ -37,7 +37,7 @@ const settings: readonly (readonly [what: RegExp, remedy: string])[] = [
   [/^ERR DB index is out of range/, 'check `db` of the client, or `databases` of the server'],
 ]
 
-/** Up to version 6, the reason a script was refused for stands behind where it was refused. */
+/** Up to Redis 6, the location in the script precedes the reason for a refusal. */
 const reasonOf = (message: string): string =>
   message.replace(/^ERR Error running script .*?: -?(?=[A-Z]{3,} )/, '')
 
@@ -53,16 +53,16 @@ export const isFull: ErrorTest = saying(/^OOM\b/)
 export const isCrossSlot: ErrorTest = saying(/^(ERR )?CROSSSLOT\b/)
 export const isDenied: ErrorTest = saying(/^NOPERM\b/)
 export const isDemoted: ErrorTest = saying(/^(READONLY|REDIRECT|MASTERDOWN)\b|^UNBLOCKED force/)
-/** A server of a cluster has done nothing, because another one has the slot. */
+/** A cluster server did nothing, because another server owns the slot. */
 export const isMoved: ErrorTest = saying(/^MOVED\b/)
-/** The same, because the slot is being migrated. */
+/** A cluster server did nothing, because the slot is being migrated. */
 export const isMoving: ErrorTest = saying(/^(ASK|TRYAGAIN)\b/)
 /** The server works, but not this command: it is denied, renamed, or not offered by a managed service. */
 export const isWithheld: ErrorTest = saying(
   /^(NOPERM|ERR)\b(?! max number of clients| AUTH| invalid password| DB index)/,
 )
 
-/** ioredis attaches the failed command to its error, and that of a login has the password. */
+/** ioredis attaches the failed command to its error, and a login command contains the password. */
 function hideLogin(cause: unknown): void {
   const { command } = Object(cause) as { command?: { name?: unknown; args?: unknown } }
   if (command?.name === 'auth' || command?.name === 'hello') command.args = []

@@ -1,6 +1,7 @@
 /**
- * Connection to Redis, made from the user's client. It sends each command at most once, queues none, and does not keep the
- * process alive. It reconnects only while a caller waits, because the clients' reconnect timers would.
+ * A link is one network connection to Redis, duplicated from the user's client. It sends each command at most once, queues
+ * none, and does not keep the process alive. It reconnects only while a caller is waiting, because the clients' reconnect
+ * timers would keep the process alive.
  */
 
 import { errorMessage } from '../../../errors/describe-error.ts'
@@ -19,9 +20,12 @@ import { redisError } from './errors.ts'
 
 export interface Link {
   isReady(): boolean
-  /** It will not try again. */
+  /** Whether the link has stopped reconnecting for good. */
   isOver(): boolean
-  /** @throws {UnavailableError} not within `connectWithinMs`. @throws {ConfigurationError} the server wants nobody so. */
+  /**
+   * @throws {UnavailableError} if the link is not ready within `connectWithinMs`.
+   * @throws {ConfigurationError} if the server rejects the client's settings, such as its password.
+   */
   ready(): Promise<void>
   send(words: readonly string[]): Promise<unknown>
   subscribe(channel: string): Promise<unknown>
@@ -31,13 +35,13 @@ export interface Link {
 
 export interface LinkListener {
   ready(): void
-  /** It has failed, and will not try again. */
+  /** The link has failed, and will not reconnect. */
   over(error: unknown): void
   message(channel: string, text: string): void
 }
 
 export interface LinkOptions extends RedisConnectionOptions {
-  /** For a connection that a caller has waited for, and that neither fails nor becomes ready: its handshake hangs. */
+  /** Detects a hanging handshake: a caller has waited for the link, which neither fails nor becomes ready. */
   readonly stall?: { readonly withinMs: number; stalled(): void }
 }
 
@@ -48,8 +52,8 @@ type Own =
   | { readonly node: Omit<NodeRedisClient, 'duplicate' | 'options'> }
 
 /**
- * RESP 2, because replies have the same shape with both clients there. Nothing is queued while the
- * connection is away, so that "not sent" is known.
+ * The duplicate uses RESP 2, in which both clients return replies of the same shape. It queues nothing while disconnected, so
+ * the driver knows when a command was not sent.
  */
 function duplicate(
   client: RedisClient,
@@ -93,8 +97,8 @@ function duplicate(
 }
 
 /**
- * It finds the primary again when a command needs it. Sending a command again, which is its habit, is what
- * `maxCommandRediscovers` turns off.
+ * The Sentinel client rediscovers the primary when a command needs it. `maxCommandRediscovers: 0` stops it from resending
+ * commands.
  */
 function duplicateSentinel(
   client: NodeRedisSentinel,
@@ -136,7 +140,7 @@ export function openLink(client: RedisClient, options: LinkOptions, listener?: L
     isOver = true
     stalling?.cancel()
     for (const { fail } of waiting) fail(error)
-    // Later: the client is in the middle of handling the loss, and may still tell its cause.
+    // The callback is deferred, because the client is still handling the disconnect and may yet report its cause.
     timers.schedule(
       0,
       () => listener?.over(error.outcome === 'invalid' ? error : unreachable(failure)),
@@ -153,7 +157,7 @@ export function openLink(client: RedisClient, options: LinkOptions, listener?: L
     const known = redisError(error)
     failure = error
     isReady = false
-    // A wrong password stays wrong however long we wait.
+    // Waiting does not fix a configuration error, such as a wrong password.
     if (known.outcome === 'invalid' && waiting.size > 0) giveUp(known)
   })
   for (const lost of ['close', 'end', 'reconnecting']) {
@@ -171,7 +175,7 @@ export function openLink(client: RedisClient, options: LinkOptions, listener?: L
     listener?.ready()
   })
   events.connect().catch((error: unknown) => {
-    // ioredis goes on by itself, and has told the cause in an event. The others have given up.
+    // ioredis keeps retrying, and has reported the cause in an event. The other clients have given up.
     if ('io' in own) return
     failure = error
     giveUp(unreachable(error))

@@ -46,7 +46,7 @@ export function openMessages(
     retry = timers.schedule(retryMs, currentLink, { background: true })
   }
 
-  /** What was published while there was no subscription is lost. */
+  /** Messages published while there was no subscription are lost, so listeners are notified. */
   async function resubscribe(on: Link): Promise<void> {
     await Promise.all(
       [...listeners].map(async ([channel, all]) => {

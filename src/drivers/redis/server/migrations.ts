@@ -13,7 +13,7 @@ import type { RedisConnection } from '../client.ts'
 import { whenFull } from './when-full.ts'
 
 export interface RedisMigration {
-  /** Stored. Lower-case letters, digits and `-`. */
+  /** The name is stored. It consists of lower-case letters, digits and `-`. */
   readonly name: string
   /**
    * Does a bounded part of the work. Must be safe to repeat with the same cursor, also by two processes at once.
@@ -33,7 +33,7 @@ const done = 'done'
 /** A field holds `done`, or `@` and the cursor. */
 const readScript = `return redis.call('HMGET', KEYS[1], unpack(ARGV))`
 
-/** Takes or renews the lock and stores the progress, if given. Answers the progress, or `busy`. */
+/** Acquires or renews the lock, and stores the progress if there is any. Returns the progress, or `busy`. */
 const advanceScript = whenFull(`
 local owner, name, progress = ARGV[1], ARGV[2], ARGV[3]
 local stored, holder = redis.call('HGET', KEYS[1], name), redis.call('GET', KEYS[2])

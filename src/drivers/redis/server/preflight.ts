@@ -1,33 +1,33 @@
 /**
- * Preflight check: whether a server can keep what the stores promise. What cannot work is refused by name, before a lock
- * vanishes or a message is lost. The rest becomes findings, for the warnings at the start and for `holdfast doctor`.
+ * Checks whether a server can uphold the stores' guarantees. A setting that cannot work is refused with an error that names
+ * it, before a lock or a message is lost. Other problems become findings, for startup warnings and `holdfast doctor`.
  */
 import { ConfigurationError, type HoldfastError, UnavailableError } from '../../../errors.ts'
 import type { ServerFinding } from '../../../ports/data/server-findings.ts'
 import type { RedisConnection } from '../client.ts'
 import { isWithheld } from './errors.ts'
 
-/** By their names in `INFO`. A fact that the user may not read is absent. */
+/** Server properties by their names in `INFO`. One that the user may not read is absent. */
 export type ServerFacts = ReadonlyMap<string, string>
 
 /** What the node keeps on the server. */
 export interface ServerUse {
-  /** It keeps nothing but caches. */
+  /** The node stores only caches. */
   readonly mayEvict: boolean
-  /** It keeps nothing that is missed after a restart. */
+  /** The node stores nothing that must survive a restart. */
   readonly mayForget: boolean
-  /** Also report what is a usual trade-off, and would be noise at every start. */
+  /** Whether to report common trade-offs too, which would be noise at every startup. */
   readonly isThorough: boolean
 }
 
-/** Of the oldest server that the scripts run on. Valkey tells the version of Redis that it is like. */
+/** The oldest version that runs the scripts. Valkey reports the Redis version that it is compatible with. */
 const versionMin = [6, 2] as const
 
 export function factsOfInfo(info: string): Map<string, string> {
   return new Map(info.split(/\r?\n/).map((line) => line.split(/:(.*)/) as [string, string]))
 }
 
-/** Managed services and ACLs withhold `INFO` or `CONFIG`, so each fact is taken from whichever command answers. */
+/** Managed services and ACLs may disable `INFO` or `CONFIG`, so each property is read from whichever command works. */
 export async function readFacts(server: RedisConnection): Promise<ServerFacts> {
   const ask = (...words: string[]): Promise<unknown> =>
     server.command(...words).catch((error: unknown) => {
@@ -66,7 +66,7 @@ const evicts = (facts: ServerFacts): boolean =>
   Number(facts.get('maxmemory')) > 0 &&
   (facts.get('maxmemory_policy') ?? 'noeviction') !== 'noeviction'
 
-/** Why the driver refuses the server, and what to do. */
+/** Returns the error with which the driver refuses this server, if any. */
 export function serverFault(facts: ServerFacts, mayEvict = false): HoldfastError | undefined {
   if (isTooOld(facts)) {
     return new ConfigurationError(

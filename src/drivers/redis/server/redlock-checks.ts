@@ -1,12 +1,12 @@
 /**
- * Warnings for set-ups of Redlock that give less than it promises. Released programs may have them, so none is refused.
+ * Warnings for Redlock configurations that weaken its guarantees. Existing programs may use them, so none is refused.
  */
 import { type MisuseContext, reportMisuse } from '../../../ports/options/misuse.ts'
 import type { RedisConnection } from '../client.ts'
 
 const runIdScript = `return string.match(redis.call('INFO', 'server'), 'run_id:(%x+)')`
 
-/** Reports clients that lead to one server. It does not wait: a minority may be down. */
+/** Reports clients that connect to the same server. It runs in the background, because a minority may be down. */
 export function checkIndependence(
   { observer }: MisuseContext,
   masters: readonly Pick<RedisConnection, 'script'>[],
@@ -20,7 +20,7 @@ export function checkIndependence(
           observer.event('redlockServerShared', { first: other, second: index + 1 })
         else if (typeof runId === 'string') numbers.set(runId, index + 1)
       },
-      () => {}, // a master that is down is reported at its first vote, and one may forbid INFO
+      () => {}, // A master may forbid INFO, and one that is down is reported at its first vote.
     )
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The rights that the driver needs from an ACL user, and a check of them. Redis does not roll back a script that is denied
- * a command halfway, so a missing right is reported at the start.
+ * The permissions that the driver needs from an ACL user, and a check for them. Redis does not roll back a script that is
+ * denied a command halfway, so missing permissions are reported at startup.
  */
 
 import type { ServerFinding } from '../../../ports/data/server-findings.ts'
@@ -8,7 +8,7 @@ import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
 import { isDenied, isWithheld } from './errors.ts'
 
-/** The commands of the stores, by the number of their arguments in the check. */
+/** The commands that the stores use, indexed by the number of arguments that the check passes. */
 const commandsByArguments: readonly string[] = [
   'time ping',
   'get del unlink exists pttl incr llen lpop hlen hgetall zcard mget subscribe',
@@ -59,7 +59,7 @@ export function leastRights(namespace: string, keyPrefix = ''): readonly string[
   ]
 }
 
-/** Changes nothing: no process listens on the channels that it tries. */
+/** The check has no side effects, because no process listens on the channels that it publishes to. */
 export async function rightsFindings(
   server: RedisConnection,
   namespace: string,

@@ -1,6 +1,6 @@
 /**
- * Finds the processes of a namespace on Redis. Since release 0.3, the health check of every process counts up a key, also if the
- * process is idle. Those of 0.2 show only by their locks and consumers.
+ * Finds the running processes of a namespace on Redis. Since release 0.3, every process increments a key in its health check,
+ * even when idle. Processes of release 0.2 are visible only through their locks and consumers.
  */
 import type { Activity } from '../../../ports/transfer/transfer.ts'
 import { scopeOf } from '../../shared/names.ts'
@@ -9,16 +9,16 @@ import { isKeyOf, literal } from '../namespace/prefix-move.ts'
 import { clock } from './records.ts'
 import { scanKeys } from './scan.ts'
 
-/** A health check comes every 5 s. */
+/** Slightly longer than the 5 s between health checks. */
 const quietMs = 6_500
 const keysMax = 1_000
 
-/** Returns the count, and until when the next check would come. `OBJECT` fails under an LFU policy. */
+/** Returns the count, and the time by which the next check is expected. `OBJECT` fails under an LFU policy. */
 const probeScript = `${clock}
 local idle = redis.pcall('OBJECT', 'IDLETIME', KEYS[1])
 return { call('HGET', KEYS[1], 'count') or '', now + ${quietMs} - (type(idle) == 'number' and idle * 1000 or 0) }`
 
-/** Returns when the last holder of a lock or member of a set ends, or 0. A free lock begins with `f` or `F`. */
+/** Returns when the last holder of a lock or member of a set expires, or 0. A free lock begins with `f` or `F`. */
 const endScript = `${clock}
 local kind = call('TYPE', KEYS[1]).ok
 if kind == 'zset' then return tonumber(call('ZRANGE', KEYS[1], -1, -1, 'WITHSCORES')[2]) end
@@ -73,7 +73,7 @@ export function redisActivity(
 /** Whether no other client is connected, which saves the wait. */
 async function isAlone(connection: RedisConnection): Promise<boolean> {
   const lists = (await connection.primaries()).map(
-    (primary) => primary.command('CLIENT', 'LIST', 'TYPE', 'normal').catch(() => ''), // often denied; the keys then decide
+    (primary) => primary.command('CLIENT', 'LIST', 'TYPE', 'normal').catch(() => ''), // This is often denied, and then the keys decide.
   )
   return (await Promise.all(lists)).every((list) => String(list).match(/^id=/gm)?.length === 1)
 }

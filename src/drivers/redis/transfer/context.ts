@@ -1,19 +1,19 @@
 /**
- * What the collections of a Redis server or a Redis Cluster work with.
+ * The context that the Redis collections of `holdfast move` share.
  */
 import type { Timers } from '../../../runtime/clock.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { RedisConnection } from '../client.ts'
 import type { StoredSettings } from '../namespace/settings.ts'
 
-/** With the connection, what the driver gives its stores. */
+/** The connection, and the options that the driver passes to its stores. */
 export interface RedisTransferContext {
-  /** With the key prefix that applies. */
+  /** A connection that adds the effective key prefix. */
   readonly connection: RedisConnection
   readonly runtime: Runtime
   readonly timers: Timers
   readonly namespace: string
   readonly settings: StoredSettings
-  /** Whether new topics and spaces of records are spread over slots. */
+  /** Whether new topics and record spaces are sharded across slots. */
   readonly spreads: boolean
 }

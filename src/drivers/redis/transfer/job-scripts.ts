@@ -8,10 +8,10 @@ const pageBytesMax = 4_000_000
 /** The size of an entry is unknown until it is read, so only this many are read at once. */
 const entriesAtOnce = 16
 
-/** Returns whether the name is paused, and its highest number. */
+/** Returns whether the name is paused, and its highest sequence number. */
 export const readNameScript = "return redis.call('HMGET', KEYS[1], 'paused', 'seq')"
 
-/** ARGV: 1 or 0 for paused, and the highest number. */
+/** ARGV: 1 or 0 for paused, and the highest sequence number. */
 export const writeNameScript = `
 redis.call('HSET', KEYS[1], 'paused', ARGV[1])
 if tonumber(redis.call('HGET', KEYS[1], 'seq') or 0) < tonumber(ARGV[2]) then redis.call('HSET', KEYS[1], 'seq', ARGV[2]) end`

@@ -13,18 +13,18 @@ import { sequenceLimit } from '../jobs/prelude.ts'
 import { readHashScript, setIfAbsentScript } from '../jobs/scripts.ts'
 import { readJobsScript, readNameScript, writeJobsScript, writeNameScript } from './job-scripts.ts'
 
-/** The last job that was read, and how many of its entries and output values. */
+/** The last job that was read, and how many of its entries and output values were read. */
 type Place = readonly [id: string, entries: number, outputs: number] | readonly []
 type Cursor = readonly [statusIndex: number, ...Place]
 
-/** A job of an earlier page has only its id and `r`. */
+/** A job that continues from an earlier page has only its id and `r`. */
 type FoundJob = readonly [
   job: JobReply | readonly [id: string, row: string],
   holdsUniqueKey: number,
   entries?: readonly (readonly [key: string, value: string])[],
   output?: readonly string[],
 ]
-/** Without a place at the end of the status. Absent if the job of the cursor has left it. */
+/** The last page of a status has no resume point. The reply is nil if the cursor's job no longer has that status. */
 type JobPageReply = readonly [found: readonly FoundJob[], ...Place] | null | false
 
 export function redisJobCollection(
@@ -68,7 +68,7 @@ export function redisJobCollection(
   }
 
   async function writeName(name: string, { kind, isPaused, local }: NameItem): Promise<void> {
-    // The other half is left for the jobs that are added later.
+    // The upper half of the range is reserved for jobs that are added later.
     if (local.sequenceMax >= sequenceLimit / 2) {
       throw new LimitExceededError(
         `the jobs of "${name}" are numbered up to ${local.sequenceMax}; Redis takes numbers below ${sequenceLimit / 2}`,
@@ -151,7 +151,7 @@ function rowOf(job: StoredJobItem): JobRow {
   return job.tags === undefined ? row : [...row, job.tags]
 }
 
-/** Those of `writeJobsScript`. */
+/** Builds the arguments of `writeJobsScript`. */
 function argumentsOf(items: readonly JobItem[]): readonly string[] {
   const values = ['']
   const jobs: (readonly [id: string, index: number, hasProgress: boolean, hasResult: boolean])[] =

@@ -1,6 +1,6 @@
 /**
- * Logs in Redis, for `holdfast move`. An entry's time is part of its id in the stream, and the count of its partition tells
- * which entries of a repeated page are there.
+ * Logs in Redis, for `holdfast move`. An entry's time is part of its stream id. When a page is written again, the partition's
+ * count shows which entries already exist.
  */
 import type { Collection } from '../../../ports/transfer/collection.ts'
 import type { LogItem } from '../../../ports/transfer/log-items.ts'
@@ -29,12 +29,12 @@ const format: PositionFormat = {
   isBehind: (checkpoint, removed) => partsOf(checkpoint)[2] < partsOf(removed)[2],
 }
 
-/** KEYS: counts, stream. ARGV: partition. The number of the last entry that was removed. */
+/** KEYS: counts, stream. ARGV: partition. Returns the number of the last removed entry. */
 const removedScript = `
 local first = redis.call('XRANGE', KEYS[2], '-', '+', 'COUNT', 1)[1]
 return first and first[2][2] - 1 or tonumber(redis.call('HGET', KEYS[1], ARGV[1]) or 0)`
 
-/** KEYS: stream. ARGV: the id after which it begins. In small steps, because entries can be large. */
+/** KEYS: stream. ARGV: the id after which to read. It reads in small steps, because entries can be large. */
 const readScript = `
 local entries, size, after = {}, 0, ARGV[1]
 repeat
@@ -70,7 +70,7 @@ export function redisLogTransfer(context: RedisTransferContext): Collection<LogI
   let scanned: readonly string[] | undefined
 
   async function keysOf(log: string, partition: number): Promise<[counts: string, stream: string]> {
-    // The settings tell whether the log is spread, and another process may have read or written the page before.
+    // The settings say whether the log is sharded. They may not be cached, if another process handled the previous page.
     await keys.shape(log)
     return [keys.counts(log, partition), keys.stream(log, partition)]
   }

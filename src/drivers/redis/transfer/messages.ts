@@ -1,5 +1,5 @@
 /**
- * What the transfers of queues and logs share on Redis.
+ * Helpers that the transfers of queues and logs share on Redis.
  */
 import type { LogEntry } from '../../../ports/log-store.ts'
 import type { RedisConnection } from '../client.ts'

@@ -61,7 +61,8 @@ export function redisTransfer(
     const records = redisRecordItems(own)
     const markKey = [moveMarkKey(namespace)]
     const { server, facts } = primaries[0] ?? {}
-    // Where the server tells neither, the move finds its own mark on the other side instead.
+    // If the server reports no run id or database, the move detects identical stores by finding its own marker on the other
+    // side.
     const client = await server?.command('CLIENT', 'INFO').catch(() => '')
     const [database = runtime.random.id('database')] = / db=\d+/.exec(String(client)) ?? []
     return {

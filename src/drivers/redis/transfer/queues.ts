@@ -1,8 +1,9 @@
 /**
- * Queues in Redis, for `holdfast move`. A moved message's token begins with its sequence, so a repeated page finds its messages.
+ * Queues in Redis, for `holdfast move`. A moved message's token starts with its sequence number, so writing a page again adds
+ * no duplicates.
  *
- * Nothing lists the tokens of a queue in order. A source scans them all and keeps the next `tokensMax`, so a longer queue takes
- * several scans.
+ * No key lists the tokens of a queue in order. The reader scans them all and keeps the next `tokensMax`, so a longer queue
+ * takes several scans.
  */
 import type { Collection } from '../../../ports/transfer/collection.ts'
 import type { MessageItem, QueueItem } from '../../../ports/transfer/queue-items.ts'
@@ -75,7 +76,7 @@ return { now, call('ZRANGE', SEEN, ARGV[1], ARGV[1] + ${pageCountMax - 1}, 'WITH
 const counterScript = `${shared}
 if tonumber(call('GET', COUNTER) or 0) < tonumber(ARGV[1]) then call('SET', COUNTER, ARGV[1]) end`
 
-/** ARGV: for each message its token, itself, its state, mark, time, position, reason, and the value of its key. */
+/** ARGV: for each message its token, encoded form, state, value in `marks`, time, position, reason, and value in `keys`. */
 const writeScript = `${shared}
 for at = 1, #ARGV, 8 do
   local token, entry, state, mark, since, position, reason, order = unpack(ARGV, at, at + 7)

@@ -102,7 +102,7 @@ export function redisRecordItems(context: RedisTransferContext): RedisRecordItem
     highestVersion: async () =>
       (await summaries()).reduce((most, { version }) => (version > most ? version : most), 0n),
 
-    // The position is a bucket and a key. The space that is not spread comes first, as -1.
+    // The cursor is a bucket and a key. The unsharded space comes first, as bucket -1.
     async read(name, after = '-1 ') {
       const bucket = Number.parseInt(after, 10)
       const key = after.slice(after.indexOf(' ') + 1)
