@@ -9,7 +9,7 @@ import pg from 'pg'
 import { postgresConnection } from '../dist/drivers/postgres/client.js'
 import { recordTables } from '../dist/drivers/postgres/record-tables.js'
 import { postgresRecords } from '../dist/drivers/postgres/records.js'
-import { redisConnection } from '../dist/drivers/redis/client.js'
+import { createConnection } from '../dist/drivers/redis/client.js'
 import { redisRecords } from '../dist/drivers/redis/records.js'
 import { nodeRuntime } from '../dist/runtime/nodejs/index.js'
 
@@ -57,7 +57,7 @@ async function measure(engine, contestants) {
 const redis = await redisServer()
 const client = new Redis(redis.url)
 client.on('error', () => {}) // its server was stopped
-const inRedis = redisRecords(redisConnection(client, { timers }), options)
+const inRedis = redisRecords(createConnection(client, { timers }), options)
 await measure('Redis', {
   floor: (caller) => client.set(`floor${caller}`, value),
   put: puts(inRedis),

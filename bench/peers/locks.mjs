@@ -15,7 +15,7 @@ import pg from 'pg'
 import { createClient } from 'redis'
 import { Mutex } from 'redis-semaphore'
 import Redlock from 'redlock'
-import { freeLockScript } from '../../dist/drivers/redis/lease-scripts.js'
+import { fastLockScript } from '../../dist/drivers/redis/lease-scripts.js'
 import {
   bench,
   check,
@@ -49,7 +49,7 @@ const rawIoredis =
 // Holdfast's own script with no library around it: what a fencing token costs in the server.
 const rawFenced = async ({ port }) => {
   const redis = new Redis(port)
-  redis.defineCommand('fenced', { numberOfKeys: 1, lua: freeLockScript })
+  redis.defineCommand('fenced', { numberOfKeys: 1, lua: fastLockScript })
   const lock = async (name) => {
     const [key, id] = [`fenced:${name}`, `${randomUUID()} `]
     const token = await redis.fenced(key, id, TTL)

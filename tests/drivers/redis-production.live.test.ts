@@ -2,7 +2,7 @@
 import { describe, expect, test, vi } from 'vitest'
 import { schedule } from '../../src/compute/index.ts'
 import { lock } from '../../src/coordination/index.ts'
-import { leastRights } from '../../src/drivers/redis/server/rights.ts'
+import { minimalAclRules } from '../../src/drivers/redis/server/rights.ts'
 import { queue, topic } from '../../src/messaging/index.ts'
 import { engineSuiteWith, redisProfile, redisServer } from '../../src/testing/engines/index.ts'
 import { nodeOn, numbers, problemsOf, tell } from './redis-fixture.ts'
@@ -108,7 +108,7 @@ engineSuite('redis', 'Redis in production', () => {
       await using server = await redisServer()
       await tell(
         server,
-        `ACL SETUSER a on >secret resetchannels ${leastRights('test', 'a:').join(' ')} +config|get`,
+        `ACL SETUSER a on >secret resetchannels ${minimalAclRules('test', 'a:').join(' ')} +config|get`,
       )
       await using a = nodeOn(clientOf(server.url.replace('//', '//a:secret@'), { keyPrefix: 'a:' }))
       await using b = nodeOn(`${server.url}?keyPrefix=b:`)

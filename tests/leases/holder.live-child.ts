@@ -12,7 +12,7 @@ import { Redis } from 'ioredis'
 import { Pool } from 'pg'
 import { postgresConnection } from '../../src/drivers/postgres/client.ts'
 import { postgresLeases } from '../../src/drivers/postgres/leases.ts'
-import { redisConnection } from '../../src/drivers/redis/client.ts'
+import { createConnection } from '../../src/drivers/redis/client.ts'
 import { redisLeases } from '../../src/drivers/redis/leases.ts'
 import { leaseTables } from '../../src/drivers/sqlite/leases/lease-tables.ts'
 import { sqliteLeases } from '../../src/drivers/sqlite/leases/leases.ts'
@@ -32,7 +32,7 @@ async function open(): Promise<LeaseStore> {
   }
   if (engine === 'redis') {
     const client = new Redis(url, { lazyConnect: true })
-    return redisLeases(redisConnection(client, runtime), options)
+    return redisLeases(createConnection(client, runtime), options)
   }
   const pool = new Pool({ connectionString: url, max: 3 })
   return postgresLeases(postgresConnection(pool, runtime), options)

@@ -12,7 +12,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { postgresConnection } from '../../src/drivers/postgres/client.ts'
 import { postgresLeases } from '../../src/drivers/postgres/leases.ts'
 import { postgresStoreSchema } from '../../src/drivers/postgres/server/schema.ts'
-import { redisConnection } from '../../src/drivers/redis/client.ts'
+import { createConnection } from '../../src/drivers/redis/client.ts'
 import { redisLeases } from '../../src/drivers/redis/leases.ts'
 import { leaseTables as sqliteTables } from '../../src/drivers/sqlite/leases/lease-tables.ts'
 import { sqliteLeases } from '../../src/drivers/sqlite/leases/leases.ts'
@@ -46,7 +46,7 @@ interface Opened {
 const engines = {
   async redis(): Promise<Opened> {
     const server = await redisServer()
-    const connection = redisConnection(new Redis(server.url, { lazyConnect: true }), runtime)
+    const connection = createConnection(new Redis(server.url, { lazyConnect: true }), runtime)
     return {
       url: server.url,
       store: redisLeases(connection, { namespace: 'test', runtime }),

@@ -11,10 +11,10 @@ import { createHash } from 'node:crypto'
 import { ClosedError } from '../../errors.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import type { RedisClient, RedisConnectionOptions, RedisListener } from './server/client-types.ts'
-import { openCommands } from './server/commands.ts'
-import { isFull, isMissingScript } from './server/errors.ts'
-import { type Messages, openMessages } from './server/messages.ts'
-import { despiteFullMemory } from './server/when-full.ts'
+import { createCommandSender } from './server/commands.ts'
+import { isMissingScript, isOutOfMemory } from './server/errors.ts'
+import { createSubscriber, type Subscriber } from './server/messages.ts'
+import { toForcedScript } from './server/when-full.ts'
 
 export type {
   IoredisClient,
@@ -42,7 +42,7 @@ export interface RedisConnection {
    * @throws {UnavailableError} if the command was not sent, or was refused.
    * @throws {OutcomeUnknownError} if no reply arrived.
    */
-  command(...words: readonly (string | number)[]): Promise<unknown>
+  command(...args: readonly (string | number)[]): Promise<unknown>
   /**
    * Runs a Lua script, by its digest once the server knows it. All keys must share a hash tag. Scripts run in the order of
    * the calls, unless one has to be sent again after a refusal.
@@ -58,7 +58,7 @@ export interface RedisConnection {
    */
   subscribe(channel: string, listener: RedisListener): Promise<() => void>
   /** Creates another connection to the same servers. It connects on first use, and the caller must close it. */
-  another(options?: Pick<RedisConnectionOptions, 'blocksMsMax'>): RedisConnection
+  duplicate(options?: Pick<RedisConnectionOptions, 'blocksMsMax'>): RedisConnection
   /** Returns connections to the current primaries, in slot order. They add no key prefix. */
   primaries(): Promise<readonly RedisConnection[]>
   /** Reports failures of the stores' background work. */
@@ -72,51 +72,51 @@ export interface ServerConnection extends RedisConnection {
 }
 
 /** @param reconnectCallbacks shared by all connections to this address, so that all reconnect when one finds a demoted primary. */
-export function redisConnection(
+export function createConnection(
   client: RedisClient,
   options: RedisConnectionOptions,
-  related: Set<() => void> = new Set(),
+  reconnectCallbacks: Set<() => void> = new Set(),
 ): ServerConnection {
   const { address, outages = unreported } = options
   const digests = new Map<string, string>()
-  let messages: Messages | undefined
-  let closed = false
-  const commands = openCommands(client, options, {
+  let subscriber: Subscriber | undefined
+  let isClosed = false
+  const commands = createCommandSender(client, options, {
     outage: outages(`the connection to Redis${address === undefined ? '' : ` at ${address}`}`),
-    opened: () => digests.clear(), // The server may have restarted and lost its scripts.
-    demoted() {
-      for (const one of related) one()
+    onOpen: () => digests.clear(), // The server may have restarted and lost its scripts.
+    onDemoted() {
+      for (const callback of reconnectCallbacks) callback()
     },
   })
   function reconnect(): void {
     commands.reconnect()
-    messages?.reconnect()
+    subscriber?.reconnect()
   }
-  related.add(reconnect)
+  reconnectCallbacks.add(reconnect)
 
   const script: RedisConnection['script'] = (source, keys, values) => {
-    let words: string[]
+    let args: string[]
     try {
       commands.open()
-      words = scriptWords(digests, source, keys, values)
+      args = buildScriptCommand(digests, source, keys, values)
     } catch (error) {
       return Promise.reject(error)
     }
-    return commands.send(words, (error) => {
-      if (words[0] === 'evalsha' && isMissingScript(error)) {
+    return commands.send(args, (error) => {
+      if (args[0] === 'evalsha' && isMissingScript(error)) {
         digests.delete(source)
         return script(source, keys, values)
       }
-      const forced = isFull(error) ? despiteFullMemory(source) : undefined
-      return forced === undefined ? Promise.reject(error) : script(forced, keys, values)
+      const forcedSource = isOutOfMemory(error) ? toForcedScript(source) : undefined
+      return forcedSource === undefined ? Promise.reject(error) : script(forcedSource, keys, values)
     })
   }
 
-  function end(how: () => void): void {
-    closed = true
-    related.delete(reconnect)
-    messages?.end()
-    how()
+  function end(closeCommands: () => void): void {
+    isClosed = true
+    reconnectCallbacks.delete(reconnect)
+    subscriber?.end()
+    closeCommands()
   }
 
   const connection: ServerConnection = {
@@ -124,14 +124,19 @@ export function redisConnection(
     address,
     keyPrefix: '',
     outages,
-    command: (...words) => commands.send(words.map(String)),
+    command: (...args) => commands.send(args.map(String)),
     script,
     async subscribe(channel, listener) {
-      if (closed) throw new ClosedError('the connection to Redis was closed')
-      messages ??= openMessages(() => client, options, outages('the pub/sub connection to Redis'))
-      return messages.subscribe(channel, listener)
+      if (isClosed) throw new ClosedError('the connection to Redis was closed')
+      subscriber ??= createSubscriber(
+        () => client,
+        options,
+        outages('the pub/sub connection to Redis'),
+      )
+      return subscriber.subscribe(channel, listener)
     },
-    another: (own) => redisConnection(client, { ...options, ...own }, related),
+    duplicate: (overrides) =>
+      createConnection(client, { ...options, ...overrides }, reconnectCallbacks),
     primaries: async () => [connection],
     drain: () => end(commands.drain),
     close: () => end(commands.close),
@@ -143,7 +148,7 @@ export function redisConnection(
  * The first call on a connection sends the source. Command names are in lower case, or ioredis would convert them on each
  * call.
  */
-function scriptWords(
+function buildScriptCommand(
   digests: Map<string, string>,
   source: string,
   keys: readonly string[],
@@ -151,8 +156,8 @@ function scriptWords(
 ): string[] {
   const digest = digests.get(source)
   if (digest === undefined) digests.set(source, createHash('sha1').update(source).digest('hex'))
-  const words = [digest === undefined ? 'eval' : 'evalsha', digest ?? source, String(keys.length)]
-  for (const key of keys) words.push(key)
-  for (const value of values) words.push(String(value))
-  return words
+  const args = [digest === undefined ? 'eval' : 'evalsha', digest ?? source, String(keys.length)]
+  for (const key of keys) args.push(key)
+  for (const value of values) args.push(String(value))
+  return args
 }

@@ -16,13 +16,13 @@ import { clusterRecords } from './cluster/records.ts'
 import { redisJobs } from './jobs/jobs.ts'
 import { redisLeases } from './leases.ts'
 import { redisLogs } from './logs/logs.ts'
-import { examineNamespace, openNamespace, storedNamespaces } from './namespace/open.ts'
+import { examineNamespace, listNamespaces, openNamespace } from './namespace/open.ts'
 import { redisQueues } from './queues.ts'
 import { redisRates } from './rates/rates.ts'
 import { redisRecords } from './records.ts'
 import { redisRegistry } from './registry.ts'
-import { clientSource } from './server/client-source.ts'
-import { confirmedLeases } from './server/confirmed-leases.ts'
+import { createClientSource } from './server/client-source.ts'
+import { withReplicaAcks } from './server/confirmed-leases.ts'
 
 export interface RedisOptions extends MigrateOption {
   /**
@@ -34,7 +34,7 @@ export interface RedisOptions extends MigrateOption {
   readonly confirmedBy?: number
 }
 
-const names = optionNames<RedisOptions>(
+const knownOptions = optionNames<RedisOptions>(
   { confirmedBy: true, migrate: true },
   { replicas: 'confirmedBy' },
 )
@@ -58,8 +58,8 @@ export function redis(
   client: string | RedisClient | RedisClusterClient,
   options: RedisOptions = {},
 ): ServerDriver {
-  const known: Partial<RedisClient> = Object(client)
-  if (typeof client !== 'string' && (!known.duplicate || !known.subscribe)) {
+  const candidate: Partial<RedisClient> = Object(client)
+  if (typeof client !== 'string' && (!candidate.duplicate || !candidate.subscribe)) {
     throw noClientError(
       'client of redis()',
       client,
@@ -71,9 +71,9 @@ export function redis(
   requireInteger('confirmedBy', confirmedBy, 0, 100)
   const migrate = migrateOption(options)
   const isCluster = typeof client !== 'string' && isClusterClient(client)
-  if (isCluster && confirmedBy > 0) throw unconfirmable(confirmedBy)
-  const source = clientSource('redis()', client)
-  const target = async () => ({ client: await source.load(), keyPrefix: source.keyPrefix })
+  if (isCluster && confirmedBy > 0) throw confirmedByError(confirmedBy)
+  const source = createClientSource('redis()', client)
+  const loadTarget = async () => ({ client: await source.load(), keyPrefix: source.keyPrefix })
   return {
     name: isCluster ? 'redis-cluster' : 'redis',
     offers: {
@@ -86,44 +86,46 @@ export function redis(
       rates: true,
       jobs: true,
     },
-    examine: async (context) => examineNamespace(await target(), context),
-    namespaces: async (context) => storedNamespaces(await target(), context),
+    examine: async (context) => examineNamespace(await loadTarget(), context),
+    namespaces: async (context) => listNamespaces(await loadTarget(), context),
     transfer: async (context) =>
-      (await import('./transfer/open.ts')).redisTransfer(await target(), context, migrate),
+      (await import('./transfer/open.ts')).redisTransfer(await loadTarget(), context, migrate),
     async open(context) {
-      checkOptionNames(context, 'redis()', options, names)
+      checkOptionNames(context, 'redis()', options, knownOptions)
       const { runtime, namespace } = context
       const { timers } = runtime
-      const { outages, close: endReports } = driverOutages(context)
-      const opened = await openNamespace(await target(), context, { timers, outages, migrate })
+      const { outages, close: closeOutages } = driverOutages(context)
+      const opened = await openNamespace(await loadTarget(), context, { timers, outages, migrate })
       const { connection, settings, spreads, migrations } = opened
       if (connection.isCluster && confirmedBy > 0) {
         opened.close()
-        throw unconfirmable(confirmedBy)
+        throw confirmedByError(confirmedBy)
       }
-      const shared = { runtime, timers, namespace, settings, spreads }
-      const queues = redisQueues(connection, shared)
-      const logs = redisLogs(connection, shared)
-      const leases = redisLeases(connection, shared)
-      const waits = connection.another()
-      const unguard = source.reportErrors(outages('your Redis client'))
+      const storeOptions = { runtime, timers, namespace, settings, spreads }
+      const queues = redisQueues(connection, storeOptions)
+      const logs = redisLogs(connection, storeOptions)
+      const leases = redisLeases(connection, storeOptions)
+      const waitConnection = connection.duplicate()
+      const stopErrorReports = source.reportErrors(outages('your Redis client'))
       return {
         leases:
-          confirmedBy > 0 ? confirmedLeases(leases, waits, { namespace, confirmedBy }) : leases,
-        registry: redisRegistry(connection, shared),
-        records: (connection.isCluster ? clusterRecords : redisRecords)(connection, shared),
+          confirmedBy > 0
+            ? withReplicaAcks(leases, waitConnection, { namespace, confirmedBy })
+            : leases,
+        registry: redisRegistry(connection, storeOptions),
+        records: (connection.isCluster ? clusterRecords : redisRecords)(connection, storeOptions),
         queues,
         logs,
-        cache: redisCache(connection, shared),
-        rates: redisRates(connection, shared),
-        jobs: redisJobs(connection, shared),
+        cache: redisCache(connection, storeOptions),
+        rates: redisRates(connection, storeOptions),
+        jobs: redisJobs(connection, storeOptions),
         migrations,
         moveMark: opened.moveMark,
         async close() {
-          endReports()
-          unguard()
+          closeOutages()
+          stopErrorReports()
           await Promise.all([queues.close(), logs.close()])
-          waits.close()
+          waitConnection.close()
           opened.close()
         },
       }
@@ -131,7 +133,7 @@ export function redis(
   }
 }
 
-function unconfirmable(confirmedBy: number): Error {
+function confirmedByError(confirmedBy: number): Error {
   return new CapabilityMissingError(
     `confirmedBy is ${confirmedBy}; expected 0 on a Redis Cluster, where this driver does not wait for replicas`,
   )

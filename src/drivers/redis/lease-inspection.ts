@@ -4,38 +4,38 @@ import type { LeaseInspection } from '../../ports/lease-store.ts'
 import { requireLeaseName } from '../shared/lease-arguments.ts'
 import type { RedisConnection } from './client.ts'
 import { evictLockScript } from './lease-scripts.ts'
-import { literal } from './namespace/prefix-move.ts'
+import { escapeGlob } from './namespace/prefix-move.ts'
 import { evictSharedScript, heldScript, ifShared } from './shared-lease-scripts.ts'
 
 /** How many keys the server scans for one page. That blocks its single thread for a few milliseconds. */
-const scannedEach = 1_000
+const scanCount = 1_000
 
 export function redisLeaseInspection(
   connection: RedisConnection,
   keyPrefix: string,
-  keysOf: (name: string) => readonly string[],
+  leaseKeys: (name: string) => readonly string[],
 ): LeaseInspection {
   return {
     async list(prefix, { after = '0/0' } = {}) {
       const [index, cursor = '0'] = after.split('/') // The primary's index, and its SCAN cursor.
-      const [primary, ...later] = (await connection.primaries()).slice(Number(index))
+      const [primary, ...remainingPrimaries] = (await connection.primaries()).slice(Number(index))
       if (!primary) return { names: [] }
-      const pattern = `${literal(connection.keyPrefix + keyPrefix + prefix)}*}`
-      const scan = ['SCAN', cursor, 'MATCH', pattern, 'COUNT', scannedEach]
-      const [next, found] = (await primary.command(...scan)) as [string, string[]]
-      const keys = found.map((key) => key.slice(connection.keyPrefix.length))
+      const pattern = `${escapeGlob(connection.keyPrefix + keyPrefix + prefix)}*}`
+      const scan = ['SCAN', cursor, 'MATCH', pattern, 'COUNT', scanCount]
+      const [next, prefixedKeys] = (await primary.command(...scan)) as [string, string[]]
+      const keys = prefixedKeys.map((key) => key.slice(connection.keyPrefix.length))
       const groups = connection.isCluster ? keys.map((key) => [key]) : [keys]
-      const asked = groups.map((group) => connection.script(heldScript, group, []))
-      const held = (await Promise.all(asked)).flat()
+      const requests = groups.map((group) => connection.script(heldScript, group, []))
+      const held = (await Promise.all(requests)).flat()
       const names = keys
         .filter((_, at) => held[at] === 1)
         .map((key) => key.slice(keyPrefix.length, -1))
       if (next !== '0') return { names, next: `${index}/${next}` }
-      return later.length === 0 ? { names } : { names, next: `${Number(index) + 1}/0` }
+      return remainingPrimaries.length === 0 ? { names } : { names, next: `${Number(index) + 1}/0` }
     },
     async evict(name) {
       requireLeaseName(name)
-      const keys = keysOf(name)
+      const keys = leaseKeys(name)
       const evicted = await connection
         .script(evictLockScript, keys, [])
         .catch(ifShared(() => connection.script(evictSharedScript, keys, [])))

@@ -10,21 +10,21 @@
  * argument `place` is `f` or `u` for a caller that joins the queue, and empty otherwise.
  */
 import { waiterHeartbeats as beats } from '../shared/polling/waiter-heartbeats.ts'
-import { whenFull } from './server/when-full.ts'
+import { allowOom } from './server/when-full.ts'
 
 /** A released lock is kept for a minute, so that its tokens still grow if the clock is set back by less than that. */
 const retainMs = 60_000
 /** How long a free lock is reserved for the first waiter. */
 export const turnMs = 1_000
 /** The most entries in one wait queue. Each process needs one. */
-export const lineMax = 1_000
+export const waitersMax = 1_000
 
 /**
  * The fast path for a lock without waiters. A long script costs microseconds before it does anything, so this code handles
  * only the common case and yields -1 otherwise. To acquire, `mine` is "attempt holder" and `ttl` is the time to live. To
  * release, `mine` is the token, the attempt and a space, and `ttl` is 0.
  */
-const decideFreeLock = `
+const uncontendedLock = `
 -- pcall: a name used as a semaphore must not spoil the others, and an error undoes nothing in Redis
 local value, answer = redis.pcall('GET', key), -1
 if type(value) == 'table' then
@@ -45,17 +45,17 @@ elseif (value and sub(value, 1, 1) == 'f') or (not value and call('EXISTS', key 
 end`
 
 /** `ARGV`: `mine` and `ttl`. */
-export const freeLockScript: string = whenFull(`
+export const fastLockScript: string = allowOom(`
 local call, sub = redis.call, string.sub
-local key, mine, ttl, floor = KEYS[1], ARGV[1], ARGV[2], nil ${decideFreeLock}
+local key, mine, ttl, floor = KEYS[1], ARGV[1], ARGV[2], nil ${uncontendedLock}
 return answer`)
 
 /** Handles many locks in one call. `ARGV`: `mine` and `ttl` of each. */
-export const freeLocksScript: string = whenFull(`
+export const fastLockBatchScript: string = allowOom(`
 local call, sub = redis.call, string.sub
 local answers, floor = {}, nil
 for i = 1, #KEYS do
-  local key, mine, ttl = KEYS[i], ARGV[2 * i - 1], ARGV[2 * i] ${decideFreeLock}
+  local key, mine, ttl = KEYS[i], ARGV[2 * i - 1], ARGV[2 * i] ${uncontendedLock}
   answers[i] = answer
 end
 return answers`)
@@ -65,7 +65,7 @@ return answers`)
  * the next "attempt holder"; time to live. Returns the new token, negated if there are other waiters, or 0 if
  * `releaseLockScript` must decide.
  */
-export const passLockScript: string = whenFull(`
+export const handOverLockScript: string = allowOom(`
 local sub, mine = string.sub, ARGV[1]
 local value = redis.pcall('GET', KEYS[1])
 if type(value) ~= 'string' or sub(value, 2, #mine + 1) ~= mine then return 0 end
@@ -80,7 +80,7 @@ return mode == 'h' and token or -token`)
  * The clock, tokens and wait queue, for both exclusive and shared leases. `KEYS`: the lease, its wait queue, its metadata
  * hash, and its waiters' deadlines.
  */
-export const lineFunctions: string = `
+export const waitQueueFunctions: string = `
 local call, sub, fmt = redis.call, string.sub, string.format
 local key, line, deadlines = KEYS[1], KEYS[2], KEYS[4]
 local clock = call('TIME')
@@ -99,7 +99,7 @@ local function stand(place, kind, attempt, channel) -- false: the line is full
   if place == '' then return true end
   local entry = place .. kind .. attempt .. ' ' .. channel
   if call('LPOS', line, entry) then return true end
-  if call('LLEN', line) >= ${lineMax} then return false end
+  if call('LLEN', line) >= ${waitersMax} then return false end
   call('RPUSH', line, entry)
   call('PEXPIRE', line, 86400000)
   return true
@@ -134,7 +134,7 @@ local function heartbeat(place, kind, attempt, channel, ms)
   return ms
 end`
 
-const lockFunctions = `${lineFunctions}
+const lockFunctions = `${waitQueueFunctions}
 local function free(token) call('SET', key, 'f' .. fmt('%016.0f', token), 'PX', ${retainMs}) end
 -- The name is free: whose turn is it? A fair head gets the name reserved for a while; if it is dead, it has lost its
 -- place by then, and the second asks. False: nobody waits.
@@ -187,7 +187,7 @@ local function acquire(attempt, ttl, holder, place, channel)
 end`
 
 /** `ARGV`: attempt, time to live, holder, place, channel. */
-export const acquireLockScript: string = whenFull(`${lockFunctions}
+export const acquireLockScript: string = allowOom(`${lockFunctions}
 local token, ms = acquire(ARGV[1], tonumber(ARGV[2]), ARGV[3], ARGV[4], ARGV[5])
 return { token, ms }`)
 
@@ -195,7 +195,7 @@ return { token, ms }`)
  * `ARGV`: attempt and 16-digit token; then the successor's attempt (empty if there is none), time to live, holder, place and
  * channel. Returns whether the lock was held (1 or 0), and the result of the successor's acquire.
  */
-export const releaseLockScript: string = whenFull(`${lockFunctions}
+export const releaseLockScript: string = allowOom(`${lockFunctions}
 local attempt, token, following, ttl, holder, place = unpack(ARGV)
 local value = call('GET', key)
 local held = value and sub(value, 2, 18 + #attempt) == token .. attempt .. ' '
@@ -221,7 +221,7 @@ redis.call('PEXPIRE', KEYS[1], ARGV[3], 'GT')
 return redis.call('PTTL', KEYS[1])`
 
 /** `ARGV`: attempt, channel. */
-export const withdrawLockScript: string = whenFull(`${lockFunctions}
+export const withdrawLockScript: string = allowOom(`${lockFunctions}
 leave(ARGV[1], ARGV[2])
 local value = call('GET', key)
 if value and sub(value, 18, 18 + #ARGV[1]) == ARGV[1] .. ' ' then
@@ -231,7 +231,7 @@ end
 return 0`)
 
 /** Returns 1 if the lock was held. */
-export const evictLockScript: string = whenFull(`${lockFunctions}
+export const evictLockScript: string = allowOom(`${lockFunctions}
 local value = call('GET', key)
 if not value or not string.find(value, '^[hH]') then return 0 end
 local last = tonumber(sub(value, 2, 17))

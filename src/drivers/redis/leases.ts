@@ -27,9 +27,9 @@ import type { RedisConnection } from './client.ts'
 import { redisLeaseInspection } from './lease-inspection.ts'
 import {
   acquireLockScript,
-  freeLockScript,
-  freeLocksScript,
-  passLockScript,
+  fastLockBatchScript,
+  fastLockScript,
+  handOverLockScript,
   releaseLockScript,
   renewLockScript,
   turnMs,
@@ -65,9 +65,9 @@ export interface RedisLeasesOptions {
   readonly runtime: Pick<Runtime, 'clock' | 'timers' | 'random'>
 }
 
-interface FreeLockQuestion {
+interface FastLockRequest {
   readonly key: string
-  readonly mine: string
+  readonly owner: string
   /** 0 means a release. */
   readonly ttlMs: number
 }
@@ -79,61 +79,63 @@ export function redisLeases(
   const { clock, timers, random } = runtime
   const prefix = `holdfast:lease:{${scopeOf(namespace, '')}`
   const keyOf = (name: string): string => `${prefix}${name}}`
-  const keysOf = (name: string): [key: string, line: string, notes: string, deadlines: string] => {
+  const leaseKeys = (
+    name: string,
+  ): [key: string, line: string, notes: string, deadlines: string] => {
     const key = keyOf(name)
     return [key, `${key}:line`, `${key}:notes`, `${key}:deadlines`]
   }
   const channel = `holdfast:wake:${random.id('redis-leases')}`
-  const wakes = leaseWakes(timers, channel, (...to) => connection.subscribe(...to))
+  const wakes = leaseWakes(timers, channel, (...args) => connection.subscribe(...args))
   /** This map only saves a round trip. Leases that are not in it work too. */
   const kinds = new WeakMap<Lease, 'shared' | 'contended'>()
 
   /** Resolves to -1 if the full script must decide. */
-  const askFreeLocks = createBatcher<FreeLockQuestion, number>({
+  const tryFastPath = createBatcher<FastLockRequest, number>({
     // Batches are small, so that client and server work in parallel. In a cluster each name has its own slot.
     sizeMax: connection.isCluster ? 1 : 24,
     inFlightMax: Number.POSITIVE_INFINITY,
     defer: (flush) => process.nextTick(flush),
-    ask(questions) {
+    ask(requests) {
       const keys: string[] = []
       const values: (string | number)[] = []
-      for (const { key, mine, ttlMs } of questions) {
+      for (const { key, owner, ttlMs } of requests) {
         keys.push(key)
-        values.push(mine, ttlMs)
+        values.push(owner, ttlMs)
       }
-      return connection.script(freeLocksScript, keys, values) as Promise<number[]>
+      return connection.script(fastLockBatchScript, keys, values) as Promise<number[]>
     },
-    askAlone: ({ key, mine, ttlMs }) =>
-      connection.script(freeLockScript, [key], [mine, ttlMs]) as Promise<number>,
+    askAlone: ({ key, owner, ttlMs }) =>
+      connection.script(fastLockScript, [key], [owner, ttlMs]) as Promise<number>,
   })
 
-  function answered(
+  function toResult(
     request: LeaseRequest,
     sentMs: number,
     token: number,
     ms: number,
     kind?: 'shared' | 'contended',
   ): LeaseAnswer {
-    const answer = toLeaseAnswer(request, sentMs, { token: BigInt(token), ms })
-    if (answer.lease) {
+    const result = toLeaseAnswer(request, sentMs, { token: BigInt(token), ms })
+    if (result.lease) {
       wakes.forget(request.attemptId)
-      if (kind) kinds.set(answer.lease, kind)
+      if (kind) kinds.set(result.lease, kind)
     }
-    return answer
+    return result
   }
 
   async function acquireShared(request: LeaseRequest, sentMs: number): Promise<LeaseAnswer> {
     const { name, ttlMs, attemptId, holder = '', shared, capacity = 1 } = request
     const place = await wakes.registerWaiter(request)
     const kind = shared ? 's' : 'x'
-    const room = shared === undefined ? capacity : 0
-    const values = [attemptId, ttlMs, holder, place, channel, kind, room]
-    const answer = await connection.script(acquireSharedScript, keysOf(name), values)
-    return answered(request, sentMs, ...(answer as [number, number]), 'shared')
+    const semaphoreCapacity = shared === undefined ? capacity : 0
+    const values = [attemptId, ttlMs, holder, place, channel, kind, semaphoreCapacity]
+    const reply = await connection.script(acquireSharedScript, leaseKeys(name), values)
+    return toResult(request, sentMs, ...(reply as [number, number]), 'shared')
   }
 
   const releaseShared: LeaseStore['release'] = async ({ name, attemptId }, next) => {
-    const held = (await connection.script(releaseSharedScript, keysOf(name), [attemptId])) === 1
+    const held = (await connection.script(releaseSharedScript, leaseKeys(name), [attemptId])) === 1
     if (!next) return { held }
     try {
       return { held, next: await store.acquire(next) }
@@ -145,15 +147,15 @@ export function redisLeases(
 
   const releaseContended: LeaseStore['release'] = async (lease, next) => {
     const sentMs = clock.monotonicMs()
-    const asked = next
+    const nextValues = next
       ? [next.attemptId, next.ttlMs, next.holder ?? '', await wakes.registerWaiter(next), channel]
       : ['', 0, '', '', '']
-    const values = [lease.attemptId, padded(lease), ...asked]
+    const values = [lease.attemptId, padToken(lease), ...nextValues]
     try {
-      const answer = await connection.script(releaseLockScript, keysOf(lease.name), values)
-      const [held, token, ms] = answer as [number, number, number]
+      const reply = await connection.script(releaseLockScript, leaseKeys(lease.name), values)
+      const [held, token, ms] = reply as [number, number, number]
       if (!next) return { held: held === 1 }
-      return { held: held === 1, next: answered(next, sentMs, token, ms, 'contended') }
+      return { held: held === 1, next: toResult(next, sentMs, token, ms, 'contended') }
     } catch (error) {
       return ifShared(() => releaseShared(lease, next))(error)
     }
@@ -161,7 +163,7 @@ export function redisLeases(
 
   const store: LeaseStore = {
     capabilities,
-    inspection: redisLeaseInspection(connection, prefix, keysOf),
+    inspection: redisLeaseInspection(connection, prefix, leaseKeys),
 
     async acquire(request) {
       requireRequest(request, capabilities)
@@ -170,25 +172,25 @@ export function redisLeases(
       if (isShared(request)) return acquireShared(request, sentMs)
       const key = keyOf(name)
       if (!wakes.isWaiting(attemptId)) {
-        const token = await askFreeLocks({ key, mine: `${attemptId} ${holder}`, ttlMs })
-        if (token > 0) return answered(request, sentMs, token, ttlMs)
+        const token = await tryFastPath({ key, owner: `${attemptId} ${holder}`, ttlMs })
+        if (token > 0) return toResult(request, sentMs, token, ttlMs)
       }
       const values = [attemptId, ttlMs, holder, await wakes.registerWaiter(request), channel]
-      const answer = await connection.script(acquireLockScript, keysOf(name), values)
-      return answered(request, sentMs, ...(answer as [number, number]), 'contended')
+      const reply = await connection.script(acquireLockScript, leaseKeys(name), values)
+      return toResult(request, sentMs, ...(reply as [number, number]), 'contended')
     },
 
     async renew(lease, ttlMs) {
       requireLeaseName(lease.name)
       requireTtl(ttlMs, capabilities)
-      const keys = keysOf(lease.name)
+      const keys = leaseKeys(lease.name)
       const sentMs = clock.monotonicMs()
       const kind = kinds.get(lease)
       const renewShared = () => connection.script(renewSharedScript, keys, [lease.attemptId, ttlMs])
       const ms = await (kind === 'shared'
         ? renewShared()
         : connection
-            .script(renewLockScript, keys, [lease.attemptId, padded(lease), ttlMs])
+            .script(renewLockScript, keys, [lease.attemptId, padToken(lease), ttlMs])
             .catch(ifShared(renewShared)))
       const renewed = toRenewedLease(lease, sentMs, Number(ms))
       if (kind) kinds.set(renewed, kind)
@@ -201,17 +203,17 @@ export function redisLeases(
       const kind = kinds.get(lease)
       if (kind === 'shared') return releaseShared(lease, next)
       const key = keyOf(lease.name)
-      const mine = `${padded(lease)}${lease.attemptId} `
+      const owner = `${padToken(lease)}${lease.attemptId} `
       if (!next) {
-        if (kind === undefined && (await askFreeLocks({ key, mine, ttlMs: 0 })) === 1)
+        if (kind === undefined && (await tryFastPath({ key, owner, ttlMs: 0 })) === 1)
           return { held: true }
       } else if (next.line && !next.line.fair && !isShared(next)) {
         const sentMs = clock.monotonicMs()
-        const values = [mine, `${next.attemptId} ${next.holder ?? ''}`, next.ttlMs]
-        const token = (await connection.script(passLockScript, [key], values)) as number
+        const values = [owner, `${next.attemptId} ${next.holder ?? ''}`, next.ttlMs]
+        const token = (await connection.script(handOverLockScript, [key], values)) as number
         if (token !== 0) {
           const nextKind = token < 0 ? 'contended' : undefined
-          return { held: true, next: answered(next, sentMs, Math.abs(token), next.ttlMs, nextKind) }
+          return { held: true, next: toResult(next, sentMs, Math.abs(token), next.ttlMs, nextKind) }
         }
       }
       return releaseContended(lease, next)
@@ -221,7 +223,7 @@ export function redisLeases(
       requireLeaseName(name)
       requireAttempt(attemptId)
       wakes.forget(attemptId)
-      const [keys, values] = [keysOf(name), [attemptId, channel]]
+      const [keys, values] = [leaseKeys(name), [attemptId, channel]]
       await connection
         .script(withdrawLockScript, keys, values)
         .catch(ifShared(() => connection.script(withdrawSharedScript, keys, values)))
@@ -229,7 +231,7 @@ export function redisLeases(
 
     async read(name) {
       requireLeaseName(name)
-      const holders = await connection.script(readScript, keysOf(name), [])
+      const holders = await connection.script(readScript, leaseKeys(name), [])
       return (holders as [string, string, number][]).map(([token, holder, ms]) => ({
         token: BigInt(token),
         holder,
@@ -240,4 +242,4 @@ export function redisLeases(
   return store
 }
 
-const padded = ({ token = 0n }: Lease): string => String(token).padStart(16, '0')
+const padToken = ({ token = 0n }: Lease): string => String(token).padStart(16, '0')

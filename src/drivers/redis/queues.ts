@@ -26,13 +26,13 @@ import {
   requireSettings,
 } from '../shared/queue-arguments.ts'
 import type { RedisConnection } from './client.ts'
-import { type StoredSettings, storedSettings } from './namespace/settings.ts'
+import { createStoredSettings, type StoredSettings } from './namespace/settings.ts'
 import { redisQueueAdmin } from './queue/admin.ts'
-import type { AskQueue } from './queue/ask.ts'
+import type { RunQueueScript } from './queue/ask.ts'
 import { redisConsumer } from './queue/consumer.ts'
 import { redisQueueInspection } from './queue/inspection.ts'
 import { encodeMessage } from './queue/message.ts'
-import { queueNames } from './queue/names.ts'
+import { createQueueNames } from './queue/names.ts'
 import { cancelledScript, cancelScript, publishScript, queueKeys } from './queue/scripts.ts'
 import { statsScript } from './queue/stats-script.ts'
 import { redisQueueValues } from './queue/stored-values.ts'
@@ -62,37 +62,41 @@ const capabilities: QueueCapabilities = {
 }
 
 const batchMax = 1_000
-const published: Readonly<Record<string, Published>> = { s: 'stored', d: 'duplicate', f: 'full' }
+const resultsByCode: Readonly<Record<string, Published>> = {
+  s: 'stored',
+  d: 'duplicate',
+  f: 'full',
+}
 
 /** @param parent the store duplicates this connection, so that large batches do not delay lease renewals. */
 export function redisQueues(
-  origin: RedisConnection,
+  parent: RedisConnection,
   options: RedisQueuesOptions,
 ): ClosableQueueStore {
   const { runtime, namespace } = options
   const { timers, clock } = runtime
-  const connection = origin.another()
-  const { settings = storedSettings(connection) } = options
+  const connection = parent.duplicate()
+  const { settings = createStoredSettings(connection) } = options
   const inflows = openInflows({ runtime, capabilities })
-  const names = queueNames(connection, clock, namespace)
+  const names = createQueueNames(connection, clock, namespace)
   const senders = new Map<string, (message: QueueMessage) => Promise<Published>>()
 
   // Braces keep all keys of a queue in one slot of a Redis Cluster.
   const keyOf = (queue: string, part: string): string => `{${namespace}:queue:${queue}}:${part}`
   const keysByQueue = new Map<string, readonly string[]>()
-  const ask: AskQueue = (queue, script, values, own) => {
+  const runScript: RunQueueScript = (queue, script, values, extraKey) => {
     const keys = keysByQueue.get(queue) ?? queueKeys.map((part) => keyOf(queue, part))
     keysByQueue.set(queue, keys)
     return connection.script(
       script,
-      own === undefined ? keys : [...keys, keyOf(queue, own)],
+      extraKey === undefined ? keys : [...keys, keyOf(queue, extraKey)],
       values,
     )
   }
 
-  function senderOf(queue: string): (message: QueueMessage) => Promise<Published> {
-    const known = senders.get(queue)
-    if (known !== undefined) return known
+  function getSender(queue: string): (message: QueueMessage) => Promise<Published> {
+    const existing = senders.get(queue)
+    if (existing !== undefined) return existing
     const sender = createBatcher<QueueMessage, Published>({
       defer: timers.defer,
       sizeMax: batchMax,
@@ -104,8 +108,8 @@ export function redisQueues(
           const { delayMs = 0, urgent = false, once = '' } = message
           values.push(`${urgent ? 'u' : 'n'}${delayMs}${once}`, encodeMessage(message, wallMs))
         }
-        const answer = String(await ask(queue, publishScript, values))
-        return Array.from(answer, (letter) => published[letter] ?? 'stored')
+        const reply = String(await runScript(queue, publishScript, values))
+        return Array.from(reply, (code) => resultsByCode[code] ?? 'stored')
       },
     })
     senders.set(queue, sender)
@@ -114,11 +118,11 @@ export function redisQueues(
 
   return {
     capabilities,
-    async declare(queue, wanted) {
+    async declare(queue, requested) {
       requireQueue(queue)
-      requireSettings(wanted)
+      requireSettings(requested)
       const [stored] = await Promise.all([
-        settings.declare(keyOf(queue, 'settings'), { given: wanted }),
+        settings.declare(keyOf(queue, 'settings'), { given: requested }),
         names.add(queue),
       ])
       return {
@@ -129,38 +133,38 @@ export function redisQueues(
     async publish(queue, message) {
       requireQueue(queue)
       requireMessage(message, capabilities)
-      return senderOf(queue)(message)
+      return getSender(queue)(message)
     },
-    receive(queue, wanted, receiver) {
+    receive(queue, receiveOptions, receiver) {
       requireQueue(queue)
       const consumer = redisConsumer({
         queue,
         connection,
         runtime,
-        ask,
+        runScript,
         keyOf,
-        ttlMs: wanted.ttlMs,
+        ttlMs: receiveOptions.ttlMs,
       })
-      return inflows.open(consumer, wanted, receiver)
+      return inflows.open(consumer, receiveOptions, receiver)
     },
     async stats(queue) {
       requireQueue(queue)
-      const answer = (await ask(queue, statsScript, [])) as readonly number[]
-      const [ready = 0, oldestMs = 0, delayed = 0, inFlight = 0, blocked = 0, dead = 0] = answer
+      const reply = (await runScript(queue, statsScript, [])) as readonly number[]
+      const [ready = 0, oldestMs = 0, delayed = 0, inFlight = 0, blocked = 0, dead = 0] = reply
       return { ready, oldestMs, delayed, inFlight, blocked, dead }
     },
     async cancel(queue, id) {
       requireQueue(queue)
       requireId(id)
-      return (await ask(queue, cancelScript, [id])) === 1
+      return (await runScript(queue, cancelScript, [id])) === 1
     },
     async cancelledAgoMs(queue, id) {
-      const agoMs = Number(await ask(queue, cancelledScript, [id]))
+      const agoMs = Number(await runScript(queue, cancelledScript, [id]))
       return agoMs < 0 ? undefined : agoMs
     },
-    inspection: redisQueueInspection(ask),
-    admin: redisQueueAdmin(ask, names),
-    storedValues: redisQueueValues(ask, names),
+    inspection: redisQueueInspection(runScript),
+    admin: redisQueueAdmin(runScript, names),
+    storedValues: redisQueueValues(runScript, names),
     async close() {
       await inflows.close()
       connection.close()

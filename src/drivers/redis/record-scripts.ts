@@ -9,9 +9,9 @@
  *
  * Each write deletes up to 50 expired records. That is more than a write can add, so they cannot pile up.
  */
-import { whenFull } from './server/when-full.ts'
+import { allowOom } from './server/when-full.ts'
 
-const clock = `
+const prelude = `
 local versions, values, names, due, ends = unpack(KEYS)
 local call = redis.call
 local time = call('TIME')
@@ -22,7 +22,7 @@ local function expired(key)
   return at and tonumber(at) <= ms
 end`
 
-const writing = `${clock}
+const writePrelude = `${prelude}
 local function drop(key)
   call('HDEL', versions, key)
   call('HDEL', values, key)
@@ -38,13 +38,13 @@ local function next_version(last)
 end`
 
 /** ARGV: key. */
-export const getScript: string = `${clock}
+export const getScript: string = `${prelude}
 local version = call('HGET', versions, ARGV[1])
 if not version or expired(ARGV[1]) then return false end
 return { version, call('HGET', values, ARGV[1]) }`
 
 /** ARGV: start of the range, limit. Expired records do not shorten a page. */
-export const listScript: string = `${clock}
+export const listScript: string = `${prelude}
 local start, left = ARGV[1], tonumber(ARGV[2])
 local page = {}
 while left > 0 do
@@ -61,7 +61,7 @@ end
 return page`
 
 /** ARGV: key, expected version, value, due in ms, expires in ms, channel to notify. An empty string means absent. */
-export const putScript: string = `${writing}
+export const putScript: string = `${writePrelude}
 local key, expected, value, due_in, ends_in, channel = unpack(ARGV)
 if #old == 50 and expired(key) then drop(key) end
 local known = call('HMGET', versions, '', key)
@@ -82,16 +82,16 @@ if channel ~= '' then redis.pcall('PUBLISH', channel, '') end
 return version`
 
 /** Used for a record that exists or that a worker needs, so that work in flight can finish when Redis is out of memory. */
-export const putWhenFullScript: string = whenFull(putScript)
+export const putWhenFullScript: string = allowOom(putScript)
 
 /** ARGV: limit. Returns in how many ms each of the earliest records is due; below 0 if it is overdue. */
-export const dueScript: string = `${clock}
+export const dueScript: string = `${prelude}
 local found, times = call('ZRANGE', due, 0, ARGV[1] - 1, 'WITHSCORES'), {}
 for at = 2, #found, 2 do times[#times + 1] = math.ceil(found[at] - ms) end
 return times`
 
 /** ARGV: limit, hold in ms. Returns in how many ms the next is due, or -1; then key, value and version of each. */
-export const takeScript: string = whenFull(`${writing}
+export const takeScript: string = allowOom(`${writePrelude}
 local taken = {}
 local version
 for _, key in ipairs(call('ZRANGEBYSCORE', due, '-inf', ms, 'LIMIT', 0, ARGV[1])) do
@@ -113,7 +113,7 @@ return { soonest and math.max(0, math.ceil(soonest - ms)) or -1, taken }`)
  * HINCRBY is exact to 64 bits, but Lua only to 53. Where Lua is exact, the bounds are checked before the addition, so a
  * refusal costs no write. They are checked again afterwards for larger numbers.
  */
-export const addScript: string = `${writing}
+export const addScript: string = `${writePrelude}
 local key, addend, min, max, retain = unpack(ARGV)
 if retain ~= '' then
   local answer = call('GET', KEYS[6])

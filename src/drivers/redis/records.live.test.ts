@@ -2,7 +2,7 @@
 
 import { conformsLive, redisClients } from '../../../tests/drivers/live-conformance.ts'
 import { recordStoreCases } from '../../testing/conformance/records/records.conformance.ts'
-import { redisConnection } from './client.ts'
+import { createConnection } from './client.ts'
 import { redisRecords } from './records.ts'
 
 conformsLive(
@@ -11,7 +11,7 @@ conformsLive(
     title: 'records in Redis',
     clients: redisClients,
     open(client, { timers }, namespace) {
-      const connection = redisConnection(client, { timers })
+      const connection = createConnection(client, { timers })
       return { store: redisRecords(connection, { namespace, timers }), close: connection.close }
     },
   },

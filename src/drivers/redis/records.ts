@@ -55,8 +55,8 @@ export function redisRecords(
   connection: RedisConnection,
   { namespace, timers, bucket }: RedisRecordsOptions,
 ): RecordStore {
-  const slotOf = (space: string): string => recordTag(namespace, space, bucket)
-  const keysOf = (space: string): string[] => recordKeys(slotOf(space))
+  const spaceTag = (space: string): string => recordTag(namespace, space, bucket)
+  const spaceKeys = (space: string): string[] => recordKeys(spaceTag(space))
   const channelOf = (space: string): string => recordTag(namespace, space)
 
   return {
@@ -64,9 +64,9 @@ export function redisRecords(
 
     async get(space, key) {
       requireRecordName(space, key)
-      const found = await connection.script(getScript, keysOf(space), [key])
-      if (found === null) return undefined
-      const [version, value] = found as [string, string]
+      const reply = await connection.script(getScript, spaceKeys(space), [key])
+      if (reply === null) return undefined
+      const [version, value] = reply as [string, string]
       return { key, value, version: BigInt(version) }
     },
 
@@ -76,7 +76,7 @@ export function redisRecords(
       const channel = wakes ? channelOf(space) : ''
       const values = [key, String(expected), value, dueInMs, expiresInMs, channel]
       const source = expected === 'absent' && !write.evenIfFull ? putScript : putWhenFullScript
-      const version = await connection.script(source, keysOf(space), values)
+      const version = await connection.script(source, spaceKeys(space), values)
       return version === null ? undefined : BigInt(version as string)
     },
 
@@ -84,9 +84,9 @@ export function redisRecords(
       requireRecordName(space, key)
       requireAddition(addition)
       const { by, min = '', max = '', id, retainMs = retainMsDefault } = addition
-      const remembered = `${slotOf(space)}:id:${key.length}:${key}:${id ?? ''}`
+      const dedupKey = `${spaceTag(space)}:id:${key.length}:${key}:${id ?? ''}`
       const values = [key, by, min, max, id === undefined ? '' : retainMs]
-      const sum = await connection.script(addScript, [...keysOf(space), remembered], values)
+      const sum = await connection.script(addScript, [...spaceKeys(space), dedupKey], values)
       if (sum === '') {
         throw new InvalidArgumentError(
           `the record ${shownValue(key)} of ${space} does not hold a number`,
@@ -98,23 +98,23 @@ export function redisRecords(
     async take(space, options) {
       requireTake(space, options, capabilities)
       const values = [options.limit, options.holdMs]
-      const answer = await connection.script(takeScript, keysOf(space), values)
-      const [nextInMs, rows] = answer as [number, Row[]]
-      const records = rows.map(recordOf)
+      const reply = await connection.script(takeScript, spaceKeys(space), values)
+      const [nextInMs, rows] = reply as [number, Row[]]
+      const records = rows.map(parseRecord)
       return nextInMs < 0 ? { records } : { records, nextInMs }
     },
 
     async list(space, page) {
       requirePage(space, page)
       const start = page.after ? `(${page.after}` : '-'
-      const rows = await connection.script(listScript, keysOf(space), [start, page.limit])
-      return (rows as Row[]).map(recordOf)
+      const rows = await connection.script(listScript, spaceKeys(space), [start, page.limit])
+      return (rows as Row[]).map(parseRecord)
     },
 
     watch(space, wake) {
       requireName('space', space, 100)
-      return subscribeWithRetry(timers, wake, (changed) =>
-        connection.subscribe(channelOf(space), { message: changed, missed: changed }),
+      return subscribeWithRetry(timers, wake, (onChange) =>
+        connection.subscribe(channelOf(space), { message: onChange, missed: onChange }),
       )
     },
   }
@@ -122,6 +122,6 @@ export function redisRecords(
 
 type Row = readonly [key: string, value: string, version: string]
 
-function recordOf([key, value, version]: Row): StoredRecord {
+function parseRecord([key, value, version]: Row): StoredRecord {
   return { key, value, version: BigInt(version) }
 }

@@ -3,7 +3,7 @@
  * Every reply starts with 1 or 0 for whether the attempt holds the lock, followed by the time to live in milliseconds.
  */
 
-const found = `
+const readLock = `
   local value = redis.call('GET', KEYS[1])
   local left = math.max(redis.call('PTTL', KEYS[1]), 0)
   local mine = value and string.match(value, '^[^ ]+') == ARGV[1]`
@@ -13,7 +13,7 @@ const found = `
  * `held` if that attempt had the lock. A master that has just started may have lost a lock, so it does not vote until all such
  * locks have expired.
  */
-export const voteScript: string = `${found}
+export const voteScript: string = `${readLock}
   local held = ''
   if value and string.match(value, '^[^ ]+') == ARGV[5] then
     redis.call('DEL', KEYS[1])
@@ -31,13 +31,13 @@ export const voteScript: string = `${found}
   return {1, tonumber(ARGV[2]), held}`
 
 /** ARGV: attempt, time to live. It never shortens the lease. */
-export const extendScript: string = `${found}
+export const extendScript: string = `${readLock}
   if not mine then return {0, left} end
   if tonumber(ARGV[2]) > left then redis.call('PEXPIRE', KEYS[1], ARGV[2]) end
   return {1, math.max(left, tonumber(ARGV[2]))}`
 
 /** ARGV: attempt. */
-export const freeScript: string = `${found}
+export const releaseScript: string = `${readLock}
   if not mine then return {0, 0} end
   redis.call('DEL', KEYS[1])
   return {1, left}`

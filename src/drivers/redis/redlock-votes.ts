@@ -12,7 +12,7 @@ export interface Tally {
   /** The number of masters that may have agreed: the request was sent, but no reply has arrived. */
   readonly unknown: number
   /** The number of masters that were not reached, and so have done nothing. */
-  readonly away: number
+  readonly unreachable: number
 }
 
 export interface Reply {
@@ -33,41 +33,46 @@ export interface VoteOptions {
 export const quorumOf = (masters: number): number => Math.floor(masters / 2) + 1
 
 /** Whether a quorum has agreed, or cannot be reached even with the unknown votes. */
-export function isElected({ yes, unknown }: Tally, masters: number): boolean {
+export function isVoteDecided({ yes, unknown }: Tally, masters: number): boolean {
   return yes.length >= quorumOf(masters) || yes.length + unknown < quorumOf(masters)
 }
 
 export function vote(
   { timers, masters, withinMs, isDecided }: VoteOptions,
-  ask: (master: number) => Promise<unknown>,
+  send: (master: number) => Promise<unknown>,
 ): Promise<Tally> {
   return new Promise((resolve) => {
     const [yes, no]: [Reply[], Reply[]] = [[], []]
     let unknown = 0
-    let away = 0
-    let silent = masters
+    let unreachable = 0
+    let pending = masters
     // The arrays are copied, so that late replies do not change the result.
-    const tally = (): Tally => ({ yes: [...yes], no: [...no], away, unknown: unknown + silent })
+    const tally = (): Tally => ({
+      yes: [...yes],
+      no: [...no],
+      unreachable,
+      unknown: unknown + pending,
+    })
     const timer = timers.schedule(withinMs, () => resolve(tally()))
-    const count = (): void => {
-      silent -= 1
-      const now = tally()
-      if (silent > 0 && !isDecided(now)) return
+    const onSettled = (): void => {
+      pending -= 1
+      const current = tally()
+      if (pending > 0 && !isDecided(current)) return
       timer.cancel()
-      resolve(now)
+      resolve(current)
     }
     for (let master = 0; master < masters; master += 1) {
-      ask(master).then(
-        (answer) => {
-          const [isYes, ms, text = ''] = answer as [number, number, string?]
+      send(master).then(
+        (reply) => {
+          const [isYes, ms, text = ''] = reply as [number, number, string?]
           const side = isYes === 1 ? yes : no
           side.push({ master, ms, text })
-          count()
+          onSettled()
         },
         (error: unknown) => {
           if (outcomeOf(error) === 'unknown') unknown += 1
-          else away += 1
-          count()
+          else unreachable += 1
+          onSettled()
         },
       )
     }

@@ -38,10 +38,10 @@ import {
 } from '../shared/lease-arguments.ts'
 import { scopeOf } from '../shared/names.ts'
 import { leasePolls } from '../shared/polling/lease-polls.ts'
-import { type RedisClient, type RedisConnection, redisConnection } from './client.ts'
-import { extendScript, freeScript, readScript, voteScript } from './redlock-scripts.ts'
-import { isElected, quorumOf, type Tally, vote } from './redlock-votes.ts'
-import { clientSource } from './server/client-source.ts'
+import { createConnection, type RedisClient, type RedisConnection } from './client.ts'
+import { extendScript, readScript, releaseScript, voteScript } from './redlock-scripts.ts'
+import { isVoteDecided, quorumOf, type Tally, vote } from './redlock-votes.ts'
+import { createClientSource } from './server/client-source.ts'
 import { checkIndependence, checkRestartDelay, reportWarmingUp } from './server/redlock-checks.ts'
 
 const capabilities: LeaseCapabilities = {
@@ -69,7 +69,7 @@ export interface RedlockOptions {
 }
 
 const mastersMax = 15
-const names = optionNames<RedlockOptions>({ restartDelayMs: true })
+const knownOptions = optionNames<RedlockOptions>({ restartDelayMs: true })
 
 /**
  * Creates a driver for locks that a majority of independent Redis masters grants (Redlock). It has no fencing tokens,
@@ -91,7 +91,7 @@ export function redlock(
       'a client of ioredis or node-redis, or a redis:// URL',
     )
   }
-  const sources = clients.map((client) => clientSource('redlock()', client))
+  const sources = clients.map((client) => createClientSource('redlock()', client))
   if (clients.length < 3) {
     const message = `redlock() has ${clients.length} clients; expected 3 or more, because 2 tolerate no failure`
     throw new InvalidArgumentError(message)
@@ -103,21 +103,21 @@ export function redlock(
     name: 'redlock',
     offers: { leases: true },
     async open(context) {
-      checkOptionNames(context, 'redlock()', options, names)
+      checkOptionNames(context, 'redlock()', options, knownOptions)
       const { runtime, namespace } = context
       const loaded = await Promise.all(sources.map(({ load }) => load()))
-      const { outages, close: endReports } = driverOutages(context)
+      const { outages, close: closeOutages } = driverOutages(context)
       const connections = loaded.map((client) =>
-        redisConnection(client, { timers: runtime.timers }),
+        createConnection(client, { timers: runtime.timers }),
       )
-      const masters = connections.map((one, index) =>
-        reported(one, outages(`master ${index + 1} of redlock()`)),
+      const masters = connections.map((connection, index) =>
+        withOutageReports(connection, outages(`master ${index + 1} of redlock()`)),
       )
       checkIndependence(context, connections)
       return {
         leases: redlockLeases(masters, { ...options, runtime, namespace, context }),
         async close() {
-          endReports()
+          closeOutages()
           for (const master of masters) master.close()
         },
       }
@@ -126,7 +126,7 @@ export function redlock(
 }
 
 /** Reports a master's failures, which no caller would see while a majority works. */
-function reported(master: RedisConnection, outage: Outage): RedisConnection {
+function withOutageReports(master: RedisConnection, outage: Outage): RedisConnection {
   return { ...master, script: (...call) => outage.track(master.script(...call)) }
 }
 
@@ -144,47 +144,47 @@ export function redlockLeases(
   const quorum = quorumOf(masters.length)
   const polls = leasePolls(random)
 
-  function ask(
+  function broadcast(
     name: string,
     [script, ...values]: readonly [script: string, ...(string | number)[]],
-    { withinMs = 1_000, isDecided = isAnswered } = {},
+    { withinMs = 1_000, isDecided = hasQuorumReplied } = {},
   ): Promise<Tally> {
     const keys = [`holdfast:redlock:${scopeOf(namespace, name)}`]
     const options = { timers, masters: masters.length, withinMs, isDecided }
     return vote(options, async (master) => masters[master]?.script(script, keys, values))
   }
-  const isAnswered = ({ yes, no }: Tally): boolean => yes.length + no.length >= quorum
-  const isDecided = (tally: Tally): boolean => isElected(tally, masters.length)
+  const hasQuorumReplied = ({ yes, no }: Tally): boolean => yes.length + no.length >= quorum
+  const isDecided = (tally: Tally): boolean => isVoteDecided(tally, masters.length)
 
   /** A master must reply within a small fraction of the lock's time to live. */
-  const election = (ttlMs: number) => ({ withinMs: Math.min(1_000, ttlMs / 4), isDecided })
+  const voteOptions = (ttlMs: number) => ({ withinMs: Math.min(1_000, ttlMs / 4), isDecided })
 
   /** Releases on all masters, including those whose reply was lost. Each master receives this after the earlier requests. */
-  const free = (name: string, attemptId: string): Promise<Tally> =>
-    ask(name, [freeScript, attemptId])
+  const releaseOnAll = (name: string, attemptId: string): Promise<Tally> =>
+    broadcast(name, [releaseScript, attemptId])
 
   /** The lock is valid for as long as a quorum of masters still has it. */
-  const deadlineOf = (sentMs: number, { yes }: Tally): number => {
-    const longest = yes.map(({ ms }) => ms).toSorted((one, other) => other - one)
+  const computeDeadline = (sentMs: number, { yes }: Tally): number => {
+    const longest = yes.map(({ ms }) => ms).toSorted((a, b) => b - a)
     return sentMs + (longest[quorum - 1] ?? 0) * (1 - leaseDriftMargin) - 2 // Redis expires keys to within a millisecond.
   }
 
-  const elect = (request: LeaseRequest, over = ''): Promise<Tally> => {
+  const requestVotes = (request: LeaseRequest, releasedId = ''): Promise<Tally> => {
     const { name, attemptId, ttlMs, holder = '' } = request
-    const question = [voteScript, attemptId, ttlMs, holder, restartDelayMs, over] as const
-    return ask(name, question, election(ttlMs))
+    const call = [voteScript, attemptId, ttlMs, holder, restartDelayMs, releasedId] as const
+    return broadcast(name, call, voteOptions(ttlMs))
   }
-  function answerOf(request: LeaseRequest, sentMs: number, tally: Tally): LeaseAnswer {
+  function toResult(request: LeaseRequest, sentMs: number, tally: Tally): LeaseAnswer {
     const { name, attemptId, ttlMs } = request
     const { yes, no, unknown } = tally
-    const validUntilMs = deadlineOf(sentMs, tally)
+    const validUntilMs = computeDeadline(sentMs, tally)
     if (yes.length >= quorum && validUntilMs > clock.monotonicMs()) {
       polls.forget(attemptId)
       return { lease: { name, attemptId, validUntilMs } }
     }
-    if (yes.length < quorum && yes.length + unknown >= quorum) throw unheard(tally)
-    void free(name, attemptId) // A minority of votes would only block others.
-    if (yes.length + no.length < quorum) throw outOfReach(tally)
+    if (yes.length < quorum && yes.length + unknown >= quorum) throw unknownOutcomeError(tally)
+    void releaseOnAll(name, attemptId) // A minority of votes would only block others.
+    if (yes.length + no.length < quorum) throw unavailableError(tally)
     const warming = no.filter(({ text }) => text === 'warming').length
     if (context && warming > masters.length - quorum) reportWarmingUp(context, restartDelayMs)
     const endsInMs = Math.min(ttlMs, ...no.map(({ ms }) => ms))
@@ -198,7 +198,7 @@ export function redlockLeases(
       requireRequest(request, capabilities)
       if (context) checkRestartDelay(context, restartDelayMs, request.ttlMs)
       const sentMs = clock.monotonicMs()
-      return answerOf(request, sentMs, await elect(request))
+      return toResult(request, sentMs, await requestVotes(request))
     },
 
     async renew(lease, ttlMs) {
@@ -208,27 +208,27 @@ export function redlockLeases(
       const sentMs = clock.monotonicMs()
       const lost = new LeaseLostError(`"${name}" is no longer held`, { details: { name } })
       if (sentMs >= lease.validUntilMs) throw lost
-      const leftMs = (lease.validUntilMs - sentMs) / (1 - leaseDriftMargin) + 4
-      const wantedMs = Math.ceil(Math.max(ttlMs, leftMs))
-      const options = election(ttlMs)
+      const remainingMs = (lease.validUntilMs - sentMs) / (1 - leaseDriftMargin) + 4
+      const wantedMs = Math.ceil(Math.max(ttlMs, remainingMs))
+      const options = voteOptions(ttlMs)
       const isExtended = ({ yes }: Tally): boolean => yes.length >= quorum
-      let tally = await ask(name, [extendScript, attemptId, wantedMs], {
+      let tally = await broadcast(name, [extendScript, attemptId, wantedMs], {
         ...options,
         isDecided: isExtended,
       })
       // Masters that were unreachable or lost the lock can still join, as long as another master has it.
       if (tally.yes.length > 0 && tally.yes.length < quorum) {
-        tally = await elect({ name, attemptId, ttlMs: wantedMs })
+        tally = await requestVotes({ name, attemptId, ttlMs: wantedMs })
       }
       if (tally.yes.length >= quorum) {
-        const validUntilMs = Math.max(lease.validUntilMs, deadlineOf(sentMs, tally))
+        const validUntilMs = Math.max(lease.validUntilMs, computeDeadline(sentMs, tally))
         return { ...lease, validUntilMs }
       }
       if (tally.no.length > masters.length - quorum) {
-        void free(name, attemptId) // A minority of votes would only block others.
+        void releaseOnAll(name, attemptId) // A minority of votes would only block others.
         throw lost
       }
-      throw tally.unknown > 0 ? unheard(tally) : outOfReach(tally)
+      throw tally.unknown > 0 ? unknownOutcomeError(tally) : unavailableError(tally)
     },
 
     async release(lease, next) {
@@ -239,12 +239,13 @@ export function redlockLeases(
       const wasValid = sentMs < lease.validUntilMs
       // Any two quorums overlap, so at least one master that had the lock is among those that replied.
       if (next) {
-        const tally = await elect(next, attemptId)
+        const tally = await requestVotes(next, attemptId)
         const wasFound = [...tally.yes, ...tally.no].some(({ text }) => text === 'held')
-        return { held: wasValid && wasFound, next: answerOf(next, sentMs, tally) }
+        return { held: wasValid && wasFound, next: toResult(next, sentMs, tally) }
       }
-      const tally = await free(name, attemptId)
-      if (!isAnswered(tally)) throw tally.unknown > 0 ? unheard(tally) : outOfReach(tally)
+      const tally = await releaseOnAll(name, attemptId)
+      if (!hasQuorumReplied(tally))
+        throw tally.unknown > 0 ? unknownOutcomeError(tally) : unavailableError(tally)
       return { held: wasValid && tally.yes.length > 0 }
     },
 
@@ -252,32 +253,35 @@ export function redlockLeases(
       requireLeaseName(name)
       requireAttempt(attemptId)
       polls.forget(attemptId)
-      const tally = await free(name, attemptId)
-      if (!isAnswered(tally)) throw tally.unknown > 0 ? unheard(tally) : outOfReach(tally)
+      const tally = await releaseOnAll(name, attemptId)
+      if (!hasQuorumReplied(tally))
+        throw tally.unknown > 0 ? unknownOutcomeError(tally) : unavailableError(tally)
     },
 
     async read(name) {
       requireLeaseName(name)
-      const everyOne = { isDecided: () => false }
-      const tally = await ask(name, [readScript], everyOne)
-      if (!isAnswered(tally)) throw outOfReach(tally)
+      const waitForAll = { isDecided: () => false }
+      const tally = await broadcast(name, [readScript], waitForAll)
+      if (!hasQuorumReplied(tally)) throw unavailableError(tally)
       const votes = new Map<string, { readonly ms: number; readonly holder: string }[]>()
       for (const { text, ms } of tally.yes) {
-        const blank = text.indexOf(' ')
-        const attemptId = text.slice(0, blank)
-        const known = votes.get(attemptId) ?? []
-        votes.set(attemptId, [...known, { ms, holder: text.slice(blank + 1) }])
+        const spaceIndex = text.indexOf(' ')
+        const attemptId = text.slice(0, spaceIndex)
+        const existing = votes.get(attemptId) ?? []
+        votes.set(attemptId, [...existing, { ms, holder: text.slice(spaceIndex + 1) }])
       }
       const elected = [...votes.values()].find(({ length }) => length >= quorum)
       if (!elected) return []
       // A master that joined at a renewal does not know the holder.
-      const holder = elected.find((one) => one.holder !== '')?.holder ?? ''
+      const holder = elected.find((entry) => entry.holder !== '')?.holder ?? ''
       return [{ holder, remainingMs: Math.min(...elected.map(({ ms }) => ms)) }]
     },
   }
 }
 
-const said = ({ yes, no, unknown, away }: Tally): string =>
-  `${yes.length} masters agreed, ${no.length} refused, ${unknown} did not answer, ${away} were unreachable`
-const unheard = (tally: Tally): OutcomeUnknownError => new OutcomeUnknownError(said(tally))
-const outOfReach = (tally: Tally): UnavailableError => new UnavailableError(said(tally))
+const describeTally = ({ yes, no, unknown, unreachable }: Tally): string =>
+  `${yes.length} masters agreed, ${no.length} refused, ${unknown} did not answer, ${unreachable} were unreachable`
+const unknownOutcomeError = (tally: Tally): OutcomeUnknownError =>
+  new OutcomeUnknownError(describeTally(tally))
+const unavailableError = (tally: Tally): UnavailableError =>
+  new UnavailableError(describeTally(tally))

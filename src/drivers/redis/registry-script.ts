@@ -9,11 +9,11 @@
  *
  * Every call removes up to 100 expired sessions, and notifies watchers if entries have changed.
  */
-import { whenFull } from './server/when-full.ts'
+import { allowOom } from './server/when-full.ts'
 export const registryKeys: readonly string[] = ['sessions', 'entries', 'names', 'owned', 'last']
 
 /** ARGV: operation, incarnation, key or prefix, value or time to live, channel. */
-export const registryScript: string = whenFull(`
+export const registryScript: string = allowOom(`
 local sessions, entries, names, owned, last = unpack(KEYS)
 local what, id, key, value, channel = unpack(ARGV)
 local call = redis.call

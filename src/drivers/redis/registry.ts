@@ -9,11 +9,11 @@ import { subscribeWithRetry } from '../shared/subscribe-with-retry.ts'
 import type { RedisConnection } from './client.ts'
 import { registryKeys, registryScript } from './registry-script.ts'
 
-const lookEveryMs = 2_000
+const pollEveryMs = 2_000
 
 const capabilities: RegistryCapabilities = {
   ttlMinMs: 100,
-  noticeMs: lookEveryMs + 500,
+  noticeMs: pollEveryMs + 500,
   consistency: 'CP',
   notes:
     'Changes are published; a session that ended is found by the next poll. A failover can bring back entries or ' +
@@ -29,39 +29,41 @@ export function redisRegistry(
   connection: RedisConnection,
   { namespace, runtime }: RedisRegistryOptions,
 ): Registry {
-  const slot = `{holdfast:registry:${scopeOf(namespace, '')}}`
-  const keys = registryKeys.map((part) => `${slot}:${part}`)
-  const ask = (
-    what: 'open' | 'list' | 'close' | 'keep' | 'register' | 'deregister',
+  const hashTag = `{holdfast:registry:${scopeOf(namespace, '')}}`
+  const keys = registryKeys.map((part) => `${hashTag}:${part}`)
+  const runScript = (
+    operation: 'open' | 'list' | 'close' | 'keep' | 'register' | 'deregister',
     id: string,
     key: string,
     value: string | number,
-  ): Promise<unknown> => connection.script(registryScript, keys, [what, id, key, value, slot])
+  ): Promise<unknown> =>
+    connection.script(registryScript, keys, [operation, id, key, value, hashTag])
 
   const calls: RegistryEngine = {
-    open: async (ttlMs) => BigInt(String(await ask('open', '', '', ttlMs))),
-    keepAlive: async (session, ttlMs) => (await ask('keep', `${session}`, '', ttlMs)) === 1,
+    open: async (ttlMs) => BigInt(String(await runScript('open', '', '', ttlMs))),
+    keepAlive: async (session, ttlMs) => (await runScript('keep', `${session}`, '', ttlMs)) === 1,
     async register(session, key, value) {
-      const answer = await ask('register', `${session}`, key, value)
-      if (answer === -1) return 'over'
-      return answer === 1 ? 'registered' : 'taken'
+      const reply = await runScript('register', `${session}`, key, value)
+      if (reply === -1) return 'over'
+      return reply === 1 ? 'registered' : 'taken'
     },
-    deregister: async (session, key) => (await ask('deregister', `${session}`, key, '')) === 1,
+    deregister: async (session, key) =>
+      (await runScript('deregister', `${session}`, key, '')) === 1,
     async close(session) {
-      await ask('close', `${session}`, '', '')
+      await runScript('close', `${session}`, '', '')
     },
     async list(prefix) {
-      const rows = (await ask('list', '', prefix, '')) as readonly [string, string][]
+      const rows = (await runScript('list', '', prefix, '')) as readonly [string, string][]
       return rows.map(([key, stored]) => {
-        const blank = stored.indexOf(' ')
-        const incarnation = BigInt(stored.slice(0, blank))
-        return { key, value: stored.slice(blank + 1), incarnation }
+        const spaceIndex = stored.indexOf(' ')
+        const incarnation = BigInt(stored.slice(0, spaceIndex))
+        return { key, value: stored.slice(spaceIndex + 1), incarnation }
       })
     },
-    subscribe: (changed) =>
-      subscribeWithRetry(runtime.timers, changed, (notify) =>
-        connection.subscribe(slot, { message: notify, missed: notify }),
+    subscribe: (onChange) =>
+      subscribeWithRetry(runtime.timers, onChange, (notify) =>
+        connection.subscribe(hashTag, { message: notify, missed: notify }),
       ),
   }
-  return createRegistry(runtime, calls, capabilities, lookEveryMs, connection.outages)
+  return createRegistry(runtime, calls, capabilities, pollEveryMs, connection.outages)
 }

@@ -5,11 +5,11 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { lineFunctions, turnMs } from './lease-scripts.ts'
-import { whenFull } from './server/when-full.ts'
+import { turnMs, waitQueueFunctions } from './lease-scripts.ts'
+import { allowOom } from './server/when-full.ts'
 
 /** `KEYS`: the lease, its wait queue, its metadata hash, and its waiters' deadlines. */
-const functions = `${lineFunctions}
+const prelude = `${waitQueueFunctions}
 local notes = KEYS[3]
 for _, dead in ipairs(call('ZRANGEBYSCORE', key, '-inf', nowMs)) do
   call('ZREM', key, dead)
@@ -42,7 +42,7 @@ end`
  * `ARGV`: attempt, time to live, holder, place, channel, kind, capacity (0 for a read-write lock). Returns the token and its
  * time to live, or 0 and the delay before the next try. The token is -1 if the wait queue is full.
  */
-export const acquireSharedScript: string = whenFull(`${functions}
+export const acquireSharedScript: string = allowOom(`${prelude}
 local attempt, ttl, holder, place, channel, kind, capacity = unpack(ARGV)
 ttl, capacity = tonumber(ttl), tonumber(capacity)
 local me = kind .. attempt
@@ -95,13 +95,13 @@ if kind == 's' or (capacity > 0 and call('ZCARD', key) < capacity) then tell() e
 return { token, ttl }`)
 
 /** `ARGV`: attempt. Returns 1 if the lease was held. */
-export const releaseSharedScript: string = whenFull(`${functions}
+export const releaseSharedScript: string = allowOom(`${prelude}
 local held = drop(ARGV[1])
 if held > 0 then tell() end
 return held`)
 
 /** `ARGV`: attempt, time to live. Returns the remaining time to live, or 0 if the lease is lost. */
-export const renewSharedScript: string = whenFull(`${functions}
+export const renewSharedScript: string = allowOom(`${prelude}
 for _, kind in ipairs({ 'x', 's' }) do
   local me = kind .. ARGV[1]
   if call('ZSCORE', key, me) then
@@ -113,14 +113,14 @@ end
 return 0`)
 
 /** `ARGV`: attempt, channel. */
-export const withdrawSharedScript: string = whenFull(`${functions}
+export const withdrawSharedScript: string = allowOom(`${prelude}
 leave(ARGV[1], ARGV[2])
 drop(ARGV[1])
 tell()
 return 0`)
 
 /** Returns 1 if the lease was held. */
-export const evictSharedScript: string = `${functions}
+export const evictSharedScript: string = `${prelude}
 local holders = call('ZRANGE', key, 0, -1)
 if not holders[1] then return 0 end
 call('DEL', key)
@@ -166,9 +166,11 @@ return answers`
  * Creates an error handler that calls `fallback` if the lease is shared. Redis refuses an exclusive-lock script on such a key
  * before the script changes anything.
  */
-export function ifShared<Answer>(ask: () => Promise<Answer>): (error: unknown) => Promise<Answer> {
+export function ifShared<Result>(
+  fallback: () => Promise<Result>,
+): (error: unknown) => Promise<Result> {
   return (error) => {
-    if (error instanceof InvalidArgumentError) return ask()
+    if (error instanceof InvalidArgumentError) return fallback()
     throw error
   }
 }

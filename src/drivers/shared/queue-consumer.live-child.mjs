@@ -12,8 +12,8 @@ async function open() {
   if (engine === 'redis') {
     const { Redis } = await import('ioredis')
     const { redisQueues } = await import('../../../dist/drivers/redis/queues.js')
-    const { redisConnection } = await import('../../../dist/drivers/redis/client.js')
-    return redisQueues(redisConnection(new Redis(url, { lazyConnect: true }), runtime), {
+    const { createConnection } = await import('../../../dist/drivers/redis/client.js')
+    return redisQueues(createConnection(new Redis(url, { lazyConnect: true }), runtime), {
       runtime,
       namespace: 'test',
     })

@@ -31,7 +31,7 @@ import { mariadbQueues } from '../mysql-family/queues.ts'
 import { postgresConnection } from '../postgres/client.ts'
 import { postgresQueues } from '../postgres/queues.ts'
 import { postgresStoreSchema } from '../postgres/server/schema.ts'
-import { redisConnection } from '../redis/client.ts'
+import { createConnection } from '../redis/client.ts'
 import { redisQueues } from '../redis/queues.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
@@ -50,7 +50,7 @@ const engines: Readonly<Record<'redis' | 'postgres' | 'mariadb', Engine>> = {
     start: () => redisServer({ appendfsync: 'always' }),
     async open(url) {
       const client = new Redis(url, { lazyConnect: true })
-      const store = redisQueues(redisConnection(client, runtime), { runtime, namespace: 'test' })
+      const store = redisQueues(createConnection(client, runtime), { runtime, namespace: 'test' })
       onTestFinished(() => store.close())
       return store
     },

@@ -13,7 +13,7 @@ import { engineSuiteWith, postgresServer, redisServer } from '../../testing/engi
 import { type PostgresConnection, postgresConnection } from '../postgres/client.ts'
 import { postgresQueues } from '../postgres/queues.ts'
 import { postgresStoreSchema } from '../postgres/server/schema.ts'
-import { redisConnection } from '../redis/client.ts'
+import { createConnection } from '../redis/client.ts'
 import { redisQueues } from '../redis/queues.ts'
 
 const engineSuite = engineSuiteWith(describe)
@@ -58,7 +58,7 @@ engineSuite('redis', 'idle consumers of queues in Redis', () => {
     await using server = await redisServer()
     const admin = new Redis(server.url)
     const store = redisQueues(
-      redisConnection(new Redis(server.url, { lazyConnect: true }), runtime),
+      createConnection(new Redis(server.url, { lazyConnect: true }), runtime),
       {
         runtime,
         namespace: 'test',

@@ -10,9 +10,12 @@ async function open() {
   const options = { namespace: 'killed', timers }
   if (engine === 'redis') {
     const { Redis } = await import('ioredis')
-    const { redisConnection } = await import('../../../dist/drivers/redis/client.js')
+    const { createConnection } = await import('../../../dist/drivers/redis/client.js')
     const { redisRecords } = await import('../../../dist/drivers/redis/records.js')
-    return redisRecords(redisConnection(new Redis(url, { lazyConnect: true }), { timers }), options)
+    return redisRecords(
+      createConnection(new Redis(url, { lazyConnect: true }), { timers }),
+      options,
+    )
   }
   const { default: pg } = await import('pg')
   const { postgresConnection } = await import('../../../dist/drivers/postgres/client.js')

@@ -12,7 +12,7 @@ import { engineSuiteWith, postgresServer, redisServer } from '../../testing/engi
 import { postgresConnection } from '../postgres/client.ts'
 import { recordTables } from '../postgres/record-tables.ts'
 import { postgresRecords } from '../postgres/records.ts'
-import { redisConnection } from '../redis/client.ts'
+import { createConnection } from '../redis/client.ts'
 import { redisRecords } from '../redis/records.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
@@ -74,7 +74,7 @@ engineSuite('redis', 'workers on records in Redis', () => {
   it(`QU-1, IK-1: ${jobs} effects count once each, over ${kills} kills`, async () => {
     await using server = await redisServer()
     const client = new Redis(server.url, { lazyConnect: true })
-    const connection = redisConnection(client, { timers })
+    const connection = createConnection(client, { timers })
     await worksOff('redis', server.url, redisRecords(connection, options))
     connection.close()
   })

@@ -18,7 +18,7 @@ import { changesMax } from '../../shared/cache/change-log.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { subscribeWithRetry } from '../../shared/subscribe-with-retry.ts'
 import type { RedisConnection } from '../client.ts'
-import { whenFull } from '../server/when-full.ts'
+import { allowOom } from '../server/when-full.ts'
 
 const capabilities: CacheCapabilities = {
   valueMaxBytes,
@@ -32,29 +32,29 @@ local value, left = redis.call('GET', KEYS[1]), redis.call('PTTL', KEYS[1])
 local given = left <= tonumber(ARGV[3]) and redis.call('SET', KEYS[2], ARGV[1], 'NX', 'PX', ARGV[2])
 return {value, left, given and 1 or 0}`
 
-const store = `
+const STORE = `
 local time = redis.call('TIME')
 local ends = string.format('%.0f', time[1] * 1000 + math.floor(time[2] / 1000) + ARGV[2])
 redis.call('SET', KEYS[1], ends .. ' ' .. ARGV[1], 'PXAT', ends)
 redis.call('DEL', KEYS[2])`
 
 /** The change log is the last of KEYS. Its channel and the new entry are the last two of ARGV. */
-const append = `
+const appendChange = `
 local id = redis.call('XADD', KEYS[#KEYS], 'MAXLEN', '~', ${changesMax}, '*', 'keys', ARGV[#ARGV])
 redis.call('EXPIRE', KEYS[#KEYS], 86400)
 redis.pcall('PUBLISH', ARGV[#ARGV - 1], '')`
 
-const FILL = `if redis.call('GET', KEYS[2]) ~= ARGV[3] then return 0 end ${store} return 1`
+const FILL = `if redis.call('GET', KEYS[2]) ~= ARGV[3] then return 0 end ${STORE} return 1`
 const RELEASE = `if redis.call('GET', KEYS[2]) == ARGV[1] then redis.call('DEL', KEYS[2]) end`
-const PUT = store + append
-const DROP = `redis.call('DEL', unpack(KEYS, 1, #KEYS - 1)) ${append}`
-const LOOK = `return { redis.call('GET', KEYS[1]), redis.call('PTTL', KEYS[1]) }`
+const PUT = STORE + appendChange
+const DROP = `redis.call('DEL', unpack(KEYS, 1, #KEYS - 1)) ${appendChange}`
+const READ = `return { redis.call('GET', KEYS[1]), redis.call('PTTL', KEYS[1]) }`
 const DELETE = `redis.call('DEL', unpack(KEYS))`
-const APPEND = whenFull(append)
+const APPEND = allowOom(appendChange)
 /** Returns the id of the last entry. An empty log gets an entry, whose later absence reveals a flush or a restart. */
-const END = whenFull(`
+const LAST_POSITION = allowOom(`
 local last = redis.call('XREVRANGE', KEYS[1], '+', '-', 'COUNT', 1)[1]
-if last then return last[1] end ${append} return id`)
+if last then return last[1] end ${appendChange} return id`)
 
 type LogEntry = readonly [id: string, fields: readonly [string, string]]
 
@@ -65,53 +65,58 @@ export function redisCache(
   const { clock, random, timers } = runtime
   const prefix = `holdfast:cache:${scopeOf(namespace, '')}`
   const { isCluster, keyPrefix } = connection
-  const tagOf = (space: string, key: string): string =>
+  const hashTagged = (space: string, key: string): string =>
     `holdfast:cache:{${scopeOf(namespace, scopeOf(space, key))}}`
-  const logOf = (space: string): string =>
-    isCluster ? `${tagOf(space, '')}:changes` : prefix + scopeOf(space, 'changes')
+  const changeLogKey = (space: string): string =>
+    isCluster ? `${hashTagged(space, '')}:changes` : prefix + scopeOf(space, 'changes')
   const valueKey = ({ space, key }: CacheKey): string => `${prefix}${scopeOf(space, 'v:')}${key}`
-  const keysOf = (one: CacheKey): string[] =>
+  const entryKeys = (entry: CacheKey): string[] =>
     isCluster
-      ? [`${tagOf(one.space, one.key)}:v`, `${tagOf(one.space, one.key)}:r`]
-      : [valueKey(one), prefix + scopeOf(one.space, `r:${one.key}`)]
-  const change = (space: string, keys: readonly string[]) => [logOf(space), JSON.stringify(keys)]
+      ? [`${hashTagged(entry.space, entry.key)}:v`, `${hashTagged(entry.space, entry.key)}:r`]
+      : [valueKey(entry), prefix + scopeOf(entry.space, `r:${entry.key}`)]
+  const changeArguments = (space: string, keys: readonly string[]) => [
+    changeLogKey(space),
+    JSON.stringify(keys),
+  ]
   /** The server's clock minus ours. It is measured from before the request, so values expire early rather than late. */
-  let aheadMs = 0
-  let comparedAtMs = Number.NEGATIVE_INFINITY
+  let clockOffsetMs = 0
+  let syncedAtMs = Number.NEGATIVE_INFINITY
 
-  async function compareClocks(askedMs: number): Promise<void> {
+  async function syncClock(sentMs: number): Promise<void> {
     const [seconds, micros] = (await connection.command('TIME')) as readonly string[]
-    aheadMs = Number(seconds) * 1_000 + Number(micros) / 1_000 - askedMs
-    comparedAtMs = askedMs
+    clockOffsetMs = Number(seconds) * 1_000 + Number(micros) / 1_000 - sentMs
+    syncedAtMs = sentMs
   }
 
   /** Measures the clock offset alongside a read, once a second. */
-  function withClocks(asked: Promise<unknown>, askedMs: number): Promise<unknown> {
-    if (askedMs - comparedAtMs <= 1_000) return asked
-    return Promise.all([asked, compareClocks(askedMs)]).then(([reply]) => reply)
+  function withClockSync(request: Promise<unknown>, sentMs: number): Promise<unknown> {
+    if (sentMs - syncedAtMs <= 1_000) return request
+    return Promise.all([request, syncClock(sentMs)]).then(([reply]) => reply)
   }
 
-  const answerAt = (askedMs: number, text: string | null): CacheAnswer =>
-    answerOf(text, Math.floor(Number.parseInt(text ?? '', 10) - askedMs - aheadMs))
+  const parseReply = (sentMs: number, text: string | null): CacheAnswer =>
+    toCacheResult(text, Math.floor(Number.parseInt(text ?? '', 10) - sentMs - clockOffsetMs))
 
-  async function lookInCluster(key: CacheKey): Promise<CacheAnswer> {
-    const reply = await connection.script(LOOK, keysOf(key), [])
-    return answerOf(...(reply as [string | null, number]))
+  async function readInCluster(key: CacheKey): Promise<CacheAnswer> {
+    const reply = await connection.script(READ, entryKeys(key), [])
+    return toCacheResult(...(reply as [string | null, number]))
   }
 
   /** Logs the keys even if a write has failed, because it may have taken effect. */
   async function changeInCluster(
     space: string,
     keys: readonly string[],
-    write: (own: readonly string[]) => Promise<unknown>,
+    write: (redisKeys: readonly string[]) => Promise<unknown>,
   ): Promise<void> {
-    const writes = await Promise.allSettled(keys.map((key) => write(keysOf({ space, key }))))
-    const failures = writes.flatMap((one) => (one.status === 'rejected' ? [one.reason] : []))
+    const writes = await Promise.allSettled(keys.map((key) => write(entryKeys({ space, key }))))
+    const failures = writes.flatMap((result) =>
+      result.status === 'rejected' ? [result.reason] : [],
+    )
     const isUntouched =
-      failures.length === keys.length && failures.every((one) => outcomeOf(one) !== 'unknown')
+      failures.length === keys.length && failures.every((error) => outcomeOf(error) !== 'unknown')
     if (isUntouched) throw failures[0]
     await connection
-      .script(APPEND, [logOf(space)], change(space, keys))
+      .script(APPEND, [changeLogKey(space)], changeArguments(space, keys))
       .catch((error: unknown) => failures.push(error))
     if (failures.length === 0) return
     const [cause] = failures
@@ -124,64 +129,78 @@ export function redisCache(
   const engine: CacheEngine = {
     capabilities,
     async readMany(keys) {
-      if (isCluster) return Promise.all(keys.map(lookInCluster))
-      const askedMs = clock.monotonicMs()
-      const asked = connection.command('mget', ...keys.map((key) => keyPrefix + valueKey(key)))
-      const texts = (await withClocks(asked, askedMs)) as readonly (string | null)[]
-      return texts.map((text) => answerAt(askedMs, text))
+      if (isCluster) return Promise.all(keys.map(readInCluster))
+      const sentMs = clock.monotonicMs()
+      const request = connection.command('mget', ...keys.map((key) => keyPrefix + valueKey(key)))
+      const texts = (await withClockSync(request, sentMs)) as readonly (string | null)[]
+      return texts.map((text) => parseReply(sentMs, text))
     },
     lookAlone(key) {
-      if (isCluster) return lookInCluster(key)
-      const askedMs = clock.monotonicMs()
-      const asked = connection.command('get', keyPrefix + valueKey(key))
-      return withClocks(asked, askedMs).then((text) => answerAt(askedMs, text as string | null))
+      if (isCluster) return readInCluster(key)
+      const sentMs = clock.monotonicMs()
+      const request = connection.command('get', keyPrefix + valueKey(key))
+      return withClockSync(request, sentMs).then((text) =>
+        parseReply(sentMs, text as string | null),
+      )
     },
     async claim(key, { ttlMs, staleMs }) {
       const token = random.id('cache-right')
-      const reply = await connection.script(CLAIM, keysOf(key), [token, ttlMs, staleMs])
-      const [text, leftMs, given] = reply as readonly [string | null, number, number]
-      return { ...answerOf(text, leftMs), right: given === 1 ? { ...key, token } : undefined }
+      const reply = await connection.script(CLAIM, entryKeys(key), [token, ttlMs, staleMs])
+      const [text, remainingMs, granted] = reply as readonly [string | null, number, number]
+      return {
+        ...toCacheResult(text, remainingMs),
+        right: granted === 1 ? { ...key, token } : undefined,
+      }
     },
-    async fill(right, value, retainMs) {
-      return (await connection.script(FILL, keysOf(right), [value, retainMs, right.token])) === 1
+    async fill(lease, value, retainMs) {
+      return (await connection.script(FILL, entryKeys(lease), [value, retainMs, lease.token])) === 1
     },
-    async release(right) {
-      await connection.script(RELEASE, keysOf(right), [right.token])
+    async release(lease) {
+      await connection.script(RELEASE, entryKeys(lease), [lease.token])
     },
     async put(space, key, value, retainMs) {
       if (isCluster) {
-        return changeInCluster(space, [key], (own) =>
-          connection.script(store, own, [value, retainMs]),
+        return changeInCluster(space, [key], (redisKeys) =>
+          connection.script(STORE, redisKeys, [value, retainMs]),
         )
       }
-      const keys = [...keysOf({ space, key }), logOf(space)]
-      await connection.script(PUT, keys, [value, retainMs, ...change(space, [key])])
+      const keys = [...entryKeys({ space, key }), changeLogKey(space)]
+      await connection.script(PUT, keys, [value, retainMs, ...changeArguments(space, [key])])
     },
     async drop(space, keys) {
       if (isCluster)
-        return changeInCluster(space, keys, (own) => connection.script(DELETE, own, []))
-      const stored = keys.flatMap((key) => keysOf({ space, key }))
-      await connection.script(DROP, [...stored, logOf(space)], change(space, keys))
+        return changeInCluster(space, keys, (redisKeys) => connection.script(DELETE, redisKeys, []))
+      const stored = keys.flatMap((key) => entryKeys({ space, key }))
+      await connection.script(DROP, [...stored, changeLogKey(space)], changeArguments(space, keys))
     },
     async changes(space, after) {
       if (after !== undefined) {
-        const reply = await connection.command('XRANGE', keyPrefix + logOf(space), after, '+')
-        const [known, ...later] = reply as readonly LogEntry[]
+        const reply = await connection.command(
+          'XRANGE',
+          keyPrefix + changeLogKey(space),
+          after,
+          '+',
+        )
+        const [first, ...later] = reply as readonly LogEntry[]
         const keys = later.flatMap(([, fields]) => JSON.parse(fields[1]) as string[])
-        if (known?.[0] === after) return { position: later.at(-1)?.[0] ?? after, keys }
+        if (first?.[0] === after) return { position: later.at(-1)?.[0] ?? after, keys }
       }
-      const position = await connection.script(END, [logOf(space)], change(space, []))
+      const position = await connection.script(
+        LAST_POSITION,
+        [changeLogKey(space)],
+        changeArguments(space, []),
+      )
       return { position: String(position), keys: 'all' }
     },
     listen: (space, wake) =>
       subscribeWithRetry(timers, wake, (message) =>
-        connection.subscribe(logOf(space), { message, missed: message }),
+        connection.subscribe(changeLogKey(space), { message, missed: message }),
       ),
   }
   return cacheStore(engine, timers, connection.outages)
 }
 
-function answerOf(text: string | null, leftMs: number): CacheAnswer {
+function toCacheResult(text: string | null, remainingMs: number): CacheAnswer {
   if (text === null) return { leftMs: 0 }
-  return { value: text.slice(text.indexOf(' ') + 1), leftMs: Math.max(1, leftMs) }
+  return { value: text.slice(text.indexOf(' ') + 1), leftMs: Math.max(1, remainingMs) }
 }

@@ -8,7 +8,7 @@ import { UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { guardedCall } from '../../../runtime/lifecycle/guarded-call.ts'
 import type { IoredisClient, NodeRedisClient, RedisClient } from '../client.ts'
-import { redisError } from '../server/errors.ts'
+import { toRedisError } from '../server/errors.ts'
 import { destroyNodeRedis } from '../server/link.ts'
 
 /** The part of `Cluster` of ioredis used here. */
@@ -47,18 +47,18 @@ export interface Address {
 }
 type AddressMap = Readonly<Record<string, Address>> | ((announced: string) => Address | undefined)
 
-const findWithinMs = 5_000
+const discoveryTimeoutMs = 5_000
 
 /**
  * @returns a closed client of one server that answered, with the user's credentials and TLS options.
  * @throws {UnavailableError | ConfigurationError}
  */
-export async function seedClient(
+export async function findSeedClient(
   cluster: ClusterEntry,
   timers: Timers,
 ): Promise<IoredisClient | NodeRedisClient> {
   if (!isClusterClient(cluster)) return cluster
-  const own =
+  const clone =
     'nodes' in cluster
       ? cluster.duplicate([], {
           lazyConnect: true,
@@ -68,44 +68,50 @@ export async function seedClient(
           redisOptions: { ...cluster.options?.redisOptions, enableReadyCheck: false },
         })
       : cluster.duplicate({ minimizeConnections: true, clientSideCache: undefined })
-  let giveUp: (error: unknown) => void = () => {}
-  const timer = timers.schedule(findWithinMs, () => giveUp(new Error('no server answered')))
+  let fail: (error: unknown) => void = () => {}
+  const timer = timers.schedule(discoveryTimeoutMs, () => fail(new Error('no server answered')))
   for (const event of ['error', 'node error', 'node-error']) {
     // Waiting does not fix a configuration error, such as a wrong password.
-    own.on(event, (error) => redisError(error).outcome === 'invalid' && giveUp(error))
+    clone.on(event, (error) => toRedisError(error).outcome === 'invalid' && fail(error))
   }
   try {
     return await new Promise((resolve, reject) => {
-      giveUp = reject
-      answeringPrimary(own).then(resolve, reject)
+      fail = reject
+      findReachablePrimary(clone).then(resolve, reject)
     })
   } catch (cause) {
-    const known = redisError(cause)
-    if (known.outcome === 'invalid') throw known
+    const error = toRedisError(cause)
+    if (error.outcome === 'invalid') throw error
     throw new UnavailableError(`the Redis Cluster could not be reached: ${errorMessage(cause)}`, {
       cause,
     })
   } finally {
     timer.cancel()
-    if ('nodes' in own) own.disconnect()
+    if ('nodes' in clone) clone.disconnect()
     else
       guardedCall(
-        () => destroyNodeRedis(own),
+        () => destroyNodeRedis(clone),
         () => {},
       )
   }
 }
 
-async function answeringPrimary(own: RedisClusterClient): Promise<IoredisClient | NodeRedisClient> {
-  await own.connect()
-  if ('nodes' in own) {
-    return Promise.any(own.nodes('master').map((one) => one.call('PING').then(() => one)))
+async function findReachablePrimary(
+  clone: RedisClusterClient,
+): Promise<IoredisClient | NodeRedisClient> {
+  await clone.connect()
+  if ('nodes' in clone) {
+    return Promise.any(
+      clone.nodes('master').map((primary) => primary.call('PING').then(() => primary)),
+    )
   }
-  return Promise.any(own.masters.map((one) => own.nodeClient(one as never) as NodeRedisClient))
+  return Promise.any(
+    clone.masters.map((primary) => clone.nodeClient(primary as never) as NodeRedisClient),
+  )
 }
 
 /** Duplicates `seed` for the server that announces this address, applying the user's `natMap` or `nodeAddressMap`. */
-export function clientAt(
+export function createClientFor(
   cluster: ClusterEntry,
   seed: IoredisClient | NodeRedisClient,
   announced: Address,

@@ -22,7 +22,7 @@ import {
 import { redisCommand } from '../../../testing/engines/redis/redis-command.ts'
 import { redis } from '../driver.ts'
 import type { Address, RedisClusterClient } from './clients.ts'
-import { clusterConnection } from './connection.ts'
+import { createClusterConnection } from './connection.ts'
 import { slotOf } from './slots.ts'
 
 type AddressMap = Record<string, Address>
@@ -177,7 +177,7 @@ engineSuite('redis', 'a failover in a Redis Cluster', () => {
       const holders = await Promise.all(
         clients.map(async ([name, clientOf]) => {
           const store = await open(clientOf(old))
-          const subscriber = clusterConnection(clientOf(old), runtime)
+          const subscriber = createClusterConnection(clientOf(old), runtime)
           ends.push(subscriber.close)
           const listener = { message: vi.fn(), missed: vi.fn() }
           await subscriber.subscribe(key, listener)

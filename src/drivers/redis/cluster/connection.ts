@@ -10,13 +10,19 @@ import { ClosedError, outcomeOf, UnavailableError } from '../../../errors.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { unreported } from '../../shared/connection/outages.ts'
 import type { RedisConnection, RedisConnectionOptions } from '../client.ts'
-import { isMoved, isMoving } from '../server/errors.ts'
-import { type Messages, openMessages } from '../server/messages.ts'
+import { isMigrating, isMoved } from '../server/errors.ts'
+import { createSubscriber, type Subscriber } from '../server/messages.ts'
 import type { ClusterEntry } from './clients.ts'
-import { type ClusterServer, hashTagOf, type SlotMap, serverConnections, slotMap } from './slots.ts'
+import {
+  type ClusterServer,
+  createServerConnections,
+  createSlotMap,
+  hashTagOf,
+  type SlotMap,
+} from './slots.ts'
 
 /** How long a call waits for the migration of its slot. */
-const moveMsMax = 5_000
+const migrationWaitMsMax = 5_000
 const pauseStepMs = 10
 const pauseMsMax = 100
 
@@ -27,38 +33,38 @@ const pauseMsMax = 100
  */
 const dropGuardKey = 'KEYS[#KEYS] = nil '
 
-export function clusterConnection(
+export function createClusterConnection(
   entry: ClusterEntry,
   options: RedisConnectionOptions,
 ): RedisConnection {
-  const slots = slotMap(entry, options)
-  return routed(slots, options, slots.connectionTo, slots.close)
+  const slots = createSlotMap(entry, options)
+  return createRoutedConnection(slots, options, slots.connectionTo, slots.close)
 }
 
-function routed(
+function createRoutedConnection(
   slots: SlotMap,
   options: RedisConnectionOptions,
   connectionTo: (server: ClusterServer) => RedisConnection,
   release: () => void,
 ): RedisConnection {
   const { timers, outages = unreported } = options
-  const guarded = new Map<string, string>()
-  let messages: Messages | undefined
+  const guardedSources = new Map<string, string>()
+  let subscriber: Subscriber | undefined
   let isClosed = false
 
-  async function atPrimary(
+  async function sendToPrimary(
     key: string,
-    ask: (primary: RedisConnection) => Promise<unknown>,
+    send: (primary: RedisConnection) => Promise<unknown>,
   ): Promise<unknown> {
     let cause: unknown
-    for (let tries = 0, waitedMs = 0; waitedMs < moveMsMax; tries += 1) {
+    for (let tries = 0, waitedMs = 0; waitedMs < migrationWaitMsMax; tries += 1) {
       if (isClosed) throw new ClosedError('the connection to Redis was closed')
       const primary = slots.primaryOf(key)
       try {
-        if (primary) return await ask(connectionTo(primary))
+        if (primary) return await send(connectionTo(primary))
       } catch (error) {
         cause = error
-        if (outcomeOf(error) !== 'not-applied' && !isMoved(error) && !isMoving(error)) {
+        if (outcomeOf(error) !== 'not-applied' && !isMoved(error) && !isMigrating(error)) {
           // This call reports the failure. The refresh lets the next call find the new primary, if there is one.
           if (outcomeOf(error) === 'unknown') slots.refresh().catch(() => {})
           throw error
@@ -68,11 +74,11 @@ function routed(
       waitedMs += pauseMs
       await sleep(timers, pauseMs)
       // No refresh is needed yet: the source server replies `MOVED` once the migration has finished.
-      if (primary && isMoving(cause)) continue
+      if (primary && isMigrating(cause)) continue
       if (slots.primaryOf(key) === primary) await slots.refresh()
       if (primary && !isMoved(cause) && slots.primaryOf(key) === primary) throw cause
     }
-    const message = `no server of the Redis Cluster has taken the key for ${moveMsMax} ms: its slot is being migrated, or has no primary`
+    const message = `no server of the Redis Cluster has taken the key for ${migrationWaitMsMax} ms: its slot is being migrated, or has no primary`
     throw new UnavailableError(message, { cause })
   }
 
@@ -81,28 +87,28 @@ function routed(
     keyPrefix: '',
     outages,
     addressOf: (key) => slots.primaryOf(key)?.address,
-    command: (...words) => atPrimary(String(words[1]), (primary) => primary.command(...words)),
+    command: (...args) => sendToPrimary(String(args[1]), (primary) => primary.command(...args)),
     script(source, keys, values) {
-      const [first = ''] = keys
-      if (hashTagOf(first) === undefined) {
-        return atPrimary(first, (primary) => primary.script(source, keys, values))
+      const [firstKey = ''] = keys
+      if (hashTagOf(firstKey) === undefined) {
+        return sendToPrimary(firstKey, (primary) => primary.script(source, keys, values))
       }
-      const text = guarded.get(source) ?? dropGuardKey + source
-      guarded.set(source, text)
-      const all = [...keys, `${first}\0`]
-      return atPrimary(first, (primary) => primary.script(text, all, values))
+      const text = guardedSources.get(source) ?? dropGuardKey + source
+      guardedSources.set(source, text)
+      const keysWithGuard = [...keys, `${firstKey}\0`]
+      return sendToPrimary(firstKey, (primary) => primary.script(text, keysWithGuard, values))
     },
     async subscribe(channel, listener) {
       if (slots.primaries().length === 0) await slots.refresh()
       if (isClosed) throw new ClosedError('the connection to Redis was closed')
-      messages ??= clusterMessages(slots, options, channel)
-      return messages.subscribe(channel, listener)
+      subscriber ??= openClusterSubscriber(slots, options, channel)
+      return subscriber.subscribe(channel, listener)
     },
-    another(own) {
-      const connections = serverConnections({ ...options, ...own })
-      const endListening = slots.onRefresh(() => connections.keepOnly(slots.has))
-      return routed(slots, options, connections.to, () => {
-        endListening()
+    duplicate(overrides) {
+      const connections = createServerConnections({ ...options, ...overrides })
+      const stopListening = slots.onRefresh(() => connections.keepOnly(slots.has))
+      return createRoutedConnection(slots, options, connections.get, () => {
+        stopListening()
         connections.close()
       })
     },
@@ -112,33 +118,37 @@ function routed(
     },
     close() {
       isClosed = true
-      messages?.end()
+      subscriber?.end()
       release()
     },
   }
 }
 
 /** A cluster broadcasts each message to all its servers, so one connection is enough. After a failure it uses the next server. */
-function clusterMessages(
+function openClusterSubscriber(
   slots: SlotMap,
   options: RedisConnectionOptions,
   firstChannel: string,
-): Messages {
+): Subscriber {
   const { outages = unreported } = options
   let server: ClusterServer | undefined
   function nextClient(): ClusterServer['client'] {
-    const all = slots.primaries()
+    const primaries = slots.primaries()
     const next = server
-      ? all[(all.indexOf(server) + 1) % all.length]
+      ? primaries[(primaries.indexOf(server) + 1) % primaries.length]
       : slots.primaryOf(firstChannel)
-    server = next ?? server ?? all[0]
+    server = next ?? server ?? primaries[0]
     if (server === undefined) throw new UnavailableError('the Redis Cluster has no primary')
     return server.client
   }
-  const messages = openMessages(nextClient, options, outages('the pub/sub connection to Redis'))
+  const subscriber = createSubscriber(
+    nextClient,
+    options,
+    outages('the pub/sub connection to Redis'),
+  )
   // A server that was removed from the cluster still responds, but receives no messages.
   slots.onRefresh(() => {
-    if (server !== undefined && !slots.has(server)) messages.reconnect()
+    if (server !== undefined && !slots.has(server)) subscriber.reconnect()
   })
-  return messages
+  return subscriber
 }

@@ -16,7 +16,7 @@ import type { RedisConnection } from '../client.ts'
 import type { StoredSettings } from '../namespace/settings.ts'
 import { dueScript } from '../record-scripts.ts'
 import { type RedisRecordsOptions, recordKeys, recordTag, redisRecords } from '../records.ts'
-import { checksumOf } from './slots.ts'
+import { crc16 } from './slots.ts'
 
 export interface ClusterRecordsOptions extends RedisRecordsOptions {
   readonly settings: StoredSettings
@@ -39,9 +39,9 @@ export function clusterRecords(
   options: ClusterRecordsOptions,
 ): RecordStore {
   const { namespace, settings, spreads } = options
-  const whole = redisRecords(connection, options)
-  const { capabilities } = whole
-  const spread = Array.from({ length: bucketCount }, (_, number) => ({
+  const unsharded = redisRecords(connection, options)
+  const { capabilities } = unsharded
+  const allBuckets = Array.from({ length: bucketCount }, (_, number) => ({
     number,
     store: redisRecords(connection, { ...options, bucket: number }),
   }))
@@ -52,34 +52,34 @@ export function clusterRecords(
     const isStored = await connection.command('EXISTS', `${connection.keyPrefix}${tag}:versions`)
     const initial = { buckets: spreads && isStored === 0 ? bucketCount : 1 }
     const { buckets } = await settings.declare(`${tag}:layout`, { initial })
-    return buckets === 1 ? [{ number: undefined, store: whole }] : spread
+    return buckets === 1 ? [{ number: undefined, store: unsharded }] : allBuckets
   }
 
-  function bucketsOf(space: string): Promise<readonly Bucket[]> {
+  function getBuckets(space: string): Promise<readonly Bucket[]> {
     const layout = layouts.get(space) ?? openOnce(() => readLayout(space))
     layouts.set(space, layout)
     return layout()
   }
 
-  async function storeOf(space: string, key: string): Promise<RecordStore> {
-    const buckets = await bucketsOf(space)
-    return (buckets[checksumOf(key) % buckets.length] as Bucket).store
+  async function getStore(space: string, key: string): Promise<RecordStore> {
+    const buckets = await getBuckets(space)
+    return (buckets[crc16(key) % buckets.length] as Bucket).store
   }
 
   /** Reads the due times of all buckets and takes the earliest records. A failing bucket does not block the others. */
   async function take(space: string, { limit, holdMs }: TakeOptions): Promise<Taken> {
     const failures: unknown[] = []
-    const failed = (error: unknown): undefined => void failures.push(error)
-    const looks = (await bucketsOf(space)).map(async (bucket) => {
+    const onFailure = (error: unknown): undefined => void failures.push(error)
+    const dueTimes = (await getBuckets(space)).map(async (bucket) => {
       const keys = recordKeys(recordTag(namespace, space, bucket.number))
-      const times = await connection.script(dueScript, keys, [limit + 1]).catch(failed)
+      const times = await connection.script(dueScript, keys, [limit + 1]).catch(onFailure)
       return ((times ?? []) as readonly number[]).map((inMs) => ({ bucket, inMs }))
     })
-    const soonest = (await Promise.all(looks)).flat().sort((one, other) => one.inMs - other.inMs)
+    const soonest = (await Promise.all(dueTimes)).flat().sort((a, b) => a.inMs - b.inMs)
     const due = soonest.slice(0, limit).filter(({ inMs }) => inMs <= 0)
     const takes = [...new Set(due.map(({ bucket }) => bucket))].map(async (bucket) => {
-      const share = due.filter((one) => one.bucket === bucket).length
-      const taken = await bucket.store.take(space, { limit: share, holdMs }).catch(failed)
+      const share = due.filter((entry) => entry.bucket === bucket).length
+      const taken = await bucket.store.take(space, { limit: share, holdMs }).catch(onFailure)
       return [
         bucket,
         { rest: Array.from(taken?.records ?? []), nextInMs: taken?.nextInMs },
@@ -94,58 +94,60 @@ export function clusterRecords(
     const nextInMs = Math.min(
       failures.length > 0 ? retryMs : Number.POSITIVE_INFINITY,
       soonest.find(({ bucket }) => !taken.has(bucket))?.inMs ?? Number.POSITIVE_INFINITY,
-      ...[...taken.values()].flatMap((one) => one.nextInMs ?? []),
+      ...[...taken.values()].flatMap((result) => result.nextInMs ?? []),
     )
     return Number.isFinite(nextInMs) ? { records, nextInMs: Math.max(0, nextInMs) } : { records }
   }
 
   return {
     capabilities,
-    watch: whole.watch,
+    watch: unsharded.watch,
     async get(space, key) {
       requireRecordName(space, key)
-      return (await storeOf(space, key)).get(space, key)
+      return (await getStore(space, key)).get(space, key)
     },
     async put(write) {
       requireWrite(write, capabilities)
-      return (await storeOf(write.space, write.key)).put(write)
+      return (await getStore(write.space, write.key)).put(write)
     },
     async add(space, key, addition) {
       requireRecordName(space, key)
       requireAddition(addition)
-      return (await storeOf(space, key)).add(space, key, addition)
+      return (await getStore(space, key)).add(space, key, addition)
     },
-    async take(space, wanted) {
-      requireTake(space, wanted, capabilities)
-      return take(space, wanted)
+    async take(space, takeOptions) {
+      requireTake(space, takeOptions, capabilities)
+      return take(space, takeOptions)
     },
     async list(space, page) {
       requirePage(space, page)
-      return mergedPage(await bucketsOf(space), space, page)
+      return listAcrossBuckets(await getBuckets(space), space, page)
     },
   }
 }
 
 /** Merges the buckets in key order. Each is read in chunks slightly larger than its share of the page. */
-async function mergedPage(
+async function listAcrossBuckets(
   buckets: readonly Bucket[],
   space: string,
   page: Parameters<RecordStore['list']>[1],
 ): Promise<readonly StoredRecord[]> {
   const limit = Math.min(page.limit, Math.ceil((1.5 * page.limit) / buckets.length) + 2)
-  async function portion(store: RecordStore, after: string | undefined) {
-    const found = await store.list(space, after === undefined ? { limit } : { after, limit })
-    return found.map((record, index) => {
+  async function readChunk(store: RecordStore, after: string | undefined) {
+    const chunk = await store.list(space, after === undefined ? { limit } : { after, limit })
+    return chunk.map((record, index) => {
       return { store, record, order: Buffer.from(record.key), mayContinue: index === limit - 1 }
     })
   }
-  const fetched = (await Promise.all(buckets.map(({ store }) => portion(store, page.after)))).flat()
-  const sort = () => fetched.sort((one, other) => Buffer.compare(other.order, one.order))
+  const fetched = (
+    await Promise.all(buckets.map(({ store }) => readChunk(store, page.after)))
+  ).flat()
+  const sort = () => fetched.sort((a, b) => Buffer.compare(b.order, a.order))
   const records: StoredRecord[] = []
   for (let next = sort().pop(); next !== undefined; next = fetched.pop()) {
     if (records.push(next.record) === page.limit) break
     if (!next.mayContinue) continue
-    fetched.push(...(await portion(next.store, next.record.key)))
+    fetched.push(...(await readChunk(next.store, next.record.key)))
     sort()
   }
   return records

@@ -6,12 +6,12 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { ClosedError, ConfigurationError, UnavailableError } from '../../../errors.ts'
 import { subscribers } from '../../../runtime/notifier.ts'
 import {
+  createConnection,
   type RedisClient,
   type RedisConnectionOptions,
-  redisConnection,
   type ServerConnection,
 } from '../client.ts'
-import { type ClusterEntry, clientAt, seedClient } from './clients.ts'
+import { type ClusterEntry, createClientFor, findSeedClient } from './clients.ts'
 
 export interface ClusterServer {
   /** `host:port`, as the server announces it. */
@@ -46,11 +46,11 @@ type SlotRange = [first: number, last: number, ...servers: [host: string, port: 
 
 const slotCount = 16_384
 /** How many servers a refresh queries at once. Refreshes rotate through the servers, so one stale view does not persist. */
-const askedEach = 3
+const serversPerRefresh = 3
 const encoder = new TextEncoder()
 
 /** CRC-16/XMODEM of the text in UTF-8. */
-export function checksumOf(text: string): number {
+export function crc16(text: string): number {
   let sum = 0
   for (const byte of encoder.encode(text)) {
     sum ^= byte << 8
@@ -61,23 +61,24 @@ export function checksumOf(text: string): number {
 
 export const hashTagOf = (key: string): string | undefined => /^[^{]*\{([^}]+)\}/.exec(key)?.[1]
 
-export const slotOf = (key: string): number => checksumOf(hashTagOf(key) ?? key) % slotCount
+export const slotOf = (key: string): number => crc16(hashTagOf(key) ?? key) % slotCount
 
 /** A set of connections to the servers of a cluster, each opened on first use. */
-export function serverConnections(options: RedisConnectionOptions): {
-  to(server: ClusterServer): ServerConnection
+export function createServerConnections(options: RedisConnectionOptions): {
+  get(server: ClusterServer): ServerConnection
   keepOnly(isWanted: (server: ClusterServer) => boolean): void
   close(): void
 } {
   const connections = new Map<ClusterServer, ServerConnection>()
   let isClosed = false
   return {
-    to(server) {
+    get(server) {
       if (isClosed) throw new ClosedError('the connection to Redis was closed')
       const { address, client } = server
-      const found = connections.get(server) ?? redisConnection(client, { ...options, address })
-      connections.set(server, found)
-      return found
+      const connection =
+        connections.get(server) ?? createConnection(client, { ...options, address })
+      connections.set(server, connection)
+      return connection
     },
     keepOnly(isWanted) {
       for (const [server, connection] of connections) {
@@ -93,36 +94,36 @@ export function serverConnections(options: RedisConnectionOptions): {
   }
 }
 
-export function slotMap(entry: ClusterEntry, options: RedisConnectionOptions): SlotMap {
-  const connections = serverConnections(options)
-  const refreshed = subscribers()
+export function createSlotMap(entry: ClusterEntry, options: RedisConnectionOptions): SlotMap {
+  const connections = createServerConnections(options)
+  const refreshListeners = subscribers()
   const owners = new Array<ClusterServer | undefined>(slotCount).fill(undefined)
   let servers = new Map<string, ClusterServer>()
   let primaries: readonly ClusterServer[] = []
-  let seed: Awaited<ReturnType<typeof seedClient>>
-  let reading: Promise<void> | undefined
-  let readings = 0
+  let seed: Awaited<ReturnType<typeof findSeedClient>>
+  let pendingRefresh: Promise<void> | undefined
+  let refreshCount = 0
   let isClosed = false
   const has = (server: ClusterServer): boolean => servers.get(server.address) === server
 
-  function askKnown(): Promise<unknown> {
+  function queryKnownServers(): Promise<unknown> {
     const all = [...servers.values()]
-    readings += 1
-    const first = readings % all.length
-    const asked = [...all, ...all].slice(first, first + askedEach)
+    refreshCount += 1
+    const first = refreshCount % all.length
+    const targets = [...all, ...all].slice(first, first + serversPerRefresh)
     return Promise.any(
-      asked.map(async (server) => {
-        const listed = await connections.to(server).command('CLUSTER', 'SLOTS')
-        if ((listed as SlotRange[]).length > 0) return listed
+      targets.map(async (server) => {
+        const ranges = await connections.get(server).command('CLUSTER', 'SLOTS')
+        if ((ranges as SlotRange[]).length > 0) return ranges
         throw new UnavailableError(`${server.address} has left the cluster`)
       }),
     )
   }
 
-  async function askSeed(): Promise<unknown> {
+  async function querySeed(): Promise<unknown> {
     if (isClosed) return []
-    seed = await seedClient(entry, options.timers)
-    const connection = redisConnection(seed, { timers: options.timers })
+    seed = await findSeedClient(entry, options.timers)
+    const connection = createConnection(seed, { timers: options.timers })
     try {
       return await connection.command('CLUSTER', 'SLOTS')
     } catch (cause) {
@@ -136,39 +137,41 @@ export function slotMap(entry: ClusterEntry, options: RedisConnectionOptions): S
     }
   }
 
-  async function read(): Promise<void> {
-    const listed = (await (servers.size > 0 ? askKnown().catch(askSeed) : askSeed())) as SlotRange[]
+  async function loadSlots(): Promise<void> {
+    const ranges = (await (servers.size > 0
+      ? queryKnownServers().catch(querySeed)
+      : querySeed())) as SlotRange[]
     if (isClosed) throw new ClosedError('the connection to Redis was closed')
-    const before = servers
+    const previousServers = servers
     servers = new Map()
-    const serverAt = ([host, port]: [string, number]): ClusterServer => {
+    const getServer = ([host, port]: [string, number]): ClusterServer => {
       const address = `${host}:${port}`
-      const known = servers.get(address) ?? before.get(address)
-      const server = known ?? { address, client: clientAt(entry, seed, { host, port }) }
+      const existing = servers.get(address) ?? previousServers.get(address)
+      const server = existing ?? { address, client: createClientFor(entry, seed, { host, port }) }
       servers.set(address, server)
       return server
     }
     owners.fill(undefined)
-    for (const [first, last, ...addresses] of listed) {
-      owners.fill(addresses.map(serverAt)[0], first, last + 1)
+    for (const [first, last, ...addresses] of ranges) {
+      owners.fill(addresses.map(getServer)[0], first, last + 1)
     }
     primaries = [...new Set(owners)].filter((server) => server !== undefined)
     connections.keepOnly(has)
-    refreshed.notify()
+    refreshListeners.notify()
   }
 
   return {
     primaryOf: (key) => owners[slotOf(key)],
     primaries: () => primaries,
     has,
-    connectionTo: connections.to,
+    connectionTo: connections.get,
     refresh() {
-      reading ??= read().finally(() => {
-        reading = undefined
+      pendingRefresh ??= loadSlots().finally(() => {
+        pendingRefresh = undefined
       })
-      return reading
+      return pendingRefresh
     },
-    onRefresh: refreshed.add,
+    onRefresh: refreshListeners.add,
     close() {
       isClosed = true
       connections.close()

@@ -13,7 +13,7 @@ import {
   requireText,
   shownValue,
 } from '../../../ports/arguments.ts'
-import { redisError } from '../server/errors.ts'
+import { toRedisError } from '../server/errors.ts'
 
 /** A connected client of ioredis or node-redis, for a server, a Sentinel group or a cluster. */
 export type RedisScripting =
@@ -80,14 +80,14 @@ export async function fencedCommands(
   for (const command of commands) requireCommand(command, key)
 
   const keys = [key, ...commands.map((command) => command[1])]
-  const words = commands.flatMap(([name, , ...rest]) => [name, rest.length, ...rest].map(String))
-  const values = [String(token).padStart(19, '0'), ...words]
-  const asked =
+  const args = commands.flatMap(([name, , ...rest]) => [name, rest.length, ...rest].map(String))
+  const values = [String(token).padStart(19, '0'), ...args]
+  const request =
     'call' in client
       ? client.eval(script, keys.length, ...keys, ...values)
       : client.eval(script, { keys, arguments: values })
-  const [status, ...replies] = (await asked.catch((cause: unknown) => {
-    if (!errorText(cause).includes('CROSSSLOT')) throw redisError(cause)
+  const [status, ...replies] = (await request.catch((cause: unknown) => {
+    if (!errorText(cause).includes('CROSSSLOT')) throw toRedisError(cause)
     const message = `the keys are in several slots; expected the hash tag of "${key}" in each`
     throw new InvalidArgumentError(message, { cause })
   })) as unknown[]

@@ -7,7 +7,7 @@
 import { type JobAdmin, lingerMs } from '../../../ports/jobs/job-admin.ts'
 import { tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import type { RedisConnection } from '../client.ts'
-import { whenFull } from '../server/when-full.ts'
+import { allowOom } from '../server/when-full.ts'
 import { redisJobHistory } from './history.ts'
 import { expiryFunctions, prelude } from './prelude.ts'
 
@@ -18,7 +18,7 @@ const trimScannedMax = 5 * tendedMax
 const sweepSizeMax = 500
 
 /** ARGV: id, text and time to live. */
-const announceScript = whenFull(`${prelude}
+const announceScript = allowOom(`${prelude}
 local expired = call('ZRANGEBYSCORE', base .. 'announcement-ends', '-inf', nowText, 'LIMIT', '0', '${tendedMax}')
 if ARGV[3] == '0' then expired[#expired + 1] = ARGV[1] end
 send('HDEL', base .. 'announcements', expired)
@@ -46,7 +46,7 @@ end
 return leases`
 
 /** ARGV: the status, and how many jobs to keep. Returns 1 if more may be left. */
-const trimScript = whenFull(`${prelude}${expiryFunctions}
+const trimScript = allowOom(`${prelude}${expiryFunctions}
 local key, keep = base .. 'at:' .. ARGV[1], tonumber(ARGV[2])
 if call('ZCARD', key) <= keep then return 0 end
 local linger = call('HGET', KEYS[1], 'linger')
@@ -73,7 +73,7 @@ flushExpired()
 return trimmed == ${tendedMax} and 1 or 0`)
 
 /** Also removes the oldest members of `expired:STATUS` whose job release 0.3 has deleted. */
-const keepExpiredScript = whenFull(`${prelude}
+const keepExpiredScript = allowOom(`${prelude}
 call('HSET', KEYS[1], 'linger', whole(now + ${2 * lingerMs}))
 for _, status in ipairs({ 'completed', 'failed', 'cancelled' }) do
   local members = call('ZRANGE', base .. 'expired:' .. status, '0', '${sweepSizeMax - 1}', 'WITHSCORES')

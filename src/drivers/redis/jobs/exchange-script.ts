@@ -4,7 +4,7 @@
  */
 import { reportWithinMs, takeLengthMax, tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
-import { whenFull } from '../server/when-full.ts'
+import { allowOom } from '../server/when-full.ts'
 import { completePlain, leasePlain } from './plain-jobs.ts'
 import { expiryFunctions, forEachName, inlineFields, prelude, sequenceLimit } from './prelude.ts'
 
@@ -262,7 +262,7 @@ local function survey(asked)
 end
 `
 
-export const exchangeScript: string = whenFull(
+export const exchangeScript: string = allowOom(
   inlineFields(`${prelude}${expiryFunctions}${nameFields}${completePlain}${leasePlain}${writeFunctions}${maintenanceFunctions}${takeFunctions}${surveyFunction}
 local function forName(request, nameKey)
   cachedName = nil

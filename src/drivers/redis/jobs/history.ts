@@ -7,12 +7,12 @@
 import type { JobAdmin } from '../../../ports/jobs/job-admin.ts'
 import { bucketKeptMs, type HistoryBucket, summedCounts } from '../../../ports/jobs/job-history.ts'
 import type { RedisConnection } from '../client.ts'
-import { whenFull } from '../server/when-full.ts'
+import { allowOom } from '../server/when-full.ts'
 
 const countFields = [...summedCounts, 'waitMaxMs'] as const
 
 /** ARGV: a JSON array with the key suffix, expiry time, name and counts of each bucket. */
-const addScript = whenFull(`
+const addScript = allowOom(`
 for _, bucket in ipairs(cjson.decode(ARGV[1])) do
   local key, name, added = KEYS[1] .. bucket[1], bucket[3], bucket[4]
   local at = 0

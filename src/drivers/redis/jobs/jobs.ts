@@ -11,7 +11,7 @@ import { groupByName, withSingleName } from '../../shared/jobs/single-name.ts'
 import { escapeName, scopeOf } from '../../shared/names.ts'
 import { subscribeWithRetry } from '../../shared/subscribe-with-retry.ts'
 import type { RedisConnection } from '../client.ts'
-import { isCrossSlot, redisError } from '../server/errors.ts'
+import { isCrossSlot, toRedisError } from '../server/errors.ts'
 import { redisJobAdmin } from './admin.ts'
 import {
   type AddArgument,
@@ -175,7 +175,7 @@ function createBatchStore(
     ]
     return items.map(({ parse }, index) => {
       const reply = replies[index] as Reply | string
-      return typeof reply === 'string' ? redisError(new Error(reply)) : parse(reply, Number(now))
+      return typeof reply === 'string' ? toRedisError(new Error(reply)) : parse(reply, Number(now))
     })
   }
 

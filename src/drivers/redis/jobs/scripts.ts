@@ -1,19 +1,19 @@
 /**
  * The scripts that declare, add and read jobs. Large strings are separate arguments, and the rest is one JSON argument.
  */
-import { whenFull } from '../server/when-full.ts'
+import { allowOom } from '../server/when-full.ts'
 import { addPlain } from './plain-jobs.ts'
 import { forEachName, inlineFields, prelude } from './prelude.ts'
 
 /** KEYS[1] is any hash. ARGV: field and value. */
-export const setIfAbsentScript: string = whenFull(`
+export const setIfAbsentScript: string = allowOom(`
 redis.call('HSETNX', KEYS[1], ARGV[1], ARGV[2])
 return redis.call('HGET', KEYS[1], ARGV[1])`)
 
 export const readHashScript = "return redis.call('HGETALL', KEYS[1])"
 
 /** ARGV: the channel, and 1 or 0. */
-export const pauseScript: string = whenFull(`
+export const pauseScript: string = allowOom(`
 redis.call('HSET', KEYS[1], 'paused', ARGV[2])
 redis.pcall('PUBLISH', ARGV[1] .. 'ready', '')`)
 
@@ -91,7 +91,7 @@ end
 ${forEachName}`)
 
 /** Child jobs are accepted even when Redis is out of memory, because their parents need them to finish. */
-export const addChildrenScript: string = whenFull(addScript)
+export const addChildrenScript: string = allowOom(addScript)
 
 /** ARGV: ids. Returns the time, and the jobs. */
 export const getScript: string = `${prelude}

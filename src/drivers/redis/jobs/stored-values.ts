@@ -6,15 +6,15 @@ import type { StoredValue, StoredValues } from '../../../ports/data/stored-value
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { inputPlace } from '../../shared/stored-values/job-places.ts'
 import type { RedisConnection } from '../client.ts'
-import { literal } from '../namespace/prefix-move.ts'
-import { whenFull } from '../server/when-full.ts'
+import { escapeGlob } from '../namespace/prefix-move.ts'
+import { allowOom } from '../server/when-full.ts'
 import { outputLengthsScript } from './scripts.ts'
 
 /** ARGV: the field, its old and its new value. */
-const replaceFieldScript = whenFull(`
+const replaceFieldScript = allowOom(`
 if redis.call('HGET', KEYS[1], ARGV[1]) == ARGV[2] then redis.call('HSET', KEYS[1], ARGV[1], ARGV[3]) end`)
 /** ARGV: the index, the old and the new entry. */
-const replaceEntryScript = whenFull(`
+const replaceEntryScript = allowOom(`
 if redis.call('LINDEX', KEYS[1], ARGV[1]) == ARGV[2] then redis.call('LSET', KEYS[1], ARGV[1], ARGV[3]) end`)
 
 const pageMax = 100
@@ -87,7 +87,7 @@ export function redisJobValues(
             'SCAN',
             cursor,
             'MATCH',
-            `${literal(prefix)}*`,
+            `${escapeGlob(prefix)}*`,
             'COUNT',
             2 * pageMax,
           )

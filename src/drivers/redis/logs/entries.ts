@@ -18,7 +18,7 @@ import { subscribeWithRetry } from '../../shared/subscribe-with-retry.ts'
 import type { RedisConnection } from '../client.ts'
 import { decodeMessage, encodeMessage } from '../queue/message.ts'
 import type { RedisLogKeys } from './keys.ts'
-import { appendScript, atScript, newestScript, readScript, sweepScript } from './scripts.ts'
+import { appendScript, newestScript, positionAtScript, readScript, sweepScript } from './scripts.ts'
 
 const partitionBatchMax = 400
 
@@ -36,14 +36,14 @@ export function redisLogEntries(
       const text = encodeMessage(entry, clock.wallMs())
       return [partitions.indexOf(partition) + 2, partition, text]
     })
-    const streams = partitions.map((one) => keys.stream(log, one))
-    const own = [keys.counts(log, partitions[0] ?? 0), ...streams]
-    const ids = (await script(appendScript, own, [keys.channel(log), ...values])) as string[]
-    return ids.map((id) => positionOf(...partsOf(id)))
+    const streams = partitions.map((partition) => keys.stream(log, partition))
+    const scriptKeys = [keys.counts(log, partitions[0] ?? 0), ...streams]
+    const ids = (await script(appendScript, scriptKeys, [keys.channel(log), ...values])) as string[]
+    return ids.map((id) => formatPosition(...parsePosition(id)))
   }
 
   /** Each partition has its own order and outcome, so a primary that is down blocks only its own partitions. */
-  function appendApart(log: string, entry: PlacedEntry): Promise<Position> {
+  function appendToPartition(log: string, entry: PlacedEntry): Promise<Position> {
     const stream = keys.stream(log, entry.partition)
     const sender =
       senders.get(stream) ??
@@ -55,14 +55,18 @@ export function redisLogEntries(
     return sender(entry)
   }
 
-  async function read(log: string, questions: readonly PageRequest[]): Promise<PageResponse[]> {
-    const own = questions.map(({ partition }) => keys.stream(log, partition))
-    const values = questions.flatMap(({ after, limit }) => [streamId(after), limit])
-    const pages = (await script(readScript, own, values)) as readonly (readonly StreamEntry[])[]
-    return questions.map(({ after }, index) => {
-      const entries = (pages[index] ?? []).map(entryOf)
+  async function read(log: string, requests: readonly PageRequest[]): Promise<PageResponse[]> {
+    const scriptKeys = requests.map(({ partition }) => keys.stream(log, partition))
+    const values = requests.flatMap(({ after, limit }) => [toStreamId(after), limit])
+    const pages = (await script(
+      readScript,
+      scriptKeys,
+      values,
+    )) as readonly (readonly StreamEntry[])[]
+    return requests.map(({ after }, index) => {
+      const entries = (pages[index] ?? []).map(parseEntry)
       const first = entries[0]?.position ?? after
-      const missed = partsOf(first)[2] > partsOf(after)[2] + 1
+      const missed = parsePosition(first)[2] > parsePosition(after)[2] + 1
       return { entries, next: entries.at(-1)?.position ?? after, missed }
     })
   }
@@ -74,27 +78,31 @@ export function redisLogEntries(
     // A script that the server does not know yet is sent twice, and the next one could overtake it.
     appendsInFlight: 1,
     async append(log, entries) {
-      return keys.isSpread(log) ? entries.map((one) => appendApart(log, one)) : append(log, entries)
+      return keys.isSharded(log)
+        ? entries.map((entry) => appendToPartition(log, entry))
+        : append(log, entries)
     },
-    async read(log, questions) {
-      if (!keys.isSpread(log)) return read(log, questions)
-      return (await Promise.all(questions.map((one) => read(log, [one])))).flat()
+    async read(log, requests) {
+      if (!keys.isSharded(log)) return read(log, requests)
+      return (await Promise.all(requests.map((request) => read(log, [request])))).flat()
     },
     async newest(log, partition) {
-      const own = [keys.counts(log, partition), keys.stream(log, partition)]
-      const answer = await script(newestScript, own, [partition])
-      const [last, nowMs, count] = answer as [string, number, number]
-      return last === '' ? before(nowMs, count) : positionOf(...partsOf(`${last}-${count}`))
+      const scriptKeys = [keys.counts(log, partition), keys.stream(log, partition)]
+      const reply = await script(newestScript, scriptKeys, [partition])
+      const [last, nowMs, count] = reply as [string, number, number]
+      return last === ''
+        ? positionBefore(nowMs, count)
+        : formatPosition(...parsePosition(`${last}-${count}`))
     },
     async at(log, partition, timeMs) {
-      const own = [keys.counts(log, partition), keys.stream(log, partition)]
-      const answer = await script(atScript, own, [partition, Math.floor(timeMs)])
-      return before(...(answer as [number, number]))
+      const scriptKeys = [keys.counts(log, partition), keys.stream(log, partition)]
+      const reply = await script(positionAtScript, scriptKeys, [partition, Math.floor(timeMs)])
+      return positionBefore(...(reply as [number, number]))
     },
     async sweep(log) {
-      const shape = await keys.shape(log)
-      const sweeps = keys.bySlot(log, shape).map((partitions) => {
-        const streams = partitions.map((one) => keys.stream(log, one))
+      const shape = await keys.readShape(log)
+      const sweeps = keys.groupBySlot(log, shape).map((partitions) => {
+        const streams = partitions.map((partition) => keys.stream(log, partition))
         return script(sweepScript, streams, [shape.retainMs, shape.lengthMax])
       })
       await Promise.all(sweeps)
@@ -110,28 +118,34 @@ export function redisLogEntries(
 
 type StreamEntry = readonly [id: string, fields: readonly [string, string, string, string]]
 
-function entryOf([id, [, number, , text]]: StreamEntry): StoredEntry {
-  const parts = partsOf(`${id}-${number}`)
-  return { ...decodeMessage(text).message, position: positionOf(...parts), appendedAtMs: parts[0] }
+function parseEntry([id, [, number, , text]]: StreamEntry): StoredEntry {
+  const parts = parsePosition(`${id}-${number}`)
+  return {
+    ...decodeMessage(text).message,
+    position: formatPosition(...parts),
+    appendedAtMs: parts[0],
+  }
 }
 
 /** Parses a position, or a stream id followed by a number. */
-export function partsOf(text: string): [timeMs: number, sequence: number, number: number] {
+export function parsePosition(text: string): [timeMs: number, sequence: number, number: number] {
   const [timeMs = 0, sequence = 0, number = 0] = text.split('-').map(Number)
   return [timeMs, sequence, number]
 }
 
-export function positionOf(timeMs: number, sequence: number, number: number): Position {
+export function formatPosition(timeMs: number, sequence: number, number: number): Position {
   const padded = [String(timeMs).padStart(15, '0'), String(sequence).padStart(12, '0')]
   return [...padded, String(number).padStart(16, '0')].join('-')
 }
 
 /** Returns a position that follows all entries older than `timeMs`, and precedes the others. */
-function before(timeMs: number, number: number): Position {
-  return timeMs <= 0 ? positionOf(0, 0, number) : positionOf(timeMs - 1, 999_999_999_999, number)
+function positionBefore(timeMs: number, number: number): Position {
+  return timeMs <= 0
+    ? formatPosition(0, 0, number)
+    : formatPosition(timeMs - 1, 999_999_999_999, number)
 }
 
-export function streamId(position: Position): string {
-  const [timeMs, sequence] = partsOf(position)
+export function toStreamId(position: Position): string {
+  const [timeMs, sequence] = parsePosition(position)
   return `${timeMs}-${sequence}`
 }

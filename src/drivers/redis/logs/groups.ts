@@ -4,21 +4,21 @@
 
 import type { LogEntries, LogGroups, PartitionClaim } from '../../shared/logs/log-engine.ts'
 import type { RedisConnection } from '../client.ts'
-import { streamId } from './entries.ts'
+import { toStreamId } from './entries.ts'
 import type { RedisLogKeys } from './keys.ts'
 import {
-  attendScript,
   backlogScript,
   checkpointsScript,
   commitScript,
+  heartbeatScript,
   leaveScript,
   releaseScript,
 } from './scripts.ts'
 
-const pair = ({ number, epoch }: PartitionClaim): readonly [number, number] => [number, epoch]
+const toPair = ({ number, epoch }: PartitionClaim): readonly [number, number] => [number, epoch]
 
 /** Returns where a group started in a partition. The empty string means the oldest entry. */
-export const beginOf = (begin: string, partition: number): string =>
+export const startPosition = (begin: string, partition: number): string =>
   begin.includes(',') ? (begin.split(',')[partition] ?? '') : begin
 
 export function redisLogGroups(
@@ -27,70 +27,81 @@ export function redisLogGroups(
   newest: LogEntries['newest'],
 ): LogGroups {
   /** If Redis loses a group, the group restarts at its original start, and so skips nothing that was sent since the loss. */
-  const begins = new Map<string, string>()
+  const groupStarts = new Map<string, string>()
 
   /** The primaries of a cluster have different clocks, so no single time marks the end of all partitions. */
-  async function firstBegin(log: string, partitions: number, wanted: string): Promise<string> {
-    if (wanted !== 'newest') return ''
-    if (!keys.isSpread(log)) return wanted
+  async function resolveStart(
+    log: string,
+    partitions: number,
+    requestedStart: string,
+  ): Promise<string> {
+    if (requestedStart !== 'newest') return ''
+    if (!keys.isSharded(log)) return requestedStart
     const ends = Array.from({ length: partitions }, (_, partition) => newest(log, partition))
     return (await Promise.all(ends)).join(',')
   }
 
   return {
-    async heartbeat(log, group, { member, ttlMs, begin: wanted, keeps, ends }) {
-      const { partitions } = await keys.shape(log)
-      const key = keys.of(log, `group:${group}`)
-      const begin = begins.get(key) ?? (await firstBegin(log, partitions, wanted))
+    async heartbeat(log, group, { member, ttlMs, begin: requestedStart, keeps, ends }) {
+      const { partitions } = await keys.readShape(log)
+      const key = keys.key(log, `group:${group}`)
+      const begin = groupStarts.get(key) ?? (await resolveStart(log, partitions, requestedStart))
       const request = [member, ttlMs, partitions, begin, keys.channel(log), group, keeps.length]
-      const own = [key, keys.of(log, `members:${group}`)]
-      const answer = await script(attendScript, own, [
+      const scriptKeys = [key, keys.key(log, `members:${group}`)]
+      const reply = await script(heartbeatScript, scriptKeys, [
         ...request,
-        ...keeps.flatMap(pair),
-        ...ends.flatMap(pair),
+        ...keeps.flatMap(toPair),
+        ...ends.flatMap(toPair),
       ])
-      const [share, kept, taken, began] = answer as [
+      const [share, kept, taken, storedStart] = reply as [
         number,
         number[],
         [number, number, string][],
         string,
       ]
-      begins.set(key, began)
+      groupStarts.set(key, storedStart)
       return {
         share,
         kept,
         taken: taken.map(([number, epoch, position]) => {
-          return { number, epoch, position: position || beginOf(began, number) || undefined }
+          return {
+            number,
+            epoch,
+            position: position || startPosition(storedStart, number) || undefined,
+          }
         }),
       }
     },
     async commit(log, group, checkpoints) {
-      const values = checkpoints.flatMap((one) => [...pair(one), one.position])
-      const answers = await script(commitScript, [keys.of(log, `group:${group}`)], values)
-      return (answers as number[]).map((answer) => answer === 1)
+      const values = checkpoints.flatMap((checkpoint) => [
+        ...toPair(checkpoint),
+        checkpoint.position,
+      ])
+      const replies = await script(commitScript, [keys.key(log, `group:${group}`)], values)
+      return (replies as number[]).map((reply) => reply === 1)
     },
     async release(log, group, holdings) {
-      const values = [keys.channel(log), group, ...holdings.flatMap(pair)]
-      await script(releaseScript, [keys.of(log, `group:${group}`)], values)
+      const values = [keys.channel(log), group, ...holdings.flatMap(toPair)]
+      await script(releaseScript, [keys.key(log, `group:${group}`)], values)
     },
     async leave(log, group, member) {
       const values = [keys.channel(log), group, member]
-      await script(leaveScript, [keys.of(log, `members:${group}`)], values)
+      await script(leaveScript, [keys.key(log, `members:${group}`)], values)
     },
     async stats(log, group) {
-      const shape = keys.knownShape(log)
-      const own = [keys.of(log, `group:${group}`), keys.of(log, `members:${group}`)]
-      const answer = await script(checkpointsScript, own, [shape.partitions])
-      const [members, began, positions] = answer as [number, string, string[]]
-      const asked = keys.bySlot(log, shape).map((partitions) => {
-        const streams = partitions.map((one) => keys.stream(log, one))
-        const values = partitions.flatMap((one) => [
-          one,
-          streamId(positions[one] || beginOf(began, one)),
+      const shape = keys.cachedShape(log)
+      const scriptKeys = [keys.key(log, `group:${group}`), keys.key(log, `members:${group}`)]
+      const reply = await script(checkpointsScript, scriptKeys, [shape.partitions])
+      const [members, storedStart, positions] = reply as [number, string, string[]]
+      const requests = keys.groupBySlot(log, shape).map((partitions) => {
+        const streams = partitions.map((partition) => keys.stream(log, partition))
+        const values = partitions.flatMap((partition) => [
+          partition,
+          toStreamId(positions[partition] || startPosition(storedStart, partition)),
         ])
         return script(backlogScript, [keys.counts(log, partitions[0] ?? 0), ...streams], values)
       })
-      const backlogs = (await Promise.all(asked)) as [waiting: number, oldestMs: number][]
+      const backlogs = (await Promise.all(requests)) as [waiting: number, oldestMs: number][]
       return {
         waiting: backlogs.reduce((sum, [waiting]) => sum + waiting, 0),
         oldestMs: Math.max(...backlogs.map(([, oldestMs]) => oldestMs)),

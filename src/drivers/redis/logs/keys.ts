@@ -10,20 +10,20 @@ import { scopeOf } from '../../shared/names.ts'
 import type { Settings, StoredSettings } from '../namespace/settings.ts'
 
 export interface RedisLogKeys {
-  of(log: string, part: string): string
+  key(log: string, part: string): string
   /** The result is valid once the log has been declared. */
-  isSpread(log: string): boolean
+  isSharded(log: string): boolean
   stream(log: string, partition: number): string
   /** The hash that counts the entries of the partition. */
   counts(log: string, partition: number): string
   /** Groups the partitions by the slot of their keys. */
-  bySlot(log: string, shape: LogShape): readonly (readonly number[])[]
+  groupBySlot(log: string, shape: LogShape): readonly (readonly number[])[]
   channel(log: string): string
-  declare(log: string, wanted: Partial<LogShape>): Promise<LogShape>
+  declare(log: string, requested: Partial<LogShape>): Promise<LogShape>
   /** Reads the current settings from Redis. */
-  shape(log: string): Promise<LogShape>
+  readShape(log: string): Promise<LogShape>
   /** Returns the settings that this process last read. The number of partitions never changes. */
-  knownShape(log: string): LogShape
+  cachedShape(log: string): LogShape
 }
 
 export interface RedisLogKeysOptions {
@@ -33,35 +33,35 @@ export interface RedisLogKeysOptions {
 }
 
 export function redisLogKeys({ namespace, settings, spreads }: RedisLogKeysOptions): RedisLogKeys {
-  const of = (log: string, part: string): string => `{${namespace}:log:${log}}:${part}`
-  const isSpread = (log: string): boolean => settings.known(of(log, 'settings'))?.spread === 1
-  const ofPartition = (log: string, partition: number, part: string): string =>
-    isSpread(log)
+  const key = (log: string, part: string): string => `{${namespace}:log:${log}}:${part}`
+  const isSharded = (log: string): boolean => settings.cached(key(log, 'settings'))?.spread === 1
+  const partitionKey = (log: string, partition: number, part: string): string =>
+    isSharded(log)
       ? `{holdfast:partition-${partition}:${scopeOf(namespace, log)}}:${part}`
-      : of(log, part)
+      : key(log, part)
 
-  async function declare(log: string, wanted: Partial<LogShape>): Promise<LogShape> {
-    const { partitions = logDefaults.partitions, ...given } = wanted
+  async function declare(log: string, requested: Partial<LogShape>): Promise<LogShape> {
+    const { partitions = logDefaults.partitions, ...given } = requested
     const initial = { partitions, spread: spreads ? 1 : undefined }
-    return shapeOf(await settings.declare(of(log, 'settings'), { initial, given }))
+    return toLogShape(await settings.declare(key(log, 'settings'), { initial, given }))
   }
   return {
-    of,
-    isSpread,
-    stream: (log, partition) => ofPartition(log, partition, `entries:${partition}`),
-    counts: (log, partition) => ofPartition(log, partition, 'counts'),
-    bySlot(log, { partitions }) {
+    key,
+    isSharded,
+    stream: (log, partition) => partitionKey(log, partition, `entries:${partition}`),
+    counts: (log, partition) => partitionKey(log, partition, 'counts'),
+    groupBySlot(log, { partitions }) {
       const all = Array.from({ length: partitions }, (_, partition) => partition)
-      return isSpread(log) ? all.map((partition) => [partition]) : [all]
+      return isSharded(log) ? all.map((partition) => [partition]) : [all]
     },
-    channel: (log) => of(log, 'changes'),
+    channel: (log) => key(log, 'changes'),
     declare,
-    shape: (log) => declare(log, {}),
-    knownShape: (log) => shapeOf(settings.known(of(log, 'settings')) ?? {}),
+    readShape: (log) => declare(log, {}),
+    cachedShape: (log) => toLogShape(settings.cached(key(log, 'settings')) ?? {}),
   }
 }
 
-function shapeOf(stored: Settings): LogShape {
+function toLogShape(stored: Settings): LogShape {
   return {
     partitions: stored.partitions ?? logDefaults.partitions,
     retainMs: stored.retainMs ?? logDefaults.retainMs,

@@ -10,7 +10,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { ClosableLogStore } from '../../shared/logs/log-engine.ts'
 import { logStore } from '../../shared/logs/log-store.ts'
 import type { RedisConnection } from '../client.ts'
-import { type StoredSettings, storedSettings } from '../namespace/settings.ts'
+import { createStoredSettings, type StoredSettings } from '../namespace/settings.ts'
 import { redisLogEntries } from './entries.ts'
 import { redisLogGroups } from './groups.ts'
 import { redisLogKeys } from './keys.ts'
@@ -32,7 +32,12 @@ const capabilities: LogCapabilities = {
 
 export function redisLogs(
   connection: RedisConnection,
-  { runtime, namespace, settings = storedSettings(connection), spreads = false }: RedisLogsOptions,
+  {
+    runtime,
+    namespace,
+    settings = createStoredSettings(connection),
+    spreads = false,
+  }: RedisLogsOptions,
 ): ClosableLogStore {
   const keys = redisLogKeys({ namespace, settings, spreads })
   const entries = redisLogEntries(connection, runtime, keys)

@@ -8,9 +8,9 @@
  *   a sharded log, the start is a comma-separated list with a position for each partition.
  * - `members:G` (sorted set): the group's members by expiry time.
  */
-import { whenFull } from '../server/when-full.ts'
+import { allowOom } from '../server/when-full.ts'
 
-const clock = `
+const readClock = `
 local call = redis.call
 local time = call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)`
@@ -41,14 +41,14 @@ end
 return pages`
 
 /** KEYS: counts, stream. ARGV: partition, time. Returns the time, capped at now, and the number of the last entry before it. */
-export const atScript: string = `${clock}
+export const positionAtScript: string = `${readClock}
 local count = tonumber(call('HGET', KEYS[1], ARGV[1]) or 0)
 local from = math.min(tonumber(ARGV[2]), now)
 local first = call('XRANGE', KEYS[2], string.format('%.0f', from), '+', 'COUNT', 1)[1]
 return { from, first and tonumber(first[2][2]) - 1 or count }`
 
 /** KEYS: counts, stream. ARGV: partition. Returns the last id (empty if there is none), the server time and the entry count. */
-export const newestScript: string = `${clock}
+export const newestScript: string = `${readClock}
 local count = tonumber(call('HGET', KEYS[1], ARGV[1]) or 0)
 local last = call('XREVRANGE', KEYS[2], '+', '-', 'COUNT', 1)[1]
 return { last and last[1] or '', now, count }`
@@ -62,7 +62,7 @@ return { last and last[1] or '', now, count }`
  * A start position that is created here has the largest entry number, so that no later entry is reported as missed. Epochs
  * start at the current time, so that they still grow if Redis has lost the group.
  */
-export const attendScript: string = whenFull(`${clock}
+export const heartbeatScript: string = allowOom(`${readClock}
 local GROUP, MEMBERS = KEYS[1], KEYS[2]
 local me, ttl, partitions, begin, channel, group, keeps = unpack(ARGV, 1, 7)
 ttl, partitions, keeps = tonumber(ttl), tonumber(partitions), tonumber(keeps)
@@ -110,7 +110,7 @@ if isNew then redis.pcall('PUBLISH', channel, 'm ' .. group) end
 return { share, kept, taken, call('HGET', GROUP, 'begin') or '' }`)
 
 /** KEYS: group. ARGV: the number, epoch and position of each partition. */
-export const commitScript: string = whenFull(`
+export const commitScript: string = allowOom(`
 local call = redis.call
 local answers = {}
 for at = 1, #ARGV, 3 do
@@ -125,7 +125,7 @@ end
 return answers`)
 
 /** KEYS: group. ARGV: channel, group, then the number and epoch of each partition. */
-export const releaseScript: string = whenFull(`
+export const releaseScript: string = allowOom(`
 local call = redis.call
 for at = 3, #ARGV, 2 do
   local number, epoch = ARGV[at], ARGV[at + 1]
@@ -144,7 +144,7 @@ redis.pcall('PUBLISH', ARGV[1], 'm ' .. ARGV[2])
 return 1`
 
 /** KEYS: group, members. ARGV: partitions. Returns the member count, the group's start, and each partition's checkpoint. */
-export const checkpointsScript: string = `${clock}
+export const checkpointsScript: string = `${readClock}
 local positions = {}
 for index = 1, tonumber(ARGV[1]) do
   positions[index] = call('HGET', KEYS[1], string.format('%d', index - 1) .. ':position') or ''
@@ -155,7 +155,7 @@ return { call('ZCOUNT', KEYS[2], '(' .. now, '+inf'), call('HGET', KEYS[1], 'beg
  * KEYS: counts, streams. ARGV: each stream's partition and an id. Returns the number of later entries and the age of the
  * oldest.
  */
-export const backlogScript: string = `${clock}
+export const backlogScript: string = `${readClock}
 local waiting, oldest = 0, now
 for at = 2, #KEYS do
   local first = call('XRANGE', KEYS[at], '(' .. ARGV[2 * at - 2], '+', 'COUNT', 1)[1]
@@ -170,7 +170,7 @@ return { waiting, now - oldest }`
  * KEYS: the streams. ARGV: retainMs, lengthMax. A large excess is trimmed over several calls, by whole stream nodes, so that
  * the server is not blocked for long.
  */
-export const sweepScript: string = `${clock}
+export const sweepScript: string = `${readClock}
 local from = string.format('%.0f', math.max(0, now - ARGV[1]))
 for _, key in ipairs(KEYS) do
   if call('XTRIM', key, 'MINID', '~', from, 'LIMIT', 10000) < 10000 then

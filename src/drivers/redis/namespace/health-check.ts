@@ -17,9 +17,9 @@ export interface HealthCheck {
   stop(): void
 }
 
-const everyMs = 5_000
+const checkEveryMs = 5_000
 /** Refreshing the slot map finds servers that have joined or left, even if this process was never redirected. */
-const mapEveryChecks = 6
+const checksPerSlotRefresh = 6
 /** This many candidate keys are enough to reach each primary that has a typical share of the slots. */
 const keysPerPrimary = 16
 
@@ -32,72 +32,73 @@ local isFull = type(trial) == 'table' and string.find(trial.err or '', 'OOM')
 return { redis.call('HGET', KEYS[1], 'id'), redis.call('HINCRBY', KEYS[1], 'count', 1), isFull and 1 or 0 }`
 
 /** @param restore rewrites the data that this process needs after a loss. It is retried until it succeeds. */
-export function healthCheck(
+export function createHealthCheck(
   connection: RedisConnection,
   { runtime, namespace, observer }: DriverContext,
   restore: () => Promise<void>,
 ): HealthCheck {
   const { timers, random } = runtime
-  const checks = connection.outages('the health check of Redis')
-  const memory = connection.outages('storing new data in Redis')
-  const values = new Map<string, { readonly id: string; readonly count: number }>()
-  const keyOf = (index: number): string => `{holdfast:probe-${index}:${scopeOf(namespace, '')}}`
+  const checkOutage = connection.outages('the health check of Redis')
+  const memoryOutage = connection.outages('storing new data in Redis')
+  const lastProbes = new Map<string, { readonly id: string; readonly count: number }>()
+  const probeKey = (index: number): string => `{holdfast:probe-${index}:${scopeOf(namespace, '')}}`
   let timer: Timer | undefined
   let reportsLoss = true
   let rounds = 0
-  let primaries = 0
+  let primaryCount = 0
   let isLost = false
   let isStopped = false
 
   /** Picks one key for each primary. Keys of earlier checks are preferred, even if their slots have moved. */
-  async function currentKeys(): Promise<readonly string[]> {
-    if (!connection.isCluster) return [keyOf(0)]
-    if (rounds % mapEveryChecks === 0) primaries = (await connection.primaries()).length
+  async function chooseProbeKeys(): Promise<readonly string[]> {
+    if (!connection.isCluster) return [probeKey(0)]
+    if (rounds % checksPerSlotRefresh === 0) primaryCount = (await connection.primaries()).length
     rounds += 1
-    const candidates = Array.from({ length: primaries * keysPerPrimary }, (_, index) =>
-      keyOf(index),
+    const candidates = Array.from({ length: primaryCount * keysPerPrimary }, (_, index) =>
+      probeKey(index),
     )
     const chosen = new Map<string | undefined, string>()
-    for (const key of [...values.keys(), ...candidates]) {
+    for (const key of [...lastProbes.keys(), ...candidates]) {
       const address = connection.addressOf?.(connection.keyPrefix + key)
       if (!chosen.has(address)) chosen.set(address, key)
     }
     return [...chosen.values()]
   }
 
-  async function isFullAt(key: string): Promise<boolean> {
-    const answer = await connection.script(checkScript, [key], [random.id('probe')])
-    const [id, count, isFull] = answer as [string, number, number]
-    const before = values.get(key)
-    if (before && (before.id !== id || before.count >= count) && !isLost && !isStopped) {
+  async function probeIsFull(key: string): Promise<boolean> {
+    const reply = await connection.script(checkScript, [key], [random.id('probe')])
+    const [id, count, isFull] = reply as [string, number, number]
+    const previous = lastProbes.get(key)
+    if (previous && (previous.id !== id || previous.count >= count) && !isLost && !isStopped) {
       isLost = true
       if (reportsLoss) observer.event('storeEmptied', { driver: 'redis', namespace })
     }
-    values.set(key, { id, count })
+    lastProbes.set(key, { id, count })
     return isFull === 1
   }
 
   async function check(): Promise<void> {
-    const answers = await Promise.all((await currentKeys()).map(isFullAt))
-    if (answers.includes(true)) {
+    const fullFlags = await Promise.all((await chooseProbeKeys()).map(probeIsFull))
+    if (fullFlags.includes(true)) {
       const message =
         'Redis is at maxmemory and refuses new messages and records; consumers keep working to free memory'
-      memory.failed(new UnavailableError(message))
-    } else memory.recovered()
+      memoryOutage.failed(new UnavailableError(message))
+    } else memoryOutage.recovered()
     if (isLost) await restore()
     isLost = false
   }
 
-  function checkLater(): void {
+  function scheduleCheck(): void {
     if (isStopped) return
-    const run = () => void check().then(checks.recovered, checks.failed).then(checkLater)
-    timer = timers.schedule(everyMs, run, { background: true })
+    const run = () =>
+      void check().then(checkOutage.recovered, checkOutage.failed).then(scheduleCheck)
+    timer = timers.schedule(checkEveryMs, run, { background: true })
   }
 
   return {
     start(options) {
       reportsLoss = options.reportsLoss
-      return check().then(checkLater)
+      return check().then(scheduleCheck)
     },
     stop() {
       isStopped = true

@@ -11,31 +11,31 @@ import type { ServerFinding } from '../../../ports/data/server-findings.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
 import { isDenied } from '../server/errors.ts'
-import { whenFull } from '../server/when-full.ts'
+import { allowOom } from '../server/when-full.ts'
 
 /** The version of the stored keys and values. Raise it only when the previous release can no longer work with them. */
 export const redisFormat = 1
 
-export interface Placement {
+export interface KeyPlacement {
   /** The prefix that the stores use. */
   readonly keyPrefix: string
   /** `unprefixed`: release 0.2 stored the namespace without the prefix. `both`: a prefixed namespace exists as well. */
   readonly state: 'settled' | 'unprefixed' | 'moving' | 'both'
 }
 
-export function markKeys(namespace: string): readonly [format: string, note: string] {
+export function markerKeys(namespace: string): readonly [format: string, note: string] {
   const format = `{holdfast:format:${scopeOf(namespace, '')}}`
   return [format, `${format}:keys`]
 }
 
 /** Holds the `MoveMark` of `holdfast move`. */
-export const moveMarkKey = (namespace: string): string =>
+export const moveMarkerKey = (namespace: string): string =>
   `{holdfast:move:${scopeOf(namespace, '')}}`
 
 const readScript = `return { redis.call('GET', KEYS[1]), redis.call('GET', KEYS[2]) }`
 
 /** ARGV: the values of both markers. The final `DEL` changes nothing, but proves that the server accepts writes. */
-const markScript = whenFull(`
+const markScript = allowOom(`
 local found = redis.call('GET', KEYS[1])
 if not found then
   redis.call('SET', KEYS[1], ARGV[1])
@@ -44,7 +44,7 @@ end
 redis.call('DEL', KEYS[1] .. '\\0')
 return { found or ARGV[1], redis.call('GET', KEYS[2]) }`)
 
-type Marks = readonly [format: string | null, note: string | null]
+type Markers = readonly [format: string | null, note: string | null]
 
 export function withKeyPrefix(connection: RedisConnection, keyPrefix: string): RedisConnection {
   if (keyPrefix === '') return connection
@@ -55,44 +55,46 @@ export function withKeyPrefix(connection: RedisConnection, keyPrefix: string): R
       const prefixed = keys.map((key) => keyPrefix + key)
       return connection.script(source, prefixed, values)
     },
-    another: (options) => withKeyPrefix(connection.another(options), keyPrefix),
+    duplicate: (options) => withKeyPrefix(connection.duplicate(options), keyPrefix),
   }
 }
 
-const readMarks = (connection: RedisConnection, namespace: string): Promise<Marks> =>
-  connection.script(readScript, markKeys(namespace), []) as Promise<Marks>
+const readMarkers = (connection: RedisConnection, namespace: string): Promise<Markers> =>
+  connection.script(readScript, markerKeys(namespace), []) as Promise<Markers>
 
 /**
  * Finds out where the namespace's keys are, without writing.
  * @param connection a connection without a key prefix.
  */
-export async function placementOf(
+export async function readPlacement(
   connection: RedisConnection,
   namespace: string,
   keyPrefix: string,
-): Promise<Placement> {
+): Promise<KeyPlacement> {
   if (keyPrefix === '') return { keyPrefix, state: 'settled' }
-  const [[own], [format, note]] = await Promise.all([
-    readMarks(withKeyPrefix(connection, keyPrefix), namespace),
-    readMarks(connection, namespace).catch((error: unknown): Marks => {
+  const [[prefixedFormat], [format, prefixState]] = await Promise.all([
+    readMarkers(withKeyPrefix(connection, keyPrefix), namespace),
+    readMarkers(connection, namespace).catch((error: unknown): Markers => {
       // An ACL user that is confined to the prefix cannot have run release 0.2.
       if (isDenied(error)) return [null, null]
       throw error
     }),
   ])
-  if (note === `moving ${keyPrefix}`) return { keyPrefix, state: 'moving' }
-  if (format === null || note !== null) return { keyPrefix, state: 'settled' }
-  return own === null ? { keyPrefix: '', state: 'unprefixed' } : { keyPrefix, state: 'both' }
+  if (prefixState === `moving ${keyPrefix}`) return { keyPrefix, state: 'moving' }
+  if (format === null || prefixState !== null) return { keyPrefix, state: 'settled' }
+  return prefixedFormat === null
+    ? { keyPrefix: '', state: 'unprefixed' }
+    : { keyPrefix, state: 'both' }
 }
 
 export function placementFindings(
-  { state }: Placement,
+  { state }: KeyPlacement,
   namespace: string,
   keyPrefix: string,
 ): readonly ServerFinding[] {
   if (keyPrefix === '') return []
-  const about = { setting: 'keyPrefix', found: JSON.stringify(keyPrefix) }
-  if (state === 'settled') return [{ ...about, severity: 'ok' }]
+  const base = { setting: 'keyPrefix', found: JSON.stringify(keyPrefix) }
+  if (state === 'settled') return [{ ...base, severity: 'ok' }]
   const command = moveCommand(namespace, keyPrefix)
   const findings = {
     unprefixed: {
@@ -108,10 +110,10 @@ export function placementFindings(
     both: {
       severity: 'warning',
       breaks: `release 0.2 has also used "${namespace}" without the prefix, and this process does not see that data`,
-      change: `finish that work with a client without the prefix, then delete the key ${markKeys(namespace)[0]}`,
+      change: `finish that work with a client without the prefix, then delete the key ${markerKeys(namespace)[0]}`,
     },
   } as const
-  return [{ ...about, ...findings[state] }]
+  return [{ ...base, ...findings[state] }]
 }
 
 export const moveCommand = (namespace: string, keyPrefix: string): string =>
@@ -124,21 +126,21 @@ export const moveCommand = (namespace: string, keyPrefix: string): string =>
 export async function markNamespace(
   connection: RedisConnection,
   namespace: string,
-  { state, keyPrefix }: Placement,
+  { state, keyPrefix }: KeyPlacement,
 ): Promise<void> {
   if (state === 'moving') throw movingError(namespace, keyPrefix)
   const values = [redisFormat, state === 'unprefixed' ? '' : 'new']
-  const marks = await connection.script(markScript, markKeys(namespace), values)
-  const fault = formatFault(namespace, marks as Marks)
-  if (fault) throw fault
+  const markers = await connection.script(markScript, markerKeys(namespace), values)
+  const error = findFormatError(namespace, markers as Markers)
+  if (error) throw error
 }
 
 /** Returns the error for an unusable stored format, if any, without writing. */
-export async function storedFormatFault(
+export async function readFormatError(
   connection: RedisConnection,
   namespace: string,
 ): Promise<Error | undefined> {
-  return formatFault(namespace, await readMarks(connection, namespace))
+  return findFormatError(namespace, await readMarkers(connection, namespace))
 }
 
 const movingError = (namespace: string, keyPrefix: string): Error =>
@@ -146,27 +148,27 @@ const movingError = (namespace: string, keyPrefix: string): Error =>
     `the keys of "${namespace}" are being moved under the keyPrefix "${keyPrefix}"; if that was interrupted, run "${moveCommand(namespace, keyPrefix)}" again`,
   )
 
-function formatFault(namespace: string, [format, note]: Marks): Error | undefined {
+function findFormatError(namespace: string, [format, prefixState]: Markers): Error | undefined {
   const found = Number(format ?? redisFormat)
   if (found === redisFormat) return undefined
-  const [, move, keyPrefix = ''] = /^(moving|moved) (.*)$/s.exec(note ?? '') ?? []
+  const [, move, keyPrefix = ''] = /^(moving|moved) (.*)$/s.exec(prefixState ?? '') ?? []
   if (move === 'moving') return movingError(namespace, keyPrefix)
   if (move === 'moved') {
     return new ConfigurationError(
       `the keys of "${namespace}" were moved under the keyPrefix "${keyPrefix}", and this client has none: set it, ` +
-        `or delete the key ${markKeys(namespace)[0]} to begin an empty namespace without a prefix`,
+        `or delete the key ${markerKeys(namespace)[0]} to begin an empty namespace without a prefix`,
     )
   }
   const details = { found, expected: redisFormat }
-  const is = `the data of "${namespace}" in this Redis has format ${found}`
+  const description = `the data of "${namespace}" in this Redis has format ${found}`
   if (found > redisFormat) {
     return new FormatTooNewError(
-      `${is}, of a newer version; this one reads format ${redisFormat}. Nothing was changed: upgrade this process`,
+      `${description}, of a newer version; this one reads format ${redisFormat}. Nothing was changed: upgrade this process`,
       { details },
     )
   }
   return new ConfigurationError(
-    `${is}, of an older version, which this one does not read. Nothing was changed: finish its work on the older ` +
+    `${description}, of an older version, which this one does not read. Nothing was changed: finish its work on the older ` +
       'version, or use another namespace',
     { details },
   )

@@ -14,35 +14,35 @@ import type { DriverContext } from '../../../ports/driver.ts'
 import { type MigrationTarget, runMigrations } from '../../../runtime/migrations/migrator.ts'
 import { namespaceOfScope } from '../../shared/connection/namespaces.ts'
 import {
+  createConnection,
   type RedisClient,
   type RedisConnection,
   type RedisConnectionOptions,
-  redisConnection,
 } from '../client.ts'
 import { type ClusterEntry, isClusterClient, type RedisClusterClient } from '../cluster/clients.ts'
-import { clusterConnection } from '../cluster/connection.ts'
+import { createClusterConnection } from '../cluster/connection.ts'
 import { hashTagOf } from '../cluster/slots.ts'
-import { redisTarget } from '../server/migrations.ts'
+import { createMigrationTarget } from '../server/migrations.ts'
 import {
+  findServerError,
   readFacts,
   type ServerFacts,
   type ServerUse,
-  serverFault,
   serverFindings,
 } from '../server/preflight.ts'
-import { rightsFindings } from '../server/rights.ts'
-import { healthCheck } from './health-check.ts'
+import { permissionFindings } from '../server/rights.ts'
+import { createHealthCheck } from './health-check.ts'
 import {
-  markKeys,
+  markerKeys,
   markNamespace,
-  moveMarkKey,
+  moveMarkerKey,
   placementFindings,
-  placementOf,
-  storedFormatFault,
+  readFormatError,
+  readPlacement,
   withKeyPrefix,
 } from './marks.ts'
-import { literal, withPrefixMove } from './prefix-move.ts'
-import { type StoredSettings, storedSettings } from './settings.ts'
+import { escapeGlob, withPrefixMove } from './prefix-move.ts'
+import { createStoredSettings, type StoredSettings } from './settings.ts'
 
 export interface RedisTarget {
   readonly client: RedisClient | RedisClusterClient
@@ -75,18 +75,18 @@ export async function withServers<Result>(
   work: (connection: RedisConnection, primaries: readonly Primary[]) => Promise<Result>,
 ): Promise<Result> {
   let connection = isClusterClient(client)
-    ? clusterConnection(client, options)
-    : redisConnection(client, options)
-  const read = async (): Promise<readonly Primary[]> => {
+    ? createClusterConnection(client, options)
+    : createConnection(client, options)
+  const readPrimaries = async (): Promise<readonly Primary[]> => {
     const servers = await connection.primaries()
     return Promise.all(servers.map(async (server) => ({ server, facts: await readFacts(server) })))
   }
   try {
-    let primaries = await read()
+    let primaries = await readPrimaries()
     if (!connection.isCluster && primaries[0]?.facts.get('cluster_enabled') === '1') {
       connection.close()
-      connection = clusterConnection(client as ClusterEntry, options)
-      primaries = await read()
+      connection = createClusterConnection(client as ClusterEntry, options)
+      primaries = await readPrimaries()
     }
     return await work(connection, primaries)
   } catch (error) {
@@ -95,19 +95,21 @@ export async function withServers<Result>(
   }
 }
 
-async function findingsOf(
+async function collectFindings(
   primaries: readonly Primary[],
   use: ServerUse,
   namespace: string,
   keyPrefix: string,
 ): Promise<readonly ServerFinding[]> {
-  const all = primaries.map(async ({ server, facts }) => {
-    const rights = await rightsFindings(server, namespace, keyPrefix)
-    const findings = [...serverFindings(facts, use), ...rights]
+  const perServer = primaries.map(async ({ server, facts }) => {
+    const permissions = await permissionFindings(server, namespace, keyPrefix)
+    const findings = [...serverFindings(facts, use), ...permissions]
     const { address } = server
-    return address === undefined ? findings : findings.map((one) => ({ ...one, server: address }))
+    return address === undefined
+      ? findings
+      : findings.map((finding) => ({ ...finding, server: address }))
   })
-  return (await Promise.all(all)).flat()
+  return (await Promise.all(perServer)).flat()
 }
 
 /** Redis hashes the text in the first braces of a key, or the whole key if they are empty. */
@@ -134,48 +136,50 @@ export function openNamespace(
   options: RedisConnectionOptions & { readonly migrate: boolean },
 ): Promise<OpenNamespace> {
   const { namespace, ports, observer } = context
-  const isOnly = (...names: string[]) => ports?.every((port) => names.includes(port)) ?? false
+  const usesOnly = (...names: string[]) => ports?.every((port) => names.includes(port)) ?? false
   const use = {
-    mayEvict: isOnly('cache'),
-    mayForget: isOnly('cache', 'rates', 'registry'),
+    mayEvict: usesOnly('cache'),
+    mayForget: usesOnly('cache', 'rates', 'registry'),
     isThorough: false,
   }
-  return withServers(client, options, async (plain, primaries) => {
+  return withServers(client, options, async (unprefixed, primaries) => {
     for (const { facts } of primaries) {
-      const fault = serverFault(facts, use.mayEvict)
-      if (fault) throw fault
+      const error = findServerError(facts, use.mayEvict)
+      if (error) throw error
     }
-    const slots = plain.isCluster ? slotFindings(namespace, keyPrefix) : []
-    const placement = await placementOf(plain, namespace, keyPrefix)
-    const connection = withKeyPrefix(plain, placement.keyPrefix)
-    const settings = storedSettings(connection)
-    const mark = (): Promise<void> => markNamespace(connection, namespace, placement)
-    const health = healthCheck(connection, context, () => mark().then(settings.restore))
-    const own = redisTarget(context, connection)
+    const slots = unprefixed.isCluster ? slotFindings(namespace, keyPrefix) : []
+    const placement = await readPlacement(unprefixed, namespace, keyPrefix)
+    const connection = withKeyPrefix(unprefixed, placement.keyPrefix)
+    const settings = createStoredSettings(connection)
+    const writeMarkers = (): Promise<void> => markNamespace(connection, namespace, placement)
+    const health = createHealthCheck(connection, context, () =>
+      writeMarkers().then(settings.restore),
+    )
+    const migrationTarget = createMigrationTarget(context, connection)
     let moveMark: string | undefined
     if (ports?.length !== 0) {
-      const [findings, moved] = await Promise.all([
-        findingsOf(primaries, use, namespace, placement.keyPrefix),
-        connection.command('GET', connection.keyPrefix + moveMarkKey(namespace)),
-        mark(),
+      const [findings, storedMarker] = await Promise.all([
+        collectFindings(primaries, use, namespace, placement.keyPrefix),
+        connection.command('GET', connection.keyPrefix + moveMarkerKey(namespace)),
+        writeMarkers(),
       ])
-      moveMark = typeof moved === 'string' ? moved : undefined
-      const placed = placementFindings(placement, namespace, keyPrefix)
-      reportFindings(observer, 'redis', [...findings, ...slots, ...placed])
-      await runMigrations(own, context, options.migrate)
+      moveMark = typeof storedMarker === 'string' ? storedMarker : undefined
+      const prefixFindings = placementFindings(placement, namespace, keyPrefix)
+      reportFindings(observer, 'redis', [...findings, ...slots, ...prefixFindings])
+      await runMigrations(migrationTarget, context, options.migrate)
       // A server that evicts keys may delete the probe key, and a cache has nothing to restore.
       await health.start({ reportsLoss: !use.mayEvict })
-    } else if (placement.state !== 'moving') await mark()
+    } else if (placement.state !== 'moving') await writeMarkers()
     return {
       connection,
       settings,
       moveMark,
       // Release 0.2 can use a cluster with one primary through a single-server client, but reads only unsharded data.
       spreads: isClusterClient(client) || primaries.length > 1,
-      migrations: withPrefixMove(own, plain, { namespace, keyPrefix }),
+      migrations: withPrefixMove(migrationTarget, unprefixed, { namespace, keyPrefix }),
       close() {
         health.stop()
-        plain.close()
+        unprefixed.close()
       },
     }
   })
@@ -187,58 +191,58 @@ export function examineNamespace(
   { runtime, namespace }: ExamineContext,
 ): Promise<readonly ServerFinding[]> {
   const use = { mayEvict: false, mayForget: false, isThorough: true }
-  return withServers(client, { timers: runtime.timers }, async (plain, primaries) => {
-    const refusal = (setting: string, error: unknown): ServerFinding => {
+  return withServers(client, { timers: runtime.timers }, async (unprefixed, primaries) => {
+    const toFinding = (setting: string, error: unknown): ServerFinding => {
       const breaks = 'the driver does not start'
       return { setting, found: 'refused', severity: 'error', breaks, change: errorMessage(error) }
     }
     const findings: ServerFinding[] = []
     try {
-      if (plain.isCluster) findings.push(...slotFindings(namespace, keyPrefix))
-      const placement = await placementOf(plain, namespace, keyPrefix)
-      findings.push(...(await findingsOf(primaries, use, namespace, placement.keyPrefix)))
+      if (unprefixed.isCluster) findings.push(...slotFindings(namespace, keyPrefix))
+      const placement = await readPlacement(unprefixed, namespace, keyPrefix)
+      findings.push(...(await collectFindings(primaries, use, namespace, placement.keyPrefix)))
       findings.push(...placementFindings(placement, namespace, keyPrefix))
-      const fault = await storedFormatFault(withKeyPrefix(plain, placement.keyPrefix), namespace)
-      if (fault) findings.push(refusal('the stored format', fault))
+      const error = await readFormatError(withKeyPrefix(unprefixed, placement.keyPrefix), namespace)
+      if (error) findings.push(toFinding('the stored format', error))
     } catch (error) {
       if (!(error instanceof ConfigurationError)) throw error
       if (findings.length === 0) {
         findings.push(...primaries.flatMap(({ facts }) => serverFindings(facts, use)))
       }
-      findings.push(refusal(`access to the namespace "${namespace}"`, error))
+      findings.push(toFinding(`access to the namespace "${namespace}"`, error))
     }
-    plain.close()
+    unprefixed.close()
     return findings
   })
 }
 
 /** Lists namespaces by scanning for format markers. If `wanted` exists, it returns only that one, without a scan. */
-export function storedNamespaces(
+export function listNamespaces(
   { client, keyPrefix }: RedisTarget,
   { runtime, wanted }: Pick<ExamineContext, 'runtime'> & { readonly wanted?: string | undefined },
 ): Promise<readonly string[]> {
-  return withServers(client, { timers: runtime.timers }, async (plain) => {
-    const found = new Set<string>()
-    if (wanted && (await plain.command('EXISTS', keyPrefix + markKeys(wanted)[0])))
-      found.add(wanted)
-    const head = `${keyPrefix}{holdfast:format:`
-    for (const server of found.size > 0 ? [] : await plain.primaries()) {
+  return withServers(client, { timers: runtime.timers }, async (unprefixed) => {
+    const namespaces = new Set<string>()
+    if (wanted && (await unprefixed.command('EXISTS', keyPrefix + markerKeys(wanted)[0])))
+      namespaces.add(wanted)
+    const prefix = `${keyPrefix}{holdfast:format:`
+    for (const server of namespaces.size > 0 ? [] : await unprefixed.primaries()) {
       let cursor = '0'
       do {
-        const answer = await server.command(
+        const reply = await server.command(
           'SCAN',
           cursor,
           'MATCH',
-          `${literal(head)}*}`,
+          `${escapeGlob(prefix)}*}`,
           'COUNT',
           5_000,
         )
-        const [next, keys] = answer as [string, string[]]
-        for (const key of keys) found.add(namespaceOfScope(key.slice(head.length)) ?? key)
+        const [next, keys] = reply as [string, string[]]
+        for (const key of keys) namespaces.add(namespaceOfScope(key.slice(prefix.length)) ?? key)
         cursor = next
       } while (cursor !== '0')
     }
-    plain.close()
-    return [...found]
+    unprefixed.close()
+    return [...namespaces]
   })
 }

@@ -2,11 +2,11 @@
  * The admin scripts for queues in Redis. A script blocks the server, so each handles a bounded number of messages.
  */
 import { matchesMax } from '../../shared/queue-admin/admin.ts'
-import { whenFull } from '../server/when-full.ts'
-import { shared } from './scripts.ts'
+import { allowOom } from '../server/when-full.ts'
+import { prelude } from './scripts.ts'
 
 /** A row holds the segment, message and attempts, and then the due time or, for a dead letter, "time:reason". */
-const reading = `${shared}
+const readPrelude = `${prelude}
 local rows = {}
 local function add(segment, token)
   local entry, mark = call('HGET', MESSAGES, token), call('HGET', MARKS, token)
@@ -36,7 +36,7 @@ end
  * it stays valid if the messages already read are removed.
  * @returns the rows, and the next cursor if there is one.
  */
-export const listScript: string = `${reading}
+export const listScript: string = `${readPrelude}
 local segment, from, to, limit = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
 local number, member = tonumber(ARGV[5]), ARGV[6]
 local span = (from > 0 or to < now) and 5000 or limit
@@ -93,7 +93,7 @@ end
 return { rows }`
 
 /** ARGV: an id. @returns rows. */
-export const findScript: string = `${reading}
+export const findScript: string = `${readPrelude}
 local id = ARGV[1]
 for _, member in ipairs(membersOf(LETTER_INDEX, 'i' .. id, ${matchesMax})) do add('dead', tokenOf(member)) end
 local waiting = call('HGET', IDS, id) or ''
@@ -114,7 +114,7 @@ return rows`
  * ARGV: `ids` and ids; or `all` and the last position, which is absent at first.
  * @returns how many were deleted, and the last position. With `all`, call it until it deletes none.
  */
-export const discardScript: string = whenFull(`${shared}
+export const discardScript: string = allowOom(`${prelude}
 local count, upTo = 0, ARGV[2]
 local function discard(token)
   local id, key = parts(call('HGET', MESSAGES, token))
@@ -137,7 +137,7 @@ end
 return { count, upTo }`)
 
 /** ARGV: `pause`, `resume` or `read`. @returns 1 if it is paused now. */
-export const pauseScript: string = whenFull(`${shared}
+export const pauseScript: string = allowOom(`${prelude}
 if ARGV[1] == 'pause' then call('HSET', ORDER, '', 'parked:paused') end
 if ARGV[1] == 'resume' and call('HDEL', ORDER, '') == 1 then wake() end
 return call('HGET', ORDER, '') and 1 or 0`)

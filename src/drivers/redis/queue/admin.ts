@@ -4,13 +4,13 @@
 import type { ListedMessage, QueueAdmin } from '../../../ports/data/queue-admin.ts'
 import { badCursor, queueAdmin, type Segment, stateOf } from '../../shared/queue-admin/admin.ts'
 import { discardScript, findScript, listScript, pauseScript } from './admin-scripts.ts'
-import type { AskQueue } from './ask.ts'
+import type { RunQueueScript } from './ask.ts'
 import { decodeMessage } from './message.ts'
 import type { QueueNames } from './names.ts'
 
 type Row = readonly [segment: Segment, message: string, attempts: number, detail: string]
 
-function listedOf([segment, stored, attempts, detail]: Row): ListedMessage {
+function parseListedMessage([segment, stored, attempts, detail]: Row): ListedMessage {
   const atMs = Number.parseInt(detail, 10)
   return {
     ...decodeMessage(stored),
@@ -21,34 +21,36 @@ function listedOf([segment, stored, attempts, detail]: Row): ListedMessage {
   }
 }
 
-export function redisQueueAdmin(ask: AskQueue, names: QueueNames): QueueAdmin {
+export function redisQueueAdmin(runScript: RunQueueScript, names: QueueNames): QueueAdmin {
   return queueAdmin({
-    names: names.all,
+    names: names.list,
     async read(queue, { segment, fromMs, toMs, limit, after }) {
       const [, number, member] = /^(\d{1,14})\.(.*)$/s.exec(after || '0.') ?? []
       if (number === undefined || member === undefined) throw badCursor()
       // A blocked member contains NUL, which a cursor must not.
       const cursor = [Number(number), member.replace(/ (?=\w{26}$)/, '\0')]
-      const answer = await ask(queue, listScript, [segment, fromMs, toMs, limit, ...cursor])
-      const [rows, nextNumber, nextMember] = answer as [Row[], number?, string?]
-      const messages = rows.map(listedOf)
+      const reply = await runScript(queue, listScript, [segment, fromMs, toMs, limit, ...cursor])
+      const [rows, nextNumber, nextMember] = reply as [Row[], number?, string?]
+      const messages = rows.map(parseListedMessage)
       if (nextMember === undefined) return { messages }
       return { messages, next: `${nextNumber}.${nextMember.replace('\0', ' ')}` }
     },
-    find: async (queue, id) => ((await ask(queue, findScript, [id])) as Row[]).map(listedOf),
+    find: async (queue, id) =>
+      ((await runScript(queue, findScript, [id])) as Row[]).map(parseListedMessage),
     async discard(queue, ids) {
       const run = async (...values: readonly string[]) =>
-        (await ask(queue, discardScript, values)) as readonly [number, string]
+        (await runScript(queue, discardScript, values)) as readonly [number, string]
       if (ids !== 'all') return (await run('ids', ...ids))[0]
-      const [first, last] = await run('all')
-      let all = first
-      for (let gone = first; gone > 0; all += gone) [gone] = await run('all', last)
-      return all
+      const [firstCount, lastPosition] = await run('all')
+      let total = firstCount
+      for (let deleted = firstCount; deleted > 0; total += deleted)
+        [deleted] = await run('all', lastPosition)
+      return total
     },
     async pause(queue, isPaused) {
-      await ask(queue, pauseScript, [isPaused ? 'pause' : 'resume'])
+      await runScript(queue, pauseScript, [isPaused ? 'pause' : 'resume'])
       await names.add(queue)
     },
-    isPaused: async (queue) => (await ask(queue, pauseScript, ['read'])) === 1,
+    isPaused: async (queue) => (await runScript(queue, pauseScript, ['read'])) === 1,
   })
 }

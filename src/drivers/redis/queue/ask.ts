@@ -6,9 +6,9 @@
  * Runs a script with the keys of one queue. `extraKey` names one more key of the queue, such as a consumer's, which comes
  * last.
  */
-export type AskQueue = (
+export type RunQueueScript = (
   queue: string,
   script: string,
   values: readonly (string | number)[],
-  own?: string,
+  extraKey?: string,
 ) => Promise<unknown>

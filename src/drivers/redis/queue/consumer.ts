@@ -9,16 +9,16 @@ import type { Delivery } from '../../../ports/queue-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { InflowSource, SettledDelivery } from '../../shared/inflow/inflow.ts'
 import type { RedisConnection } from '../client.ts'
-import type { AskQueue } from './ask.ts'
+import type { RunQueueScript } from './ask.ts'
 import { decodeMessage } from './message.ts'
-import { exchangeScript, returnScript } from './scripts.ts'
+import { exchangeScript, requeueScript } from './scripts.ts'
 
 export interface RedisConsumerOptions {
   readonly queue: string
   readonly connection: RedisConnection
   readonly runtime: Runtime
   readonly ttlMs: number
-  readonly ask: AskQueue
+  readonly runScript: RunQueueScript
   readonly keyOf: (queue: string, part: string) => string
 }
 
@@ -26,64 +26,71 @@ export interface RedisConsumerOptions {
 const blocksMsMax = 5_000
 
 export function redisConsumer(options: RedisConsumerOptions): InflowSource {
-  const { queue, connection, runtime, ttlMs, ask, keyOf } = options
+  const { queue, connection, runtime, ttlMs, runScript, keyOf } = options
   const { random } = runtime
   // A command that blocks needs a connection of its own.
-  const sleeper = connection.another({ blocksMsMax })
+  const blockingConnection = connection.duplicate({ blocksMsMax })
   const wakeKey = connection.keyPrefix + keyOf(queue, 'wake')
-  let me = random.id('consumer')
-  let known = 0
+  let consumerId = random.id('consumer')
+  let lastDelivery = 0
 
-  const deliver = (stored: string, attempt: number): Delivery => {
-    known += 1
+  const toDelivery = (stored: string, attempt: number): Delivery => {
+    lastDelivery += 1
     const { message, publishedAtMs } = decodeMessage(stored)
-    return { message, publishedAtMs, attempt, receipt: `${me}:${known}` }
+    return { message, publishedAtMs, attempt, receipt: `${consumerId}:${lastDelivery}` }
   }
 
-  const renew = (): void => {
-    me = random.id('consumer')
-    known = 0
+  const resetIdentity = (): void => {
+    consumerId = random.id('consumer')
+    lastDelivery = 0
   }
 
   return {
-    abandon: renew,
+    abandon: resetIdentity,
     async exchange({ settlements, take, inFlight }) {
-      const values = [me, ttlMs, take, known, inFlight, ...settlementValues(settlements)]
-      const answer = await ask(queue, exchangeScript, values, `consumer:${me}`)
-      if (answer === 'gone') {
-        renew()
+      const values = [
+        consumerId,
+        ttlMs,
+        take,
+        lastDelivery,
+        inFlight,
+        ...encodeSettlements(settlements),
+      ]
+      const reply = await runScript(queue, exchangeScript, values, `consumer:${consumerId}`)
+      if (reply === 'gone') {
+        resetIdentity()
         return { isAlive: false, deliveries: [] }
       }
-      const [stored, attempts, lookInMs, silent] = answer as [string[], number[], number, string]
-      if (silent !== '') {
+      const [stored, attempts, lookInMs, expiredId] = reply as [string[], number[], number, string]
+      if (expiredId !== '') {
         // Requeues the messages of an expired consumer in the background. If that fails, any later exchange finds it again.
-        ask(queue, returnScript, [silent, 0], `consumer:${silent}`).catch(() => {})
+        runScript(queue, requeueScript, [expiredId, 0], `consumer:${expiredId}`).catch(() => {})
       }
       return {
         isAlive: true,
-        deliveries: stored.map((text, index) => deliver(text, attempts[index] ?? 1)),
+        deliveries: stored.map((text, index) => toDelivery(text, attempts[index] ?? 1)),
         lookInMs: lookInMs < 0 ? undefined : lookInMs,
       }
     },
     async waitForWork(maxMs, signal) {
       if (signal.aborted) return
-      const woken = sleeper.command('BLPOP', wakeKey, maxMs / 1_000)
+      const woken = blockingConnection.command('BLPOP', wakeKey, maxMs / 1_000)
       await new Promise<void>((resolve, reject) => {
         const abort = (): void => resolve()
         signal.addEventListener('abort', abort, { once: true })
-        const over = (): void => signal.removeEventListener('abort', abort)
-        woken.then(() => resolve(), reject).finally(over)
+        const removeListener = (): void => signal.removeEventListener('abort', abort)
+        woken.then(() => resolve(), reject).finally(removeListener)
       })
     },
     async leave() {
-      sleeper.close()
-      await ask(queue, returnScript, [me, 1], `consumer:${me}`)
+      blockingConnection.close()
+      await runScript(queue, requeueScript, [consumerId, 1], `consumer:${consumerId}`)
     },
   }
 }
 
 /** Most settlements acknowledge a message without a key. Those are sent as bare numbers and applied in one step. */
-function settlementValues(settlements: readonly SettledDelivery[]): (string | number)[] {
+function encodeSettlements(settlements: readonly SettledDelivery[]): (string | number)[] {
   const done: string[] = []
   const others: (string | number)[] = []
   for (const { delivery, how } of settlements) {

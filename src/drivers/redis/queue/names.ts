@@ -5,43 +5,43 @@
 import type { Clock } from '../../../runtime/clock.ts'
 import { namesMax } from '../../shared/queue-admin/admin.ts'
 import type { RedisConnection } from '../client.ts'
-import { literal } from '../namespace/prefix-move.ts'
-import { isDenied, isWithheld } from '../server/errors.ts'
-import { whenFull } from '../server/when-full.ts'
+import { escapeGlob } from '../namespace/prefix-move.ts'
+import { isCommandDisabled, isDenied } from '../server/errors.ts'
+import { allowOom } from '../server/when-full.ts'
 
 export interface QueueNames {
   add(queue: string): Promise<unknown>
-  all(): Promise<readonly string[]>
+  list(): Promise<readonly string[]>
 }
 
-const addScript = whenFull(`
+const addScript = allowOom(`
 if redis.call('ZCARD', KEYS[1]) < ${namesMax} then redis.call('ZADD', KEYS[1], 0, ARGV[1]) end`)
 const readScript = `return redis.call('ZRANGE', KEYS[1], 0, -1)`
 
 /** The most `SCAN` commands per server and call. Each covers about 1,000 keys. */
-const stepsMax = 50
+const scanStepsMax = 50
 const rescanMs = 300_000
 
-export function queueNames(
+export function createQueueNames(
   connection: RedisConnection,
   clock: Clock,
   namespace: string,
 ): QueueNames {
   const keys = [`{${namespace}:queue:}:names`]
-  const head = `${connection.keyPrefix}{${namespace}:queue:`
-  const tail = '}:counter'
-  const pattern = `${literal(head)}*${tail}`
+  const prefix = `${connection.keyPrefix}{${namespace}:queue:`
+  const suffix = '}:counter'
+  const pattern = `${escapeGlob(prefix)}*${suffix}`
   const scanned = new Set<string>()
   const scans = new Map<string | undefined, { cursor: string; resumeAtMs: number }>()
 
   async function scan(server: RedisConnection): Promise<void> {
     const state = scans.get(server.address) ?? { cursor: '0', resumeAtMs: 0 }
     scans.set(server.address, state)
-    for (let step = 0; step < stepsMax && clock.monotonicMs() >= state.resumeAtMs; step += 1) {
-      const answer = await server.command('SCAN', state.cursor, 'MATCH', pattern, 'COUNT', 1_000)
-      const [cursor, found] = answer as [string, string[]]
-      for (const key of found)
-        if (scanned.size < namesMax) scanned.add(key.slice(head.length, -tail.length))
+    for (let step = 0; step < scanStepsMax && clock.monotonicMs() >= state.resumeAtMs; step += 1) {
+      const reply = await server.command('SCAN', state.cursor, 'MATCH', pattern, 'COUNT', 1_000)
+      const [cursor, matches] = reply as [string, string[]]
+      for (const key of matches)
+        if (scanned.size < namesMax) scanned.add(key.slice(prefix.length, -suffix.length))
       state.cursor = cursor
       if (cursor === '0') state.resumeAtMs = clock.monotonicMs() + rescanMs
     }
@@ -49,10 +49,10 @@ export function queueNames(
 
   return {
     add: (queue) => connection.script(addScript, keys, [queue]),
-    async all() {
+    async list() {
       await Promise.all((await connection.primaries()).map(scan)).catch((error: unknown) => {
         // Without SCAN, a queue of 0.2 is listed once a later release has declared it.
-        if (!isDenied(error) && !isWithheld(error)) throw error
+        if (!isDenied(error) && !isCommandDisabled(error)) throw error
       })
       const declared = (await connection.script(readScript, keys, [])) as readonly string[]
       return [...new Set([...declared, ...scanned])]

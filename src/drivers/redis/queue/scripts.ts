@@ -5,7 +5,7 @@
  * token: a counter in 12 hex digits, `u` (urgent) or `n` (normal), and the publish time. Tokens therefore sort in publish
  * order, and neither a retry nor a delivery copies a body.
  */
-import { whenFull } from '../server/when-full.ts'
+import { allowOom } from '../server/when-full.ts'
 
 /** The keys of every script, in this order. A script that works for a consumer gets the hash of its deliveries last. */
 export const queueKeys = [
@@ -28,7 +28,7 @@ export const queueKeys = [
   'alarm', // when one of the idle consumers will poll again
 ] as const
 
-export const shared: string = `
+export const prelude: string = `
 local READY, URGENT, DELAYED, MESSAGES, MARKS, IDS, BLOCKED, ORDER, SEEN, WAKE, COUNTER, SETTINGS,
   DEAD, LETTERS, LETTER_INDEX, CONSUMERS, ALARM, MINE = unpack(KEYS)
 local call = redis.call
@@ -111,7 +111,7 @@ end
  * the message.
  * @returns a character for each: `s` (stored), `d` (duplicate) or `f` (full).
  */
-export const publishScript: string = `${shared}
+export const publishScript: string = `${prelude}
 local count = #ARGV / 2
 local settings = call('HMGET', SETTINGS, 'lengthMax', 'retainMs')
 local length = call('LLEN', READY) + call('LLEN', URGENT) + call('ZCARD', BLOCKED)
@@ -182,7 +182,7 @@ return table.concat(answers)`
  * acknowledgements and their numbers; then for each other settlement its number, outcome, delayMs, counts, reason and parks.
  * The script is safe to repeat after a lost reply, because it returns the deliveries after the last received one again.
  */
-export const exchangeScript: string = whenFull(`${shared}
+export const exchangeScript: string = allowOom(`${prelude}
 local me, ttlMs, take, known = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
 local inFlight, last = tonumber(ARGV[5]), tonumber(call('HGET', MINE, 'last') or known)
 if inFlight > 0 and not call('ZSCORE', CONSUMERS, me) then return 'gone' end
@@ -281,7 +281,7 @@ end
 return { entries, attempts, lookInMs, silent }`)
 
 /** Requeues a consumer's in-flight messages at the front. ARGV: consumer, and `1` if it is leaving rather than expired. */
-export const returnScript: string = whenFull(`${shared}
+export const requeueScript: string = allowOom(`${prelude}
 local score = call('ZSCORE', CONSUMERS, ARGV[1])
 local leaves = ARGV[2] == '1'
 if not leaves and (not score or tonumber(score) > now) then return 0 end
@@ -311,7 +311,7 @@ const retention = `local retainMs = tonumber(call('HGET', SETTINGS, 'retainMs') 
  * ARGV: an id.
  * @returns 1 if a message was cancelled.
  */
-export const cancelScript: string = whenFull(`${shared}${retention}
+export const cancelScript: string = allowOom(`${prelude}${retention}
 local waiting = call('HGET', IDS, ARGV[1])
 if not waiting then return 0 end
 local token = string.sub(waiting, 1, TOKEN_LENGTH)
@@ -332,7 +332,7 @@ if call('ZREM', SEEN, id) == 1 then call('ZADD', SEEN, now + retainMs, '\\0' .. 
 return 1`)
 
 /** ARGV: an id. @returns how long ago it was cancelled, or -1. */
-export const cancelledScript: string = `${shared}${retention}
+export const cancelledScript: string = `${prelude}${retention}
 local untilMs = tonumber(call('ZSCORE', SEEN, '\\0' .. ARGV[1]) or 0)
 return untilMs > now and math.max(0, now + retainMs - untilMs) or -1`
 
@@ -340,7 +340,7 @@ return untilMs > now and math.max(0, now + retainMs - untilMs) or -1`
  * ARGV: after, limit.
  * @returns the position, message, "time:reason" and attempts of each dead letter.
  */
-export const deadLettersScript: string = `${shared}
+export const deadLettersScript: string = `${prelude}
 local letters = {}
 local found = call('ZRANGEBYSCORE', DEAD, '(' .. ARGV[1], '+inf', 'WITHSCORES', 'LIMIT', 0, ARGV[2])
 for i = 1, #found, 2 do
@@ -354,7 +354,7 @@ return letters`
  * ARGV: `ids` and ids; or `all` and the last position, which is absent at first.
  * @returns how many were moved, and the last position. With `all`, call it until it moves none.
  */
-export const redriveScript: string = `${shared}
+export const redriveScript: string = `${prelude}
 local found, upTo = {}, ARGV[2]
 if ARGV[1] == 'all' then
   upTo = upTo or call('ZRANGE', DEAD, -1, -1, 'WITHSCORES')[2]

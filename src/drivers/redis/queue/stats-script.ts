@@ -2,10 +2,10 @@
  * The statistics of a queue in Redis. Due messages and those of expired consumers count as ready, even if no consumer is
  * running to move them.
  */
-import { shared } from './scripts.ts'
+import { prelude } from './scripts.ts'
 
 /** @returns ready, oldestMs, delayed, in flight, blocked, dead. */
-export const statsScript: string = `${shared}
+export const statsScript: string = `${prelude}
 local oldest = now
 for _, list in ipairs({ READY, URGENT }) do
   -- What came back stands in front, so the oldest need not be the first.

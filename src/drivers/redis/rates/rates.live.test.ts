@@ -2,7 +2,7 @@
 
 import { conformsLive, redisClients } from '../../../../tests/drivers/live-conformance.ts'
 import { rateStoreCases } from '../../../testing/conformance/rates/rates.conformance.ts'
-import { redisConnection } from '../client.ts'
+import { createConnection } from '../client.ts'
 import { redisRates } from './rates.ts'
 
 conformsLive(
@@ -11,7 +11,7 @@ conformsLive(
     title: 'rates in Redis',
     clients: redisClients,
     open(client, { timers }, namespace) {
-      const connection = redisConnection(client, { timers })
+      const connection = createConnection(client, { timers })
       return { store: redisRates(connection, { namespace, timers }), close: connection.close }
     },
   },

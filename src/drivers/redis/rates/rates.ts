@@ -7,7 +7,7 @@ import type { RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-s
 import type { Timers } from '../../../runtime/clock.ts'
 import { type RateEngine, rateStore } from '../../shared/rates/rate-store.ts'
 import type { RedisConnection } from '../client.ts'
-import { whenFull } from '../server/when-full.ts'
+import { allowOom } from '../server/when-full.ts'
 
 const capabilities: RateCapabilities = {
   forgets: 'a failover to a replica that missed the last writes, or a restart without persistence',
@@ -17,7 +17,7 @@ const capabilities: RateCapabilities = {
  * KEYS: one for each limit of each request. ARGV: for each request the number of its limits, then the algorithm, count,
  * everyMs, capacity and cost of each. A stored value is `time:used:previous:everyMs`, interpreted as in `stored-rate.ts`.
  */
-const takeScript = whenFull(`
+const takeScript = allowOom(`
 local call = redis.call
 local time = call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
@@ -69,7 +69,7 @@ while at <= #ARGV do
 end
 return { string.format('%.0f', now), answers }`)
 
-const letterOf = { bucket: 'b', 'fixed-window': 'f', 'sliding-window': 's' } as const
+const algorithmCodes = { bucket: 'b', 'fixed-window': 'f', 'sliding-window': 's' } as const
 
 export function redisRates(
   connection: RedisConnection,
@@ -78,16 +78,16 @@ export function redisRates(
   const keyOf = ({ key }: RateAsk): string => `{${namespace}:rates}:${key}`
   const engine: RateEngine = {
     capabilities,
-    async take(questions) {
-      const keys = questions.flatMap((asks) => asks.map(keyOf))
-      const values = questions.flatMap((asks) => [asks.length, ...asks.flatMap(valuesOf)])
-      const [now, answers] = (await connection.script(takeScript, keys, values)) as Answer
+    async take(requests) {
+      const keys = requests.flatMap((limits) => limits.map(keyOf))
+      const values = requests.flatMap((limits) => [limits.length, ...limits.flatMap(encodeLimit)])
+      const [now, results] = (await connection.script(takeScript, keys, values)) as Reply
       const nowMs = Number(now)
-      let at = 0
-      return questions.map((asks) => {
-        const allowed = answers[at] === 1
-        const texts = answers.slice(at + 1, at + 1 + asks.length)
-        at += 1 + asks.length
+      let offset = 0
+      return requests.map((limits) => {
+        const allowed = results[offset] === 1
+        const texts = results.slice(offset + 1, offset + 1 + limits.length)
+        offset += 1 + limits.length
         const states = texts.map((text) => {
           const [used = 0, previous = 0] = String(text).split(':').map(Number)
           return { nowMs, used, previous }
@@ -99,10 +99,10 @@ export function redisRates(
   return rateStore(engine, timers)
 }
 
-type Answer = readonly [now: string, answers: readonly (number | string)[]]
+type Reply = readonly [now: string, answers: readonly (number | string)[]]
 
-function valuesOf(ask: RateAsk): readonly (string | number)[] {
-  const { algorithm, count, everyMs, burst = count, cost } = ask
+function encodeLimit(limit: RateAsk): readonly (string | number)[] {
+  const { algorithm, count, everyMs, burst = count, cost } = limit
   const capacity = algorithm === 'bucket' ? burst : count
-  return [letterOf[algorithm], count, everyMs, capacity, cost]
+  return [algorithmCodes[algorithm], count, everyMs, capacity, cost]
 }

@@ -25,15 +25,15 @@ export interface ClientSource<Client = RedisClient> {
  * Validates a URL immediately.
  * @throws {InvalidArgumentError}
  */
-export function clientSource<Client extends object>(
+export function createClientSource<Client extends object>(
   driver: string,
-  given: string | Client,
+  clientOrUrl: string | Client,
 ): ClientSource<Client> {
-  if (typeof given !== 'string') {
-    const reportErrors = guardClient(given, 'ready')
-    return { load: async () => given, keyPrefix: keyPrefixOf(given), reportErrors }
+  if (typeof clientOrUrl !== 'string') {
+    const reportErrors = guardClient(clientOrUrl, 'ready')
+    return { load: async () => clientOrUrl, keyPrefix: keyPrefixOf(clientOrUrl), reportErrors }
   }
-  const { href, query } = parseConnectionUrl(given, {
+  const { href, query } = parseConnectionUrl(clientOrUrl, {
     driver,
     schemes: ['redis', 'rediss'],
     example: 'redis://host:6379/0, or rediss:// for TLS',

@@ -20,7 +20,7 @@ export interface NodeRedisClient {
   readonly options?: { readonly socket?: object | undefined } | undefined
   duplicate(options?: object): NodeRedisClient
   connect(): Promise<unknown>
-  sendCommand(words: readonly string[]): Promise<unknown>
+  sendCommand(args: readonly string[]): Promise<unknown>
   subscribe(channel: string, listener: (message: string) => void): Promise<unknown>
   unsubscribe(channel: string): Promise<unknown>
   on(event: string, listener: (...values: unknown[]) => void): unknown
@@ -31,7 +31,7 @@ export interface NodeRedisClient {
 /** The part of node-redis's Sentinel client used here. */
 export interface NodeRedisSentinel extends Omit<NodeRedisClient, 'duplicate' | 'sendCommand'> {
   duplicate(options?: object): NodeRedisSentinel
-  sendCommand(isReadonly: boolean, words: string[]): Promise<unknown>
+  sendCommand(isReadonly: boolean, args: string[]): Promise<unknown>
   getSentinelNode(): unknown
 }
 

@@ -9,143 +9,143 @@ import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { processHold } from '../../shared/connection/process-hold.ts'
 import type { RedisClient, RedisConnectionOptions } from './client-types.ts'
-import { isDemoted, redisError } from './errors.ts'
+import { isDemoted, toRedisError } from './errors.ts'
 import { type Link, openLink } from './link.ts'
 
 type Recover = (error: unknown) => Promise<unknown>
 
-export interface Commands {
+export interface CommandSender {
   /** Makes sure that there is a link. @throws {ClosedError} */
   open(): void
   /** @param recover is called if the server refuses the command or the link is lost, and supplies the result instead. */
-  send(words: readonly string[], recover?: Recover): Promise<unknown>
+  send(args: readonly string[], recover?: Recover): Promise<unknown>
   /** Makes the next command open a new link. Commands in flight still get their replies. */
   reconnect(): void
   drain(): void
   close(): void
 }
 
-export interface CommandsListener {
+export interface CommandSenderListener {
   readonly outage: Outage
-  opened(): void
+  onOpen(): void
   /** The listener must call `reconnect`. */
-  demoted(): void
+  onDemoted(): void
 }
 
-interface Line {
+interface LinkState {
   readonly link: Link
   inFlight: number
-  answers: number
-  watch: Timer | undefined
+  replies: number
+  silenceTimer: Timer | undefined
 }
 
 /** The minimum time between new links while the address still points to the replica. */
 const reconnectEveryMs = 250
-const repeatsMax = 2
+const retriesMax = 2
 /** A short extra wait, because after a blocked event loop timers fire before pending replies are read. */
-const lastLookMs = 20
+const graceMs = 20
 /** The timeout doubles after each stalled handshake, up to 8 times this value, because trying several dead Sentinels is slow. */
 const handshakeMsMax = 10_000
 
-export function openCommands(
+export function createCommandSender(
   client: RedisClient,
   options: RedisConnectionOptions,
-  listener: CommandsListener,
-): Commands {
+  listener: CommandSenderListener,
+): CommandSender {
   const { timers, blocksMsMax = 0 } = options
   const silentMsMax = (options.silentMsMax ?? 5_000) + blocksMsMax
   const { outage } = listener
   const hold = processHold(timers)
-  const lines = new Set<Line>()
-  let current: Line | undefined
-  let pause: Promise<void> | undefined
+  const links = new Set<LinkState>()
+  let current: LinkState | undefined
+  let reconnectPause: Promise<void> | undefined
   let stalls = 0
   let isClosed = false
 
-  function end(line: Line): void {
-    if (current === line) current = undefined
-    line.watch?.cancel()
-    if (lines.delete(line)) line.link.end()
+  function end(state: LinkState): void {
+    if (current === state) current = undefined
+    state.silenceTimer?.cancel()
+    if (links.delete(state)) state.link.end()
   }
 
-  function giveUp(line: Line, why: string): void {
-    outage.failed(new UnavailableError(`${why}; the connection is replaced`))
-    end(line)
+  function abandon(state: LinkState, reason: string): void {
+    outage.failed(new UnavailableError(`${reason}; the connection is replaced`))
+    end(state)
   }
 
   /** A stopped server and a half-open connection close nothing, so silence is the only sign. */
-  function watchSilence(line: Line, afterMs = silentMsMax): void {
-    if (line.watch || line.inFlight === 0) return
-    const before = line.answers
-    const look = () => {
-      line.watch = undefined
-      if (line.answers !== before) watchSilence(line)
-      else if (afterMs !== lastLookMs) watchSilence(line, lastLookMs)
-      else giveUp(line, `Redis has not answered for ${silentMsMax} ms`)
+  function watchSilence(state: LinkState, afterMs = silentMsMax): void {
+    if (state.silenceTimer || state.inFlight === 0) return
+    const repliesBefore = state.replies
+    const check = () => {
+      state.silenceTimer = undefined
+      if (state.replies !== repliesBefore) watchSilence(state)
+      else if (afterMs !== graceMs) watchSilence(state, graceMs)
+      else abandon(state, `Redis has not answered for ${silentMsMax} ms`)
     }
-    line.watch = timers.schedule(afterMs, look, { background: true })
+    state.silenceTimer = timers.schedule(afterMs, check, { background: true })
   }
 
-  function open(): Line {
+  function open(): LinkState {
     if (isClosed) throw new ClosedError('the connection to Redis was closed')
-    if (current !== undefined && !current.link.isOver()) return current
+    if (current !== undefined && !current.link.isClosed()) return current
     if (current !== undefined) end(current)
     const withinMs = handshakeMsMax * 2 ** Math.min(stalls, 3)
-    const stalled = (): void => {
+    const onStall = (): void => {
       stalls += 1
-      giveUp(line, `Redis has not accepted the connection within ${withinMs} ms`)
+      abandon(state, `Redis has not accepted the connection within ${withinMs} ms`)
     }
-    const link = openLink(client, { ...options, stall: { withinMs, stalled } })
-    const line: Line = { link, inFlight: 0, answers: 0, watch: undefined }
-    lines.add(line)
-    current = line
-    listener.opened()
-    return line
+    const link = openLink(client, { ...options, stall: { withinMs, onStall } })
+    const state: LinkState = { link, inFlight: 0, replies: 0, silenceTimer: undefined }
+    links.add(state)
+    current = state
+    listener.onOpen()
+    return state
   }
 
   function reconnect(): void {
-    const line = current
+    const state = current
     // A link that is still connecting has only just resolved the address.
-    if (line === undefined || !line.link.isReady()) return
+    if (state === undefined || !state.link.isReady()) return
     current = undefined
-    if (line.inFlight === 0) end(line)
+    if (state.inFlight === 0) end(state)
   }
 
   /** Resolves when the next command gets another link. */
-  async function leaveReplica(line: Line, error: unknown): Promise<void> {
-    if (line === current) outage.failed(error)
-    if (line === current && pause !== undefined) await hold.during(pause)
-    if (line !== current) return
-    pause = sleep(timers, reconnectEveryMs, { background: true })
-    listener.demoted()
+  async function leaveReplica(state: LinkState, error: unknown): Promise<void> {
+    if (state === current) outage.failed(error)
+    if (state === current && reconnectPause !== undefined) await hold.during(reconnectPause)
+    if (state !== current) return
+    reconnectPause = sleep(timers, reconnectEveryMs, { background: true })
+    listener.onDemoted()
   }
 
-  async function send(words: readonly string[], recover?: Recover, repeats = 0): Promise<unknown> {
-    const line = open()
-    if (!line.link.isReady()) {
-      await line.link.ready()
+  async function send(args: readonly string[], recover?: Recover, retries = 0): Promise<unknown> {
+    const state = open()
+    if (!state.link.isReady()) {
+      await state.link.ready()
       stalls = 0
     }
-    line.inFlight += 1
+    state.inFlight += 1
     hold.begin()
-    watchSilence(line)
+    watchSilence(state)
     try {
-      const answer = await line.link.send(words)
+      const reply = await state.link.send(args)
       outage.recovered()
-      return answer
+      return reply
     } catch (cause) {
-      const error = redisError(cause)
+      const error = toRedisError(cause)
       // The replica refused the command before any write, so it is safe to resend.
-      if (isDemoted(error) && repeats < repeatsMax) {
-        return leaveReplica(line, error).then(() => send(words, recover, repeats + 1))
+      if (isDemoted(error) && retries < retriesMax) {
+        return leaveReplica(state, error).then(() => send(args, recover, retries + 1))
       }
       if (recover === undefined) throw error
       return recover(error)
     } finally {
-      line.inFlight -= 1
-      line.answers += 1
+      state.inFlight -= 1
+      state.replies += 1
       hold.end()
-      if (line !== current && line.inFlight === 0) end(line)
+      if (state !== current && state.inFlight === 0) end(state)
     }
   }
 
@@ -156,11 +156,11 @@ export function openCommands(
     drain() {
       isClosed = true
       current = undefined
-      for (const line of lines) if (line.inFlight === 0) end(line)
+      for (const state of links) if (state.inFlight === 0) end(state)
     },
     close() {
       isClosed = true
-      for (const line of lines) end(line)
+      for (const state of links) end(state)
     },
   }
 }

@@ -8,24 +8,24 @@ import type { Lease, LeaseStore } from '../../../ports/lease-store.ts'
 import { createBatcher } from '../../shared/batcher.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
-import { isFull } from './errors.ts'
-import { whenFull } from './when-full.ts'
+import { isOutOfMemory } from './errors.ts'
+import { allowOom } from './when-full.ts'
 
 const confirmWithinMs = 1_000
-const markScript = whenFull(`redis.call('SET', KEYS[1], '', 'PX', 60000)`)
+const markScript = allowOom(`redis.call('SET', KEYS[1], '', 'PX', 60000)`)
 
 /** @param connection a dedicated connection, because `WAIT` blocks it. */
-export function confirmedLeases(
+export function withReplicaAcks(
   store: LeaseStore,
   connection: RedisConnection,
   { namespace, confirmedBy }: { readonly namespace: string; readonly confirmedBy: number },
 ): LeaseStore {
   const marker = `holdfast:confirmed:${scopeOf(namespace, '')}`
-  const tooFew = ({ name }: Lease): string =>
+  const tooFewReplicas = ({ name }: Lease): string =>
     `the lease of "${name}" did not reach ${confirmedBy} of the replicas (confirmedBy) within ${confirmWithinMs} ms`
 
   /** Replicas apply writes in order, so one that has the marker also has every write acknowledged before it. */
-  const replicasWith = createBatcher<Lease, number>({
+  const waitForReplicas = createBatcher<Lease, number>({
     sizeMax: 10_000,
     inFlightMax: 1,
     defer: (flush) => process.nextTick(flush),
@@ -33,7 +33,7 @@ export function confirmedLeases(
       const wait = () => connection.command('WAIT', confirmedBy, confirmWithinMs)
       const marked = connection.command('SET', connection.keyPrefix + marker, '', 'PX', 60_000)
       const [, replicas] = await Promise.all([marked, wait()]).catch(async (error: unknown) => {
-        if (!isFull(error)) throw error
+        if (!isOutOfMemory(error)) throw error
         return [await connection.script(markScript, [marker], []), await wait()]
       })
       return leases.map(() => Number(replicas))
@@ -42,7 +42,7 @@ export function confirmedLeases(
 
   async function isConfirmed(lease: Lease): Promise<boolean> {
     try {
-      if ((await replicasWith(lease)) < confirmedBy) return false
+      if ((await waitForReplicas(lease)) < confirmedBy) return false
       // The marker may have gone to a new primary, which never had the lease.
       return (await store.read(lease.name)).some(({ token }) => token === lease.token)
     } catch {
@@ -53,24 +53,24 @@ export function confirmedLeases(
   return {
     ...store,
     async acquire(request) {
-      const answer = await store.acquire(request)
-      const { lease } = answer
-      if (!lease || (await isConfirmed(lease))) return answer
+      const result = await store.acquire(request)
+      const { lease } = result
+      if (!lease || (await isConfirmed(lease))) return result
       await store.release(lease).catch((cause: unknown) => {
-        throw new OutcomeUnknownError(tooFew(lease), { cause })
+        throw new OutcomeUnknownError(tooFewReplicas(lease), { cause })
       })
-      throw new UnavailableError(`${tooFew(lease)}, and was released`)
+      throw new UnavailableError(`${tooFewReplicas(lease)}, and was released`)
     },
     async renew(lease, ttlMs) {
       const renewed = await store.renew(lease, ttlMs)
       if (await isConfirmed(renewed)) return renewed
-      throw new OutcomeUnknownError(tooFew(lease))
+      throw new OutcomeUnknownError(tooFewReplicas(lease))
     },
     async release(lease, next) {
       const released = await store.release(lease, next)
-      const passed = released.next?.lease
-      if (!passed || (await isConfirmed(passed))) return released
-      throw new OutcomeUnknownError(tooFew(passed))
+      const nextLease = released.next?.lease
+      if (!nextLease || (await isConfirmed(nextLease))) return released
+      throw new OutcomeUnknownError(tooFewReplicas(nextLease))
     },
   }
 }

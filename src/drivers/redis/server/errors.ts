@@ -19,7 +19,7 @@ const refusals =
 const neverSent = /enableOfflineQueue|The client is offline|The client is closed/
 
 /** Errors that an operator must fix, each with its remedy. */
-const settings: readonly (readonly [what: RegExp, remedy: string])[] = [
+const configurationErrors: readonly (readonly [what: RegExp, remedy: string])[] = [
   [
     /^(WRONGPASS|NOAUTH)\b|invalid password|AUTH .*called without any password/,
     'check `username` and `password` of the client or URL that redis() gets',
@@ -38,40 +38,42 @@ const settings: readonly (readonly [what: RegExp, remedy: string])[] = [
 ]
 
 /** Up to Redis 6, the location in the script precedes the reason for a refusal. */
-const reasonOf = (message: string): string =>
+const extractReason = (message: string): string =>
   message.replace(/^ERR Error running script .*?: -?(?=[A-Z]{3,} )/, '')
 
-const saying =
+const matchesReason =
   (reason: RegExp): ((error: unknown) => boolean) =>
   (error) =>
-    error instanceof HoldfastError && reason.test(reasonOf(errorMessage(error.cause)))
+    error instanceof HoldfastError && reason.test(extractReason(errorMessage(error.cause)))
 
 type ErrorTest = (error: unknown) => boolean
 
-export const isMissingScript: ErrorTest = saying(/^NOSCRIPT\b/)
-export const isFull: ErrorTest = saying(/^OOM\b/)
-export const isCrossSlot: ErrorTest = saying(/^(ERR )?CROSSSLOT\b/)
-export const isDenied: ErrorTest = saying(/^NOPERM\b/)
-export const isDemoted: ErrorTest = saying(/^(READONLY|REDIRECT|MASTERDOWN)\b|^UNBLOCKED force/)
+export const isMissingScript: ErrorTest = matchesReason(/^NOSCRIPT\b/)
+export const isOutOfMemory: ErrorTest = matchesReason(/^OOM\b/)
+export const isCrossSlot: ErrorTest = matchesReason(/^(ERR )?CROSSSLOT\b/)
+export const isDenied: ErrorTest = matchesReason(/^NOPERM\b/)
+export const isDemoted: ErrorTest = matchesReason(
+  /^(READONLY|REDIRECT|MASTERDOWN)\b|^UNBLOCKED force/,
+)
 /** A cluster server did nothing, because another server owns the slot. */
-export const isMoved: ErrorTest = saying(/^MOVED\b/)
+export const isMoved: ErrorTest = matchesReason(/^MOVED\b/)
 /** A cluster server did nothing, because the slot is being migrated. */
-export const isMoving: ErrorTest = saying(/^(ASK|TRYAGAIN)\b/)
+export const isMigrating: ErrorTest = matchesReason(/^(ASK|TRYAGAIN)\b/)
 /** The server works, but not this command: it is denied, renamed, or not offered by a managed service. */
-export const isWithheld: ErrorTest = saying(
+export const isCommandDisabled: ErrorTest = matchesReason(
   /^(NOPERM|ERR)\b(?! max number of clients| AUTH| invalid password| DB index)/,
 )
 
 /** ioredis attaches the failed command to its error, and a login command contains the password. */
-function hideLogin(cause: unknown): void {
+function redactLogin(cause: unknown): void {
   const { command } = Object(cause) as { command?: { name?: unknown; args?: unknown } }
   if (command?.name === 'auth' || command?.name === 'hello') command.args = []
 }
 
-export function redisError(cause: unknown): HoldfastError {
-  hideLogin(cause)
-  const message = reasonOf(errorMessage(cause))
-  const [, remedy] = settings.find(([what]) => what.test(message)) ?? []
+export function toRedisError(cause: unknown): HoldfastError {
+  redactLogin(cause)
+  const message = extractReason(errorMessage(cause))
+  const [, remedy] = configurationErrors.find(([what]) => what.test(message)) ?? []
   if (remedy) return new ConfigurationError(`Redis refused: ${message}; ${remedy}`, { cause })
   if (refusals.test(message) || neverSent.test(message)) {
     return new UnavailableError(`Redis refused: ${message}`, { cause })

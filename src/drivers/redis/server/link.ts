@@ -16,38 +16,38 @@ import type {
   RedisClient,
   RedisConnectionOptions,
 } from './client-types.ts'
-import { redisError } from './errors.ts'
+import { toRedisError } from './errors.ts'
 
 export interface Link {
   isReady(): boolean
   /** Whether the link has stopped reconnecting for good. */
-  isOver(): boolean
+  isClosed(): boolean
   /**
    * @throws {UnavailableError} if the link is not ready within `connectWithinMs`.
    * @throws {ConfigurationError} if the server rejects the client's settings, such as its password.
    */
   ready(): Promise<void>
-  send(words: readonly string[]): Promise<unknown>
+  send(args: readonly string[]): Promise<unknown>
   subscribe(channel: string): Promise<unknown>
   unsubscribe(channel: string): Promise<unknown>
   end(): void
 }
 
 export interface LinkListener {
-  ready(): void
+  onReady(): void
   /** The link has failed, and will not reconnect. */
-  over(error: unknown): void
-  message(channel: string, text: string): void
+  onClose(error: unknown): void
+  onMessage(channel: string, text: string): void
 }
 
 export interface LinkOptions extends RedisConnectionOptions {
   /** Detects a hanging handshake: a caller has waited for the link, which neither fails nor becomes ready. */
-  readonly stall?: { readonly withinMs: number; stalled(): void }
+  readonly stall?: { readonly withinMs: number; onStall(): void }
 }
 
 const retryDelayMs = (attempt: number): number => Math.min(50 + attempt * 50, 500)
 
-type Own =
+type OwnedClient =
   | { readonly io: IoredisClient }
   | { readonly node: Omit<NodeRedisClient, 'duplicate' | 'options'> }
 
@@ -59,7 +59,7 @@ function duplicate(
   client: RedisClient,
   { blocksMsMax }: RedisConnectionOptions,
   retryMs: (attempt: number) => number | false,
-): Own {
+): OwnedClient {
   if ('call' in client) {
     const io = client.duplicate({
       lazyConnect: true,
@@ -103,7 +103,7 @@ function duplicate(
 function duplicateSentinel(
   client: NodeRedisSentinel,
 ): Omit<NodeRedisClient, 'duplicate' | 'options'> {
-  const own = client.duplicate({
+  const sentinel = client.duplicate({
     maxCommandRediscovers: 0,
     masterPoolSize: 1,
     replicaPoolSize: 0,
@@ -113,125 +113,127 @@ function duplicateSentinel(
     RESP: 2,
   })
   return {
-    connect: () => own.connect(),
-    sendCommand: (words) => own.sendCommand(false, [...words]),
-    subscribe: (channel, listener) => own.subscribe(channel, listener),
-    unsubscribe: (channel) => own.unsubscribe(channel),
-    on: (event, listener) => own.on(event, listener),
-    destroy: () => own.destroy?.(),
+    connect: () => sentinel.connect(),
+    sendCommand: (args) => sentinel.sendCommand(false, [...args]),
+    subscribe: (channel, listener) => sentinel.subscribe(channel, listener),
+    unsubscribe: (channel) => sentinel.unsubscribe(channel),
+    on: (event, listener) => sentinel.on(event, listener),
+    destroy: () => sentinel.destroy?.(),
   }
 }
 
 interface Waiter {
-  go(): void
+  succeed(): void
   fail(error: unknown): void
 }
 
 export function openLink(client: RedisClient, options: LinkOptions, listener?: LinkListener): Link {
   const { timers, connectWithinMs = 2_000, stall } = options
-  const waiting = new Set<Waiter>()
+  const waiters = new Set<Waiter>()
   let isReady = false
-  let isOver = false
+  let isClosed = false
   let failure: unknown
-  let stalling: Timer | undefined
-  function giveUp(error: HoldfastError): void {
+  let stallTimer: Timer | undefined
+  function closeWith(error: HoldfastError): void {
     isReady = false
-    if (isOver) return
-    isOver = true
-    stalling?.cancel()
-    for (const { fail } of waiting) fail(error)
+    if (isClosed) return
+    isClosed = true
+    stallTimer?.cancel()
+    for (const { fail } of waiters) fail(error)
     // The callback is deferred, because the client is still handling the disconnect and may yet report its cause.
     timers.schedule(
       0,
-      () => listener?.over(error.outcome === 'invalid' ? error : unreachable(failure)),
+      () => listener?.onClose(error.outcome === 'invalid' ? error : unreachableError(failure)),
       { background: true },
     )
   }
-  const own = duplicate(client, options, (attempt) => {
-    if (waiting.size > 0) return retryDelayMs(attempt)
-    giveUp(unreachable(failure))
+  const owned = duplicate(client, options, (attempt) => {
+    if (waiters.size > 0) return retryDelayMs(attempt)
+    closeWith(unreachableError(failure))
     return false
   })
-  const events = 'io' in own ? own.io : own.node
+  const events = 'io' in owned ? owned.io : owned.node
   events.on('error', (error) => {
-    const known = redisError(error)
+    const classified = toRedisError(error)
     failure = error
     isReady = false
     // Waiting does not fix a configuration error, such as a wrong password.
-    if (known.outcome === 'invalid' && waiting.size > 0) giveUp(known)
+    if (classified.outcome === 'invalid' && waiters.size > 0) closeWith(classified)
   })
-  for (const lost of ['close', 'end', 'reconnecting']) {
-    events.on(lost, () => {
+  for (const event of ['close', 'end', 'reconnecting']) {
+    events.on(event, () => {
       isReady = false
     })
   }
   events.on('ready', () => {
-    if (isOver) return
+    if (isClosed) return
     isReady = true
     failure = undefined
-    stalling?.cancel()
-    stalling = undefined
-    for (const { go } of waiting) go()
-    listener?.ready()
+    stallTimer?.cancel()
+    stallTimer = undefined
+    for (const { succeed } of waiters) succeed()
+    listener?.onReady()
   })
   events.connect().catch((error: unknown) => {
     // ioredis keeps retrying, and has reported the cause in an event. The other clients have given up.
-    if ('io' in own) return
+    if ('io' in owned) return
     failure = error
-    giveUp(unreachable(error))
+    closeWith(unreachableError(error))
   })
   return {
-    ...commandsOf(own, listener),
+    ...bindCommands(owned, listener),
     isReady: () => isReady,
-    isOver: () => isOver,
+    isClosed: () => isClosed,
     ready: () =>
       new Promise((resolve, reject) => {
-        if (isOver) throw unreachable(failure)
-        const settled = (settle: (error: unknown) => void) => (error?: unknown) => {
-          waiting.delete(one)
+        if (isClosed) throw unreachableError(failure)
+        const withCleanup = (settle: (error: unknown) => void) => (error?: unknown) => {
+          waiters.delete(waiter)
           timer.cancel()
           settle(error)
         }
-        const one = { go: settled(() => resolve()), fail: settled(reject) }
-        const timer = timers.schedule(connectWithinMs, () => one.fail(unreachable(failure)))
-        waiting.add(one)
-        if (stall) stalling ??= timers.schedule(stall.withinMs, stall.stalled, { background: true })
+        const waiter = { go: withCleanup(() => resolve()), fail: withCleanup(reject) }
+        const timer = timers.schedule(connectWithinMs, () => waiter.fail(unreachableError(failure)))
+        waiters.add(waiter)
+        if (stall)
+          stallTimer ??= timers.schedule(stall.withinMs, stall.onStall, { background: true })
       }),
     end() {
-      giveUp(unreachable(failure))
-      disconnect(own)
+      closeWith(unreachableError(failure))
+      disconnect(owned)
     },
   }
 }
 
-function commandsOf(
-  own: Own,
+function bindCommands(
+  owned: OwnedClient,
   listener: LinkListener | undefined,
 ): Pick<Link, 'send' | 'subscribe' | 'unsubscribe'> {
-  if ('node' in own) {
-    const hear = (text: string, channel?: string): void => listener?.message(String(channel), text)
+  if ('node' in owned) {
+    const onMessage = (text: string, channel?: string): void =>
+      listener?.onMessage(String(channel), text)
     return {
-      send: (words) => own.node.sendCommand(words),
-      subscribe: (channel) => own.node.subscribe(channel, hear),
-      unsubscribe: (channel) => own.node.unsubscribe(channel),
+      send: (args) => owned.node.sendCommand(args),
+      subscribe: (channel) => owned.node.subscribe(channel, onMessage),
+      unsubscribe: (channel) => owned.node.unsubscribe(channel),
     }
   }
-  own.io.on('message', (channel, text) => listener?.message(String(channel), String(text)))
+  owned.io.on('message', (channel, text) => listener?.onMessage(String(channel), String(text)))
   return {
-    send: ([name = '', ...values]) => own.io.call(name, ...values),
-    subscribe: (channel) => own.io.subscribe(channel),
-    unsubscribe: (channel) => own.io.unsubscribe(channel),
+    send: ([name = '', ...values]) => owned.io.call(name, ...values),
+    subscribe: (channel) => owned.io.subscribe(channel),
+    unsubscribe: (channel) => owned.io.unsubscribe(channel),
   }
 }
 
-function disconnect(own: Own): void {
-  if ('io' in own) {
-    own.io.disconnect()
+function disconnect(owned: OwnedClient): void {
+  if ('io' in owned) {
+    owned.io.disconnect()
     return
   }
   // node-redis 5 throws if it has given up already, and its Sentinel client returns a promise.
   guardedCall(
-    () => destroyNodeRedis(own.node),
+    () => destroyNodeRedis(owned.node),
     () => {},
   )
 }
@@ -241,7 +243,7 @@ export function destroyNodeRedis(client: { destroy?(): void; disconnect?(): unkn
   return client.destroy ? client.destroy() : client.disconnect?.()
 }
 
-function unreachable(cause: unknown): UnavailableError {
-  const why = cause === undefined ? '' : `: ${errorMessage(cause)}`
-  return new UnavailableError(`Redis could not be reached${why}`, { cause })
+function unreachableError(cause: unknown): UnavailableError {
+  const reason = cause === undefined ? '' : `: ${errorMessage(cause)}`
+  return new UnavailableError(`Redis could not be reached${reason}`, { cause })
 }

@@ -6,10 +6,10 @@ import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { checkLiveness } from '../../shared/connection/liveness.ts'
 import { processHold } from '../../shared/connection/process-hold.ts'
 import type { RedisClient, RedisConnectionOptions, RedisListener } from './client-types.ts'
-import { redisError } from './errors.ts'
+import { toRedisError } from './errors.ts'
 import { type Link, openLink } from './link.ts'
 
-export interface Messages {
+export interface Subscriber {
   subscribe(channel: string, listener: RedisListener): Promise<() => void>
   /** Moves to a new connection, because the server is no longer the right one. */
   reconnect(): void
@@ -18,83 +18,87 @@ export interface Messages {
 
 const retryMs = 500
 
-export function openMessages(
+export function createSubscriber(
   nextClient: () => RedisClient,
   options: RedisConnectionOptions,
   outage: Outage,
-): Messages {
+): Subscriber {
   const { timers } = options
   const listeners = new Map<string, Set<RedisListener>>()
   const hold = processHold(timers)
   let link: Link | undefined
-  let retry: Timer | undefined
-  let endCheck = (): void => {}
+  let retryTimer: Timer | undefined
+  let stopLivenessCheck = (): void => {}
   let isEnded = false
 
-  function drop(): void {
+  function dropLink(): void {
     const dropped = link
     link = undefined
-    retry?.cancel()
-    endCheck()
+    retryTimer?.cancel()
+    stopLivenessCheck()
     dropped?.end()
   }
 
-  function failed(of: Link, error: unknown): void {
-    if (of !== link) return
-    drop()
+  function onFailure(failedLink: Link, error: unknown): void {
+    if (failedLink !== link) return
+    dropLink()
     outage.failed(error)
-    retry = timers.schedule(retryMs, currentLink, { background: true })
+    retryTimer = timers.schedule(retryMs, getLink, { background: true })
   }
 
   /** Messages published while there was no subscription are lost, so listeners are notified. */
-  async function resubscribe(on: Link): Promise<void> {
+  async function resubscribe(target: Link): Promise<void> {
     await Promise.all(
-      [...listeners].map(async ([channel, all]) => {
-        await on.subscribe(channel)
-        for (const listener of all) listener.missed?.()
+      [...listeners].map(async ([channel, channelListeners]) => {
+        await target.subscribe(channel)
+        for (const listener of channelListeners) listener.missed?.()
       }),
     )
-    if (on === link) outage.recovered()
+    if (target === link) outage.recovered()
   }
 
-  function currentLink(): Link {
+  function getLink(): Link {
     if (link !== undefined) return link
-    retry?.cancel()
+    retryTimer?.cancel()
     let connected = (): void => {}
     const whenReady = new Promise<void>((resolve) => {
       connected = resolve
     })
-    const made: Link = openLink(nextClient(), options, {
-      ready() {
+    const newLink: Link = openLink(nextClient(), options, {
+      onReady() {
         connected()
-        resubscribe(made).catch((error: unknown) => failed(made, error))
+        resubscribe(newLink).catch((error: unknown) => onFailure(newLink, error))
       },
-      over: (error) => failed(made, error),
-      message(channel, text) {
+      onClose: (error) => onFailure(newLink, error),
+      onMessage(channel, text) {
         for (const listener of listeners.get(channel) ?? []) listener.message(text)
       },
     })
-    const ping = (): Promise<unknown> => whenReady.then(() => made.send(['PING']))
-    endCheck = checkLiveness(timers, ping, (error) => failed(made, error))
-    link = made
-    return made
+    const ping = (): Promise<unknown> => whenReady.then(() => newLink.send(['PING']))
+    stopLivenessCheck = checkLiveness(timers, ping, (error) => onFailure(newLink, error))
+    link = newLink
+    return newLink
   }
 
-  async function join(channel: string, listener: RedisListener): Promise<() => void> {
-    const on = currentLink()
-    if (!on.isReady()) await on.ready()
-    const known = listeners.get(channel)
-    const all = known ?? new Set()
-    listeners.set(channel, all.add(listener))
+  async function addListener(channel: string, listener: RedisListener): Promise<() => void> {
+    const target = getLink()
+    if (!target.isReady()) await target.ready()
+    const existing = listeners.get(channel)
+    const channelListeners = existing ?? new Set()
+    listeners.set(channel, channelListeners.add(listener))
     const remove = (): boolean => {
-      all.delete(listener)
-      return all.size === 0 && listeners.get(channel) === all && listeners.delete(channel)
+      channelListeners.delete(listener)
+      return (
+        channelListeners.size === 0 &&
+        listeners.get(channel) === channelListeners &&
+        listeners.delete(channel)
+      )
     }
     try {
-      if (!known) await on.subscribe(channel)
+      if (!existing) await target.subscribe(channel)
     } catch (error) {
       remove()
-      throw redisError(error)
+      throw toRedisError(error)
     }
     outage.recovered()
     return () => {
@@ -106,7 +110,7 @@ export function openMessages(
   return {
     async subscribe(channel, listener) {
       try {
-        return await hold.during(join(channel, listener))
+        return await hold.during(addListener(channel, listener))
       } catch (error) {
         if (!isEnded) outage.failed(error)
         throw error
@@ -114,12 +118,12 @@ export function openMessages(
     },
     reconnect() {
       if (link === undefined) return
-      drop()
-      currentLink()
+      dropLink()
+      getLink()
     },
     end() {
       isEnded = true
-      drop()
+      dropLink()
     },
   }
 }

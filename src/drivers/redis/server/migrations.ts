@@ -10,7 +10,7 @@ import { StoreBusyError } from '../../../errors.ts'
 import type { MigrationContext, MigrationTarget } from '../../../runtime/migrations/migrator.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
-import { whenFull } from './when-full.ts'
+import { allowOom } from './when-full.ts'
 
 export interface RedisMigration {
   /** The name is stored. It consists of lower-case letters, digits and `-`. */
@@ -34,7 +34,7 @@ const done = 'done'
 const readScript = `return redis.call('HMGET', KEYS[1], unpack(ARGV))`
 
 /** Acquires or renews the lock, and stores the progress if there is any. Returns the progress, or `busy`. */
-const advanceScript = whenFull(`
+const advanceScript = allowOom(`
 local owner, name, progress = ARGV[1], ARGV[2], ARGV[3]
 local stored, holder = redis.call('HGET', KEYS[1], name), redis.call('GET', KEYS[2])
 if stored == '${done}' then return stored end
@@ -44,7 +44,7 @@ redis.call('HSET', KEYS[1], name, progress)
 if progress == '${done}' then redis.call('DEL', KEYS[2]) else redis.call('SET', KEYS[2], owner, 'PX', ${lockTtlMs}) end
 return progress`)
 
-export function redisTarget(
+export function createMigrationTarget(
   { runtime, namespace }: MigrationContext & { readonly namespace: string },
   connection: RedisConnection,
   migrations: readonly RedisMigration[] = redisMigrations,
@@ -69,7 +69,7 @@ export function redisTarget(
       return names.filter((_, index) => stored[index] !== done)
     },
     async apply(name) {
-      const migration = migrations.find((one) => one.name === name)
+      const migration = migrations.find((candidate) => candidate.name === name)
       for (let progress = await advance(name, ''); progress !== done; ) {
         const cursor = await migration?.batch(connection, namespace, progress.slice(1))
         progress = await advance(name, cursor === undefined ? done : `@${cursor}`)

@@ -1,16 +1,16 @@
 /** What Redis servers tell of themselves, and what is said to each. The live ones are in `tests/drivers`. */
 import { describe, expect, test } from 'vitest'
-import { redisError } from './errors.ts'
-import { factsOfInfo, serverFault, serverFindings } from './preflight.ts'
+import { toRedisError } from './errors.ts'
+import { findServerError, parseInfo, serverFindings } from './preflight.ts'
 
 const info = (version: string, more = '') =>
-  factsOfInfo(`# Server\r\nredis_version:${version}\r\n# Replication\r\nrole:master\r\n${more}`)
+  parseInfo(`# Server\r\nredis_version:${version}\r\n# Replication\r\nrole:master\r\n${more}`)
 
 describe('a server', () => {
   test('of the oldest version that works, and of the one before it', () => {
-    expect(serverFault(info('6.2.0'))).toBeUndefined()
-    expect(serverFault(info('10.0.1'))).toBeUndefined()
-    expect(serverFault(info('6.0.16'))).toMatchObject({
+    expect(findServerError(info('6.2.0'))).toBeUndefined()
+    expect(findServerError(info('10.0.1'))).toBeUndefined()
+    expect(findServerError(info('6.0.16'))).toMatchObject({
       code: 'configuration',
       outcome: 'invalid',
       message: 'this Redis is version 6.0.16; expected 6.2 or newer: upgrade the server',
@@ -20,8 +20,8 @@ describe('a server', () => {
   test('that may delete keys, but never has to', () => {
     const memory = (bytes: number) =>
       info('7.0.0', `maxmemory:${bytes}\r\nmaxmemory_policy:allkeys-lru\r\n`)
-    expect(serverFault(memory(0))).toBeUndefined()
-    expect(serverFault(memory(1))).toMatchObject({ code: 'configuration' })
+    expect(findServerError(memory(0))).toBeUndefined()
+    expect(findServerError(memory(1))).toMatchObject({ code: 'configuration' })
   })
 
   const problems = (facts, use = {}) =>
@@ -30,8 +30,8 @@ describe('a server', () => {
       .map(({ severity, setting, found }) => `${severity}: ${setting} is ${found}`)
 
   test('that withholds its settings is accepted, and each unchecked one is named', () => {
-    expect(serverFault(factsOfInfo(''))).toBeUndefined()
-    expect(problems(factsOfInfo(''))).toEqual([
+    expect(findServerError(parseInfo(''))).toBeUndefined()
+    expect(problems(parseInfo(''))).toEqual([
       'warning: version, role, maxmemory-policy, appendonly, appendfsync is unknown',
     ])
   })
@@ -55,9 +55,9 @@ describe('a server', () => {
 test('up to version 6 a refused script says first where it was refused', () => {
   const message =
     "ERR Error running script (call to f_0): @user_script:1: -OOM command not allowed when used memory > 'maxmemory'."
-  expect(redisError(new Error(message))).toMatchObject({ code: 'unavailable' })
+  expect(toRedisError(new Error(message))).toMatchObject({ code: 'unavailable' })
   expect(
-    redisError(new Error('ERR Error running script (call to f_0): @user_script:1: x')),
+    toRedisError(new Error('ERR Error running script (call to f_0): @user_script:1: x')),
   ).toMatchObject({ code: 'outcome-unknown' })
 })
 
@@ -78,5 +78,5 @@ test.each([
   ['unknown', 'BUSYGROUP is not BUSY'],
   ['unknown', 'NEWERROR of a later version'],
 ])('the outcome is %s after %s', (outcome, message) => {
-  expect(redisError(new Error(message)).outcome).toBe(outcome)
+  expect(toRedisError(new Error(message)).outcome).toBe(outcome)
 })

@@ -5,7 +5,7 @@
 import { ConfigurationError, type HoldfastError, UnavailableError } from '../../../errors.ts'
 import type { ServerFinding } from '../../../ports/data/server-findings.ts'
 import type { RedisConnection } from '../client.ts'
-import { isWithheld } from './errors.ts'
+import { isCommandDisabled } from './errors.ts'
 
 /** Server properties by their names in `INFO`. One that the user may not read is absent. */
 export type ServerFacts = ReadonlyMap<string, string>
@@ -23,34 +23,35 @@ export interface ServerUse {
 /** The oldest version that runs the scripts. Valkey reports the Redis version that it is compatible with. */
 const versionMin = [6, 2] as const
 
-export function factsOfInfo(info: string): Map<string, string> {
+export function parseInfo(info: string): Map<string, string> {
   return new Map(info.split(/\r?\n/).map((line) => line.split(/:(.*)/) as [string, string]))
 }
 
 /** Managed services and ACLs may disable `INFO` or `CONFIG`, so each property is read from whichever command works. */
 export async function readFacts(server: RedisConnection): Promise<ServerFacts> {
-  const ask = (...words: string[]): Promise<unknown> =>
-    server.command(...words).catch((error: unknown) => {
-      if (!isWithheld(error)) throw error
+  const tryCommand = (...args: string[]): Promise<unknown> =>
+    server.command(...args).catch((error: unknown) => {
+      if (!isCommandDisabled(error)) throw error
     })
   const setting = async (name: string): Promise<string | undefined> =>
-    ((await ask('CONFIG', 'GET', name)) as readonly string[] | undefined)?.[1]
-  const [info, appendfsync] = await Promise.all([ask('INFO'), setting('appendfsync')])
-  const facts = factsOfInfo(String(info ?? ''))
+    ((await tryCommand('CONFIG', 'GET', name)) as readonly string[] | undefined)?.[1]
+  const [info, appendfsync] = await Promise.all([tryCommand('INFO'), setting('appendfsync')])
+  const facts = parseInfo(String(info ?? ''))
   const add = (name: string, value: unknown): void => {
     if (value !== undefined && !facts.has(name)) facts.set(name, String(value))
   }
   add('appendfsync', appendfsync)
   if (info !== undefined) return facts
   const [hello, maxmemory, policy, appendonly] = await Promise.all([
-    ask('HELLO'),
+    tryCommand('HELLO'),
     ...['maxmemory', 'maxmemory-policy', 'appendonly'].map(setting),
   ])
-  const words: readonly unknown[] = Array.isArray(hello) ? hello : []
-  const said = (name: string) => (words.includes(name) ? words[words.indexOf(name) + 1] : undefined)
-  add('redis_version', said('version'))
-  add('role', said('role') === 'replica' ? 'slave' : said('role'))
-  add('cluster_enabled', said('mode') === 'cluster' ? 1 : undefined)
+  const helloFields: readonly unknown[] = Array.isArray(hello) ? hello : []
+  const helloField = (name: string) =>
+    helloFields.includes(name) ? helloFields[helloFields.indexOf(name) + 1] : undefined
+  add('redis_version', helloField('version'))
+  add('role', helloField('role') === 'replica' ? 'slave' : helloField('role'))
+  add('cluster_enabled', helloField('mode') === 'cluster' ? 1 : undefined)
   add('maxmemory', maxmemory)
   add('maxmemory_policy', policy)
   add('aof_enabled', appendonly && Number(appendonly === 'yes'))
@@ -62,12 +63,12 @@ function isTooOld(facts: ServerFacts): boolean {
   return major > 0 && (major < versionMin[0] || (major === versionMin[0] && minor < versionMin[1]))
 }
 
-const evicts = (facts: ServerFacts): boolean =>
+const evictsKeys = (facts: ServerFacts): boolean =>
   Number(facts.get('maxmemory')) > 0 &&
   (facts.get('maxmemory_policy') ?? 'noeviction') !== 'noeviction'
 
 /** Returns the error with which the driver refuses this server, if any. */
-export function serverFault(facts: ServerFacts, mayEvict = false): HoldfastError | undefined {
+export function findServerError(facts: ServerFacts, mayEvict = false): HoldfastError | undefined {
   if (isTooOld(facts)) {
     return new ConfigurationError(
       `this Redis is version ${facts.get('redis_version')}; expected ${versionMin.join('.')} or newer: upgrade the server`,
@@ -85,7 +86,7 @@ export function serverFault(facts: ServerFacts, mayEvict = false): HoldfastError
         'or give redis() a client that asks the Sentinels',
     )
   }
-  if (mayEvict || !evicts(facts)) return undefined
+  if (mayEvict || !evictsKeys(facts)) return undefined
   return new ConfigurationError(
     `this Redis deletes keys when its memory is full (\`maxmemory-policy ${facts.get('maxmemory_policy')}\`): locks and messages would vanish ` +
       'without an error. Set `maxmemory-policy noeviction`, and keep caches on another server',
@@ -103,10 +104,10 @@ function finding(setting: string, found: string, problem?: Problem | false): Ser
 export function serverFindings(facts: ServerFacts, use: ServerUse): readonly ServerFinding[] {
   const findings: ServerFinding[] = []
   const unchecked: string[] = []
-  function check(setting: string, fact: string, judge: (found: string) => ServerFinding): void {
+  function check(setting: string, fact: string, evaluate: (found: string) => ServerFinding): void {
     const found = facts.get(fact)
     if (found === undefined) unchecked.push(setting)
-    else findings.push(judge(found))
+    else findings.push(evaluate(found))
   }
   check('version', 'redis_version', (found) => {
     const valkey = facts.get('valkey_version')
@@ -126,7 +127,7 @@ export function serverFindings(facts: ServerFacts, use: ServerUse): readonly Ser
         'locks and messages vanish when memory is full, so the driver refuses the server for all but caches',
         'set maxmemory-policy noeviction',
       ]
-      return finding('maxmemory-policy', found, evicts(facts) && problem)
+      return finding('maxmemory-policy', found, evictsKeys(facts) && problem)
     })
   }
   if (!use.mayForget) {

@@ -11,14 +11,14 @@ export function checkIndependence(
   { observer }: MisuseContext,
   masters: readonly Pick<RedisConnection, 'script'>[],
 ): void {
-  const numbers = new Map<unknown, number>()
+  const numberByRunId = new Map<unknown, number>()
   for (const [index, master] of masters.entries()) {
     master.script(runIdScript, ['holdfast:redlock'], []).then(
       (runId) => {
-        const other = numbers.get(runId)
+        const other = numberByRunId.get(runId)
         if (other !== undefined)
           observer.event('redlockServerShared', { first: other, second: index + 1 })
-        else if (typeof runId === 'string') numbers.set(runId, index + 1)
+        else if (typeof runId === 'string') numberByRunId.set(runId, index + 1)
       },
       () => {}, // A master may forbid INFO, and one that is down is reported at its first vote.
     )

@@ -6,10 +6,10 @@
 import type { ServerFinding } from '../../../ports/data/server-findings.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
-import { isDenied, isWithheld } from './errors.ts'
+import { isCommandDisabled, isDenied } from './errors.ts'
 
 /** The commands that the stores use, indexed by the number of arguments that the check passes. */
-const commandsByArguments: readonly string[] = [
+const commandsByArity: readonly string[] = [
   'time ping',
   'get del unlink exists pttl incr llen lpop hlen hgetall zcard mget subscribe',
   'set expire pexpire incrby lindex lpos lpush rpush hget hmget hdel zscore zmscore zrank zrem blpop publish',
@@ -42,15 +42,15 @@ end
 return { commands, keys, channels }`
 
 /** The patterns of keys without a prefix, and of channels. */
-const patternsOf = (namespace: string): readonly string[] => [
+const aclPatterns = (namespace: string): readonly string[] => [
   'holdfast:*',
   '{holdfast:*',
   `{${namespace}:*`,
 ]
 
 /** The rules for `ACL SETUSER` that let a user do all that the driver does in one namespace. */
-export function leastRights(namespace: string, keyPrefix = ''): readonly string[] {
-  const patterns = patternsOf(namespace)
+export function minimalAclRules(namespace: string, keyPrefix = ''): readonly string[] {
+  const patterns = aclPatterns(namespace)
   return [
     ...patterns.map((pattern) => `~${keyPrefix}${pattern}`),
     ...patterns.map((pattern) => `&${pattern}`),
@@ -60,7 +60,7 @@ export function leastRights(namespace: string, keyPrefix = ''): readonly string[
 }
 
 /** The check has no side effects, because no process listens on the channels that it publishes to. */
-export async function rightsFindings(
+export async function permissionFindings(
   server: RedisConnection,
   namespace: string,
   keyPrefix: string,
@@ -69,23 +69,23 @@ export async function rightsFindings(
   const keys = [`holdfast:lease:{${scope}}`, `{holdfast:records:${scope}}`, `{${namespace}:queue:}`]
   const channels = ['holdfast:wake:', `{holdfast:records:${scope}}`, `{${namespace}:log:}:changes`]
   const values = [
-    JSON.stringify(commandsByArguments),
+    JSON.stringify(commandsByArity),
     ...keys.map((key) => keyPrefix + key),
     ...channels,
   ]
   const denied = (await server.script(checkScript, [], values).catch((error: unknown) => {
     // Some proxies refuse a script without keys.
-    if (isDenied(error) || !isWithheld(error)) throw error
+    if (isDenied(error) || !isCommandDisabled(error)) throw error
   })) as readonly (readonly string[])[] | undefined
   if (denied === undefined) {
     const breaks =
       'the server refused the check of its rights, so a missing one shows only when it is needed'
-    const change = `make sure that it has ${leastRights(namespace, keyPrefix).join(' ')}`
+    const change = `make sure that it has ${minimalAclRules(namespace, keyPrefix).join(' ')}`
     return [{ setting: 'the ACL user', found: 'unknown', severity: 'warning', breaks, change }]
   }
   const [deniedCommands = [], deniedKeys = [], deniedChannels = []] = denied
-  const rules = (sign: string): string =>
-    `add ${leastRights(namespace, keyPrefix)
+  const describeFix = (sign: string): string =>
+    `add ${minimalAclRules(namespace, keyPrefix)
       .filter((rule) => rule.startsWith(sign))
       .join(' ')} to the user (ACL SETUSER)`
   const findings: ServerFinding[] = []
@@ -93,7 +93,7 @@ export async function rightsFindings(
     findings.push({
       ...{ setting: 'the ACL user', found: 'denied some keys', severity: 'error' },
       breaks: `features that use keys like ${deniedKeys.join(' and ')} fail`,
-      change: rules('~'),
+      change: describeFix('~'),
     })
   }
   if (deniedCommands.length > 0) {
@@ -108,7 +108,7 @@ export async function rightsFindings(
       ...{ setting: 'the ACL user', found: 'denied pub/sub channels', severity: 'warning' },
       breaks:
         'topics, locks, discovery, sagas and caches notice changes only by polling, up to a minute later',
-      change: `${rules('&')}, with +@pubsub`,
+      change: `${describeFix('&')}, with +@pubsub`,
     })
   }
   if (findings.length > 0) return findings

@@ -14,39 +14,41 @@ import { readHashScript, setIfAbsentScript } from '../jobs/scripts.ts'
 import { readJobsScript, readNameScript, writeJobsScript, writeNameScript } from './job-scripts.ts'
 
 /** The last job that was read, and how many of its entries and output values were read. */
-type Place = readonly [id: string, entries: number, outputs: number] | readonly []
-type Cursor = readonly [statusIndex: number, ...Place]
+type ResumePoint = readonly [id: string, entries: number, outputs: number] | readonly []
+type Cursor = readonly [statusIndex: number, ...ResumePoint]
 
 /** A job that continues from an earlier page has only its id and `r`. */
-type FoundJob = readonly [
+type JobWithParts = readonly [
   job: JobReply | readonly [id: string, row: string],
   holdsUniqueKey: number,
   entries?: readonly (readonly [key: string, value: string])[],
   output?: readonly string[],
 ]
 /** The last page of a status has no resume point. The reply is nil if the cursor's job no longer has that status. */
-type JobPageReply = readonly [found: readonly FoundJob[], ...Place] | null | false
+type JobPageReply = readonly [found: readonly JobWithParts[], ...ResumePoint] | null | false
 
 export function redisJobCollection(
   connection: RedisConnection,
   namespace: string,
 ): Collection<JobItem> {
-  const tag = createKeyPrefixes(namespace)
-  const namesKey = [`${tag('')}names`]
-  const run = <Reply>(script: string, name: string, values: readonly (string | number)[]) =>
-    connection.script(script, [`${tag(name)}name`], values) as Promise<Reply>
+  const keyPrefix = createKeyPrefixes(namespace)
+  const namesKey = [`${keyPrefix('')}names`]
+  const runScript = <Reply>(script: string, name: string, values: readonly (string | number)[]) =>
+    connection.script(script, [`${keyPrefix(name)}name`], values) as Promise<Reply>
 
-  async function kinds(): Promise<ReadonlyMap<string, JobKind>> {
+  async function readKinds(): Promise<ReadonlyMap<string, JobKind>> {
     const fields = (await connection.script(readHashScript, namesKey, [])) as string[]
     return new Map(
-      fields.flatMap((name, at) => (at % 2 === 0 ? [[name, fields[at + 1] as JobKind]] : [])),
+      fields.flatMap((name, index) =>
+        index % 2 === 0 ? [[name, fields[index + 1] as JobKind]] : [],
+      ),
     )
   }
 
   async function readName(name: string): Promise<TransferPage<JobItem>> {
-    const kind = (await kinds()).get(name)
+    const kind = (await readKinds()).get(name)
     if (kind === undefined) return { items: [] }
-    const [paused, sequence] = await run<unknown[]>(readNameScript, name, [])
+    const [paused, sequence] = await runScript<unknown[]>(readNameScript, name, [])
     const local = { sequenceMax: Number(sequence || 0) }
     return { items: [{ type: 'name', kind, isPaused: paused === '1', local }], next: '[0]' }
   }
@@ -54,14 +56,14 @@ export function redisJobCollection(
   async function readJobs(name: string, [index, ...after]: Cursor): Promise<TransferPage<JobItem>> {
     const status = statuses[index]
     if (status === undefined) return { items: [] }
-    const reply = await run<JobPageReply>(readJobsScript, name, [status, ...after])
+    const reply = await runScript<JobPageReply>(readJobsScript, name, [status, ...after])
     if (!reply) {
       throw new StoreBusyError(
         `the jobs of "${name}" have changed since the move began; stop all processes of the namespace, and move to an empty target`,
       )
     }
-    const [found, ...last] = reply
-    const items = found.flatMap((one) => itemsOf(one, after))
+    const [jobs, ...last] = reply
+    const items = jobs.flatMap((job) => toItems(job, after))
     const next: Cursor = last.length === 0 ? [index + 1] : [index, ...last]
     if (items.length === 0 && last.length === 0) return readJobs(name, next)
     return { items, next: JSON.stringify(next) }
@@ -75,17 +77,17 @@ export function redisJobCollection(
       )
     }
     await connection.script(setIfAbsentScript, namesKey, [name, kind])
-    await run(writeNameScript, name, [Number(isPaused), local.sequenceMax])
+    await runScript(writeNameScript, name, [Number(isPaused), local.sequenceMax])
   }
 
   return {
-    names: async () => [...(await kinds()).keys()].sort(),
+    names: async () => [...(await readKinds()).keys()].sort(),
     read: (name, after) =>
       after === undefined ? readName(name) : readJobs(name, JSON.parse(after)),
     async write(name, items) {
       if (items[0]?.type === 'name') await writeName(name, items[0])
       if (items.every(({ type }) => type === 'name')) return undefined
-      const incomplete = await run<unknown>(writeJobsScript, name, argumentsOf(items))
+      const incomplete = await runScript<unknown>(writeJobsScript, name, encodeItems(items))
       if (typeof incomplete !== 'string') return undefined
       throw new OutcomeUnknownError(
         `Redis has lost a part of the job "${incomplete}" of "${name}" that was moved before; move to an empty target`,
@@ -94,23 +96,26 @@ export function redisJobCollection(
   }
 }
 
-function itemsOf([job, holdsUniqueKey, entries, output]: FoundJob, after: Place): JobItem[] {
+function toItems(
+  [job, holdsUniqueKey, entries, output]: JobWithParts,
+  after: ResumePoint,
+): JobItem[] {
   const id = job[0]
   const row: JobRow = JSON.parse(job[1])
   const expiresAtMs = row[0] === 'ended' ? Number(row[10]) : undefined
   const isContinued = job.length === 2
   const [, entriesBefore = 0, outputsBefore = 0] = isContinued ? after : []
-  const items: JobItem[] = isContinued ? [] : [jobItemOf(job, row, holdsUniqueKey === 1)]
-  for (const [at, [key, value]] of entries?.entries() ?? []) {
-    const position = entriesBefore + at + 1
+  const items: JobItem[] = isContinued ? [] : [toJobItem(job, row, holdsUniqueKey === 1)]
+  for (const [index, [key, value]] of entries?.entries() ?? []) {
+    const position = entriesBefore + index + 1
     items.push({ type: 'entry', id, position, value, key: key || undefined, expiresAtMs })
   }
-  for (const [at, value] of output?.entries() ?? [])
-    items.push({ type: 'output', id, position: outputsBefore + at + 1, value, expiresAtMs })
+  for (const [index, value] of output?.entries() ?? [])
+    items.push({ type: 'output', id, position: outputsBefore + index + 1, value, expiresAtMs })
   return items
 }
 
-function jobItemOf(reply: JobReply, row: JobRow, holdsUniqueKey: boolean): StoredJobItem {
+function toJobItem(reply: JobReply, row: JobRow, holdsUniqueKey: boolean): StoredJobItem {
   const { readyAtMs: _, ...job } = parseJob(reply, row)
   const { 11: order, 12: isPinned, 13: hasParent, 15: retain, 16: key, 17: latest } = row
   return {
@@ -126,7 +131,7 @@ function jobItemOf(reply: JobReply, row: JobRow, holdsUniqueKey: boolean): Store
   }
 }
 
-function rowOf(job: StoredJobItem): JobRow {
+function toJobRow(job: StoredJobItem): JobRow {
   const row = [
     job.state,
     job.status,
@@ -152,26 +157,26 @@ function rowOf(job: StoredJobItem): JobRow {
 }
 
 /** Builds the arguments of `writeJobsScript`. */
-function argumentsOf(items: readonly JobItem[]): readonly string[] {
+function encodeItems(items: readonly JobItem[]): readonly string[] {
   const values = ['']
   const jobs: (readonly [id: string, index: number, hasProgress: boolean, hasResult: boolean])[] =
     []
   const parts: [id: string, type: string, position: number, index: number, keys: string[]][] = []
-  let run: (typeof parts)[number] | undefined
+  let currentPart: (typeof parts)[number] | undefined
   for (const item of items) {
     if (item.type === 'job') {
       const { id, input, meta, progress, result } = item
       jobs.push([id, values.length + 1, progress !== undefined, result !== undefined])
-      values.push(JSON.stringify(rowOf(item)), input, meta)
+      values.push(JSON.stringify(toJobRow(item)), input, meta)
       if (progress !== undefined) values.push(progress)
       if (result !== undefined) values.push(result)
-      run = undefined
+      currentPart = undefined
     } else if (item.type !== 'name') {
-      if (run?.[0] !== item.id || run[1] !== item.type) {
-        run = [item.id, item.type, item.position, values.length + 1, []]
-        parts.push(run)
+      if (currentPart?.[0] !== item.id || currentPart[1] !== item.type) {
+        currentPart = [item.id, item.type, item.position, values.length + 1, []]
+        parts.push(currentPart)
       }
-      run[4].push((item.type === 'entry' && item.key) || '')
+      currentPart[4].push((item.type === 'entry' && item.key) || '')
       values.push(item.value)
     }
   }

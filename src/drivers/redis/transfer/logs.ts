@@ -11,22 +11,22 @@ import {
   type PositionFormat,
 } from '../../shared/transfer/logs.ts'
 import { pageCountMax, pageSizeMax } from '../../shared/transfer/message-tables.ts'
-import { partsOf, positionOf, streamId } from '../logs/entries.ts'
-import { beginOf } from '../logs/groups.ts'
+import { formatPosition, parsePosition, toStreamId } from '../logs/entries.ts'
+import { startPosition } from '../logs/groups.ts'
 import { redisLogKeys } from '../logs/keys.ts'
 import { encodeMessage } from '../queue/message.ts'
 import type { RedisTransferContext } from './context.ts'
-import { entryOf, keysBehind } from './messages.ts'
+import { parseEntry, scanKeySuffixes } from './messages.ts'
 
 const format: PositionFormat = {
-  zero: positionOf(0, 0, 0),
+  zero: formatPosition(0, 0, 0),
   next(previous, appendedAtMs) {
-    const [timeMs, sequence, number] = partsOf(previous)
-    return positionOf(appendedAtMs, appendedAtMs > timeMs ? 0 : sequence + 1, number + 1)
+    const [timeMs, sequence, number] = parsePosition(previous)
+    return formatPosition(appendedAtMs, appendedAtMs > timeMs ? 0 : sequence + 1, number + 1)
   },
-  before: (first) => positionOf(0, 0, partsOf(first)[2] - 1),
-  floor: (timeMs) => positionOf(0, 0, 1_024 * timeMs),
-  isBehind: (checkpoint, removed) => partsOf(checkpoint)[2] < partsOf(removed)[2],
+  before: (first) => formatPosition(0, 0, parsePosition(first)[2] - 1),
+  floor: (timeMs) => formatPosition(0, 0, 1_024 * timeMs),
+  isBehind: (checkpoint, removed) => parsePosition(checkpoint)[2] < parsePosition(removed)[2],
 }
 
 /** KEYS: counts, stream. ARGV: partition. Returns the number of the last removed entry. */
@@ -65,49 +65,54 @@ export function redisLogTransfer(context: RedisTransferContext): Collection<LogI
   const { connection, runtime, namespace } = context
   const { script } = connection
   const keys = redisLogKeys(context)
-  const scan = () => keysBehind(connection, `{${namespace}:log:`)
+  const scan = () => scanKeySuffixes(connection, `{${namespace}:log:`)
   /** Only a scan of all keys finds the groups, so one scan serves all logs until the next write. */
   let scanned: readonly string[] | undefined
 
-  async function keysOf(log: string, partition: number): Promise<[counts: string, stream: string]> {
+  async function partitionKeys(
+    log: string,
+    partition: number,
+  ): Promise<[counts: string, stream: string]> {
     // The settings say whether the log is sharded. They may not be cached, if another process handled the previous page.
-    await keys.shape(log)
+    await keys.readShape(log)
     return [keys.counts(log, partition), keys.stream(log, partition)]
   }
 
   const reader: LogReader = {
     async names() {
       scanned = undefined
-      const tail = '}:settings'
+      const suffix = '}:settings'
       const names = (await scan()).flatMap((key) =>
-        key.endsWith(tail) ? key.slice(0, -tail.length) : [],
+        key.endsWith(suffix) ? key.slice(0, -suffix.length) : [],
       )
       return [...new Set(names)].sort()
     },
-    shape: keys.shape,
+    shape: keys.readShape,
     async removed(log, partition) {
-      const number = Number(await script(removedScript, await keysOf(log, partition), [partition]))
-      return number === 0 ? undefined : positionOf(0, 0, number)
+      const number = Number(
+        await script(removedScript, await partitionKeys(log, partition), [partition]),
+      )
+      return number === 0 ? undefined : formatPosition(0, 0, number)
     },
     async checkpoints(log, partition) {
-      const head = `${log}}:group:`
+      const prefix = `${log}}:group:`
       scanned ??= await scan()
-      const own = new Set(scanned.filter((key) => key.startsWith(head)))
-      const found = [...own].map(async (key) => {
-        const group = key.slice(head.length)
-        const answer = await script(checkpointScript, [keys.of(log, `group:${group}`)], [partition])
-        const [begin, position] = answer as (string | null)[]
-        return { group, position: position || beginOf(begin || '', partition) || undefined }
+      const groupKeys = new Set(scanned.filter((key) => key.startsWith(prefix)))
+      const requests = [...groupKeys].map(async (key) => {
+        const group = key.slice(prefix.length)
+        const reply = await script(checkpointScript, [keys.key(log, `group:${group}`)], [partition])
+        const [begin, position] = reply as (string | null)[]
+        return { group, position: position || startPosition(begin || '', partition) || undefined }
       })
-      return Promise.all(found)
+      return Promise.all(requests)
     },
     async entries(log, partition, after) {
-      const [, stream] = await keysOf(log, partition)
-      const rows = (await script(readScript, [stream], [streamId(after)])) as [string, string][]
+      const [, stream] = await partitionKeys(log, partition)
+      const rows = (await script(readScript, [stream], [toStreamId(after)])) as [string, string][]
       return rows.map(([id, text]) => {
-        const { publishedAtMs: _, ...entry } = entryOf(text)
-        const parts = partsOf(id)
-        return { ...entry, position: positionOf(...parts), appendedAtMs: parts[0] }
+        const { publishedAtMs: _, ...entry } = parseEntry(text)
+        const parts = parsePosition(id)
+        return { ...entry, position: formatPosition(...parts), appendedAtMs: parts[0] }
       })
     },
   }
@@ -118,17 +123,21 @@ export function redisLogTransfer(context: RedisTransferContext): Collection<LogI
     async add(log, { partition, entries, last, checkpoints }) {
       scanned = undefined
       const values = entries.flatMap((entry) => [
-        streamId(entry.position),
-        partsOf(entry.position)[2],
+        toStreamId(entry.position),
+        parsePosition(entry.position)[2],
         encodeMessage(entry, entry.appendedAtMs),
       ])
-      await script(writeScript, await keysOf(log, partition), [
+      await script(writeScript, await partitionKeys(log, partition), [
         partition,
-        partsOf(last)[2],
+        parsePosition(last)[2],
         ...values,
       ])
       for (const { group, position = '' } of checkpoints)
-        await script(writeCheckpointScript, [keys.of(log, `group:${group}`)], [partition, position])
+        await script(
+          writeCheckpointScript,
+          [keys.key(log, `group:${group}`)],
+          [partition, position],
+        )
     },
   }
   return logCollection(format, reader, writer, runtime.clock)

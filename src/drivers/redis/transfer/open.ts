@@ -11,19 +11,19 @@ import { isClusterClient } from '../cluster/clients.ts'
 import { createKeyPrefixes } from '../jobs/jobs.ts'
 import {
   markNamespace,
-  moveMarkKey,
-  placementOf,
-  storedFormatFault,
+  moveMarkerKey,
+  readFormatError,
+  readPlacement,
   withKeyPrefix,
 } from '../namespace/marks.ts'
-import { type RedisTarget, storedNamespaces, withServers } from '../namespace/open.ts'
-import { isKeyOf, literal } from '../namespace/prefix-move.ts'
-import { storedSettings } from '../namespace/settings.ts'
-import { redisTarget } from '../server/migrations.ts'
-import { serverFault } from '../server/preflight.ts'
+import { listNamespaces, type RedisTarget, withServers } from '../namespace/open.ts'
+import { escapeGlob, isNamespaceKey } from '../namespace/prefix-move.ts'
+import { createStoredSettings } from '../namespace/settings.ts'
+import { createMigrationTarget } from '../server/migrations.ts'
+import { findServerError } from '../server/preflight.ts'
 import { redisActivity } from './activity.ts'
 import { redisCollections } from './index.ts'
-import { clock, redisRecordItems } from './records.ts'
+import { readClock, redisRecordItems } from './records.ts'
 import { scanKeys } from './scan.ts'
 
 const swapScript = `
@@ -48,51 +48,56 @@ export function redisTransfer(
 ): Promise<Transfer> {
   const { runtime, namespace } = context
   const { timers } = runtime
-  return withServers(target.client, { timers }, async (plain, primaries): Promise<Transfer> => {
-    const placement = await placementOf(plain, namespace, target.keyPrefix)
-    const connection = withKeyPrefix(plain, placement.keyPrefix)
-    const fault =
-      primaries.map(({ facts }) => serverFault(facts, false)).find(Boolean) ??
-      (await storedFormatFault(connection, namespace))
-    if (fault) throw fault
-    const settings = storedSettings(connection)
-    const spreads = isClusterClient(target.client) || primaries.length > 1
-    const own = { connection, runtime, timers, namespace, settings, spreads }
-    const records = redisRecordItems(own)
-    const markKey = [moveMarkKey(namespace)]
-    const { server, facts } = primaries[0] ?? {}
-    // If the server reports no run id or database, the move detects identical stores by finding its own marker on the other
-    // side.
-    const client = await server?.command('CLIENT', 'INFO').catch(() => '')
-    const [database = runtime.random.id('database')] = / db=\d+/.exec(String(client)) ?? []
-    return {
-      collections: { ...redisCollections(own), records },
-      identity: `redis ${facts?.get('run_id') ?? runtime.random.id('server')}${database} ${placement.keyPrefix}`,
-      valueBytesMax: {},
-      forgetsRecords: true,
-      namespaces: () => storedNamespaces(target, { runtime }),
-      activity: redisActivity(connection, namespace),
-      nowMs: async () => Number(await connection.script(`${clock} return now`, markKey, [])),
-      highestNumber: async () =>
-        highestNumber(connection, namespace, await records.highestVersion()),
-      additions: records.additions,
-      leftovers: () => leftovers(connection, namespace),
-      readMark: async () =>
-        ((await connection.command('GET', connection.keyPrefix + markKey)) as string | null) ??
-        undefined,
-      async prepare() {
-        await markNamespace(connection, namespace, placement)
-        await runMigrations(redisTarget(context, connection), context, migrate)
-      },
-      swapMark: async (expected, next) =>
-        (await connection.script(swapScript, markKey, [expected ?? '', next])) === 1,
-      clear: (kind) => clear(connection, namespace, kind),
-      close: async () => plain.close(),
-    }
-  })
+  return withServers(
+    target.client,
+    { timers },
+    async (unprefixed, primaries): Promise<Transfer> => {
+      const placement = await readPlacement(unprefixed, namespace, target.keyPrefix)
+      const connection = withKeyPrefix(unprefixed, placement.keyPrefix)
+      const error =
+        primaries.map(({ facts }) => findServerError(facts, false)).find(Boolean) ??
+        (await readFormatError(connection, namespace))
+      if (error) throw error
+      const settings = createStoredSettings(connection)
+      const spreads = isClusterClient(target.client) || primaries.length > 1
+      const transferContext = { connection, runtime, timers, namespace, settings, spreads }
+      const records = redisRecordItems(transferContext)
+      const markerKey = [moveMarkerKey(namespace)]
+      const { server, facts } = primaries[0] ?? {}
+      // If the server reports no run id or database, the move detects identical stores by finding its own marker on the other
+      // side.
+      const client = await server?.command('CLIENT', 'INFO').catch(() => '')
+      const [database = runtime.random.id('database')] = / db=\d+/.exec(String(client)) ?? []
+      return {
+        collections: { ...redisCollections(transferContext), records },
+        identity: `redis ${facts?.get('run_id') ?? runtime.random.id('server')}${database} ${placement.keyPrefix}`,
+        valueBytesMax: {},
+        forgetsRecords: true,
+        namespaces: () => listNamespaces(target, { runtime }),
+        activity: redisActivity(connection, namespace),
+        nowMs: async () =>
+          Number(await connection.script(`${readClock} return now`, markerKey, [])),
+        highestNumber: async () =>
+          readHighestNumber(connection, namespace, await records.highestVersion()),
+        additions: records.additions,
+        leftovers: () => findLeftovers(connection, namespace),
+        readMark: async () =>
+          ((await connection.command('GET', connection.keyPrefix + markerKey)) as string | null) ??
+          undefined,
+        async prepare() {
+          await markNamespace(connection, namespace, placement)
+          await runMigrations(createMigrationTarget(context, connection), context, migrate)
+        },
+        swapMark: async (expected, next) =>
+          (await connection.script(swapScript, markerKey, [expected ?? '', next])) === 1,
+        clear: (kind) => clearCollection(connection, namespace, kind),
+        close: async () => unprefixed.close(),
+      }
+    },
+  )
 }
 
-async function highestNumber(
+async function readHighestNumber(
   connection: RedisConnection,
   namespace: string,
   atLeast: bigint,
@@ -104,43 +109,45 @@ async function highestNumber(
     if (number > highest) highest = number
   }
   await include(`{holdfast:registry:${scope}}:last`)
-  for await (const keys of scanKeys(connection, `holdfast:lease:{${literal(scope)}*`)) {
+  for await (const keys of scanKeys(connection, `holdfast:lease:{${escapeGlob(scope)}*`)) {
     await Promise.all(keys.map(include))
   }
   return highest
 }
 
-async function leftovers(connection: RedisConnection, namespace: string): Promise<Leftover[]> {
+async function findLeftovers(connection: RedisConnection, namespace: string): Promise<Leftover[]> {
   const patterns = {
-    [historyLeftover.what]: `${literal(createKeyPrefixes(namespace)(''))}history:*`,
-    'cache entries': `holdfast:cache:{${literal(scopeOf(namespace, ''))}*`,
-    'counts of rate limits': `{${literal(namespace)}:rates}:*`,
+    [historyLeftover.what]: `${escapeGlob(createKeyPrefixes(namespace)(''))}history:*`,
+    'cache entries': `holdfast:cache:{${escapeGlob(scopeOf(namespace, ''))}*`,
+    'counts of rate limits': `{${escapeGlob(namespace)}:rates}:*`,
   }
-  const found: Leftover[] = []
+  const results: Leftover[] = []
   for (const [what, pattern] of Object.entries(patterns)) {
     let count = 0
     for await (const keys of scanKeys(connection, pattern)) count += keys.length
-    const about = what === historyLeftover.what ? historyLeftover : { what }
-    if (count > 0) found.push({ ...about, count: Math.min(count, leftoversCountedMax) })
+    const base = what === historyLeftover.what ? historyLeftover : { what }
+    if (count > 0) results.push({ ...base, count: Math.min(count, leftoversCountedMax) })
   }
-  return found
+  return results
 }
 
-async function clear(
+async function clearCollection(
   connection: RedisConnection,
   namespace: string,
   kind: CollectionKind,
 ): Promise<void> {
-  const starts = {
+  const prefixes = {
     jobs: ['{holdfast:jobs:'],
     queues: [`{${namespace}:queue:`],
     logs: [`{${namespace}:log:`, '{holdfast:partition-'],
     records: ['{holdfast:records'],
   }[kind]
-  for await (const keys of scanKeys(connection, `*${literal(namespace)}:*`)) {
-    const own = keys.filter(
-      (key) => isKeyOf(namespace, key) && starts.some((start) => key.startsWith(start)),
+  for await (const keys of scanKeys(connection, `*${escapeGlob(namespace)}:*`)) {
+    const matches = keys.filter(
+      (key) => isNamespaceKey(namespace, key) && prefixes.some((prefix) => key.startsWith(prefix)),
     )
-    await Promise.all(own.map((key) => connection.command('UNLINK', connection.keyPrefix + key)))
+    await Promise.all(
+      matches.map((key) => connection.command('UNLINK', connection.keyPrefix + key)),
+    )
   }
 }

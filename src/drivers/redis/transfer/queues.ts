@@ -17,21 +17,21 @@ import {
 } from '../../shared/transfer/queues.ts'
 import { pauseScript } from '../queue/admin-scripts.ts'
 import { encodeMessage } from '../queue/message.ts'
-import { queueNames } from '../queue/names.ts'
-import { queueKeys, shared } from '../queue/scripts.ts'
+import { createQueueNames } from '../queue/names.ts'
+import { prelude, queueKeys } from '../queue/scripts.ts'
 import type { RedisTransferContext } from './context.ts'
-import { entryOf, keysBehind } from './messages.ts'
+import { parseEntry, scanKeySuffixes } from './messages.ts'
 
 const tokensMax = 200_000
 
-const summaryScript = `${shared}
+const summaryScript = `${prelude}
 local function position(at) return call('ZRANGE', DEAD, at, at, 'WITHSCORES')[2] or 0 end
 return { call('HGET', SETTINGS, 'lengthMax') or ${queueDefaults.lengthMax},
   call('HGET', SETTINGS, 'retainMs') or ${queueDefaults.retainMs},
   call('HEXISTS', ORDER, ''), call('HLEN', MESSAGES), position(0), position(-1) }`
 
 /** ARGV: the scan's cursor, and the number after which tokens are wanted. */
-const tokensScript = `${shared}
+const tokensScript = `${prelude}
 local page, tokens, after = call('HSCAN', MESSAGES, ARGV[1], 'COUNT', 200), {}, tonumber(ARGV[2])
 for i = 1, #page[2], 2 do
   if tonumber(string.sub(page[2][i], 1, 12), 16) > after then tokens[#tokens + 1] = page[2][i] end
@@ -39,7 +39,7 @@ end
 return { page[1], tokens }`
 
 /** ARGV: tokens. A message in flight is the only one that is neither dead nor listed under its id. */
-const readScript = `${shared}
+const readScript = `${prelude}
 local rows, size = {}, 0
 for _, token in ipairs(ARGV) do
   if size >= ${pageSizeMax} then break end
@@ -69,15 +69,15 @@ type MessageRow = readonly [
 ]
 
 /** ARGV: the first rank. */
-const readIdsScript = `${shared}
+const readIdsScript = `${prelude}
 return { now, call('ZRANGE', SEEN, ARGV[1], ARGV[1] + ${pageCountMax - 1}, 'WITHSCORES') }`
 
 /** ARGV: the highest sequence or position. */
-const counterScript = `${shared}
+const counterScript = `${prelude}
 if tonumber(call('GET', COUNTER) or 0) < tonumber(ARGV[1]) then call('SET', COUNTER, ARGV[1]) end`
 
 /** ARGV: for each message its token, encoded form, state, value in `marks`, time, position, reason, and value in `keys`. */
-const writeScript = `${shared}
+const writeScript = `${prelude}
 for at = 1, #ARGV, 8 do
   local token, entry, state, mark, since, position, reason, order = unpack(ARGV, at, at + 7)
   if call('HSETNX', MESSAGES, token, entry) == 1 then
@@ -98,14 +98,14 @@ for at = 1, #ARGV, 8 do
   end
 end`
 
-const writeIdsScript = `${shared} call('ZADD', SEEN, unpack(ARGV))`
+const writeIdsScript = `${prelude} call('ZADD', SEEN, unpack(ARGV))`
 
-type Ask = (queue: string, script: string, values?: (string | number)[]) => Promise<unknown>
+type RunScript = (queue: string, script: string, values?: (string | number)[]) => Promise<unknown>
 
 export function redisQueueTransfer(context: RedisTransferContext): Collection<QueueItem> {
   const { connection, runtime, namespace, settings } = context
   const keyOf = (queue: string, part: string): string => `{${namespace}:queue:${queue}}:${part}`
-  const ask: Ask = (queue, script, values = []) =>
+  const runScript: RunScript = (queue, script, values = []) =>
     connection.script(
       script,
       queueKeys.map((part) => keyOf(queue, part)),
@@ -114,17 +114,17 @@ export function redisQueueTransfer(context: RedisTransferContext): Collection<Qu
   const writer: QueueWriter = {
     async create(queue, { lengthMax, retainMs, isPaused, messages, positionMax }) {
       await settings.declare(keyOf(queue, 'settings'), { given: { lengthMax, retainMs } })
-      await queueNames(connection, runtime.clock, namespace).add(queue)
-      await ask(queue, counterScript, [Math.max(messages, positionMax)])
-      if (isPaused) await ask(queue, pauseScript, ['pause'])
+      await createQueueNames(connection, runtime.clock, namespace).add(queue)
+      await runScript(queue, counterScript, [Math.max(messages, positionMax)])
+      if (isPaused) await runScript(queue, pauseScript, ['pause'])
       return ''
     },
     async addMessages(queue, messages) {
-      await ask(queue, writeScript, messages.flatMap(valuesOf))
+      await runScript(queue, writeScript, messages.flatMap(toScriptValues))
       return ''
     },
     addIds: (queue, ids) =>
-      ask(
+      runScript(
         queue,
         writeIdsScript,
         ids.flatMap(({ id, isCancelled, expiresAtMs }) => [
@@ -133,12 +133,15 @@ export function redisQueueTransfer(context: RedisTransferContext): Collection<Qu
         ]),
       ),
   }
-  return queueCollection(queueReader(context, ask), writer)
+  return queueCollection(createQueueReader(context, runScript), writer)
 }
 
-function queueReader({ connection, namespace }: RedisTransferContext, ask: Ask): QueueReader {
+function createQueueReader(
+  { connection, namespace }: RedisTransferContext,
+  runScript: RunScript,
+): QueueReader {
   /** The sorted tokens that follow `after`, from the last scan. */
-  let ahead = { queue: '', after: '', tokens: [] as string[] }
+  let readAhead = { queue: '', after: '', tokens: [] as string[] }
 
   async function scanTokens(queue: string, after: string): Promise<string[]> {
     const lowest = (tokens: string[]) => [...new Set(tokens)].sort().slice(0, tokensMax)
@@ -146,8 +149,8 @@ function queueReader({ connection, namespace }: RedisTransferContext, ask: Ask):
     let cursor = '0'
     do {
       const values = [cursor, Number.parseInt(after.slice(0, 12), 16)]
-      const [next, found] = (await ask(queue, tokensScript, values)) as [string, string[]]
-      tokens.push(...found)
+      const [next, page] = (await runScript(queue, tokensScript, values)) as [string, string[]]
+      tokens.push(...page)
       if (tokens.length > 1.5 * tokensMax) tokens = lowest(tokens)
       cursor = next
     } while (cursor !== '0')
@@ -156,32 +159,37 @@ function queueReader({ connection, namespace }: RedisTransferContext, ask: Ask):
 
   return {
     async names() {
-      const keys = await keysBehind(connection, `{${namespace}:queue:`)
+      const keys = await scanKeySuffixes(connection, `{${namespace}:queue:`)
       const names = keys.flatMap(
         (key) => /^(.+)\}:(?:counter|settings|keys)$/s.exec(key)?.[1] ?? [],
       )
       return [...new Set(names)].sort()
     },
     async summary(queue) {
-      const answer = ((await ask(queue, summaryScript)) as unknown[]).map(Number)
+      const reply = ((await runScript(queue, summaryScript)) as unknown[]).map(Number)
       const [lengthMax = 0, retainMs = 0, pauses, messages = 0, positionMin = 0, positionMax = 0] =
-        answer
+        reply
       const isPaused = pauses === 1
       return { lengthMax, retainMs, isPaused, messages, start: '0', positionMin, positionMax }
     },
     async messages(queue, after) {
-      const isKnown = ahead.queue === queue && ahead.after === after && ahead.tokens.length > 0
-      const tokens = isKnown ? ahead.tokens : await scanTokens(queue, after)
-      const rows = (await ask(queue, readScript, tokens.slice(0, pageCountMax))) as MessageRow[]
+      const isCached =
+        readAhead.queue === queue && readAhead.after === after && readAhead.tokens.length > 0
+      const tokens = isCached ? readAhead.tokens : await scanTokens(queue, after)
+      const rows = (await runScript(
+        queue,
+        readScript,
+        tokens.slice(0, pageCountMax),
+      )) as MessageRow[]
       const last = rows.at(-1)?.[0] ?? ''
-      ahead = { queue, after: last, tokens: tokens.slice(tokens.indexOf(last) + 1) }
-      return rows.map(messageOf)
+      readAhead = { queue, after: last, tokens: tokens.slice(tokens.indexOf(last) + 1) }
+      return rows.map(parseMessage)
     },
     async ids(queue, after = '0') {
-      const [nowMs, words] = (await ask(queue, readIdsScript, [after])) as [number, string[]]
-      const items = words.flatMap((member, at) => {
-        const expiresAtMs = Number(words[at + 1])
-        if (at % 2 === 1 || expiresAtMs <= nowMs) return []
+      const [nowMs, reply] = (await runScript(queue, readIdsScript, [after])) as [number, string[]]
+      const items = reply.flatMap((member, index) => {
+        const expiresAtMs = Number(reply[index + 1])
+        if (index % 2 === 1 || expiresAtMs <= nowMs) return []
         const isCancelled = member.startsWith('\0')
         return {
           type: 'id' as const,
@@ -190,15 +198,15 @@ function queueReader({ connection, namespace }: RedisTransferContext, ask: Ask):
           expiresAtMs,
         }
       })
-      const isFull = words.length === 2 * pageCountMax
+      const isFull = reply.length === 2 * pageCountMax
       return isFull ? { items, next: String(Number(after) + pageCountMax) } : { items }
     },
   }
 }
 
-function messageOf(row: MessageRow): PlacedMessage {
+function parseMessage(row: MessageRow): PlacedMessage {
   const [token, entry, state, attempts, sinceMs, position, letter, order] = row
-  const { publishedAtMs, ...message } = entryOf(entry)
+  const { publishedAtMs, ...message } = parseEntry(entry)
   const placed = {
     place: token,
     ...message,
@@ -214,7 +222,7 @@ function messageOf(row: MessageRow): PlacedMessage {
   return { ...placed, letter: { position: Number(position), reason, ...parked } }
 }
 
-function valuesOf(message: MessageItem): (string | number)[] {
+function toScriptValues(message: MessageItem): (string | number)[] {
   const { sequence, isUrgent, publishedAtMs, state, attempts, sinceMs, key, letter } = message
   const number = sequence.toString(16).padStart(12, '0')
   const token = `${number}${isUrgent ? 'u' : 'n'}${String(publishedAtMs).padStart(13, '0')}`

@@ -6,17 +6,17 @@ import type { RecordItem, Transfer } from '../../../ports/transfer/transfer.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { additionDigest } from '../../shared/transfer/addition-digest.ts'
 import { bucketCount } from '../cluster/records.ts'
-import { checksumOf } from '../cluster/slots.ts'
-import { literal } from '../namespace/prefix-move.ts'
+import { crc16 } from '../cluster/slots.ts'
+import { escapeGlob } from '../namespace/prefix-move.ts'
 import { recordKeys, recordTag } from '../records.ts'
 import type { RedisTransferContext } from './context.ts'
 import { scanKeys, scanPage } from './scan.ts'
 
-export const clock = `
+export const readClock = `
 local call = redis.call
 local time = call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)`
-const prelude = `${clock}
+const prelude = `${readClock}
 local versions, values, names, due, ends = unpack(KEYS)`
 
 /** ARGV: start of the range. Returns the last key if more may follow, and the records. */
@@ -51,13 +51,13 @@ call('HSET', versions, '', last)`
 const summaryScript = `${prelude}
 return { call('HGET', versions, '') or '0', call('ZCARD', names) - call('ZCOUNT', ends, '-inf', now) }`
 
-const additionScript = `${clock}
+const additionScript = `${readClock}
 local answer = call('GET', KEYS[1])
 return answer and { answer, now + call('PTTL', KEYS[1]) }`
 
 type Row = readonly [key: string, value: string, version: string, due: string, expires: string]
 
-const timeOf = (score: string): number | undefined =>
+const parseTime = (score: string): number | undefined =>
   score === '' ? undefined : Math.round(Number(score))
 
 export interface RedisRecordItems extends Collection<RecordItem> {
@@ -68,12 +68,12 @@ export interface RedisRecordItems extends Collection<RecordItem> {
 export function redisRecordItems(context: RedisTransferContext): RedisRecordItems {
   const { connection, namespace, settings, spreads } = context
   const scope = scopeOf(namespace, '')
-  const pattern = `{holdfast:records*:${literal(scope)}`
-  const keysOf = (space: string, bucket: number | undefined): string[] =>
+  const pattern = `{holdfast:records*:${escapeGlob(scope)}`
+  const bucketKeys = (space: string, bucket: number | undefined): string[] =>
     recordKeys(recordTag(namespace, space, bucket))
 
   /** @returns the bucket, and what follows the namespace. */
-  function split(key: string): readonly [bucket: number | undefined, rest: string] | undefined {
+  function parseKey(key: string): readonly [bucket: number | undefined, rest: string] | undefined {
     const [head = '', bucket] = /^\{holdfast:records(?:-(\d+))?:/.exec(key) ?? []
     if (!key.startsWith(head + scope)) return undefined
     return [
@@ -82,37 +82,40 @@ export function redisRecordItems(context: RedisTransferContext): RedisRecordItem
     ]
   }
 
-  async function summaries() {
-    const found: { space: string; version: bigint; count: number }[] = []
+  async function readSummaries() {
+    const results: { space: string; version: bigint; count: number }[] = []
     for await (const keys of scanKeys(connection, `${pattern}*}:versions`)) {
-      for (const [bucket, rest] of keys.map(split).filter((one) => one !== undefined)) {
+      for (const [bucket, rest] of keys.map(parseKey).filter((parsed) => parsed !== undefined)) {
         const space = rest.slice(0, -'}:versions'.length)
-        const answer = await connection.script(summaryScript, keysOf(space, bucket), [])
-        const [version, count] = answer as [string, number]
-        found.push({ space, version: BigInt(version), count })
+        const reply = await connection.script(summaryScript, bucketKeys(space, bucket), [])
+        const [version, count] = reply as [string, number]
+        results.push({ space, version: BigInt(version), count })
       }
     }
-    return found
+    return results
   }
 
   return {
     names: async () => [
-      ...new Set((await summaries()).flatMap(({ space, count }) => (count > 0 ? [space] : []))),
+      ...new Set((await readSummaries()).flatMap(({ space, count }) => (count > 0 ? [space] : []))),
     ],
     highestVersion: async () =>
-      (await summaries()).reduce((most, { version }) => (version > most ? version : most), 0n),
+      (await readSummaries()).reduce(
+        (highest, { version }) => (version > highest ? version : highest),
+        0n,
+      ),
 
     // The cursor is a bucket and a key. The unsharded space comes first, as bucket -1.
     async read(name, after = '-1 ') {
       const bucket = Number.parseInt(after, 10)
       const key = after.slice(after.indexOf(' ') + 1)
-      const keys = keysOf(name, bucket < 0 ? undefined : bucket)
-      const answer = await connection.script(readScript, keys, [key === '' ? '-' : `(${key}`])
-      const [last, rows] = answer as [string, Row[]]
+      const keys = bucketKeys(name, bucket < 0 ? undefined : bucket)
+      const reply = await connection.script(readScript, keys, [key === '' ? '-' : `(${key}`])
+      const [last, rows] = reply as [string, Row[]]
       const items = rows.map(
         ([key, value, version, due, expires]): RecordItem => ({
           ...{ type: 'record', key, value, local: { version } },
-          ...{ dueAtMs: timeOf(due), expiresAtMs: timeOf(expires) },
+          ...{ dueAtMs: parseTime(due), expiresAtMs: parseTime(expires) },
         }),
       )
       if (last !== '') return { items, next: `${bucket} ${last}` }
@@ -126,31 +129,31 @@ export function redisRecordItems(context: RedisTransferContext): RedisRecordItem
       const { buckets = 1 } = connection.isCluster
         ? await settings.declare(layout, { initial })
         : {}
-      const shares = new Map<number | undefined, (string | number)[]>()
+      const valuesByBucket = new Map<number | undefined, (string | number)[]>()
       for (const { key, value, dueAtMs = '', expiresAtMs = '', local } of items) {
-        const bucket = buckets === 1 ? undefined : checksumOf(key) % bucketCount
-        const values = shares.get(bucket) ?? []
+        const bucket = buckets === 1 ? undefined : crc16(key) % bucketCount
+        const values = valuesByBucket.get(bucket) ?? []
         values.push(key, value, local.version, dueAtMs, expiresAtMs)
-        shares.set(bucket, values)
+        valuesByBucket.set(bucket, values)
       }
-      for (const [bucket, values] of shares) {
-        await connection.script(writeScript, keysOf(name, bucket), values)
+      for (const [bucket, values] of valuesByBucket) {
+        await connection.script(writeScript, bucketKeys(name, bucket), values)
       }
       return undefined
     },
 
     async additions(after) {
       const { items: keys, next } = await scanPage(connection, `${pattern}*}:id:*`, after)
-      const all = keys.map(async (stored) => {
+      const requests = keys.map(async (stored) => {
         const [, space, length, rest = ''] =
-          /^(.*?)\}:id:(\d+):(.*)$/s.exec(split(stored)?.[1] ?? '') ?? []
-        const found = space && (await connection.script(additionScript, [stored], []))
-        if (!space || !found) return []
-        const [answer, expiresAtMs] = found as [string, number]
+          /^(.*?)\}:id:(\d+):(.*)$/s.exec(parseKey(stored)?.[1] ?? '') ?? []
+        const reply = space && (await connection.script(additionScript, [stored], []))
+        if (!space || !reply) return []
+        const [answer, expiresAtMs] = reply as [string, number]
         const [key, id] = [rest.slice(0, Number(length)), rest.slice(Number(length) + 1)]
         return [{ digest: additionDigest(namespace, space, key, id), answer, expiresAtMs }]
       })
-      return { items: (await Promise.all(all)).flat(), next }
+      return { items: (await Promise.all(requests)).flat(), next }
     },
   }
 }

@@ -3,7 +3,7 @@
  */
 import type { TransferPage } from '../../../ports/transfer/collection.ts'
 import type { RedisConnection } from '../client.ts'
-import { literal } from '../namespace/prefix-move.ts'
+import { escapeGlob } from '../namespace/prefix-move.ts'
 
 /** @returns keys without the prefix. A key may come twice. */
 export async function scanPage(
@@ -15,7 +15,7 @@ export async function scanPage(
   const [index, cursor = '0'] = after.split('/')
   const [primary, ...later] = (await connection.primaries()).slice(Number(index))
   if (!primary) return { items: [] }
-  const scan = ['SCAN', cursor, 'MATCH', literal(keyPrefix) + pattern, 'COUNT', 5_000]
+  const scan = ['SCAN', cursor, 'MATCH', escapeGlob(keyPrefix) + pattern, 'COUNT', 5_000]
   const [next, keys] = (await primary.command(...scan)) as [string, string[]]
   const items = keys.map((key) => key.slice(keyPrefix.length))
   if (next !== '0') return { items, next: `${index}/${next}` }
