@@ -2,7 +2,7 @@
 import { describe, expect, test, vi } from 'vitest'
 import { schedule } from '../../src/compute/index.ts'
 import { lock } from '../../src/coordination/index.ts'
-import { minimalAclRules } from '../../src/drivers/redis/server/rights.ts'
+import { minimalAclRules } from '../../src/drivers/redis/server/permissions.ts'
 import { queue, topic } from '../../src/messaging/index.ts'
 import { engineSuiteWith, redisProfile, redisServer } from '../../src/testing/engines/index.ts'
 import { nodeOn, numbers, problemsOf, tell } from './redis-fixture.ts'

@@ -11,10 +11,10 @@ import { createHash } from 'node:crypto'
 import { ClosedError } from '../../errors.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import type { RedisClient, RedisConnectionOptions, RedisListener } from './server/client-types.ts'
-import { createCommandSender } from './server/commands.ts'
+import { createCommandSender } from './server/command-sender.ts'
 import { isMissingScript, isOutOfMemory } from './server/errors.ts'
-import { createSubscriber, type Subscriber } from './server/messages.ts'
-import { toForcedScript } from './server/when-full.ts'
+import { toForcedScript } from './server/out-of-memory.ts'
+import { createSubscriber, type Subscriber } from './server/subscriber.ts'
 
 export type {
   IoredisClient,

@@ -10,7 +10,7 @@
  * argument `place` is `f` or `u` for a caller that joins the queue, and empty otherwise.
  */
 import { waiterHeartbeats as beats } from '../shared/polling/waiter-heartbeats.ts'
-import { allowOom } from './server/when-full.ts'
+import { allowOom } from './server/out-of-memory.ts'
 
 /** A released lock is kept for a minute, so that its tokens still grow if the clock is set back by less than that. */
 const retainMs = 60_000

@@ -28,7 +28,6 @@ import {
 import type { RedisConnection } from './client.ts'
 import { createStoredSettings, type StoredSettings } from './namespace/settings.ts'
 import { redisQueueAdmin } from './queue/admin.ts'
-import type { RunQueueScript } from './queue/ask.ts'
 import { redisConsumer } from './queue/consumer.ts'
 import { redisQueueInspection } from './queue/inspection.ts'
 import { encodeMessage } from './queue/message.ts'
@@ -36,6 +35,7 @@ import { createQueueNames } from './queue/names.ts'
 import { cancelledScript, cancelScript, publishScript, queueKeys } from './queue/scripts.ts'
 import { statsScript } from './queue/stats-script.ts'
 import { redisQueueValues } from './queue/stored-values.ts'
+import type { RunQueueScript } from './queue/types.ts'
 
 export interface RedisQueuesOptions {
   readonly runtime: Runtime

@@ -9,7 +9,7 @@
  *
  * Each write deletes up to 50 expired records. That is more than a write can add, so they cannot pile up.
  */
-import { allowOom } from './server/when-full.ts'
+import { allowOom } from './server/out-of-memory.ts'
 
 const prelude = `
 local versions, values, names, due, ends = unpack(KEYS)

@@ -9,7 +9,7 @@
  *
  * Every call removes up to 100 expired sessions, and notifies watchers if entries have changed.
  */
-import { allowOom } from './server/when-full.ts'
+import { allowOom } from './server/out-of-memory.ts'
 export const registryKeys: readonly string[] = ['sessions', 'entries', 'names', 'owned', 'last']
 
 /** ARGV: operation, incarnation, key or prefix, value or time to live, channel. */

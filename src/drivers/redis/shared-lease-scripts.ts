@@ -6,7 +6,7 @@
 
 import { InvalidArgumentError } from '../../errors.ts'
 import { turnMs, waitQueueFunctions } from './lease-scripts.ts'
-import { allowOom } from './server/when-full.ts'
+import { allowOom } from './server/out-of-memory.ts'
 
 /** `KEYS`: the lease, its wait queue, its metadata hash, and its waiters' deadlines. */
 const prelude = `${waitQueueFunctions}

@@ -18,7 +18,7 @@ import { changesMax } from '../../shared/cache/change-log.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { subscribeWithRetry } from '../../shared/subscribe-with-retry.ts'
 import type { RedisConnection } from '../client.ts'
-import { allowOom } from '../server/when-full.ts'
+import { allowOom } from '../server/out-of-memory.ts'
 
 const capabilities: CacheCapabilities = {
   valueMaxBytes,

@@ -11,7 +11,7 @@ import { sleep } from '../../../runtime/sleep.ts'
 import { unreported } from '../../shared/connection/outages.ts'
 import type { RedisConnection, RedisConnectionOptions } from '../client.ts'
 import { isMigrating, isMoved } from '../server/errors.ts'
-import { createSubscriber, type Subscriber } from '../server/messages.ts'
+import { createSubscriber, type Subscriber } from '../server/subscriber.ts'
 import type { ClusterEntry } from './clients.ts'
 import {
   type ClusterServer,

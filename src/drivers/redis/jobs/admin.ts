@@ -7,7 +7,7 @@
 import { type JobAdmin, lingerMs } from '../../../ports/jobs/job-admin.ts'
 import { tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import type { RedisConnection } from '../client.ts'
-import { allowOom } from '../server/when-full.ts'
+import { allowOom } from '../server/out-of-memory.ts'
 import { redisJobHistory } from './history.ts'
 import { expiryFunctions, prelude } from './prelude.ts'
 

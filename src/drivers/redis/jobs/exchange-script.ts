@@ -4,7 +4,7 @@
  */
 import { reportWithinMs, takeLengthMax, tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
-import { allowOom } from '../server/when-full.ts'
+import { allowOom } from '../server/out-of-memory.ts'
 import { completePlain, leasePlain } from './plain-jobs.ts'
 import { expiryFunctions, forEachName, inlineFields, prelude, sequenceLimit } from './prelude.ts'
 

@@ -7,7 +7,7 @@
 import type { JobAdmin } from '../../../ports/jobs/job-admin.ts'
 import { bucketKeptMs, type HistoryBucket, summedCounts } from '../../../ports/jobs/job-history.ts'
 import type { RedisConnection } from '../client.ts'
-import { allowOom } from '../server/when-full.ts'
+import { allowOom } from '../server/out-of-memory.ts'
 
 const countFields = [...summedCounts, 'waitMaxMs'] as const
 

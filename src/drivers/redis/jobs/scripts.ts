@@ -1,7 +1,7 @@
 /**
  * The scripts that declare, add and read jobs. Large strings are separate arguments, and the rest is one JSON argument.
  */
-import { allowOom } from '../server/when-full.ts'
+import { allowOom } from '../server/out-of-memory.ts'
 import { addPlain } from './plain-jobs.ts'
 import { forEachName, inlineFields, prelude } from './prelude.ts'
 

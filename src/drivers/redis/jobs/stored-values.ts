@@ -7,7 +7,7 @@ import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { inputPlace } from '../../shared/stored-values/job-places.ts'
 import type { RedisConnection } from '../client.ts'
 import { escapeGlob } from '../namespace/prefix-move.ts'
-import { allowOom } from '../server/when-full.ts'
+import { allowOom } from '../server/out-of-memory.ts'
 import { outputLengthsScript } from './scripts.ts'
 
 /** ARGV: the field, its old and its new value. */

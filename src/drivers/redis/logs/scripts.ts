@@ -8,7 +8,7 @@
  *   a sharded log, the start is a comma-separated list with a position for each partition.
  * - `members:G` (sorted set): the group's members by expiry time.
  */
-import { allowOom } from '../server/when-full.ts'
+import { allowOom } from '../server/out-of-memory.ts'
 
 const readClock = `
 local call = redis.call

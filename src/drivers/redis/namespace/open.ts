@@ -23,6 +23,7 @@ import { type ClusterEntry, isClusterClient, type RedisClusterClient } from '../
 import { createClusterConnection } from '../cluster/connection.ts'
 import { hashTagOf } from '../cluster/slots.ts'
 import { createMigrationTarget } from '../server/migrations.ts'
+import { permissionFindings } from '../server/permissions.ts'
 import {
   findServerError,
   readFacts,
@@ -30,7 +31,6 @@ import {
   type ServerUse,
   serverFindings,
 } from '../server/preflight.ts'
-import { permissionFindings } from '../server/rights.ts'
 import { createHealthCheck } from './health-check.ts'
 import {
   markerKeys,
@@ -40,7 +40,7 @@ import {
   readFormatError,
   readPlacement,
   withKeyPrefix,
-} from './marks.ts'
+} from './markers.ts'
 import { escapeGlob, withPrefixMove } from './prefix-move.ts'
 import { createStoredSettings, type StoredSettings } from './settings.ts'
 

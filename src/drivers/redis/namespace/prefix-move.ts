@@ -8,8 +8,8 @@ import type { MigrationTarget } from '../../../runtime/migrations/migrator.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
 import { hashTagOf } from '../cluster/slots.ts'
-import { allowOom } from '../server/when-full.ts'
-import { markerKeys, readPlacement, redisFormat, withKeyPrefix } from './marks.ts'
+import { allowOom } from '../server/out-of-memory.ts'
+import { markerKeys, readPlacement, redisFormat, withKeyPrefix } from './markers.ts'
 
 const migrationName = 'key-prefix'
 /** An idle consumer, and every process of a release after 0.2, touches a key more often than this. */

@@ -3,7 +3,7 @@
  * Redis has lost its data.
  */
 import type { RedisConnection } from '../client.ts'
-import { allowOom } from '../server/when-full.ts'
+import { allowOom } from '../server/out-of-memory.ts'
 
 export type Settings = Readonly<Record<string, number | undefined>>
 

@@ -2,7 +2,7 @@
  * The admin scripts for queues in Redis. A script blocks the server, so each handles a bounded number of messages.
  */
 import { matchesMax } from '../../shared/queue-admin/admin.ts'
-import { allowOom } from '../server/when-full.ts'
+import { allowOom } from '../server/out-of-memory.ts'
 import { prelude } from './scripts.ts'
 
 /** A row holds the segment, message and attempts, and then the due time or, for a dead letter, "time:reason". */

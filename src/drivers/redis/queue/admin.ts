@@ -4,9 +4,9 @@
 import type { ListedMessage, QueueAdmin } from '../../../ports/data/queue-admin.ts'
 import { badCursor, queueAdmin, type Segment, stateOf } from '../../shared/queue-admin/admin.ts'
 import { discardScript, findScript, listScript, pauseScript } from './admin-scripts.ts'
-import type { RunQueueScript } from './ask.ts'
 import { decodeMessage } from './message.ts'
 import type { QueueNames } from './names.ts'
+import type { RunQueueScript } from './types.ts'
 
 type Row = readonly [segment: Segment, message: string, attempts: number, detail: string]
 

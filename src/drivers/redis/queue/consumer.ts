@@ -9,9 +9,9 @@ import type { Delivery } from '../../../ports/queue-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { InflowSource, SettledDelivery } from '../../shared/inflow/inflow.ts'
 import type { RedisConnection } from '../client.ts'
-import type { RunQueueScript } from './ask.ts'
 import { decodeMessage } from './message.ts'
 import { exchangeScript, requeueScript } from './scripts.ts'
+import type { RunQueueScript } from './types.ts'
 
 export interface RedisConsumerOptions {
   readonly queue: string

@@ -4,9 +4,9 @@
 
 import type { QueueInspection } from '../../../ports/queue-store.ts'
 import { requirePage, requireQueue, requireRedrive } from '../../shared/queue-arguments.ts'
-import type { RunQueueScript } from './ask.ts'
 import { decodeMessage } from './message.ts'
 import { deadLettersScript, redriveScript } from './scripts.ts'
+import type { RunQueueScript } from './types.ts'
 
 type DeadLetterRow = readonly [position: string, message: string, death: string, attempts: number]
 

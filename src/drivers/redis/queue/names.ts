@@ -7,7 +7,7 @@ import { namesMax } from '../../shared/queue-admin/admin.ts'
 import type { RedisConnection } from '../client.ts'
 import { escapeGlob } from '../namespace/prefix-move.ts'
 import { isCommandDisabled, isDenied } from '../server/errors.ts'
-import { allowOom } from '../server/when-full.ts'
+import { allowOom } from '../server/out-of-memory.ts'
 
 export interface QueueNames {
   add(queue: string): Promise<unknown>

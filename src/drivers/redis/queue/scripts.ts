@@ -5,7 +5,7 @@
  * token: a counter in 12 hex digits, `u` (urgent) or `n` (normal), and the publish time. Tokens therefore sort in publish
  * order, and neither a retry nor a delivery copies a body.
  */
-import { allowOom } from '../server/when-full.ts'
+import { allowOom } from '../server/out-of-memory.ts'
 
 /** The keys of every script, in this order. A script that works for a consumer gets the hash of its deliveries last. */
 export const queueKeys = [

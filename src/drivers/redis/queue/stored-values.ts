@@ -4,10 +4,10 @@
  */
 import { baseQueueName } from '../../../ports/data/encryption.ts'
 import type { StoredValue, StoredValues } from '../../../ports/data/stored-values.ts'
-import { allowOom } from '../server/when-full.ts'
-import type { RunQueueScript } from './ask.ts'
+import { allowOom } from '../server/out-of-memory.ts'
 import { decodeMessage } from './message.ts'
 import type { QueueNames } from './names.ts'
+import type { RunQueueScript } from './types.ts'
 
 const scanScript = `return redis.call('HSCAN', KEYS[#KEYS], ARGV[1], 'COUNT', 100)`
 

@@ -7,7 +7,7 @@ import type { RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-s
 import type { Timers } from '../../../runtime/clock.ts'
 import { type RateEngine, rateStore } from '../../shared/rates/rate-store.ts'
 import type { RedisConnection } from '../client.ts'
-import { allowOom } from '../server/when-full.ts'
+import { allowOom } from '../server/out-of-memory.ts'
 
 const capabilities: RateCapabilities = {
   forgets: 'a failover to a replica that missed the last writes, or a restart without persistence',

@@ -9,7 +9,7 @@ import { createBatcher } from '../../shared/batcher.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
 import { isOutOfMemory } from './errors.ts'
-import { allowOom } from './when-full.ts'
+import { allowOom } from './out-of-memory.ts'
 
 const confirmWithinMs = 1_000
 const markScript = allowOom(`redis.call('SET', KEYS[1], '', 'PX', 60000)`)

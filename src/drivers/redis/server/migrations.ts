@@ -10,7 +10,7 @@ import { StoreBusyError } from '../../../errors.ts'
 import type { MigrationContext, MigrationTarget } from '../../../runtime/migrations/migrator.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
-import { allowOom } from './when-full.ts'
+import { allowOom } from './out-of-memory.ts'
 
 export interface RedisMigration {
   /** The name is stored. It consists of lower-case letters, digits and `-`. */

@@ -15,7 +15,7 @@ import {
   readFormatError,
   readPlacement,
   withKeyPrefix,
-} from '../namespace/marks.ts'
+} from '../namespace/markers.ts'
 import { listNamespaces, type RedisTarget, withServers } from '../namespace/open.ts'
 import { escapeGlob, isNamespaceKey } from '../namespace/prefix-move.ts'
 import { createStoredSettings } from '../namespace/settings.ts'

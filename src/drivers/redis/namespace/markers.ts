@@ -11,7 +11,7 @@ import type { ServerFinding } from '../../../ports/data/server-findings.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
 import { isDenied } from '../server/errors.ts'
-import { allowOom } from '../server/when-full.ts'
+import { allowOom } from '../server/out-of-memory.ts'
 
 /** The version of the stored keys and values. Raise it only when the previous release can no longer work with them. */
 export const redisFormat = 1
