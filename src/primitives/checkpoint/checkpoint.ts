@@ -1,17 +1,14 @@
 /**
- * Checkpoints: the position in an ordered history up to which a reader is done, kept durably. It is
- * moved only after what it passes is durable elsewhere, so a crash in between makes the effect
- * happen again, and never makes it be skipped. Do the effect in a way that bears repeating, or
- * store it together with the item's number.
+ * A checkpoint is the durable position up to which a reader has processed an ordered history. It advances only after the
+ * effects are durable, so a crash repeats effects and never skips one. Make effects idempotent, or store them together with
+ * the item's number.
  *
- * A checkpoint can change hands. Whoever claims it gets a generation larger than all before; from then on
- * the checkpoint does not move for the old owner, whatever it believes. Within a generation it never goes
- * back. Going back on purpose is `rewind`, which takes a reason and starts a generation of its own, so
- * that no advance still on its way can undo it.
+ * Each claim starts a higher generation, and earlier owners can then no longer advance the checkpoint. Within a generation it
+ * never moves back. `rewind` also starts a generation, so that an advance in flight cannot undo it.
  *
- * Promised: `value` is durable as the store says, and every `advance` that returned true happened at a
- * moment at which no newer generation existed. Not promised: that the old owner stops working: its effects
- * may overlap the new owner's. Send `generation` with each effect if the receiver can refuse old ones.
+ * Guaranteed: `value` is as durable as the store, and an `advance` that returned `true` happened while no newer generation
+ * existed. Not guaranteed: that the old owner stops working. Send `generation` with each effect as a fencing token if the
+ * receiver can check it.
  */
 import {
   CorruptDataError,
@@ -30,8 +27,8 @@ export interface CheckpointOptions {
 
 export interface Checkpoints {
   /**
-   * Reads the checkpoint without claiming it; one never moved is at 0. Those who opened the same
-   * generation share it: the furthest of them wins.
+   * Reads the checkpoint without claiming it. A new one is at 0. Readers of the same generation share it, and the highest
+   * position wins.
    */
   open(name: string): Promise<Checkpoint>
   /**
@@ -56,10 +53,10 @@ export interface Checkpoint {
    */
   advance(to: bigint): Promise<boolean>
   /**
-   * Puts the checkpoint anywhere, usually back, and begins a new generation, which is this object's.
-   * @param reason for people, stored beside the checkpoint; 1 to 500 characters.
-   * @returns `false`: a newer generation owns it, nothing changed.
-   * @throws {OutcomeUnknownError} it may have been rewound. Open it again and look.
+   * Sets the checkpoint to any position and starts a new generation, which this object owns.
+   * @param reason stored with the checkpoint for operators, 1 to 500 characters.
+   * @returns `false` if a newer generation owns it. Nothing was changed.
+   * @throws {OutcomeUnknownError} it may have been rewound. Open it again to check.
    */
   rewind(to: bigint, reason: string): Promise<boolean>
 }
@@ -77,7 +74,7 @@ interface Seen extends Stored {
 
 const formatVersion = 1
 
-/** Writes by others that one call may meet before it gives up: each means that somebody else got on. */
+/** The number of write conflicts after which a call gives up. Each means that another writer made progress. */
 const conflictsMax = 100
 
 /**
@@ -108,7 +105,7 @@ export function checkpoints(records: RecordStore, options: CheckpointOptions = {
     let seen = first
 
     async function advance(to: bigint): Promise<boolean> {
-      // Held apart from `seen`, which a rewind may move to a new generation meanwhile.
+      // A local copy, because a concurrent rewind may move `latest` to a new generation.
       let now = seen
       const { generation } = now
       for (let conflicts = 0; conflicts < conflictsMax; conflicts += 1) {
@@ -136,7 +133,7 @@ export function checkpoints(records: RecordStore, options: CheckpointOptions = {
       throw crowded(name)
     }
 
-    /** Answers of calls that overlapped may come in any order: keep the newest. */
+    /** Keeps the newest version, because overlapping calls can complete in any order. */
     function adopt(now: Seen): true {
       if (seen.version === 'absent' || BigInt(now.version) > seen.version) seen = now
       return true
@@ -171,7 +168,7 @@ export function checkpoints(records: RecordStore, options: CheckpointOptions = {
       for (let conflicts = 0; conflicts < conflictsMax; conflicts += 1) {
         const seen = await read(name)
         const next = { ...seen, generation: seen.generation + 1n, owner }
-        // An unknown claim is claimed over: its late write, if it comes, meets another version.
+        // After an unknown outcome it claims again. If the first write arrives late, it fails its version check.
         const written = await write(name, seen, next).catch(unknownAsConflict)
         if (written !== undefined) return checkpoint(name, written)
       }
@@ -184,7 +181,7 @@ function crowded(name: string): UnavailableError {
   return new UnavailableError(`position "${name}" is written too often by others`)
 }
 
-/** Both ask for the same cure: read again and decide again. If reading fails too, that is thrown. */
+/** Treats an unknown outcome like a conflict, because both are resolved by reading again. */
 function unknownAsConflict(error: unknown): undefined {
   if (isHoldfastError(error) && outcomeOf(error) === 'unknown') return undefined
   throw error

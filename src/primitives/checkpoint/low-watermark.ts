@@ -38,14 +38,14 @@ export interface LowWatermarkOptions {
 
 export interface LowWatermark {
   /**
-   * Says that work on the item starts, waiting while the window is full. Items must come in growing
-   * order, all above `position.value`; those that wait are let in in that order.
-   * @throws {LeaseLostError} another generation owns the position: stop.
-   * @throws {LimitExceededError} as many items as the window holds already wait for it.
+   * Registers the start of an item, and waits in FIFO order while the window is full. Items must be increasing and above
+   * `checkpoint.value`.
+   * @throws {LeaseLostError} another generation owns the checkpoint, so stop.
+   * @throws {LimitExceededError} `windowMax` items are already waiting.
    * @throws {CancelledError | ClosedError | InvalidArgumentError}
    */
   begin(item: bigint, options?: { readonly signal?: AbortSignal }): Promise<void>
-  /** Says that the item's effect is durable. An item that failed is simply not finished. */
+  /** Marks the item's effect as durable. Do not call it for an item that failed. */
   finish(item: bigint): void
   /** All items up to and including this one are finished; the checkpoint follows. */
   front(): bigint
@@ -93,7 +93,7 @@ export function lowWatermark(
     { runtime, observer },
     { task, fields: { name }, failedEvent: 'positionFlushFailed' },
   )
-  /** Begun and not passed, in growing order; true: finished. */
+  /** The items above the front, in increasing order, with whether each has finished. */
   const window = new Map<bigint, boolean>()
   const waiters = new Set<Waiter>()
   let begun = checkpoint.value
@@ -108,7 +108,7 @@ export function lowWatermark(
     window.set(item, false)
   }
 
-  /** First come, first in: an item let in ahead of a smaller one would let the front jump over it. */
+  /** Admits in FIFO order. Otherwise the front could skip a smaller item that is still waiting. */
   function admitWaiters(): void {
     for (const waiter of waiters) {
       if (window.size >= windowMax) return
@@ -128,7 +128,7 @@ export function lowWatermark(
     if (item <= last) {
       throw new InvalidArgumentError(`item ${item} came after ${last}; expected increasing items`)
     }
-    // Nobody waits while there is room: `pass` lets them in before it returns.
+    // If the window has a free slot there are no waiters, because `advanceFront` admits them synchronously.
     if (window.size < windowMax) {
       admit(item)
       return Promise.resolve()
@@ -162,7 +162,7 @@ export function lowWatermark(
     return false
   }
 
-  /** One at a time: overlapping writes of one checkpoint could only meet each other. */
+  /** Flushes are serialized, because overlapping writes would conflict. */
   function flush(): Promise<boolean> {
     flushing = flushing.then(moveCheckpoint, moveCheckpoint)
     return flushing
@@ -183,7 +183,7 @@ export function lowWatermark(
     })
   }
 
-  /** Moves the front over the finished run. */
+  /** Advances the front past the leading finished items. */
   function pass(): void {
     for (const [item, finished] of window) {
       if (!finished) break

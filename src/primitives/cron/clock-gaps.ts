@@ -39,7 +39,7 @@ function gapAt(position: Position, nowMs: number): Gap | undefined {
 export const cursorOf = (position: Position, nowMs: number): number =>
   gapAt(position, nowMs)?.afterMs ?? position.throughMs
 
-/** Due times in the future count as begun, and no gap covers the present. */
+/** Whether future due times count as already begun and no gap covers the present, so that nothing would run. */
 export const isSilenced = (position: Position, times: DueTimes, nowMs: number): boolean =>
   isAhead(position, nowMs) &&
   gapAt(position, nowMs) === undefined &&

@@ -21,7 +21,7 @@ export function cronPatternOf(cron: string): CronPattern {
   }
 }
 
-/** @returns what to write in place of a form that other schedulers take. */
+/** @returns advice if the expression uses another scheduler's syntax. */
 export function foreignForm(cron: string): string | undefined {
   if (/^\s*(CRON_)?TZ=/.test(cron))
     return 'expected the line without its time zone, which belongs in the option timeZone'
@@ -55,7 +55,7 @@ export function misreadZone(timeZone: string): string | undefined {
   return `this abbreviation stands for several zones; expected an IANA name, such as ${misreadZones[name]}`
 }
 
-/** @returns how a schedule is read that could also mean other times. */
+/** @returns how Holdfast interprets the schedule, if it is ambiguous. */
 export function ambiguityOf(cron: string, timeZone: string): string | undefined {
   const name = timeZone.toUpperCase()
   if (Object.hasOwn(ambiguousZones, name)) {

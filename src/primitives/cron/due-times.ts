@@ -1,7 +1,7 @@
 /**
- * Due times of a cron line in a time zone, as instants. A line that names times of day runs each once: a time that daylight
- * saving skips runs at the end of the gap, and a repeated one at its first occurrence. An interval line (every hour, or a
- * wildcard or step in the minutes) runs whenever the local clock matches.
+ * The due times of a cron expression in a time zone. An expression that names times of day runs each once: a time that
+ * daylight saving skips runs at the end of the gap, and a repeated one at its first occurrence. An interval expression (every
+ * hour, or a wildcard or step in the minutes) runs whenever the local clock matches.
  */
 
 import { CronDate, CronPattern } from 'croner'
@@ -11,13 +11,13 @@ import { type TimeZone, timeZoneOf } from '../../runtime/text/time-zone.ts'
 import { cronPatternOf, foreignForm, misreadZone } from './cron-dialects.ts'
 
 export interface DueTimes {
-  /** The first after this moment; `undefined`: none. */
+  /** Returns the first due time after `afterMs`, if there is one. */
   next(afterMs: number): number | undefined
-  /** The last after `afterMs`, up to and with `untilMs`. */
+  /** Returns the last due time after `afterMs`, up to and including `untilMs`. */
   last(afterMs: number, untilMs: number): number | undefined
 }
 
-/** Lines count in seconds. */
+/** The resolution of cron expressions. */
 const stepMs = 1_000
 const dayMs = 86_400_000
 
@@ -44,7 +44,7 @@ export function dueTimes(
     last(afterMs, untilMs) {
       const first = next(afterMs)
       if (first === undefined || first > untilMs) return undefined
-      // There is one at `low`, and none after `high`: halving finds the last of a year as quickly as that of a day.
+      // Binary search: `low` is a due time, and the range has none after `high`.
       let [low, high] = [first, untilMs]
       while (high - low >= stepMs) {
         const middle = Math.floor((low + high) / 2)
@@ -119,7 +119,7 @@ function parsed(cron: string, timeZone: string, nowMs: number, subject: string):
 
 const fieldNames = ['second', 'minute', 'hour', 'day', 'month', 'day of the week', 'year']
 
-/** The library does not always say where a line is wrong, so each field is tried alone. Empty if none is at fault. */
+/** Parses each field separately, because the library does not always name the invalid one. Returns '' if all are valid. */
 function wrongField(cron: string): string {
   const fields = cron.trim().split(/\s+/)
   if (fields.length < 5 || fields.length > fieldNames.length) return ''

@@ -1,19 +1,19 @@
 /**
- * Which due time comes next, as a pure function: what has passed is made up for by the rule for missed ones.
+ * A pure function that picks the next due time, and applies the policy for missed runs.
  */
 import type { DueTimes } from './due-times.ts'
 
-/** A run that begins so late is not on time any more. */
+/** A run that would start later than this counts as missed. */
 const lateMaxMs = 60_000
 
 export interface NextDue {
-  /** It has come, and should run. */
+  /** The due time that should run now. */
   readonly dueMs?: number
-  /** Otherwise: when the next one comes. `undefined`: never. */
+  /** If nothing is due now, the next due time. `undefined` means never. */
   readonly atMs?: number | undefined
 }
 
-/** @param throughMs all up to here have been begun, or passed over. */
+/** @param throughMs all due times up to this one have been started or skipped. */
 export function nextDue(
   times: DueTimes,
   missed: 'skip' | 'once' | 'all',

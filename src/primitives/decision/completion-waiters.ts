@@ -1,7 +1,6 @@
 /**
- * Callers that wait for a decision to complete. One that runs in this process tells its waiters
- * directly; one that runs elsewhere is read now and then, at a pace that slows down, since hints
- * may be lost.
+ * Lets callers wait for the outcome of a decision. A decision that runs in this process notifies its waiters directly. Any
+ * other is polled with a growing interval, because notifications can be lost.
  */
 import { CancelledError, ClosedError, LimitExceededError } from '../../errors.ts'
 import { spreadMs } from '../../runtime/backoff.ts'
@@ -16,14 +15,14 @@ export interface CompletionWaitersOptions<Outcome> {
   readonly runtime: Runtime
   /** The outcome as it is stored, or `undefined` while there is none. */
   read(key: string): Promise<Outcome | undefined>
-  /** Does it run in this process? Then there is no need to read. */
+  /** Whether the decision runs in this process, so that polling is unnecessary. */
   isHere(key: string): boolean
 }
 
 export interface CompletionWaiters<Outcome> {
   /** @throws {CancelledError} @throws {ClosedError} @throws {LimitExceededError} */
   wait(key: string, signal?: AbortSignal): Promise<Outcome>
-  /** It does not run here any more. `outcome`: since it has ended; else it is time to read. */
+  /** Call it when the decision stops running in this process. Without an `outcome`, its waiters start polling. */
   left(key: string, outcome: Outcome | undefined): void
   close(): void
 }
@@ -31,10 +30,10 @@ export interface CompletionWaiters<Outcome> {
 export function completionWaiters<Outcome>(
   options: CompletionWaitersOptions<Outcome>,
 ): CompletionWaiters<Outcome> {
-  /** Hears the outcome, or `undefined`: look for yourself. */
+  /** Receives the outcome, or `undefined` if the waiter must poll for it. */
   type Waiter = (outcome: Outcome | undefined) => void
   const { runtime, read, isHere } = options
-  /** Emptied when they are told: what a Map has forgotten outlives the next collection of garbage. */
+  /** Each list is emptied on removal, because deleted Map entries can survive the next garbage collection. */
   const waiters = new Map<string, { list: Waiter[] }>()
   let closed = false
   let count = 0
@@ -90,7 +89,7 @@ export function completionWaiters<Outcome>(
       count += 1
       try {
         if (isHere(key) && signal === undefined) {
-          // The short way: no timer, and nothing to clean up.
+          // The fast path needs no timer and no cleanup.
           const outcome = await new Promise<Outcome | undefined>((resolve) => add(key, resolve))
           if (outcome !== undefined) return outcome
           if (closed) throw new ClosedError('the node was stopped')

@@ -1,7 +1,6 @@
 /**
- * Conditional writes (compare-and-set) that are safe to repeat. A write whose answer is lost is neither done nor
- * failed. Because it names the version that it replaces, it can be sent again: at most one copy is accepted. If a copy
- * is refused, the stamp in the store tells whether an earlier copy was the one that got in.
+ * Compare-and-set writes that are safe to retry. A write names the version that it replaces, so at most one of its attempts
+ * succeeds. If a retry conflicts after an unknown outcome, the stored stamp shows whether the earlier attempt succeeded.
  */
 import { isHoldfastError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import type { RecordStore, RecordWrite } from '../../ports/record-store.ts'
@@ -10,30 +9,29 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { type DecisionDocument, decodeDocument, encodeDocument } from './decision-document.ts'
 
-/** Copies of one write, and tries of one read, before the doubt is handed to the caller. */
+/** The number of attempts for a read or write before its error reaches the caller. */
 const attemptsMax = 6
 const backoff = { baseMs: 40, capMs: 1_000 }
 
-/** Where decisions are stored, and how time passes. */
 export interface DecisionSite {
   readonly runtime: Runtime
   readonly records: RecordStore
 }
 
-/** All kinds of decisions, so that one look finds whatever is due. */
+/** All kinds of decisions share one space, so that one poll finds everything that is due. */
 export const decisionSpace: string = 'decision'
 
 export type WriteTerms = Pick<RecordWrite, 'dueInMs' | 'expiresInMs' | 'wakes'>
 
 export interface Written {
   readonly version: bigint
-  /** As it is stored now: after a doubt, a request from outside may have joined. */
+  /** The stored document. After an unknown outcome, it may include requests that were added since. */
   readonly document: DecisionDocument
 }
 
 /**
- * @returns `undefined` if somebody else's write was there first.
- * @throws {OutcomeUnknownError} no answer after all attempts: read later.
+ * @returns `undefined` on a version conflict.
+ * @throws {OutcomeUnknownError} no attempt got a response. Read the record later.
  */
 export async function writeDocument(
   site: DecisionSite,
@@ -80,12 +78,12 @@ async function repeated(
     return await persist(site.runtime, again, first)
   } catch (cause) {
     if (!inDoubt || outcomeOf(cause) === 'unknown') throw cause
-    // A later copy surely did nothing, but an earlier one may have.
+    // The last attempt had no effect, but an earlier one may have.
     throw new OutcomeUnknownError(`no answer to a write of "${write.key}"`, { cause })
   }
 }
 
-/** Repeats work that is safe to repeat, with full jitter, while the store is out of reach. */
+/** Retries idempotent work with full jitter while the store is unavailable. */
 export async function persist<T>(
   runtime: Runtime,
   work: () => Promise<T>,

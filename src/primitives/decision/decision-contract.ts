@@ -1,7 +1,6 @@
 /**
- * The contract of decisions, the primitive for outcomes that are decided once and stay: sagas, TCC, two-phase commit,
- * transactional messages and webhooks. Think of a sealed envelope on a table: many may write on the outside while they
- * hold it, but the first to seal it has decided, and everyone who comes late reads the same answer.
+ * A decision is a durable record with one owner at a time and a write-once outcome. Sagas, TCC, two-phase commit,
+ * transactional messages and webhooks are built on it. The first outcome wins, and every later caller reads that outcome.
  */
 import type { StoredRequest } from './decision-document.ts'
 
@@ -21,13 +20,13 @@ export type { StoredRequest } from './decision-document.ts'
  * resolved by reading it back, if the store is available.
  */
 export interface Decisions {
-  /** `undefined`: never opened, or forgotten. */
+  /** Returns `undefined` if the decision was never opened or has expired. */
   find<State, Outcome>(key: string): Promise<Decision<State, Outcome> | undefined>
-  /** Those whose key begins with `prefix`, in order of key, after `after`; `limit` 1 to 1_000. */
+  /** Lists the decisions whose key starts with `prefix`, in key order. `limit` is 1 to 1_000. */
   list<State, Outcome>(page: DecisionPage): Promise<readonly Decision<State, Outcome>[]>
   /**
-   * Leaves a request for the owner, who sees it at the next write; a decision without owner becomes due at once. The
-   * same `request.id` counts once. At most 32 wait: then the answer is `full`.
+   * Stores a request, which the owner sees at its next write. A decision without an owner becomes due at once. Requests are
+   * deduplicated by id. It returns `full` if 32 are already pending.
    */
   request(key: string, request: StoredRequest): Promise<'stored' | 'full' | 'absent' | 'settled'>
   /**
@@ -49,29 +48,29 @@ export interface DecisionPage {
 }
 
 export interface DecideOptions<State, Outcome> {
-  /** Asked with what is there; `undefined`: never opened. Default: always. */
+  /** A condition on the current decision, which is `undefined` if it was never opened. Default: always `true`. */
   readonly when?: (found: Decision<State, Outcome> | undefined) => boolean
-  /** Is there work that follows from it? Then it is resolved and due at once, else settled. Default `false`. */
+  /** With `true` the decision becomes resolved and due at once, for follow-up work. Otherwise it is settled. Default `false`. */
   readonly followUp?: boolean
 }
 
 export interface Decision<State, Outcome> {
   readonly key: string
   readonly status: 'open' | 'resolved' | 'settled'
-  /** How many have owned it. */
+  /** The number of owners so far. */
   readonly epoch: number
   readonly owner?: string
   /** `null` if it was decided before it was ever opened. */
   readonly state: State
   readonly requests: readonly StoredRequest[]
-  /** There exactly when it is resolved or settled. */
+  /** Present if and only if the decision is resolved or settled. */
   readonly outcome?: Outcome
 }
 
 export interface Decided<Outcome> {
-  /** The first outcome, which may be another's. */
+  /** The winning outcome, which may be another caller's. */
   readonly outcome: Outcome
-  /** Did this very call decide it? */
+  /** Whether this call set the outcome. */
   readonly won: boolean
 }
 
@@ -85,7 +84,7 @@ export interface Ownership<State, Outcome> {
   /** Grows with every owner. */
   readonly epoch: number
   readonly state: State
-  /** There once it is resolved: what is left is the work that follows. */
+  /** Set once the decision is resolved, when only follow-up work remains. */
   readonly outcome: Outcome | undefined
   /** Requests known since the last write. */
   readonly requests: readonly StoredRequest[]
@@ -93,7 +92,10 @@ export interface Ownership<State, Outcome> {
   readonly stopped: Error | undefined
   /** Sets the one listener that is called when `requests` or `stopped` change. `undefined` removes it. */
   heed(listener: (() => void) | undefined): void
-  /** Moves the state. `answered`: ids of requests that are thereby dealt with. */
+  /**
+   * Stores the state.
+   * @param answered the ids of handled requests, which are removed.
+   */
   save(state: State, answered?: readonly string[]): Promise<void>
   /** Makes the outcome final and keeps the ownership for follow-up work. */
   resolve(outcome: Outcome, state: State): Promise<Decided<Outcome>>

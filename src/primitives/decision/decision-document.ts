@@ -1,6 +1,5 @@
 /**
- * The document of a decision, as it is stored: JSON that is *open* (somebody may own it and its state moves on),
- * *resolved* (the outcome is fixed, and work that follows from it is still to be done) or *settled* (a tombstone).
+ * The stored JSON format of a decision. `Decisions` describes its three statuses.
  */
 import { CorruptDataError, FormatTooNewError, InvalidArgumentError } from '../../errors.ts'
 
@@ -13,22 +12,22 @@ export interface DecisionDocument {
   /** Counts the owners so far; 0 until the first. Grows by one with every takeover. */
   readonly epoch: number
   /**
-   * Names the last write by an owner, so that a writer who got no answer can look whether it was theirs. Requests from
-   * outside leave it as it is.
+   * Identifies the owner's last write, so that the owner can recognise it after an unknown outcome. Adding a request does not
+   * change it.
    */
   readonly stamp: string
   /** Absent while it has no owner. */
   readonly owner?: string | undefined
-  /** What outsiders asked of the owner, oldest first. */
+  /** Pending requests from other callers to the owner, oldest first. */
   readonly requests: readonly StoredRequest[]
-  /** There exactly when it is resolved or settled. */
+  /** Present if and only if the decision is resolved or settled. */
   readonly outcome?: unknown
   /** `null` if it was decided before it was ever opened. */
   readonly state: unknown
 }
 
 export interface StoredRequest {
-  /** Makes asking twice count once. */
+  /** Deduplicates the request. */
   readonly id: string
   readonly body: unknown
 }

@@ -1,7 +1,7 @@
 /**
- * Ownership of one decision: the right to move its state and to decide it, until somebody with a higher epoch takes
- * over. The right is in the record itself: every write names the version that it replaces, so an owner who was paused
- * past the time is refused at the next write, whatever it believes.
+ * Ownership of one decision: a lease to change its state and set its outcome, until an owner with a higher epoch takes over.
+ * The record itself is the lease. Every write names the version that it replaces, so an owner that was paused and replaced
+ * fails at its next write.
  */
 
 import { ClosedError, LeaseLostError } from '../../errors.ts'
@@ -17,14 +17,14 @@ import {
 import type { Decided, OwnedUntil, Ownership } from './decision-contract.ts'
 import { type DecisionDocument, decodeDocument } from './decision-document.ts'
 
-/** Each lost race with a request from outside costs one more write; the requests are bounded. */
+/** Each concurrent request causes one conflict, and the number of requests is bounded. */
 const racesMax = 100
 
-/** How the runner sees it: something to keep alive, and to stop. */
+/** The runner's view of an ownership, which it renews and can stop. */
 export interface Owned<State, Outcome> extends Ownership<State, Outcome>, Deadline {
-  /** Given up until then. */
+  /** The `dueInMs` with which the ownership was released. */
   readonly leftForMs: number | undefined
-  /** Looks at once for requests, and shows that the owner lives. */
+  /** Sends a heartbeat now, and picks up new requests. */
   extend(): Promise<void>
   stop(reason: Error): void
 }
@@ -35,17 +35,17 @@ export interface OwnershipStart {
   readonly version: bigint
   readonly ttlMs: number
   readonly retainMs: number
-  /** Monotonic time from before the write that made the right. */
+  /** The monotonic time before the write that acquired the ownership. */
   readonly sentAtMs: number
   /** Where a heartbeat that fails is reported. */
   readonly heartbeats?: Outage
-  /** A new name for each write. */
+  /** Returns a unique id for a write. */
   stamp(): string
 }
 
 type Change = (from: DecisionDocument, stamp: string) => DecisionDocument
 
-/** A class, since there is one for each saga and webhook: its methods are made once. */
+/** A class, so that the instances for all running sagas and webhooks share their methods. */
 export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> {
   readonly key: string
   before: Deadline | undefined = undefined
@@ -59,7 +59,7 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
   #document: DecisionDocument
   #version: bigint
   #validUntilMs: number
-  /** Taken over, decided elsewhere, settled or given up: there is nothing to write any more. */
+  /** Set after a takeover, a decision by another caller, `settle` or `giveUp`. No further write is allowed. */
   #isOver = false
   #listener: (() => void) | undefined
   #isWriting = false
@@ -112,12 +112,12 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
       this.atMs = nowMs + ttlMs
       return
     }
-    // Never past the end of the right: then it must be known to be over.
+    // Wake no later than the lease's expiry, so that a loss is detected in time.
     this.atMs = Math.min(nowMs + ttlMs / 3, this.#validUntilMs)
     if (this.#isWriting) return
     const { heartbeats } = this.#start
     const beat = this.extend()
-    // Refused: `lose` has told the work. Out of reach: the next turn tries again.
+    // `#markLost` has already reported a lost lease. After any other failure the next heartbeat retries.
     void (heartbeats?.watch(beat) ?? beat).then(heartbeats?.recovered, (error: unknown) => {
       if (error !== this.stopped) heartbeats?.failed(error)
     })
@@ -157,7 +157,7 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
     this.leftForMs = dueInMs
   }
 
-  /** A small write: the document stays as it is. If its answer is lost, the next write finds out. */
+  /** Moves only the due time. If the response is lost, the next write conflicts and reloads the version. */
   async extend(): Promise<void> {
     const before = this.requests.length
     await this.#inTurn(async () => {
@@ -181,7 +181,7 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
       const first = from.status === 'open' ? outcome : from.outcome
       const next = { format, status, epoch, stamp, outcome: first, state }
       if (status === 'settled') return { ...next, requests: [] }
-      // Who asks for something may mean the work that follows.
+      // Pending requests are kept, because they may concern the follow-up work.
       return { ...next, owner, requests: from.requests }
     }
     const won = await this.#write(change, () => terms)
@@ -207,9 +207,9 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
   }
 
   /**
-   * Writes of one owner go one after the other, since each names the version of the one before. One that lost a race
-   * with a request from outside is tried again.
-   * @param attempt `true`: done; `false`: again, unless the right has ended.
+   * Runs this owner's writes one at a time, because each needs the version of the previous one. It retries a write that
+   * conflicted with a new request.
+   * @param attempt returns `false` to be retried.
    */
   async #inTurn(attempt: () => Promise<boolean>): Promise<boolean> {
     while (this.#isWriting) {
@@ -231,7 +231,7 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
     }
   }
 
-  /** A write shows that the owner lives, too, but moving the due time costs: a third of `ttlMs` can pass without. */
+  /** A write renews the lease only when a heartbeat is due, because moving the due time costs more. */
   #hold(): WriteTerms {
     return this.#site.runtime.clock.monotonicMs() < this.atMs ? {} : this.#held
   }
@@ -245,7 +245,10 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
     this.atMs = sentAtMs + ttlMs / 3
   }
 
-  /** Takes over what a request from outside has changed. @returns `false` if it was decided by another caller. */
+  /**
+   * Reloads the version and the requests after a conflict.
+   * @returns `false` if another caller has set the outcome.
+   */
   async #adopt(): Promise<boolean> {
     const { runtime, records } = this.#site
     const stored = await persist(runtime, () => records.get(decisionSpace, this.key))

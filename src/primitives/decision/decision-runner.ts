@@ -1,7 +1,7 @@
 /**
- * The runner of due decisions: one for a process, for every kind of decision. It finds what was left by the dead, given
- * up for later or begun elsewhere, takes it over, and calls the handler of its kind, as many at a time as that allows.
- * One timer and one loop of signs of life serve all that is in flight.
+ * Runs due decisions of every kind, with one runner for each process. It claims decisions that crashed processes left, that
+ * were released for later, or that were opened elsewhere, and calls the handler of their kind within its concurrency limit.
+ * One timer drives the heartbeats of all decisions in flight.
  */
 import { errorFields } from '../../errors/describe-error.ts'
 import { CapabilityMissingError, ClosedError } from '../../errors.ts'
@@ -18,7 +18,7 @@ import { DecisionOwnership, type Owned } from './decision-ownership.ts'
 import { dueLooks } from './due-looks.ts'
 import { type IndexedKind, indexWriter } from './status-index/writer.ts'
 
-/** One sort of decisions: the sagas of one name, the webhooks of one name. */
+/** One kind of decision, such as the sagas or the webhooks of one name. */
 export interface DecisionKind<State, Outcome> extends IndexedKind<State, Outcome> {
   /** Keys are `prefix` and the id: `saga/place-order/`. */
   readonly prefix: string
@@ -28,14 +28,14 @@ export interface DecisionKind<State, Outcome> extends IndexedKind<State, Outcome
   readonly ttlMs: number
   /** How long its tombstones are kept. Default: as the runner says. */
   readonly retainMs?: number | undefined
-  /** `false`: this process cannot go on from here, so it is left to others. */
+  /** Returns `false` if this process cannot continue from this state, so that another process takes it. */
   accepts(state: State, record: Pick<DecisionDocument, 'epoch' | 'requests' | 'outcome'>): boolean
   /**
-   * Works on one until it is settled or given up. What it throws leaves the decision to the next owner, after `ttlMs`.
-   * @param isNew it was opened by this process a moment ago.
+   * Works on a decision until it is settled or released. If it throws, another owner takes over after `ttlMs`.
+   * @param isNew this process has just opened the decision.
    */
   work(own: Ownership<State, Outcome>, isNew: boolean): Promise<void>
-  /** It is not in flight here any more, however that came. */
+  /** Called when the decision stops running in this process, for any reason. */
   left?(own: Ownership<State, Outcome>): void
 }
 
@@ -45,7 +45,7 @@ export interface DecisionRunnerOptions {
   readonly observer: Observer
   /** How long tombstones are kept. Default 7 days. */
   readonly retainMs?: number
-  /** Longest time between two looks for what is due. Default 5_000, and half of the shortest `ttlMs`. */
+  /** The poll interval, capped at half of the shortest `ttlMs`. Default 5_000. */
   readonly lookMs?: number
 }
 
@@ -54,15 +54,15 @@ export type Begun<State, Outcome> =
   | { readonly status: 'found'; readonly decision: Decision<State, Outcome> }
 
 export interface DecisionRunner {
-  /** Time limits of work in flight, on the one timer. */
+  /** The deadlines of work in flight, which share the runner's timer. */
   readonly deadlines: Deadlines
-  /** Is work in flight to be handed over at its next step? */
+  /** Whether work in flight should release its decision at the next step. */
   readonly isDraining: boolean
-  /** Makes a kind known, in place of an earlier one with this prefix. */
+  /** Registers a kind, and replaces any earlier one with the same prefix. */
   add<State, Outcome>(kind: DecisionKind<State, Outcome>): void
   /** Reports decisions under this prefix that stay due across polls and that this process cannot run. */
   hearOfForeign(prefix: string, listener: ForeignListener): void
-  /** Begins to take up what is due. */
+  /** Starts polling for due decisions. */
   start(): void
   /**
    * Opens a decision, or returns the existing one. It is idempotent. If a slot is free, this process owns it from the
@@ -76,12 +76,12 @@ export interface DecisionRunner {
     stateOf: (isOwned: boolean) => State,
     dueInMs?: number,
   ): Promise<Begun<State, Outcome>>
-  /** What is in flight here under this key. */
+  /** Returns the ownership of this key if it runs in this process. */
   owned(key: string): Owned<unknown, unknown> | undefined
   running(): readonly Ownership<unknown, unknown>[]
-  /** Nothing new; resolves when nothing is in flight. */
+  /** Stops taking new work, and resolves when nothing is in flight. */
   drain(): Promise<void>
-  /** Cuts short what is in flight, and ends. Resolves when nothing is in flight. */
+  /** Stops the work in flight, and resolves when it has ended. */
   close(reason: Error): Promise<void>
 }
 
@@ -89,7 +89,7 @@ type ForeignListener = (due: readonly { readonly key: string; readonly state: un
 
 interface Known {
   kind: DecisionKind<unknown, unknown>
-  /** In flight, or about to be. */
+  /** The number of decisions that are running or being acquired. */
   busy: number
 }
 
@@ -102,14 +102,14 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
   const { polls, heartbeats } = outagesOf(options, stopping.signal)
   const index = indexWriter(options)
   const known = new Map<string, Known>()
-  /** Emptied when it is removed: what a Map has forgotten outlives the next collection of garbage. */
+  /** Each slot is emptied on removal, because deleted Map entries can survive the next garbage collection. */
   const inFlight = new Map<string, { own: Owned<unknown, unknown> | undefined }>()
   const foreignListeners = new Map<string, ForeignListener>()
   const whenIdle: (() => void)[] = []
   const writer = identity.incarnation.slice(0, 16)
   const owner = `${identity.machine}/${identity.process}`.slice(-100)
   let stamps = 0
-  /** Claims and openings whose answer has not come. */
+  /** The number of acquiring writes in flight. */
   let asking = 0
   let draining = false
   let closedBy: Error | undefined
@@ -124,7 +124,10 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     if (inFlight.size === 0 && asking === 0) for (const resolve of whenIdle.splice(0)) resolve()
   }
 
-  /** Writes the first document of a new owner, and begins the work. @returns `false`: somebody was faster. */
+  /**
+   * Writes the document of a new owner, and starts the handler.
+   * @returns `false` on a version conflict.
+   */
   async function take(
     entry: Known,
     key: string,
@@ -164,11 +167,11 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     try {
       await entry.kind.work(own, isNew)
     } catch (error) {
-      // Lost to another owner, or the store is out of reach: the record says where to go on.
+      // The ownership was lost or the store is unavailable. The next owner resumes from the stored state.
       const { key } = own
       observer.event('decisionInterrupted', { key, ...errorFields(error) })
     }
-    // Also if the store is out of reach: then the right must run out, for the next owner.
+    // Heartbeats stop after a failure too, so that the lease expires and another process can take over.
     limits.remove(own)
     const slot = inFlight.get(own.key)
     if (slot !== undefined) slot.own = undefined
@@ -260,7 +263,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
           if (await take(entry, key, document, 'absent')) return { status: 'created' }
         } else {
           const document = { ...fresh, epoch: 0, state: stateOf(false) }
-          // Who is only full goes on with it as soon as possible; who does not work at all needs somebody else.
+          // A runner that is merely full takes the decision when a slot frees up. One that has not started must wake others.
           const terms = { dueInMs, wakes: dueInMs === 0 && !looks.isStarted() }
           if ((await writeDocument(site, key, document, 'absent', terms)) !== undefined) {
             index.note(entry.kind, key, document)

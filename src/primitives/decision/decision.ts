@@ -1,8 +1,7 @@
 /**
- * The decision primitive as outsiders use it: to look, to ask the owner for something, and to decide over the owner's
- * head. See `decision-contract.ts` for what it promises. One record holds everything (owner, epoch, state, requests,
- * outcome), so each change is one write by version and no two stores can disagree about who owns what.
- * (docs/internals/design/coordination.md)
+ * Operations on decisions for callers other than the owner: read, send a request, and force an outcome. One record holds the
+ * owner, epoch, state, requests and outcome, so every change is a single compare-and-set. See `Decisions` for the guarantees,
+ * and docs/internals/design/coordination.md for the design.
  */
 import { OutcomeUnknownError } from '../../errors.ts'
 import { requireInteger, requireText } from '../../ports/arguments.ts'
@@ -15,7 +14,7 @@ import { type DecisionDocument, decodeDocument } from './decision-document.ts'
 export const centuryMs = 3_155_760_000_000
 export const retainMsDefault = 604_800_000
 const requestsMax = 32
-/** Rivals for one write each make progress, so losing this often in a row means a broken store. */
+/** Every conflict means that another writer made progress, so this many in a row indicate a broken store. */
 const racesMax = 200
 
 interface Found {
@@ -42,7 +41,7 @@ export function decisions(
     return stored && { version: stored.version, document: decodeDocument(key, stored.value) }
   }
 
-  /** Reads and decides again until a write is accepted or nothing is to be written. */
+  /** Reads the decision and calls `step` until it returns a result. */
   async function settled<T>(
     key: string,
     step: (found: Found | undefined) => Promise<T | undefined>,
@@ -84,7 +83,7 @@ export function decisions(
         const next = { ...document, requests: [...requests, request] }
         const due: WriteTerms = owner === undefined ? { dueInMs: 0, wakes: true } : {}
         const written = await writeDocument(site, key, next, version, due)
-        // The owner's stamp stays as it is: after a doubt it cannot tell our request from another.
+        // Requests do not change the stamp, so after an unknown outcome only the id shows whether ours was stored.
         const isThere = written?.document.requests.some((known) => known.id === request.id)
         return isThere ? 'stored' : undefined
       })
@@ -137,7 +136,7 @@ export function decisionOf<State, Outcome>(
   }
 }
 
-/** A feature may forget its decisions sooner than by default. What is kept beside them lasts for the default. */
+/** Retention may only be shortened, because related data is kept for the default period. */
 export function requireRetention(subject: string, retainMs: number | undefined): void {
   if (retainMs !== undefined)
     requireInteger(`retainMs ${subject}`, retainMs, 1_000, retainMsDefault)

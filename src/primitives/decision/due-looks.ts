@@ -1,7 +1,6 @@
 /**
- * Polling for due decisions: when to look, how many to take, and what to do with those that have no room yet. Who has
- * nothing to do looks every five seconds at most, whatever the others do; a change notification, a free slot and a due
- * time of one's own bring the look forward.
+ * Polls for due decisions, and buffers those that have no free slot yet. An idle process polls about every five seconds by
+ * default. A notification, a freed slot or a known due time brings the next poll forward.
  */
 import { errorFields } from '../../errors/describe-error.ts'
 import { outcomeOf } from '../../errors.ts'
@@ -13,18 +12,18 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { foreignDecisions } from './foreign-decisions.ts'
 
 /**
- * How long what was taken stays ours to claim. Short, since much of it may be left to others; who is late is refused
- * by the version.
+ * How long a fetched record is hidden from other pollers. It is short because this process may not be able to run it. A late
+ * claim fails its version check.
  */
 const nominatedMs = 500
 const takenMax = 100
-/** Looks in a row that find only what nobody here can do: behind such a crowd there may be something for us. */
+/** A poll reads up to this many batches to get past records that this process cannot run. */
 const crowdedLooksMax = 10
-/** Notifications that lead to nothing are followed ever later, until they have stopped for a while. */
+/** Wake-ups that find nothing back off between these bounds. A quiet period resets the backoff. */
 const gapMinMs = 50
 const gapMaxMs = 5_000
 const dueTimesMax = 1_000
-/** What is due later is found by a regular look, which comes hardly later. */
+/** Longer delays get no timer, because a regular poll finds them soon enough. */
 const dueTimeMaxMs = 60_000
 
 export type ClaimAnswer = 'claimed' | 'gone' | 'foreign' | 'later'
@@ -34,13 +33,13 @@ export interface DueLooksOptions {
   readonly observer: Observer
   readonly limits: Deadlines
   readonly outage: Outage
-  /** Between two looks without a reason. */
+  /** The interval of regular polls. */
   lookMs(): number
   freeSlots(): number
   take(limit: number, holdMs: number): Promise<Taken>
   /** @throws an `invalid` error: the record cannot be read. */
   claim(record: StoredRecord): Promise<ClaimAnswer>
-  /** What was due at several looks, and can be done by nobody here. */
+  /** Reports records that were due in several polls and that this process cannot run. */
   passedOver(records: readonly StoredRecord[]): void
   watch(wake: () => void): () => void
 }
@@ -48,11 +47,11 @@ export interface DueLooksOptions {
 export interface DueLooks {
   start(): void
   isStarted(): boolean
-  /** Something may be there that can be done here. */
+  /** Polls soon, because work may be available. */
   soon(): void
-  /** Something was left in the store for want of room. */
+  /** Records that a decision was stored without an owner because no slot was free. */
   offered(): void
-  /** Something was given up until then. */
+  /** Polls when a released decision becomes due. */
   dueIn(delayMs: number): void
   slotFreed(): void
   stop(): void
@@ -67,15 +66,15 @@ export function dueLooks(options: DueLooksOptions): DueLooks {
   let isStopped = false
   let isLooking = false
   let hasClaimFailed = false
-  /** May the store hold more that is due and could be done here? */
+  /** Whether the store may have more due decisions for this process. */
   let hasMore = false
-  /** Is there a reason to look, other than the time? */
+  /** Whether `wake` was called since the last poll began. */
   let isExpected = false
-  /** Taken, and without a slot so far. */
+  /** Fetched records that wait for a slot. */
   const waiting = new Map<string, StoredRecord>()
-  /** Were there more of these than are kept? */
+  /** Whether records were dropped because `waiting` was full. */
   let isRowLonger = false
-  /** Due and unreadable at the last look: announced once. */
+  /** The keys of unreadable records that were already reported. */
   let unreadable: readonly string[] = []
   let lastLookMs = Number.NEGATIVE_INFINITY
   let lastReasonMs = Number.NEGATIVE_INFINITY
@@ -119,10 +118,10 @@ export function dueLooks(options: DueLooksOptions): DueLooks {
     if (claimed > 0) gapMs = gapMinMs
     else if (wasExpected) gapMs = Math.min(gapMaxMs, gapMs * 2)
     const nowMs = clock.monotonicMs()
-    // Only ever later than asked for, and not all processes at once.
+    // Jitter only lengthens the interval, and keeps processes from polling together.
     const spread = 1 + 0.25 * random.fraction('decision-look')
     lookAt(nowMs + options.lookMs() * spread)
-    // Another process may have taken by mistake what is meant for this one: then it comes back.
+    // A process that cannot run the record may have reserved it, so poll again when that reservation ends.
     const comesBack = wasExpected && claimed === 0 && gapMs < nominatedMs
     if (comesBack) lookAt(nowMs + nominatedMs * spread)
     if (claimed > 0 && hasMore && options.freeSlots() > 0) lookAt(nowMs)
@@ -155,7 +154,7 @@ export function dueLooks(options: DueLooksOptions): DueLooks {
     return next
   }
 
-  /** What was taken again has a newer version. */
+  /** A record that was fetched again replaces its older version. */
   function wait(record: StoredRecord): void {
     if (waiting.size < takenMax || waiting.has(record.key)) waiting.set(record.key, record)
     else isRowLonger = true

@@ -1,17 +1,17 @@
 /**
- * Unclaimable work: what is due look after look and can be done by nobody here, so that nothing waits unseen. What is
- * seen once is often only on its way to the right process.
+ * Tracks decisions that stay due and that this process cannot run, so that they are reported. A decision that is seen only
+ * once is ignored, because another process usually claims it.
  */
 import type { StoredRecord } from '../../ports/record-store.ts'
 
 const foreignMax = 1_000
-/** Not due for so long: somebody has it. */
+/** A decision that has not been seen for this long is assumed to have an owner. */
 const forgottenMs = 30_000
 
 export interface ForeignDecisions {
   seen(record: StoredRecord, nowMs: number): void
   forget(key: string): void
-  /** Tells what was seen more than once, if there is anything to tell or was the last time. */
+  /** Reports the decisions that were seen more than once, and an empty list once when none remain. */
   tell(nowMs: number): void
 }
 

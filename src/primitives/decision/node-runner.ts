@@ -1,6 +1,5 @@
 /**
- * The runner of a node: sagas, TCC and all other lasting decisions of a process share one, with one timer and one look
- * for due work.
+ * The node's decision runner. Sagas, TCC and all other decisions of a process share its timer and its poller.
  */
 
 import { ClosedError } from '../../errors.ts'

@@ -1,5 +1,5 @@
 /**
- * Parked decisions: work that cannot go on by itself, listed for an operator and begun again at a request.
+ * Lists and redrives parked decisions, which cannot continue without an operator.
  */
 import { InvalidArgumentError, LimitExceededError } from '../../errors.ts'
 import { requireText, shownValue } from '../../ports/arguments.ts'
@@ -8,17 +8,17 @@ import type { Decision, Decisions } from './decision-contract.ts'
 
 const pageMax = 100
 
-/** What its owner finds in `requests`. */
+/** The id of the request that tells the owner to redrive. */
 export const redriveRequest = 'redrive'
 
 export interface ParkedDecisions<State> {
   readonly stored: Pick<Decisions, 'list' | 'request'>
   readonly prefix: string
-  /** @param outcome is there if only follow-up work is left. */
+  /** @param outcome is set if only follow-up work remains. */
   isParked(state: State, outcome: unknown): boolean
-  /** All that belong to one id, parked or not. */
+  /** Returns all decisions of one id, parked or not. */
   find(id: string): Promise<readonly Decision<State | null, unknown>[]>
-  /** No key of this id comes after it, and none of a later id before. */
+  /** Returns the cursor between the keys of this id and those of later ids. */
   endOf(id: string): string
 }
 
@@ -33,7 +33,7 @@ function isOfThem<State>(
 }
 
 /**
- * In order of key. Reads all that is remembered under the prefix. `page.after` is an id; the page must have passed
+ * Yields parked decisions in key order, by scanning the whole prefix. `page.after` is an id, and the page must have passed
  * `requirePage`.
  */
 export async function* parked<State>(
@@ -66,7 +66,10 @@ export function requireIds(ids: readonly string[] | 'all'): void {
   for (const id of ids) requireText('id', id, 200)
 }
 
-/** Begins them again. The ids must have passed `requireIds`. @returns how many there were. */
+/**
+ * Redrives parked decisions. The ids must have passed `requireIds`.
+ * @returns how many were redriven.
+ */
 export async function redriveParked<State>(
   decisions: ParkedDecisions<State>,
   ids: readonly string[] | 'all',

@@ -13,13 +13,13 @@ import {
 import { type Encryption, encryptedPrefix, isEncrypted } from '../../ports/data/encryption.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
-/** Stands among the secrets while a store still has plain values. */
+/** A placeholder in `secrets` that allows plain values. */
 export const unencrypted = 'unencrypted'
 const secretsMax = 100
 const secretLength = { min: 32, max: 1_000 }
 /** NIST SP 800-38D, section 8.3, allows 2^32 random nonces for one key. */
 const valuesPerKeyMax = 2 ** 24
-/** Beyond it all are forgotten, and derived again when they are needed. */
+/** At this size the cache of derived keys is cleared. */
 const dataKeysMax = 4_096
 const header = /^hf1\.([0-9a-f]{8})\.([0-9a-f]{32})\./
 
@@ -44,7 +44,10 @@ export const keyIdOf = (stored: string): string =>
 /** The id of the key that encrypts new values, or `'unencrypted'`. */
 export const currentKeyId = (encryption: Encryption): string => keyIdOf(encryption.encrypt('', []))
 
-/** No message shows a value. @throws {InvalidArgumentError} */
+/**
+ * Validates secrets without putting their values in any message.
+ * @throws {InvalidArgumentError}
+ */
 export function requireSecrets(secrets: readonly string[], subject = 'secrets'): void {
   if (!Array.isArray(secrets) || secrets.length < 1 || secrets.length > secretsMax) {
     const found = Array.isArray(secrets) ? `has ${secrets.length} entries` : 'is not a list'

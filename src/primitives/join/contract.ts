@@ -101,7 +101,6 @@ export function withoutBigint(value: PartValue): PartValue {
   return Number.isSafeInteger(Number(value)) ? Number(value) : String(value)
 }
 
-/** Does it have all these methods? */
 export function hasMethods<Name extends string>(
   value: unknown,
   ...names: readonly Name[]

@@ -93,7 +93,7 @@ function sqliteRunner(drizzle: DrizzleTransaction): StatementRunner {
   return { dialect, sync: false, run: async (statement) => answer(await ask(statement)) }
 }
 
-/** Drizzle takes whatever has these methods for a query; `sql.raw` could carry no values. */
+/** Drizzle accepts any object with these methods as a query. `sql.raw` cannot carry values. */
 function queryOf({ text, values }: PartStatement): object {
   const query = {
     getSQL: () => query,

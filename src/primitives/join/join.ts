@@ -1,11 +1,10 @@
 /**
- * Joined transactions: runs a part, which is a generator of statements, inside the transaction that the user has open.
+ * Runs a `TransactionPart`, a generator of statements, inside the user's open transaction.
  *
- * Promised: the part's statements commit and roll back with the user's own; errors of the client come through as they
- * are, so that a loop around the transaction knows what to repeat. Not promised: any retry. Above READ COMMITTED,
- * Postgres answers a concurrent duplicate with 40001, and MariaDB may find a deadlock (1213) at every level: then the
- * whole transaction must run again. On SQLite begin with BEGIN IMMEDIATE, or a transaction that has read may fail with
- * SQLITE_BUSY when it first writes.
+ * The statements commit and roll back with the user's own. Nothing is retried here: client errors pass through unchanged, so
+ * that a retry loop around the transaction can recognise them. Above READ COMMITTED, Postgres fails a concurrent duplicate
+ * with 40001, and MariaDB may report a deadlock (1213) at any level; the whole transaction must then run again. On SQLite use
+ * BEGIN IMMEDIATE, or a transaction that has read may fail with SQLITE_BUSY at its first write.
  */
 
 import { messagesOf } from '../../errors/client-error.ts'
@@ -22,10 +21,10 @@ import type { AsyncRunner, StatementRunner } from './contract.ts'
 import { statementRunner } from './statement-runner.ts'
 
 /**
- * Runs the part in the transaction: a promise for clients that have them, else the result itself.
- * @param schema the Postgres schema of the `holdfast_` tables: `node.databaseSchema`. Default: the `search_path`.
- * @throws {InvalidArgumentError} `tx` is no open transaction of a client that is known here; nothing was written.
- * @throws {ConfigurationError} a table of Holdfast is missing.
+ * Runs a generator of statements in the transaction. It returns a promise only if the client is asynchronous.
+ * @param schema the Postgres schema of the `holdfast_` tables, usually `node.databaseSchema`. Default: the `search_path`.
+ * @throws {InvalidArgumentError} `tx` is not an open transaction of a supported client. Nothing was written.
+ * @throws {ConfigurationError} one of Holdfast's tables is missing.
  */
 export function join<Tx extends Transaction, Result>(
   tx: Tx,
@@ -79,7 +78,7 @@ async function runAsync<Result>(
 const missingTable =
   /relation "(?:[^"]+\.)?holdfast_\w+" does not exist|table '[^']*holdfast_\w+' doesn't exist|no such table: (?:main\.)?holdfast_\w+/i
 
-/** Does this message say that a table of Holdfast is missing? */
+/** Whether an error message says that one of Holdfast's tables is missing. */
 export const isMissingTable = (text: string): boolean => missingTable.test(text)
 
 function withMissingTable(error: unknown, dialect: SqlDialect): unknown {

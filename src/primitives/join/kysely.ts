@@ -74,7 +74,7 @@ function refusesAfterEnd(kysely: KyselyTransaction, dialect: SqlDialect): boolea
   return dialect !== 'postgres'
 }
 
-/** By what it compiles, since a dialect may be anybody's. */
+/** Detects the dialect from compiled SQL, which also works for third-party dialects. */
 export function kyselyDialect(kysely: KyselyTransaction): SqlDialect {
   const { sql } = kysely.selectFrom('a').selectAll().limit(1).compile()
   if (sql.includes('`')) return 'mysql'

@@ -26,14 +26,17 @@ export function pgRunner(client: PgClient): AsyncRunner {
   }
   const dialect = 'postgres'
   if (isOpenInPg(client)) return { dialect, sync: false, run }
-  // Its BEGIN or ROLLBACK may be on its way, or this version does not tell.
+  // A BEGIN or ROLLBACK may be in flight, or this version of pg does not report its transaction status.
   const notOpen = () => noTransaction('a client of pg on which no transaction is open')
-  // The versions that tell have deprecated queueing.
+  // The versions that report the status have deprecated queueing.
   const keepsOrder = !hasMethods(client, 'getTransactionStatus')
   return { dialect, sync: false, run: checkedRun({ dialect, run, notOpen, keepsOrder }) }
 }
 
-/** `true` only if that is known without a statement. pg tells from 8.17: `T` in a transaction, `E` in one that has failed. */
+/**
+ * Whether the client is known, without a query, to be in a transaction. From 8.17 pg reports `T` in a transaction and `E` in a
+ * failed one.
+ */
 export function isOpenInPg(client: unknown): boolean {
   if (isWatched(client)) return true
   if (!hasMethods(client, 'getTransactionStatus')) return false

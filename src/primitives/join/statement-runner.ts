@@ -1,8 +1,8 @@
 /**
- * Client detection: knows the transactions of SQL clients and ORMs by their shape, and puts statements to them.
+ * Detects which SQL client or ORM a transaction belongs to, and returns its statement runner.
  *
- * By shape, because two copies of a package have different classes, and because no client should have to be installed.
- * A pool is refused: its statements are not one transaction.
+ * Detection is by shape, because two copies of a package have different classes, and no client has to be installed. Pools are
+ * rejected, because their statements do not form one transaction.
  */
 import { shownValue } from '../../ports/arguments.ts'
 import { hasMethods, noTransaction, type StatementRunner } from './contract.ts'
@@ -18,7 +18,7 @@ import { isTypeorm, typeormRunner } from './orms/typeorm.ts'
 import { isPg, isPostgresJs, pgRunner, postgresJsRunner } from './postgres-clients.ts'
 import { isSyncSqlite, syncSqliteRunner } from './sync-sqlite.ts'
 
-/** @throws {InvalidArgumentError} it is none of these, or no transaction. */
+/** @throws {InvalidArgumentError} the value is not a transaction of a supported client. */
 export function statementRunner(tx: unknown): StatementRunner {
   const isObject = (typeof tx === 'object' && tx !== null) || typeof tx === 'function'
   if (!isObject) throw noTransaction(shownValue(tx))

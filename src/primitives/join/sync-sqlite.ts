@@ -1,5 +1,5 @@
 /**
- * Statements in better-sqlite3 and node:sqlite, which answer at once.
+ * The statement runner for the synchronous clients better-sqlite3 and node:sqlite.
  */
 import { isInTransaction, runSync, type SyncSqlite } from '../../runtime/sqlite/sqlite.ts'
 import { hasMethods, noTransaction, type SyncRunner } from './contract.ts'

@@ -37,7 +37,7 @@ export interface HeldLease {
   [Symbol.asyncDispose](): Promise<void>
 }
 
-/** One line of the `locks` section. */
+/** One row of the snapshot section `locks`. */
 export interface HeldLeaseView {
   readonly name: string
   /** A 64-bit value as text; absent where the store has no tokens. */
@@ -54,19 +54,19 @@ export interface LeaseTerms {
   readonly store: LeaseStore
   readonly observer: Observer
   readonly renewals: LeaseRenewals
-  /** Of the store, as acquisitions and renewals find it. */
+  /** Tracks store outages that acquisitions and renewals meet. */
   readonly outage: Outage
   readonly ttlMs: number
   /** `Infinity`: no such limit. */
   readonly holdMaxMs: number
   readonly holder: string
   readonly fair: boolean
-  /** Absent: one holds the name, alone. */
+  /** `undefined` for an exclusive lease. */
   readonly sharing: Pick<LeaseRequest, 'capacity' | 'shared'> | undefined
   readonly lost: (name: string, reason: LeaseLostError) => void
-  /** Releases on their way, also of leases that were lost before. */
+  /** The releases in flight, including those of lost leases. */
   readonly releases: Set<Promise<unknown>>
-  /** The holder has let go of the store. */
+  /** The holder is closed, and must not call the store any more. */
   isClosed: boolean
 }
 
@@ -84,11 +84,11 @@ export interface RenewedLease extends HeldLease {
 }
 
 export interface LeaseRenewals {
-  /** Held, or released and not yet free at the store. */
+  /** Returns the leases that are held or whose release is in flight. */
   all(): readonly RenewedLease[]
-  /** Looks after it from now on, first at `atMs` of the monotonic clock. */
+  /** Schedules the lease's renewals, starting at the monotonic time `atMs`. */
   keep(lease: RenewedLease, atMs: number): void
   forget(lease: RenewedLease): void
-  /** Something is due earlier than was thought. */
+  /** Makes the timer fire no later than `atMs`. */
   lookBy(atMs: number): void
 }

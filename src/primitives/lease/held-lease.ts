@@ -1,16 +1,14 @@
 /**
- * Lease renewal: renew early, stop in time, give back once.
+ * A held lease, which renews itself until it is released or lost.
  *
- *      taken      renew        (retry, retry …)         deadline       free at the store
- *        |----------|------------------------------------|---------------|
- *        0        ttl/3                              ttl - 1 % - 2 ms    ttl
+ *   acquired   renew (retry, retry …)               deadline        free at the store
+ *   |----------|------------------------------------|---------------|
+ *   0          ttl/3                                ttl - 1% - 2ms  ttl
  *
- * The deadline is counted from before the request left, so it lies before the instant at which the store could give the
- * name to somebody else, however long the answer took. A renewal that fails is tried again until the deadline, so a
- * short outage of the store costs nothing; a renewal that is refused ends the right at once. Renewals stop with the
- * right: nothing keeps a lease alive whose work is over.
+ * The deadline counts from before the request was sent, so it precedes the store's expiry however slow the response was. A
+ * failed renewal is retried until the deadline, so a short outage does no harm. A refused renewal ends the lease at once.
  *
- * A class, and a signal only if somebody looks at it: a lock that is held for a moment must cost next to nothing.
+ * It is a class and creates its signal lazily, so that a briefly held lock is cheap.
  */
 import { errorFields, errorReport } from '../../errors/describe-error.ts'
 import { ClosedError, isHoldfastError, LeaseLostError } from '../../errors.ts'
@@ -33,7 +31,7 @@ export class KeptLease implements RenewedLease {
   after: RenewedLease | undefined
   private readonly line: Grantor
   private readonly takenMs: number
-  /** For events and for people. */
+  /** The fields of events, errors and snapshots. */
   private readonly facts: Pick<HeldLeaseView, 'name' | 'token' | 'holder'>
   private lease: Lease
   private renewAtMs: number
@@ -98,7 +96,6 @@ export class KeptLease implements RenewedLease {
     await this.release().catch(() => false)
   }
 
-  /** Renews if it is time. @returns when to look again; `Infinity` when it is over. */
   look(nowMs: number): number {
     if (!this.heldAt(nowMs)) return Number.POSITIVE_INFINITY
     // A little early, so that leases taken together are renewed together.
@@ -128,7 +125,7 @@ export class KeptLease implements RenewedLease {
     return this.over === undefined ? Math.max(0, this.deadlineMs() - nowMs) : 0
   }
 
-  /** Ends the right if its time is over; the clock decides, not the timer that calls. */
+  /** Marks the lease as lost if its deadline has passed. It goes by the clock, because timers can be late. */
   private heldAt(nowMs: number): boolean {
     if (this.remainingAt(nowMs) > 0) return true
     if (this.over !== undefined) return false
@@ -138,7 +135,7 @@ export class KeptLease implements RenewedLease {
         ? `was held for longer than its holdMaxMs of ${holdMaxMs}`
         : 'expired before a renewal succeeded',
     )
-    // There it would live as long as this process.
+    // A session-scoped lease would otherwise last as long as this process.
     if (store.capabilities.ttlScope === 'session') {
       runtime.tasks.spawn('lease-give-up', () => this[Symbol.asyncDispose]())
     }
@@ -148,7 +145,7 @@ export class KeptLease implements RenewedLease {
   private renew(nowMs: number): void {
     const { store, renewals, observer, outage, runtime, ttlMs } = this.terms
     const { clock, random } = runtime
-    // Should no answer come, the next try does not wait for it: renewing twice does no harm.
+    // If this renewal hangs, the next one starts anyway. Renewing twice does no harm.
     this.renewAtMs = nowMs + ttlMs / 4
     outage.watch(store.renew(this.lease, ttlMs)).then(
       (renewed) => {
@@ -215,7 +212,7 @@ export class KeptLease implements RenewedLease {
       (inTime) => {
         renewals.forget(this)
         observer.event('leaseReleased', { name, token, holder, inTime })
-        // Taken away (evicted, or lost in a failover) and not noticed before the end of the work.
+        // The lease was evicted or lost in a failover, and the work ended before that was noticed.
         if (wasHeld && !inTime) observer.count('leasesLost')
         return inTime
       },

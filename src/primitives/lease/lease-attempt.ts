@@ -1,7 +1,6 @@
 /**
- * One attempt to get a lease, known to the store by its id: however often it asks, it gets one lease at most. So an
- * answer that was lost is asked for again, never guessed; and who gives up while an answer is outstanding leaves no
- * lease and no place in line that nobody owns.
+ * One attempt to acquire a lease. The store grants at most one lease for each attempt id, so a request with an unknown outcome
+ * is simply repeated. An abandoned attempt is withdrawn, so that it leaves no orphaned lease or wait queue entry.
  */
 import { isHoldfastError, outcomeOf } from '../../errors.ts'
 import type { Lease, LeaseAnswer, LeaseStore, PlaceInLine } from '../../ports/lease-store.ts'
@@ -12,17 +11,17 @@ import { type Notifier, notifier } from '../../runtime/notifier.ts'
 const withdrawTriesMax = 6
 const withdrawBackoff = { baseMs: 100, capMs: 3_200, jitter: 'equal' } as const
 const releaseBackoff = { baseMs: 20, capMs: 1_000, jitter: 'equal' } as const
-/** How long `release` keeps asking a store that is out of reach. */
+/** How long `release` retries while the store is unavailable. */
 const releaseMsMax = 5_000
 
 export class LeaseAttempt implements PlaceInLine {
   readonly id: string
   readonly fair: boolean
-  /** A question that has not been answered. */
+  /** The request in flight. */
   asked: Promise<LeaseAnswer> | undefined
-  /** Local monotonic time of the first question whose outcome is unknown, none answered since. */
+  /** The monotonic time of the first request with an unknown outcome since the last response. */
   doubtSinceMs: number | undefined
-  /** It may stand in line, or hold the lease. */
+  /** The store may have a wait queue entry or a lease for this attempt. */
   leavesTraces = false
   failures = 0
   private readonly runtime: Runtime
@@ -34,25 +33,25 @@ export class LeaseAttempt implements PlaceInLine {
     this.fair = fair
   }
 
-  /** The store says that it may be our turn. A wake can come before the refusal is read: it is kept. */
+  /** Called by the store when the name may be free. A wake-up that arrives before `waitForRetry` is remembered. */
   wake(): void {
     this.turns ??= notifier(this.runtime.timers)
     this.turns.notify()
   }
 
-  /** Resolves when it is time to ask again. */
+  /** Resolves after `delayMs`, or earlier on a wake-up. */
   turn(delayMs: number): Promise<void> {
     this.turns ??= notifier(this.runtime.timers)
     return this.turns.wait({ timeoutMs: delayMs })
   }
 
-  /** Nobody wants it any more. Cleans up in the background; what cannot be cleaned up ends by itself. */
+  /** Withdraws the attempt in the background. If that fails, its entry or lease expires. */
   abandon(store: LeaseStore, name: string): void {
     this.wake()
     const { asked } = this
     if (asked === undefined && !this.leavesTraces && this.doubtSinceMs === undefined) return
     this.runtime.tasks.spawn('lease-withdraw', async () => {
-      // The question on its way goes first: withdrawn before it arrived, it would stand in line again.
+      // Wait for the request in flight. If it arrived after the withdrawal, it would join the wait queue again.
       await asked?.catch(() => {})
       await this.withdraw(store, name)
     })
@@ -64,7 +63,7 @@ export class LeaseAttempt implements PlaceInLine {
       try {
         return await store.withdraw(name, this.id)
       } catch (error) {
-        // Not reported: the place or lease expires, and the holder's next call reports an outage.
+        // This is not reported: the entry or lease expires, and the holder's next call reports any outage.
         if (!isTransient(error)) return
       }
       const pauseMs = backoffMs(withdrawBackoff, random, 'lease-withdraw', tries)
@@ -73,7 +72,7 @@ export class LeaseAttempt implements PlaceInLine {
   }
 }
 
-/** Asks until the store answers, or the lease has expired anyway, or `releaseMsMax` are over. */
+/** Retries until the store responds, for at most `ttlMs` or `releaseMsMax`, whichever is shorter. */
 export async function releaseLease(
   { clock, timers, random }: Runtime,
   store: LeaseStore,
@@ -94,7 +93,7 @@ export async function releaseLease(
 
 const transientCodes: ReadonlySet<string> = new Set(['unavailable', 'busy', 'deadline-exceeded'])
 
-/** May the same question have another answer a moment later? */
+/** Whether a retry may succeed. */
 export function isTransient(error: unknown): boolean {
   if (!isHoldfastError(error)) return false
   return transientCodes.has(error.code) || outcomeOf(error) === 'unknown'

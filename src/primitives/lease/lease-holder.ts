@@ -1,17 +1,13 @@
 /**
- * The lease primitive: exclusive or shared rights that end by themselves. The store says who has a name; a lease
- * holder turns its answers into something a program can lean on: it waits in line, keeps the right alive while the
- * work lasts, tells the work to stop when the right runs out, and gives it back.
+ * The lease primitive. The store decides who holds a name. A lease holder waits for the name, renews the lease while the work
+ * runs, signals the work if the lease is lost, and releases it.
  *
- * Think of a hotel key card. It opens one door, it stops working at a known hour, the desk can prolong it, and a card
- * that has stopped working can never lock out the next guest.
+ * Guaranteed: by the local monotonic clock, `isHeld()` is never true at a time when the store could have granted the name to
+ * another holder. Not guaranteed: that the lease is still held when the process acts. It can be paused after the check, so the
+ * protected resource must reject old fencing tokens (M. Kleppmann, "How to do distributed locking", 2016).
  *
- * Promised: by the local monotonic clock, `isHeld()` is never true at an instant at which the store could have given
- * the name to somebody else. Not promised: that the process notices between the check and the act. It can be paused in
- * between, so the thing protected must refuse old tokens (M. Kleppmann, "How to do distributed locking", 2016).
- *
- * Reading order: this file; `lease-line.ts` (who waits here, and the one place that the process has in the store's
- * line), `lease-attempt.ts` (asking, and cleaning up), `held-lease.ts` (keeping it), `lease-renewals.ts` (one timer).
+ * Read next: `lease-line.ts` (local waiters), `lease-attempt.ts` (requests and cleanup), `held-lease.ts` (renewal and release)
+ * and `lease-renewals.ts` (the shared timer).
  */
 
 import {
@@ -55,7 +51,7 @@ export interface LeaseHolderOptions {
    * @defaultValue 1
    */
   readonly capacity?: number | undefined
-  /** `true`: a reader among readers. `false`: a writer, alone. Needs `capacity` absent. */
+  /** `true` acquires shared read leases, and `false` exclusive write leases. `capacity` must be absent. */
   readonly shared?: boolean | undefined
   /**
    * The holder's name, for display. At most 200 characters.
@@ -88,9 +84,9 @@ export interface LeaseHolder {
    * @returns `undefined` if the name stayed taken.
    */
   tryAcquire(name: string, options?: TryAcquireOptions): Promise<HeldLease | undefined>
-  /** The name may have been taken away: asks the store now, not at the next renewal. */
+  /** Renews the leases of this name now, to detect an eviction before the next regular renewal. */
   recheck(name: string): void
-  /** Ends all waits with this reason and releases what is held. Never fails: expiry does the rest. */
+  /** Rejects all waiters with this reason, and releases all leases. It never fails, because unreleased leases expire. */
   close(reason: ClosedError): Promise<void>
 }
 
@@ -117,9 +113,9 @@ export function leaseHolder(
   const runtime = given?.leaseClock === undefined ? given : { ...given, clock: given.leaseClock }
   const terms = termsOf(runtime, store, options)
   const { clock, timers } = runtime
-  /** The line of each name that somebody here holds or asks for. */
+  /** The wait queue of each name that this holder holds or is acquiring. */
   const lines = new Map<string, LeaseLine>()
-  /** Lines of those who ask once while others of this process hold the name or wait for it. */
+  /** Separate queues for calls that try once while the name already has a queue. */
   const strays = new Set<LeaseLine>()
   const withdraw = publishWaiters(terms, lines)
   const long = options.waitsLong && longWaits(timers, lines, options.waitsLong)
@@ -176,8 +172,8 @@ export function leaseHolder(
   }
 
   /**
-   * Where many can hold a name, each asks for itself first, all at the same time. Only who is refused stands in line,
-   * and there the process has one place as always.
+   * For a name with several holders, each caller first tries once, concurrently. Only refused callers join the wait queue,
+   * where the process still has a single entry.
    */
   async function joinMany(
     name: string,
@@ -199,7 +195,7 @@ export function leaseHolder(
   const take = canBeMany ? joinMany : join
 
   return {
-    // With all the time in the world there is no refusal.
+    // Without a time limit, the result is never `undefined`.
     acquire: (name, { signal } = {}) =>
       take(name, Number.POSITIVE_INFINITY, signal) as Promise<HeldLease>,
     async tryAcquire(name, { waitMs = 0, signal } = {}) {
@@ -214,7 +210,7 @@ export function leaseHolder(
       withdraw()
       long?.close()
       for (const line of [...lines.values(), ...strays]) line.close(closed)
-      // A store out of reach has been reported.
+      // `release` reports its own failures.
       for (const lease of mine()) lease.release().catch(() => {})
       await Promise.allSettled(terms.releases)
       terms.isClosed = true

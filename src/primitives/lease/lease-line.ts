@@ -1,9 +1,9 @@
 /**
- * The process's line for one name. However many tasks wait here, the process has one place in the store's line, and one
- * attempt that asks for whoever is first. A name that is released goes to the next of them in the same step, under a
- * new token. So ten thousand waiters cost the store no more than one, and a hand-over is one round trip.
+ * The local wait queue for one name. However many tasks wait here, the process has one entry in the store's wait queue, and
+ * one attempt on behalf of the first waiter. A release hands the name to the next local waiter, under a new token, in the same
+ * round trip. Ten thousand waiters therefore cost the store no more than one.
  *
- * The order is first come, first served within the process, and between processes as the store keeps it.
+ * The order is FIFO within the process. The store decides the order between processes.
  */
 
 import { OutcomeUnknownError, outcomeOf } from '../../errors.ts'
@@ -14,13 +14,13 @@ import { KeptLease } from './held-lease.ts'
 import { isTransient, LeaseAttempt, releaseLease } from './lease-attempt.ts'
 import type { LeaseWaiter } from './lease-waiter.ts'
 
-/** An unfair name stays in one process for so long, if others wait there; then other processes get a chance. */
+/** Without `fair`, a name is handed between local waiters for at most this long before other processes get a chance. */
 const passMsMax = 100
-/** How long that chance is: a wake-up and a question. */
+/** How long the process then yields: enough for another to wake up and send a request. */
 const yieldMs = 5
-/** How long to go on asking whether an attempt succeeded, after the time to wait is over. */
+/** How long a timed-out waiter keeps trying to resolve an unknown outcome. */
 const settleMsMax = 5_000
-/** After so long without any answer of the store, those who would wait for ever hear of it. */
+/** After the store has failed for this long, all waiters get the error, even those without a time limit. */
 const outageMsMax = 10_000
 const retryBackoff = { baseMs: 50, capMs: 2_000, jitter: 'equal' } as const
 
@@ -29,22 +29,22 @@ export class LeaseLine {
   private readonly terms: LeaseTerms
   private readonly emptied: (line: LeaseLine) => void
   private waiters: LeaseWaiter[] = []
-  /** Asks for the first who waits. An exclusive name needs none while this process holds it. */
+  /** The attempt for the first waiter. An exclusive name needs none while this process holds it. */
   private attempt: LeaseAttempt | undefined
   private held = 0
-  /** When the name came from outside the process, or others had a chance to take it. */
+  /** When other processes last had a chance to acquire the name. */
   private passedSinceMs = 0
-  /** When the store began to fail, none of its answers since. */
+  /** The start of the current run of store failures. */
   private failingSinceMs: number | undefined
 
-  /** @param emptied told when nobody here holds the name, waits for it or asks for it. */
+  /** @param onEmpty called when the queue has no holder and no waiter left. */
   constructor(terms: LeaseTerms, name: string, emptied: (line: LeaseLine) => void) {
     this.terms = terms
     this.name = name
     this.emptied = emptied
   }
 
-  /** The store has refused, and the process stands in its line: whoever comes now waits behind the others. */
+  /** The store has refused the attempt and queued it, so new callers must wait behind the others. */
   get isStanding(): boolean {
     return this.attempt !== undefined && this.attempt.asked === undefined
   }
@@ -58,7 +58,7 @@ export class LeaseLine {
     this.askIfNeeded()
   }
 
-  /** The caller went away. */
+  /** Removes a waiter that was cancelled. */
   leave(waiter: LeaseWaiter, reason: unknown): void {
     const place = this.waiters.indexOf(waiter)
     if (place < 0) return
@@ -67,7 +67,7 @@ export class LeaseLine {
     this.tidy()
   }
 
-  /** Its time to wait is over. If its question is on the way, or the store fails, the next answer decides. */
+  /** Handles a waiter's timeout. If its request is in flight or the store is failing, the next response settles it. */
   timeUp(waiter: LeaseWaiter): void {
     const isAsking = this.attempt?.asked !== undefined && this.waiters[0] === waiter
     waiter.isLate = true
@@ -80,14 +80,17 @@ export class LeaseLine {
     this.settle(everybody, (waiter) => waiter.fail(reason))
   }
 
-  /** The lease is over, and the store will find out by itself. */
+  /** A lost lease is not released here, because it ends in the store by itself. */
   lost(): void {
     this.held -= 1
     this.askIfNeeded()
     this.tidy()
   }
 
-  /** Frees the name, or passes it to the next here. @returns `false` if the lease was already gone. */
+  /**
+   * Frees the name, or hands it to the next local waiter.
+   * @returns `false` if the lease was already gone.
+   */
   release(lease: Lease): Promise<boolean> {
     const { runtime, store, ttlMs, fair } = this.terms
     this.held -= 1
@@ -132,7 +135,7 @@ export class LeaseLine {
     return attempt
   }
 
-  /** Asks until somebody here has the lease, or nobody waits for it any more. Never rejects. */
+  /** Repeats the request until the lease is granted or no waiter is left. Never rejects. */
   private async pursue(attempt: LeaseAttempt, first?: Promise<LeaseAnswer>): Promise<void> {
     const { clock } = this.terms.runtime
     let question = first
@@ -148,7 +151,7 @@ export class LeaseLine {
       }
       attempt.asked = undefined
       question = undefined
-      // Who abandoned it meanwhile cleans up.
+      // The attempt was abandoned meanwhile, and `abandon` cleans up.
       if (this.attempt !== attempt) return
       if ('error' in answer) {
         const pauseMs = this.failed(attempt, answer.error, sentMs)
@@ -165,7 +168,7 @@ export class LeaseLine {
   }
 
   private ask(attempt: LeaseAttempt): Promise<LeaseAnswer> {
-    // Who asks once wants no place.
+    // A caller that tries only once does not join the store's wait queue.
     const wantsPlace = this.waiters.length > 1 || this.waiters[0]?.isLate === false
     attempt.leavesTraces ||= wantsPlace
     return this.terms.store.acquire(this.requestOf(attempt, wantsPlace))
@@ -185,7 +188,7 @@ export class LeaseLine {
     const nowMs = runtime.clock.monotonicMs()
     this.attempt = undefined
     if (lease.validUntilMs <= nowMs) {
-      // It ran out on the way to us: hand it back, and go on as somebody new.
+      // The lease expired before the response arrived. Withdraw it, and continue with a new attempt.
       attempt.leavesTraces = true
       attempt.abandon(store, this.name)
       this.settle(isLate, refuse)
@@ -203,7 +206,7 @@ export class LeaseLine {
     if (outcomeOf(error) === 'unknown') attempt.doubtSinceMs ??= sentMs
     this.failingSinceMs ??= sentMs
     attempt.failures += 1
-    // Any other error goes to all who wait, at once.
+    // Only transient errors count as an outage. Any other fails all waiters at once.
     if (isTransient(error)) this.terms.outage.failed(error)
     const fail = (waiter: LeaseWaiter): void => waiter.fail(verdict(attempt, error))
     const { doubtSinceMs = Number.NEGATIVE_INFINITY } = attempt

@@ -1,18 +1,18 @@
 /**
- * Renewal schedule: one timer looks after all leases that this process holds in one store. It also shows them as the
- * section `locks`, the page an operator looks at when something is stuck.
+ * One timer renews all leases that this process holds in a store. They are also published for operators, as the snapshot
+ * section `locks`.
  */
 import type { Observer } from '../../observability/observer.ts'
 import type { LeaseStore } from '../../ports/lease-store.ts'
 import type { Runtime, Timer } from '../../runtime/index.ts'
 import type { HeldLeaseView, LeaseRenewals, RenewedLease } from './contract.ts'
 
-/** Lines shown at most; the rest is only counted. */
+/** The maximum number of leases that a snapshot lists. The rest are only counted. */
 const shownMax = 1_000
 
 const renewalsByStore = new WeakMap<LeaseStore, LeaseRenewals>()
 
-/** Made by the first who asks, with its runtime and observer. */
+/** Returns the store's renewal schedule, which uses the runtime and observer of the first caller. */
 export function renewalsOf(runtime: Runtime, store: LeaseStore, observer: Observer): LeaseRenewals {
   const known = renewalsByStore.get(store)
   if (known !== undefined) return known
@@ -35,7 +35,7 @@ function leaseRenewals({ clock, timers }: Runtime, observer: Observer): LeaseRen
     if (atMs >= timerAtMs) return
     timer?.cancel()
     timerAtMs = atMs
-    // Background: a lease alone keeps no process alive. The work it protects does, if there is any.
+    // A background timer, because a lease alone must not keep the process alive.
     const delayMs = Math.max(0, atMs - clock.monotonicMs())
     timer = timers.schedule(delayMs, look, { background: true })
   }
@@ -52,7 +52,7 @@ function leaseRenewals({ clock, timers }: Runtime, observer: Observer): LeaseRen
     let nextMs = Number.POSITIVE_INFINITY
     for (const lease of all()) nextMs = Math.min(nextMs, lease.look(nowMs))
     lookBy(nextMs)
-    // Not at each release: a busy lock is free and held a thousand times a second.
+    // The snapshot is removed here and not at each release, because a busy lock is released very often.
     if (first !== undefined) return
     withdrawView?.()
     withdrawView = undefined

@@ -6,7 +6,7 @@ import type { Timer } from '../../runtime/index.ts'
 import type { HeldLease } from './contract.ts'
 
 export class LeaseWaiter {
-  /** Its time to wait is over: the next answer of the store is its answer. */
+  /** The wait has timed out, so the store's next response settles it. */
   isLate = false
   timer: Timer | undefined
   private readonly resolve: (lease: HeldLease | undefined) => void
@@ -29,7 +29,7 @@ export class LeaseWaiter {
     this.stopListening = () => signal.removeEventListener('abort', aborted)
   }
 
-  /** `undefined`: somebody else has it. */
+  /** @param lease is `undefined` if the name stayed taken. */
   give(lease: HeldLease | undefined): void {
     this.end()
     this.resolve(lease)

@@ -1,6 +1,6 @@
 /**
- * A singleton worker: of all processes that run this loop, the holder of a lease works. After a failure it gives the
- * lease back, so that another process can try. A paused worker can overlap with the next one; the work must bear that.
+ * A singleton worker: of all processes that run this loop, only the holder of a lease works. After a failure it releases the
+ * lease, so that another process can try. The work must tolerate a paused worker overlapping with the next one.
  */
 import { retryAfterMsOf } from '../../errors/retry-after.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
@@ -12,16 +12,15 @@ export interface LeasedLoop {
   readonly leases: LeaseHolder
   readonly name: string
   readonly over: AbortSignal
-  /** Of the random stream for pauses. */
+  /** The label of the random stream for the backoff. */
   readonly label: string
   /** The longest pause after a failure, unless its error asks for more. Default 30_000. */
   readonly retryMsMax?: number
-  /** @param progressed resets the backoff. */
   work(isHeld: () => boolean, progressed: () => void, lease: HeldLease): Promise<void>
   failed(error: unknown, retryMs: number): void
 }
 
-/** Runs until `over` aborts. Never rejects. */
+/** Runs until `signal` aborts. Never rejects. */
 export async function leasedLoop({ timers, random }: Runtime, loop: LeasedLoop): Promise<void> {
   const { leases, name, over, retryMsMax = 30_000 } = loop
   const afterFailure = { baseMs: 200, capMs: retryMsMax, jitter: 'equal' } as const

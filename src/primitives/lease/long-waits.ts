@@ -14,7 +14,7 @@ export interface LongWaits {
 
 const everyMs = 15_000
 
-/** @param report is called once for a call that was first in its line at two looks in a row. */
+/** @param report is called once for a waiter that heads its queue at two consecutive checks. */
 export function longWaits(
   timers: Timers,
   lines: ReadonlyMap<string, LeaseLine>,

@@ -18,7 +18,7 @@ const sections = processWide(
 )
 const seenAtMs = new WeakMap<LeaseWaiter, number>()
 
-/** @returns withdraws these lines. */
+/** @returns a function that removes these queues from the snapshot. */
 export function publishWaiters({ observer, runtime }: LeaseTerms, lines: Lines): () => void {
   if (observer === silentObserver) return () => {}
   const holders = sections.get(observer)?.holders ?? new Set()

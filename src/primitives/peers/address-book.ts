@@ -8,17 +8,17 @@ import type { Peer } from './contract.ts'
 export interface AddressBook {
   current(): readonly Peer[]
   namesakes(): readonly Peer[]
-  /** @returns has one of the two changed? */
+  /** @returns whether `current()` or `namesakes()` changed. */
   apply(news: HeardNews): boolean
   heard(peer: Peer, nowMs: number): void
-  /** @param registryHeardAtMs how new the registry's word is. */
+  /** @param registrySyncedAtMs when the registry's list was last known to be current. */
   addressOf(process: string, registryHeardAtMs: number): string | undefined
 }
 
 export const formatVersion = 1
-/** The longest known are forgotten first; those who are registered can be reached all the same. */
+/** The oldest addresses are evicted first. Registered peers stay reachable regardless. */
 const rememberedMax = 20_000
-/** A restarted process may write to us this long before the registry tells of its new address. */
+/** A restarted process may send messages this long before the registry reports its new address. */
 const registryLagMs = 5_000
 
 export function addressBook(prefix: string, self: Peer): AddressBook {
@@ -27,7 +27,7 @@ export function addressBook(prefix: string, self: Peer): AddressBook {
   let registered = new Map([[self.process, self]])
   let sorted: readonly Peer[] = [self]
 
-  /** By their keys. The list has only the latest process of each name. */
+  /** Other processes with this one's name, by registry key. The membership list has only the newest of each name. */
   const namesakes = new Map<string, Peer>()
 
   function applyToNamesakes(news: HeardNews): boolean {

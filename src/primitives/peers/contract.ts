@@ -1,6 +1,6 @@
 /**
- * Peers: the processes that run one protocol together. They find each other in the registry, and send messages
- * straight to each other. This file has the contract.
+ * Peers are the processes that run one protocol together. They find each other in the registry, and exchange messages
+ * directly.
  */
 
 export interface Peer {
@@ -12,7 +12,7 @@ export interface Peer {
 }
 
 export interface PeerOptions<Message> {
-  /** The feature and its name: only peers with the same namespace, kind and name hear each other. */
+  /** The feature and its name. Only peers with the same namespace, kind and name exchange messages. */
   readonly kind: string
   readonly name: string
   /**
@@ -31,9 +31,9 @@ export interface PeerOptions<Message> {
 
 export interface Peers<Message> {
   readonly self: Peer
-  /** Who is registered, this process too, sorted by name. While the registry is out of reach, the last known list. */
+  /** Returns the registered peers, including this process, sorted by name. During a registry outage it is the last known list. */
   current(): readonly Peer[]
-  /** Has the registry answered yet? Until then, `current()` says nothing about the others. */
+  /** Whether the registry has responded yet. Until then, `current()` says nothing about other processes. */
   hasList(): boolean
   /** Registered processes with the name of this one, as in a deploy that starts the new before it stops the old. */
   namesakes(): readonly Peer[]
@@ -44,6 +44,6 @@ export interface Peers<Message> {
    * @param options `stream` avoids UDP for this message.
    */
   send(to: string, message: Message, options?: { readonly stream?: boolean }): void
-  /** Lets what was sent leave, withdraws from the registry and closes the sockets. */
+  /** Flushes pending messages, deregisters, and closes the sockets. */
   close(): Promise<void>
 }

@@ -37,7 +37,7 @@ const unansweredMin = 3
 const silenceMs = 1_000
 const probeEveryMs = 500
 const askedMs = 5_000
-/** After a partition, a stream may be heard a little before a datagram. */
+/** After a partition heals, a stream message may arrive shortly before a datagram. */
 const certainMs = 3_000
 const pathsMax = 4_096
 const byDatagram: Route = { datagram: true, stream: false, asksForStream: false }

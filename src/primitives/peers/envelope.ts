@@ -1,6 +1,6 @@
 /**
- * The envelope of a message between peers: format, group, sender and receiver. Without TLS the node's secrets encrypt it,
- * which also keeps strangers out. It does not keep them from sending a recorded message again.
+ * The envelope of a message between peers: format, group, sender and receiver. Without TLS, the node's secrets encrypt and
+ * authenticate it. That does not prevent replays.
  */
 import { CorruptDataError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -10,7 +10,10 @@ import type { Peer } from './contract.ts'
 export interface Envelopes<Message> {
   /** @param to a process; empty for whoever has the address. */
   encode(from: Peer, to: string, message: Message, asksForStream?: boolean): Uint8Array
-  /** @returns `undefined` if it is for one who had this address before. @throws if it cannot be read. */
+  /**
+   * @returns `undefined` if the message is for a previous user of this address.
+   * @throws if it cannot be read.
+   */
   decode(bytes: Uint8Array): Opened<Message> | undefined
 }
 

@@ -36,7 +36,7 @@ interface Link {
 export const frameBytesMax = 24_000_000
 /** Further frames for this peer are dropped. */
 const waitingBytesMax = 16_777_216
-/** In each direction. The oldest connection gives way. */
+/** The limit for each direction. The oldest connection is closed to make room. */
 const connectionsMax = 2_048
 const answerMs = 3_000
 const pingEveryMs = 1_000
@@ -51,7 +51,7 @@ export class Links {
   readonly #runtime: Runtime
   readonly #options: LinkOptions
   readonly #outgoing = new Map<string, Link>()
-  /** With the time of its last bytes. */
+  /** Maps each incoming stream to the time when it last received bytes. */
   readonly #incoming = new Map<ByteStream, number>()
   #isClosing = false
   #sweptAtMs = Number.NEGATIVE_INFINITY
@@ -172,7 +172,7 @@ export class Links {
     })
   }
 
-  /** Writes all that waits as one piece. */
+  /** Writes all queued frames as one buffer. */
   #flush(link: Link): void {
     const { stream, waiting } = link
     if (stream === undefined) return

@@ -1,5 +1,5 @@
 /**
- * The host of a pure state machine: gives it messages and time, sends what it says, and passes its events on.
+ * Hosts a pure state machine: feeds it messages and ticks, sends its outgoing messages, and forwards its events.
  */
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Machine } from '../../protocols/machine.ts'
@@ -9,7 +9,7 @@ import { openPeers } from './peers.ts'
 
 export interface MachineHostOptions<Hosted, Message, Event>
   extends Pick<PeerOptions<Message>, 'kind' | 'name' | 'transport' | 'replaced'> {
-  /** What the machine is told as the sender. */
+  /** Whether the machine identifies senders by process name or by address. */
   readonly addressing: 'process' | 'address'
   create(peers: Peers<Message>): Hosted
   /** Never called before `hostMachine` has resolved. It may call `run`. */

@@ -1,8 +1,8 @@
 /**
- * Peers: opens a port for one group, registers it, and carries messages to the others of the group.
+ * Opens a network port for a group of peers, registers it, and carries messages within the group.
  *
- * With the node's `tls`, every peer's certificate must have the name `peers.NAMESPACE`. Peers trust each other: whoever is
- * let in can speak in any name.
+ * With the node's `tls`, every peer's certificate must have the name `peers.NAMESPACE`. Peers trust each other, so any
+ * admitted peer can claim any process name.
  */
 import { errorFields } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -144,7 +144,7 @@ async function register(
   const { process, incarnation, address } = self
   const value = JSON.stringify({ format: formatVersion, incarnation, address })
   const entry = session.keep({ prefix, name: process, value })
-  // Registering before looking means that of two who start together, at least one sees the other at once.
+  // Registering before watching ensures that, of two processes that start together, at least one sees the other at once.
   await settledWithin(timers, firstListMs, entry.registered())
   let isStarted = false
   const watch = watchedRegistry(node.runtime, registry, {

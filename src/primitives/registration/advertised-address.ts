@@ -6,16 +6,15 @@ import type { HoldfastNode } from '../../ports/node.ts'
 
 const everywhere: ReadonlySet<string> = new Set(['', '*', '0.0.0.0', '::', '[::]', '0'])
 
-/** Is this `host:port` with a host that means one machine, and a port that means one listener? */
+/** Whether the address has a specific host, not a wildcard, and a non-zero port. */
 export function isReachable(address: string): boolean {
   const { host, port } = parts(address)
   return !everywhere.has(host) && port >= 1 && port <= 65_535
 }
 
 /**
- * Whoever listens everywhere must say where that is: a guess among the machine's addresses is wrong in containers, behind
- * NAT and with two networks, and callers would only see calls that fail.
- *
+ * A node that listens on a wildcard address must set `advertise`. A guess would be wrong in containers, behind NAT and with
+ * two networks, and callers would only see failing calls.
  * @throws {ConfigurationError}
  */
 export function requireAdvertised({ listen, advertise }: HoldfastNode['endpoint']): void {
@@ -33,7 +32,7 @@ export function advertisedAddress(advertise: string | undefined, listening: stri
   return port === 0 ? `${host}:${parts(listening).port}` : advertise
 }
 
-/** A port that is missing is 0, as one that is free to choose. */
+/** A missing port becomes 0, which means any free port. */
 function parts(address: string): { readonly host: string; readonly port: number } {
   const found = /^(.*):(\d{1,5})$/.exec(address)
   // A bare IPv6 address has colons of its own.

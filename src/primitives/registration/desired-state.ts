@@ -1,7 +1,6 @@
 /**
- * Desired state: a value that somebody wants to be true elsewhere. Those who change it wait for it
- * to be granted, the one who grants it waits for it to change. Versions tell an old grant from a
- * new one.
+ * A versioned value that a background task applies to another system. Writers can wait until their change is applied, and the
+ * task waits for changes.
  */
 import { CancelledError } from '../../errors.ts'
 import { subscribers } from '../../runtime/notifier.ts'
@@ -10,15 +9,15 @@ export interface DesiredState<Value> {
   value(): Value
   version(): number
   change(value: Value): void
-  /** Resolves when the present version, or a later one, is granted. */
+  /** Resolves when the current version, or a later one, has been applied. */
   granted(signal?: AbortSignal): Promise<void>
   isGranted(): boolean
   grant(version: number): void
-  /** What was granted is so no more. */
+  /** Records that the other system has lost the value. */
   revoke(): void
   /** Resolves when the version is no longer `version`, or the signal aborts. */
   changed(version: number, signal: AbortSignal): Promise<void>
-  /** Those who wait to be granted are refused, now and later, unless it was granted before. */
+  /** Rejects current and future waits for a version that has not been applied. */
   close(reason: Error): void
 }
 
@@ -29,7 +28,7 @@ export function desiredState<Value>(first: Value): DesiredState<Value> {
   let closed: Error | undefined
   const changes = subscribers()
 
-  /** Looks now and after each wake, until `look` has an answer or the signal aborts. */
+  /** Calls `check` now and after each change, until it returns `true` or an error, or the signal aborts. */
   function until(look: () => boolean | Error, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
       const settle = (error: Error | undefined): void => {

@@ -1,22 +1,22 @@
 /**
- * Membership list: who is registered under a prefix, worked out from the registry's news. Keys are `<name>/<life>`, and of each
- * name the last born counts: what is older was replaced, and must not come back when its replacement leaves.
+ * Computes who is registered under a prefix from the registry's updates. Keys are `<name>/<registration id>`, and only the
+ * newest registration of a name counts. A replaced one must not come back when its replacement leaves.
  *
- * The registry does not say why an entry is gone. Who leaves on purpose says so first (`leftValue`), and is believed;
- * who is gone without a word may be dead, or only unable to reach the registry. It is pure: times come in as numbers.
+ * The registry does not say why an entry is gone, so a process that leaves gracefully first writes `leftValue`. One that
+ * vanishes without it may have crashed, or may only be cut off from the registry. The list is pure: callers pass the time.
  */
 import type { RegistryEntry, RegistryNews } from '../../ports/registry.ts'
 
-/** The last word of an entry whose owner leaves on purpose. No other value of ours looks like it. */
+/** The last value of an entry whose owner leaves gracefully. It differs from every other value that Holdfast registers. */
 export const leftValue = 'left'
 
-/** Which registration of a name: the session that it was born in, and its number there. */
+/** Identifies a registration by the session that created it and a sequence number. */
 export interface Life {
   readonly incarnation: bigint
   readonly turn: number
 }
 
-/** Without `silence`, which tells nothing. */
+/** A snapshot or a list of changes. */
 export type HeardNews = Exclude<RegistryNews, { readonly kind: 'silence' }>
 
 export interface MembershipListOptions<Value> {
@@ -25,15 +25,15 @@ export interface MembershipListOptions<Value> {
   read(text: string, name: string, life: string): Value | undefined
 }
 
-/** What was found strange in the news; the words are names of events. */
+/** An anomaly in an update. Each value is the name of an event. */
 export type MembershipListDoubt = 'entryUnreadable' | 'resurrectionRefused'
 
 export interface MembershipList<Value> {
   apply(news: HeardNews, nowMs: number): readonly MembershipListDoubt[]
   present(): readonly Value[]
-  /** Gone without a word, and not replaced. */
+  /** Returns the members that disappeared without leaving gracefully, and were not replaced. */
   vanished(): readonly { readonly value: Value; readonly sinceMs: number }[]
-  /** The entries of those present and vanished, to begin with another time. */
+  /** Returns the entries of present and vanished members, from which a later list can start. */
   entries(): readonly RegistryEntry[]
 }
 
@@ -45,7 +45,7 @@ interface PresentRow<Value> extends Row {
   readonly value: Value
 }
 interface GoneRow<Value> extends Row {
-  /** Absent: it said that it leaves. */
+  /** Absent if the member left gracefully. */
   readonly vanished?: { readonly value: Value; readonly sinceMs: number }
 }
 
@@ -57,7 +57,7 @@ export function membershipList<Value>({
   read,
 }: MembershipListOptions<Value>): MembershipList<Value> {
   const present = new Map<string, PresentRow<Value>>()
-  /** In the order in which they went. */
+  /** In order of departure. */
   const gone = new Map<string, GoneRow<Value>>()
 
   function went(name: string, row: GoneRow<Value>): void {

@@ -9,7 +9,7 @@ import { watchedRegistry } from './watched-registry.ts'
 
 export interface NamesakeWatchOptions {
   readonly prefix: string
-  /** The life of the entry that this process has under its name; `undefined` until it is registered. */
+  /** Returns the id of this process's registration, or `undefined` until it is registered. */
   life(): string | undefined
   /** Whether a newer entry is also of this process. */
   isOwn?(life: string): boolean

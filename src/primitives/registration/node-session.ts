@@ -1,5 +1,5 @@
 /**
- * The node's session in the registry: one for all features that may be gone equally long before others miss them.
+ * The node's registry sessions. All features with the same TTL share one.
  */
 
 import type { HoldfastNode, Part } from '../../ports/node.ts'
@@ -7,7 +7,7 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type SharedSession, sharedSession } from './shared-session.ts'
 
-/** Closes when all else of the node has stopped, and with it goes whatever is still registered. */
+/** The session closes in the last phase of the node's shutdown, which removes any remaining entries. */
 export function nodeSession(node: HoldfastNode, ttlMs: number): SharedSession {
   return node.part('registry session', `of ${ttlMs} ms`, {}, () => sessionPart(node, ttlMs))
 }
@@ -20,7 +20,7 @@ function sessionPart(node: HoldfastNode, ttlMs: number): SharedSession & Part {
     ...{ ttlMs, observer },
   })
   const { running } = createLifecycle('the registry session of the node', {
-    // A registry that does not answer is left alone: the session ends by itself.
+    // If the registry does not respond in time, the session expires by itself.
     drain: (drainMs) => settledWithin(runtime.timers, drainMs, session.close()),
   })
   return { ...session, ...running }

@@ -11,10 +11,10 @@ import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 
-/** What is followed: a list of endpoints, of members. */
+/** A changing state, such as a list of endpoints or members. */
 export interface Followed<State> {
   state(): State
-  /** @returns stops. */
+  /** @returns a function that unsubscribes. */
   subscribe(changed: () => void): () => void
   /** Resolves once anything is known. Rejects when it is closed. */
   ready(signal?: AbortSignal): Promise<void>
@@ -61,7 +61,7 @@ export function observedPart<State, Source extends Followed<State>>(
       return opened.current
     },
     current() {
-      // Who only looks, and never starts the node, gets a state the next time.
+      // Open in the background, so that later calls get a state even if the node is never started.
       if (opened.attempt === undefined && !lifecycle.signal.aborted) void opening.track(opened())
       return opened.current?.state() ?? unknown
     },

@@ -17,12 +17,12 @@ import { type Life, leftValue, registrationKey } from './membership-list.ts'
 export interface SharedSession {
   /** Registers the entry and keeps it registered, through lost sessions and outages, until `leave`. */
   keep(definition: EntryDefinition): KeptEntry
-  /** Removes all entries. Waits a moment if one has just left: the news must get around first. */
+  /** Removes all entries. If one has just left, it first waits for watchers to see that. */
   close(): Promise<void>
 }
 
 export interface SharedSessionOptions {
-  /** Asked again while it is out of reach. */
+  /** Opens the registry. It is retried after a failure. */
   readonly registry: () => Promise<Registry>
   /** How long after the death of this process others may still see its entries. */
   readonly ttlMs: number
@@ -38,9 +38,9 @@ export interface EntryDefinition {
 }
 
 export interface KeptEntry {
-  /** The life of this registration, for its id. `undefined` until a session was there. */
+  /** The registration id, which is `undefined` until a session has been opened. */
   readonly life: string | undefined
-  /** Does the registry have the present value, as far as this process knows? Computed when asked. */
+  /** Whether the registry has the current value, as far as this process knows. */
   readonly isRegistered: boolean
   change(value: string): void
   /**
@@ -49,9 +49,9 @@ export interface KeptEntry {
    */
   registered(signal?: AbortSignal): Promise<void>
   /**
-   * Tells everybody that it leaves on purpose; the entry itself is removed a little later. While the registry is out of
-   * reach it tries on, at most until the session is over. Safe to repeat.
-   * @returns `false` if there was nothing to take back.
+   * Announces a graceful departure, and removes the entry shortly afterwards. During an outage it retries until the session
+   * ends. Idempotent.
+   * @returns `false` if there was nothing to remove.
    */
   leave(): Promise<boolean>
 }
@@ -65,7 +65,7 @@ interface Entry extends EntryDefinition {
 
 const reopenBackoff = { baseMs: 500, capMs: 10_000, jitter: 'full' } as const
 const writeBackoff = { baseMs: 100, capMs: 2_000, jitter: 'equal' } as const
-/** How long watchers that hear of changes need to look. */
+/** The time that notified watchers need to read a change. */
 const spreadMs = 200
 
 /**
@@ -103,7 +103,7 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
     await sleep(timers, pauseMs, { signal: over, background: true }).catch(() => {})
   }
 
-  /** One session after another. What the registry calls wrong is wrong for good, and ends it. */
+  /** Opens a new session whenever the last one is lost. An `invalid` or `closed` error ends the loop. */
   async function keepSession(): Promise<void> {
     for (let failures = 0; !closing.signal.aborted; ) {
       let session: Session | undefined
@@ -123,7 +123,7 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
         if (isOver || outcomeOf(error) === 'invalid') closing.abort(error)
       }
       sessions.change(undefined)
-      // Of a lost one something may be left, which would stand in the way of the next.
+      // Close a lost session too, because its remaining entries would block the next one.
       const closed = session?.close().catch(() => {})
       if (closing.signal.aborted) return closed
       failures++
@@ -132,7 +132,7 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
     }
   }
 
-  /** Until it is written, or the signal says that there is no more point in it. */
+  /** Retries until the write succeeds or the signal aborts. */
   async function written(
     session: Session,
     { name, prefix }: Entry,
@@ -182,7 +182,7 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
       }
       wanted.close(closing.signal.reason ?? new ClosedError(`"${entry.name}" has left`))
     } catch (error) {
-      // Nobody may be waiting for the entry.
+      // Report it here, because the entry may have no waiter to get the error.
       observer.event('registrationFailed', {
         entry: entry.prefix + entry.name,
         ...errorFields(error),
@@ -197,12 +197,12 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
     if (session === undefined || entry.life === undefined) return false
     const key = registrationKey(entry.prefix, entry.name, entry.life)
     const over = AbortSignal.any([closing.signal, session.lost])
-    // After what may still be on its way: a session's calls take effect in order.
+    // This follows any write in flight, because a session's calls take effect in order.
     const isSaid = await written(session, entry, over, () => session.register(key, leftValue))
     if (!isSaid) return false
     leftAtMs = clock.monotonicMs()
     tasks.spawn('registration-removal', async () => {
-      // Also who only looks now and then must have seen it.
+      // Wait until polling watchers have seen the departure, too.
       const seenMs = 2 * noticeMs + 1_000
       await sleep(timers, seenMs, { signal: over, background: true }).catch(() => {})
       await written(session, entry, over, () => session.deregister(key).then(() => true))

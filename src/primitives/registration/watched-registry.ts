@@ -1,6 +1,5 @@
 /**
- * Registry watch for features: follows a prefix for as long as it is wanted, knows whether the registry is heard, and how
- * old the last news is.
+ * Watches a prefix in the registry until it is closed, and tracks whether the registry is available and how stale the data is.
  */
 
 import { errorText } from '../../errors/describe-error.ts'
@@ -15,17 +14,17 @@ import type { HeardNews } from './membership-list.ts'
 
 export interface WatchedRegistryOptions {
   readonly prefix: string
-  /** Who is told of an outage and of its end, and under which names. */
+  /** Where outages and recoveries are reported, and under which names. */
   readonly report?: Pick<OutageContext, 'observer'> & Omit<OutageOptions, 'signal'>
   heard(news: HeardNews): void
-  /** The registry is out of reach: what was heard last is all there is. Told once for each silence. */
+  /** Called once for each outage of the registry. */
   silent?(why: string): void
 }
 
 export interface WatchedRegistry {
-  /** `starting`: never heard. `silent`: heard before, and out of reach now. */
+  /** `starting` until the first update, and `silent` while the registry is unavailable after that. */
   readonly state: 'starting' | 'live' | 'silent'
-  /** Monotonic; now while it is heard, `-Infinity` if it never was. */
+  /** The monotonic time when the data was last current: now while the watch is live, and `-Infinity` before the first update. */
   heardAtMs(): number
   /** Safe to repeat. */
   close(): Promise<void>
@@ -60,7 +59,7 @@ export function watchedRegistry(
     silent?.(errorText(why))
   }
 
-  /** A watch ends only when it is told to; should one end all the same, it is begun again. */
+  /** Restarts the watch if it ends or fails before it is closed. */
   async function follow(): Promise<void> {
     for (let failures = 1; !closing.signal.aborted; failures++) {
       try {

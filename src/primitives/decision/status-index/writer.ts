@@ -46,7 +46,7 @@ interface Noted {
 }
 
 const everyMs = 1_000
-/** Most decisions end sooner. Each entry of an open one that has since ended costs readers a read. */
+/** An open decision is indexed only after this delay. Most end sooner, and each stale entry costs readers a read. */
 const openAfterMs = 5_000
 const lastWriteMs = 500
 const batchMax = 500

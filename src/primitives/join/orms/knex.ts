@@ -45,7 +45,7 @@ export function knexRunner(trx: Knex, orm = 'Knex'): AsyncRunner {
   async function ask({ text, values }: PartStatement): Promise<unknown> {
     if (trx.isCompleted()) throw endedTransaction(orm)
     let response: unknown
-    // sqlite3 cannot bind a bigint, and Knex fails on one while it words an error.
+    // sqlite3 cannot bind a bigint, and Knex throws on one when it formats an error.
     const raw = trx.raw(text, dialect === 'mysql' ? values : values.map(withoutBigint))
     if (dialect === 'mysql') raw.options(rowsAsObjects)
     const mapped = await raw.on('query-response', (_, query) => {

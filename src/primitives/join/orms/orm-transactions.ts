@@ -36,7 +36,7 @@ const dayMs = 86_400_000
 const prismaLevel = (isolation: string | undefined): string | undefined =>
   isolation?.replace(/(?:^| )(.)/g, (_, first: string) => first.toUpperCase())
 
-/** @throws {InvalidArgumentError} it is no ORM that is known here, or a transaction of one. */
+/** @throws {InvalidArgumentError} the value is not a supported ORM, or is one of its transactions. */
 export function ormTransactions(orm: object): OrmTransactions {
   const found = Object(orm) === orm ? find(orm) : undefined
   if (found !== undefined) return found

@@ -21,14 +21,14 @@ export interface Sequelize {
 interface SequelizeTransaction {
   readonly sequelize: Sequelize
   readonly finished?: string
-  /** Of a savepoint. */
+  /** Set if this is a savepoint. */
   readonly parent?: SequelizeTransaction
 }
 
 export const isSequelize = (value: unknown): value is Sequelize =>
   hasMethods(value, 'getDialect', 'getQueryInterface')
 
-/** A transaction, or the instance in its place. */
+/** Matches a transaction, or a Sequelize instance that was passed by mistake. */
 export function isOfSequelize(tx: object): tx is SequelizeTransaction | Sequelize {
   return (
     isSequelize(tx) || (hasMethods(tx, 'afterCommit') && isSequelize(Reflect.get(tx, 'sequelize')))
