@@ -3,7 +3,7 @@
  * deployed. While processes with different lines run side by side, each runs its own due times and claims the record back.
  */
 import type { HoldfastNode } from '../../ports/node.ts'
-import { isSilenced, recovered } from '../../primitives/cron/clock-gaps.ts'
+import { isBlockedByClockSkew, recoverPosition } from '../../primitives/cron/clock-gaps.ts'
 import type { ScheduleDefinition } from './contract.ts'
 import { countsAfterMs, isSameLine } from './cron-line.ts'
 import type { ScheduleRecord, ScheduleState } from './schedule-record.ts'
@@ -51,10 +51,10 @@ export function lineClaim(
   async function checkedAgainstClock(state: ScheduleState, nowMs: number): Promise<ScheduleState> {
     const { throughMs, recent = [], open } = state
     const begunMs = [...recent, ...open].map(({ dueMs }) => dueMs)
-    const position = recovered(state, times, nowMs, begunMs)
+    const position = recoverPosition(state, times, nowMs, begunMs)
     const fields = () => ({ name, through: new Date(throughMs).toISOString() })
     if (position === undefined) {
-      const isNews = isSilenced(state, times, nowMs) && reportedThroughMs !== throughMs
+      const isNews = isBlockedByClockSkew(state, times, nowMs) && reportedThroughMs !== throughMs
       if (isNews) observer.event('scheduleAheadOfClock', fields())
       if (isNews) reportedThroughMs = throughMs
       return state

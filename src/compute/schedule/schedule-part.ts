@@ -6,7 +6,7 @@ import { errorFields } from '../../errors/describe-error.ts'
 import { type ClosedError, outcomeOf } from '../../errors.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
-import { advanced, cursorOf } from '../../primitives/cron/clock-gaps.ts'
+import { advancePosition, cursorOf } from '../../primitives/cron/clock-gaps.ts'
 import { type NextDue, nextDue } from '../../primitives/cron/next-due.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
@@ -125,7 +125,7 @@ function looks(
     const taken = new Set(state.open.map(({ slot }) => slot))
     let slot = 0
     while (taken.has(slot)) slot += 1
-    const next = { ...state, ...advanced(state, dueMs, nowMs, times) }
+    const next = { ...state, ...advancePosition(state, dueMs, nowMs, times) }
     const isBegun = await runs.begin(next, { dueMs, slot, attempt: 1 })
     return isBegun ? 0 : againMs * (0.5 + random.fraction('schedule-look'))
   }

@@ -18,7 +18,7 @@ import {
 import type { HoldfastNode, Running } from '../../ports/node.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { ambiguityOf } from '../../primitives/cron/cron-dialects.ts'
+import { describeAmbiguity } from '../../primitives/cron/cron-dialects.ts'
 import { dueTimes } from '../../primitives/cron/due-times.ts'
 import type { ScheduledRun } from './contract.ts'
 import { schedulePart } from './schedule-part.ts'
@@ -114,7 +114,7 @@ export function schedule(node: HoldfastNode, name: string, options: ScheduleOpti
   requireInteger(`crashesMax ${of}`, crashesMax, 1, 1_000)
   const line = { cron, timeZone }
   const times = dueTimes(cron, timeZone, node.runtime.clock.wallMs(), `cron ${of}`)
-  const message = ambiguityOf(cron, timeZone)
+  const message = describeAmbiguity(cron, timeZone)
   if (message)
     reportMisuse(node, { event: 'scheduleAmbiguous', key: name, message, fields: { name } })
   return node.part('schedule', name, options, () =>

@@ -50,8 +50,8 @@ export function jobsPart<Work, Stored extends InputCounts, End, Given = Input>(
   const shared = decisionRunnerOf(node)
   const tasks = taskTable(definition)
   const kind: Coordinator<Stored> = {
-    ...coordinator(definition, tasks, program, (key, ending) => waiters.left(key, ending)),
-    left: ({ key, outcome }) => waiters.left(key, outcome),
+    ...coordinator(definition, tasks, program, (key, ending) => waiters.onFinished(key, ending)),
+    left: ({ key, outcome }) => waiters.onFinished(key, outcome),
   }
   let runner: DecisionRunner | undefined
   const stored = async () => decisions(runtime, await node.port('records'))
@@ -59,7 +59,7 @@ export function jobsPart<Work, Stored extends InputCounts, End, Given = Input>(
   const waiters = completionWaiters<Ending<Stored>>({
     runtime,
     read: async (key) => (await read(key))?.outcome,
-    isHere(key) {
+    isLocal(key) {
       const own = runner?.owned(key)
       return own !== undefined && own.outcome === undefined
     },

@@ -2,7 +2,7 @@
  * The scheduler of one stage: offers its tasks to the workers, takes their outputs in order, and sends a second copy of each
  * straggler (speculative execution). All that it knows can be read again from the task table.
  */
-import { persist } from '../../primitives/decision/conditional-write.ts'
+import { withStoreRetries } from '../../primitives/decision/conditional-write.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
@@ -70,7 +70,7 @@ export async function runStage(runtime: Runtime, tasks: TaskTable, stage: Stage)
   async function areMessagesLost(): Promise<boolean> {
     if (clock.monotonicMs() < lossCheckedAtMs + lossCheckEveryMs) return false
     lossCheckedAtMs = clock.monotonicMs()
-    const { waiting, inFlight } = await persist(runtime, tasks.queue.stats)
+    const { waiting, inFlight } = await withStoreRetries(runtime, tasks.queue.stats)
     return waiting + inFlight === 0
   }
 
@@ -84,7 +84,9 @@ export async function runStage(runtime: Runtime, tasks: TaskTable, stage: Stage)
     const late = stragglers(open)
     const slots = [...open.filter(({ sent }) => sent === 0), ...late]
     if (slots.length === 0) return
-    await persist(runtime, () => tasks.queue.sendAll(slots.map(({ key }) => ({ payload: key }))))
+    await withStoreRetries(runtime, () =>
+      tasks.queue.sendAll(slots.map(({ key }) => ({ payload: key }))),
+    )
     for (const slot of slots) slot.sent += 1
     for (const { index } of late) stage.copied(index)
   }

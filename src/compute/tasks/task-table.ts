@@ -5,7 +5,7 @@
 import { HoldfastError, UnavailableError } from '../../errors.ts'
 import { type Queue, queue } from '../../messaging/queue/queue.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
-import { persist } from '../../primitives/decision/conditional-write.ts'
+import { withStoreRetries } from '../../primitives/decision/conditional-write.ts'
 import type { JobDefinition } from './definition.ts'
 import type { TaskProgress } from './published-job.ts'
 
@@ -73,7 +73,7 @@ export function outputOf<Output>(ending: Ending<Output>): Output {
 export function taskTable({ node, kind, name, version, timeoutMs }: JobDefinition): TaskTable {
   const space = `${kind}/${name}`
   const retried = <Result>(work: (records: RecordStore) => Promise<Result>): Promise<Result> =>
-    persist(node.runtime, async () => work(await node.port('records')))
+    withStoreRetries(node.runtime, async () => work(await node.port('records')))
 
   async function get(key: string): Promise<Task | undefined> {
     const stored = await retried((records) => records.get(space, key))

@@ -22,7 +22,7 @@ import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Schema } from '../../ports/schema.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
-import { leasedLoop } from '../../primitives/lease/leased-loop.ts'
+import { runWithLease } from '../../primitives/lease/leased-loop.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -216,14 +216,14 @@ function aggregationPart(definition: Definition): Part {
       await leases?.close(reason as ClosedError)
     },
   })
-  const over = lifecycle.signal
+  const signal = lifecycle.signal
   const health = outage(node, {
     task,
     fields: { aggregation: name },
     failedEvent: 'aggregationFailed',
-    signal: over,
+    signal,
   })
-  const guard = crashGuard(node, task, crashMarksOf(definition), over)
+  const guard = crashGuard(node, task, crashMarksOf(definition), signal)
   let leases: LeaseHolder | undefined
   let working: Promise<void> | undefined
 
@@ -238,7 +238,13 @@ function aggregationPart(definition: Definition): Part {
         resetBackoff()
         health.recovered()
       }
-      return aggregate(definition, { over, isHeld, progressed, restored, watch: health.watch })
+      return aggregate(definition, {
+        over: signal,
+        isHeld,
+        progressed,
+        restored,
+        watch: health.watch,
+      })
     }).finally(() => withdraw())
   }
 
@@ -252,15 +258,15 @@ function aggregationPart(definition: Definition): Part {
         if (outcomeOf(error) === 'invalid') throw error
       })
       const store = await node.port('leases')
-      if (over.aborted) return
+      if (signal.aborted) return
       leases ??= leaseHolder(runtime, store, { ttlMs, observer })
-      working ??= leasedLoop(runtime, {
+      working ??= runWithLease(runtime, {
         leases,
         name: `aggregation/${name}`,
-        over,
+        signal,
         label: 'aggregation',
         work,
-        failed: (error, retryMs) => health.failed(error, { retryMs }),
+        onError: (error, retryMs) => health.failed(error, { retryMs }),
       })
     },
   }

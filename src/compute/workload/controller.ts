@@ -12,7 +12,7 @@ import {
   type LeaseHolder,
   leaseHolder,
 } from '../../primitives/lease/lease-holder.ts'
-import { leasedLoop } from '../../primitives/lease/leased-loop.ts'
+import { runWithLease } from '../../primitives/lease/leased-loop.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
@@ -70,7 +70,7 @@ export function controller(node: HoldfastNode, options: ControllerOptions): Cont
     answerWithinMs: 4_000,
     signal,
   })
-  const failed = (error: unknown): void => health.failed(error)
+  const onError = (error: unknown): void => health.failed(error)
   const changes = notifier(runtime.timers)
   let running: { readonly leases: LeaseHolder; readonly loop: Promise<void> } | undefined
 
@@ -84,7 +84,7 @@ export function controller(node: HoldfastNode, options: ControllerOptions): Cont
     const watching = watches.map((space) => store.watch(space, changes.notify))
     while (!signal.aborted && lease.isHeld()) {
       changes.clear()
-      await rounds.round().then(health.recovered, failed)
+      await rounds.round().then(health.recovered, onError)
       await changes.wait({ timeoutMs: everyMs, signal, background: true })
     }
     for (const unwatch of watching) unwatch()
@@ -105,8 +105,8 @@ export function controller(node: HoldfastNode, options: ControllerOptions): Cont
         3_600_000,
       )
       const leases = leaseHolder(runtime, store, { ttlMs, observer })
-      const loop = leasedLoop(runtime, {
-        ...{ leases, failed, name: leaseName(kind, name), over: signal },
+      const loop = runWithLease(runtime, {
+        ...{ leases, onError, name: leaseName(kind, name), signal },
         label: 'controller-pause',
         // After an outage of the store an agent must be back before it is given up.
         retryMsMax: ttlMs / 4,

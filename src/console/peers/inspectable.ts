@@ -171,7 +171,11 @@ async function servePeers(
     const address = advertisedAddress(advertise, server.address)
     const startedAtMs = runtime.clock.wallMs()
     const entry: PeerEntry = { format: 1, instance, address, pid, startedAtMs, salt }
-    const kept = session.keep({ prefix: peerPrefix, name: instance, value: JSON.stringify(entry) })
+    const kept = session.register({
+      prefix: peerPrefix,
+      name: instance,
+      value: JSON.stringify(entry),
+    })
     await kept.registered(signal)
     return async () => {
       await settledWithin(runtime.timers, leaveMsMax, kept.leave())

@@ -5,7 +5,7 @@
 import { UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { membershipList } from '../../primitives/registration/membership-list.ts'
-import { watchedRegistry } from '../../primitives/registration/watched-registry.ts'
+import { watchRegistry } from '../../primitives/registration/watched-registry.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { roundRobin } from '../../services/balancing/balancer.ts'
 import { endpointAt, fixedEndpoints } from '../../services/endpoint.ts'
@@ -54,9 +54,9 @@ export async function peerDirectory(
     }
   }
 
-  const watch = watchedRegistry(runtime, await node.port('registry'), {
+  const watch = watchRegistry(runtime, await node.port('registry'), {
     prefix: peerPrefix,
-    heard(news) {
+    onUpdate(news) {
       known.apply(news, runtime.clock.monotonicMs())
       keepOnly(known.present())
       heard.notify()

@@ -58,7 +58,7 @@ export function candidate(node: HoldfastNode, options: CandidateOptions): Candid
     const token = String(lease.token)
     const { machine, process } = runtime.identity
     const value = JSON.stringify({ format: 1, holder: `${machine}/${process}` })
-    const entry = session.keep({ prefix, name: token, value })
+    const entry = session.register({ prefix, name: token, value })
     observer.event('leaderElected', { name, token })
     term = { token, ending: new AbortController() }
     const signal = AbortSignal.any([lease.signal, resigning, term.ending.signal])

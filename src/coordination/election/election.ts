@@ -19,8 +19,8 @@ import type { HoldfastNode, Observed, Part, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { desiredState } from '../../primitives/registration/desired-state.ts'
 import { membershipList } from '../../primitives/registration/membership-list.ts'
-import { type Followed, observedPart } from '../../primitives/registration/observed-part.ts'
-import { watchedRegistry } from '../../primitives/registration/watched-registry.ts'
+import { observedPart, type StateSource } from '../../primitives/registration/observed-part.ts'
+import { watchRegistry } from '../../primitives/registration/watched-registry.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import type { Held } from '../lock/held.ts'
 import { keysBelow } from '../lock/key-path.ts'
@@ -85,7 +85,7 @@ export function election(node: HoldfastNode, name: string, options: ElectionOpti
 
 function electionPart(node: HoldfastNode, name: string, ttlMs: number): Election & Part {
   const prefix = `election/${keysBelow(name)}`
-  const part = observedPart<Leader | undefined, Followed<Leader | undefined>>(node, {
+  const part = observedPart<Leader | undefined, StateSource<Leader | undefined>>(node, {
     subject: `election "${name}"`,
     unknown: undefined,
     open: () => followLeader(node, name, prefix),
@@ -105,17 +105,17 @@ async function followLeader(
   node: HoldfastNode,
   name: string,
   prefix: string,
-): Promise<Followed<Leader | undefined>> {
+): Promise<StateSource<Leader | undefined>> {
   const { runtime, observer } = node
   const registry = await node.port('registry')
   const known = membershipList({ prefix, read: leaderOf })
   const changes = subscribers()
   const first = desiredState(undefined)
   let leader: Leader | undefined
-  const watch = watchedRegistry(runtime, registry, {
+  const watch = watchRegistry(runtime, registry, {
     prefix,
     report: { observer, task: `the watch of the election "${name}"` },
-    heard(news) {
+    onUpdate(news) {
       for (const doubt of known.apply(news, 0)) observer.event(doubt, { service: name })
       const before = leader
       leader = known
@@ -124,14 +124,14 @@ async function followLeader(
           (latest, one) => (latest && latest.token > one.token ? latest : one),
           undefined,
         )
-      first.grant(first.version())
+      first.markApplied(first.version())
       if (leader?.token !== before?.token) changes.notify()
     },
   })
   return {
     state: () => leader,
     subscribe: changes.add,
-    ready: first.granted,
+    ready: first.waitUntilApplied,
     close() {
       first.close(new ClosedError(`the election "${name}" was stopped`))
       return watch.close()

@@ -5,7 +5,7 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { hostMachine } from '../../primitives/peers/machine-host.ts'
 import { desiredState } from '../../primitives/registration/desired-state.ts'
 import { suffixedName } from '../../primitives/registration/namesake-watch.ts'
-import type { Followed } from '../../primitives/registration/observed-part.ts'
+import type { StateSource } from '../../primitives/registration/observed-part.ts'
 import {
   type DetectorEvent,
   type FailureDetector,
@@ -21,7 +21,7 @@ import type { PeerDetector } from './contract.ts'
 import type { Member } from './membership.ts'
 import { requireMetadata } from './metadata.ts'
 
-export interface HostedDetector extends Followed<readonly Member[]> {
+export interface HostedDetector extends StateSource<readonly Member[]> {
   /** `null` withdraws the member. The process goes on watching. */
   announce(metadata: string | null): void
 }
@@ -39,7 +39,7 @@ export async function hostDetector(
   const { runtime, observer } = node
   const list = memberList(node, name)
   const first = desiredState(undefined)
-  const know = (): void => first.grant(first.version())
+  const know = (): void => first.markApplied(first.version())
   let announced: string | null = null
   let renaming: Promise<void> | undefined
   let isClosed = false
@@ -109,7 +109,7 @@ export async function hostDetector(
   return {
     state: list.state,
     subscribe: list.subscribe,
-    ready: first.granted,
+    ready: first.waitUntilApplied,
     announce(metadata) {
       announced = metadata
       host.run((machine, nowMs) => machine.announce(nowMs, metadata))

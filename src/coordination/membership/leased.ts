@@ -11,15 +11,15 @@ import { optionNames } from '../../ports/options/option-names.ts'
 import type { RegistryEntry } from '../../ports/registry.ts'
 import { desiredState } from '../../primitives/registration/desired-state.ts'
 import {
-  type HeardNews,
   type MembershipList,
   membershipList,
+  type RegistryUpdate,
 } from '../../primitives/registration/membership-list.ts'
-import { suffixedName, watchForNamesake } from '../../primitives/registration/namesake-watch.ts'
+import { suffixedName, watchForNameConflict } from '../../primitives/registration/namesake-watch.ts'
 import { nodeSession } from '../../primitives/registration/node-session.ts'
-import type { Followed } from '../../primitives/registration/observed-part.ts'
-import type { KeptEntry } from '../../primitives/registration/shared-session.ts'
-import { watchedRegistry } from '../../primitives/registration/watched-registry.ts'
+import type { StateSource } from '../../primitives/registration/observed-part.ts'
+import type { Registration } from '../../primitives/registration/shared-session.ts'
+import { watchRegistry } from '../../primitives/registration/watched-registry.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -65,13 +65,13 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
   const prefix = `member/${name}/`
   const joined = new Set<Running>()
   /** The latest entries of this process, which may join several times. */
-  const own = new Set<KeptEntry>()
+  const own = new Set<Registration>()
   let alias: string | undefined
 
   return {
     async join(metadata) {
       const value = JSON.stringify({ format: formatVersion, metadata, group: name })
-      const entry = session.keep({ prefix, name: alias ?? process, value })
+      const entry = session.register({ prefix, name: alias ?? process, value })
       const entries = [entry]
       let watch: { close(): Promise<void> } | undefined
       own.add(entry)
@@ -81,7 +81,7 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
         if (!joined.has(member)) return
         alias ??= suffixedName(runtime)
         observer.event('processNameShared', { service: name, name: process, instance: alias })
-        entries.push(session.keep({ prefix, name: alias, value }))
+        entries.push(session.register({ prefix, name: alias, value }))
         // Left in place, it would be listed again by watchers that start after the newer process has gone.
         entry.leave().catch(() => {})
       }
@@ -97,10 +97,10 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
         await entry.registered(member.signal)
         const registry = await node.port('registry')
         if (alias !== undefined || !joined.has(member)) return member
-        const isOwn = (life: string): boolean => [...own].some((each) => each.life === life)
-        watch = watchForNamesake(runtime, registry, {
+        const isOwn = (life: string): boolean => [...own].some((each) => each.id === life)
+        watch = watchForNameConflict(runtime, registry, {
           prefix,
-          life: () => entry.life,
+          registrationId: () => entry.id,
           isOwn,
           replaced,
         })
@@ -115,7 +115,7 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
       const registry = await node.port('registry')
       const known = membershipList({ prefix, read: memberOf })
       const isOwn = ({ value }: RegistryEntry): boolean => (groupOf(value) ?? name) === name
-      const ownNews = (news: HeardNews): HeardNews =>
+      const ownNews = (news: RegistryUpdate): RegistryUpdate =>
         news.kind === 'changes'
           ? { ...news, put: news.put.filter(isOwn) }
           : { ...news, entries: news.entries.filter(isOwn) }
@@ -124,10 +124,10 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
       let members: readonly Member[] = []
       const publish = (state: Member['state']): void => {
         members = membersIn(known, state)
-        first.grant(first.version())
+        first.markApplied(first.version())
         changes.notify()
       }
-      const watch = watchedRegistry(runtime, registry, {
+      const watch = watchRegistry(runtime, registry, {
         prefix,
         report: {
           observer,
@@ -135,7 +135,7 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
           fields: { name },
           failedEvent: 'membersUnknown',
         },
-        heard(news) {
+        onUpdate(news) {
           for (const doubt of known.apply(ownNews(news), 0))
             observer.event(doubt, { service: name })
           publish('alive')
@@ -145,12 +145,12 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
       return {
         state: () => members,
         subscribe: changes.add,
-        ready: first.granted,
+        ready: first.waitUntilApplied,
         close() {
           first.close(new ClosedError(`the membership "${name}" was stopped`))
           return watch.close()
         },
-      } satisfies Followed<readonly Member[]>
+      } satisfies StateSource<readonly Member[]>
     },
 
     async leave(drainMs) {

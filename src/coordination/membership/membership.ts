@@ -10,7 +10,7 @@ import { requireNode, requireObject, requireText, shownValue } from '../../ports
 import type { HoldfastNode, Observed, Part, Running } from '../../ports/node.ts'
 import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { type Followed, observedPart } from '../../primitives/registration/observed-part.ts'
+import { observedPart, type StateSource } from '../../primitives/registration/observed-part.ts'
 import { requireMetadata } from './metadata.ts'
 
 const names = optionNames<MembershipOptions>({ detector: true })
@@ -44,7 +44,7 @@ export interface Detector {
 export interface MemberGroup {
   join(metadata: Member['metadata']): Promise<Running>
   /** Starts watching the list of members. */
-  follow(): Promise<Followed<readonly Member[]>>
+  follow(): Promise<StateSource<readonly Member[]>>
   /** Removes this process from the group. */
   leave(drainMs: number): Promise<void>
 }
@@ -88,7 +88,7 @@ export function membership(
 
 function membershipPart(node: HoldfastNode, name: string, detector: Detector): Membership & Part {
   const group = detector.group(node, name)
-  const part = observedPart<readonly Member[], Followed<readonly Member[]>>(node, {
+  const part = observedPart<readonly Member[], StateSource<readonly Member[]>>(node, {
     subject: `membership "${name}"`,
     unknown: [],
     open: group.follow,

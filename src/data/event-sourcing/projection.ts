@@ -21,7 +21,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Database } from '../../ports/transaction.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
-import { leasedLoop } from '../../primitives/lease/leased-loop.ts'
+import { runWithLease } from '../../primitives/lease/leased-loop.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { subscribers } from '../../runtime/notifier.ts'
@@ -226,14 +226,14 @@ function projectionPart<Tx, Event>(
       leases ??= leaseHolder(runtime, await node.port('leases'), { ttlMs, observer })
       if (over.aborted) return
       withdraw ??= observer.snapshot(`projections/${name}`, () => viewOf(projector))
-      following ??= leasedLoop(runtime, {
+      following ??= runWithLease(runtime, {
         leases,
         name: `projection/${name}/${version}`,
-        over,
+        signal: over,
         label: 'projection',
         work: (isHeld, progressed) =>
           guard((guarded) => follow(projector, isHeld, progressed, guarded)),
-        failed: (error, retryMs) => health.failed(error, { retryMs }),
+        onError: (error, retryMs) => health.failed(error, { retryMs }),
       })
     },
   }

@@ -3,7 +3,7 @@ import { ClosedError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { hostMachine } from '../../primitives/peers/machine-host.ts'
 import { desiredState } from '../../primitives/registration/desired-state.ts'
-import type { Followed } from '../../primitives/registration/observed-part.ts'
+import type { StateSource } from '../../primitives/registration/observed-part.ts'
 import type { Entry } from '../../protocols/crdt/entry.ts'
 import type { Replica } from '../../protocols/crdt/replica.ts'
 import {
@@ -14,7 +14,7 @@ import {
 } from '../../protocols/gossip/gossip.ts'
 import { notifier, subscribers } from '../../runtime/notifier.ts'
 
-export interface HostedGossip extends Pick<Followed<unknown>, 'subscribe' | 'ready'> {
+export interface HostedGossip extends Pick<StateSource<unknown>, 'subscribe' | 'ready'> {
   close(drainMs: number): Promise<void>
 }
 
@@ -94,7 +94,7 @@ export async function hostGossip(
   const starting = new AbortController()
   const caughtUp = agree('starting', catchUpMs, starting.signal).then(() => {
     host.machine.phase = undefined
-    first.grant(first.version())
+    first.markApplied(first.version())
   })
 
   async function close(drainMs: number): Promise<void> {
@@ -108,7 +108,7 @@ export async function hostGossip(
 
   return {
     subscribe: changes.add,
-    ready: first.granted,
+    ready: first.waitUntilApplied,
     close: (drainMs) => (closing ??= close(drainMs)),
   }
 }

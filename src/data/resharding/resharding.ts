@@ -69,7 +69,7 @@ export function reshardingPart(set: ShardSet): Part & { readonly verbs: Reshardi
   const shared = decisionRunnerOf(node)
   /** For each awaited resharding that has no mover: when to warn next. */
   const warnAtMs = new Map<string, number>()
-  const waiters = completionWaiters({ runtime, read, isHere: () => false })
+  const waiters = completionWaiters({ runtime, read, isLocal: () => false })
 
   const kind: DecisionKind<ReshardingState, End> = {
     prefix,
@@ -85,7 +85,7 @@ export function reshardingPart(set: ShardSet): Part & { readonly verbs: Reshardi
           table === verifyingMover || set.tables.has(table) || set.broadcast.includes(table),
       ),
     work: (own) => controlResharding(set, own, lifecycle.signal),
-    left: ({ key }) => waiters.left(key, undefined),
+    left: ({ key }) => waiters.onFinished(key, undefined),
   }
 
   async function stored() {

@@ -8,7 +8,12 @@
 import { errorFields } from '../../errors/describe-error.ts'
 import { isHoldfastError, outcomeOf } from '../../errors.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
-import { advanced, cursorOf, isSilenced, recovered } from '../../primitives/cron/clock-gaps.ts'
+import {
+  advancePosition,
+  cursorOf,
+  isBlockedByClockSkew,
+  recoverPosition,
+} from '../../primitives/cron/clock-gaps.ts'
 import type { DueTimes } from '../../primitives/cron/due-times.ts'
 import { type NextDue, nextDue } from '../../primitives/cron/next-due.ts'
 import { durationMaxMs } from '../core/options.ts'
@@ -61,7 +66,7 @@ export async function advance(
     schedule: { ...schedule, isPending: undefined },
     // The next round deals with a clock that is behind the record.
     dueInMs:
-      schedule.requestedAtMs !== undefined || isSilenced(schedule, times, nowMs)
+      schedule.requestedAtMs !== undefined || isBlockedByClockSkew(schedule, times, nowMs)
         ? 0
         : dueIn(nextMs, nowMs),
   })
@@ -79,11 +84,13 @@ async function decide(
   const cursorMs = cursorOf(schedule, nowMs)
   const { dueMs, atMs }: NextDue = isPaused ? {} : nextDue(times, plan.missed, cursorMs, nowMs)
   const through = (toMs: number | undefined): StoredSchedule =>
-    toMs === undefined ? schedule : { ...schedule, ...advanced(schedule, toMs, nowMs, times) }
+    toMs === undefined
+      ? schedule
+      : { ...schedule, ...advancePosition(schedule, toMs, nowMs, times) }
   const runMs = dueMs ?? requestedAtMs
   if (runMs === undefined) {
     // This clock may be the wrong one, so other processes get their turn soon.
-    const isDoubtful = !isPaused && isSilenced(schedule, times, nowMs)
+    const isDoubtful = !isPaused && isBlockedByClockSkew(schedule, times, nowMs)
     const dueInMs = isDoubtful ? silencedRetryMs : dueIn(atMs, nowMs)
     return { schedule: through(times.last(cursorMs, nowMs)), dueInMs }
   }
@@ -111,8 +118,13 @@ function checkedAgainstClock(
   nowMs: number,
 ): StoredSchedule {
   const { lastId, throughMs } = schedule
-  const position = recovered(schedule, times, nowMs, lastId === undefined ? [] : [dueMsOf(lastId)])
-  if (position === undefined && !isSilenced(schedule, times, nowMs)) return schedule
+  const position = recoverPosition(
+    schedule,
+    times,
+    nowMs,
+    lastId === undefined ? [] : [dueMsOf(lastId)],
+  )
+  if (position === undefined && !isBlockedByClockSkew(schedule, times, nowMs)) return schedule
   const event = position === undefined ? 'scheduleAheadOfClock' : 'scheduleClockRecovered'
   node.observer.event(event, { name, key, through: new Date(throughMs).toISOString() })
   return { ...schedule, ...position }

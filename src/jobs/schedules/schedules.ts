@@ -14,8 +14,8 @@ import {
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
-import { cursorOf, isSilenced, rewound } from '../../primitives/cron/clock-gaps.ts'
-import { ambiguityOf } from '../../primitives/cron/cron-dialects.ts'
+import { cursorOf, isBlockedByClockSkew, rewindPosition } from '../../primitives/cron/clock-gaps.ts'
+import { describeAmbiguity } from '../../primitives/cron/cron-dialects.ts'
 import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
@@ -227,7 +227,7 @@ export function checkedTiming(
   else {
     requireText(`cron of ${subject}`, cron, 200)
     requireText(`timeZone of ${subject}`, timeZone, 100)
-    const ambiguity = ambiguityOf(cron, timeZone)
+    const ambiguity = describeAmbiguity(cron, timeZone)
     if (ambiguity)
       throw new InvalidArgumentError(`a schedule of ${subject} is refused: ${ambiguity}`)
   }
@@ -283,7 +283,9 @@ export async function storeSchedule(
   const { timing, throughMs } = kept
   const times = plan.timesOf(timing, throughMs - 1)
   // A time that was begun early is begun again under the same id, which has no effect while its job is retained.
-  const { gaps } = isSilenced(kept, times, nowMs) ? rewound(kept, nowMs, throughMs + 1) : kept
+  const { gaps } = isBlockedByClockSkew(kept, times, nowMs)
+    ? rewindPosition(kept, nowMs, throughMs + 1)
+    : kept
   const schedule: StoredSchedule = {
     ...wanted,
     timing,

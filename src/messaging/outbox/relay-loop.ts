@@ -6,7 +6,7 @@ import type { CommitStream } from '../../ports/data/commit-stream.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { LeaseHolder } from '../../primitives/lease/lease-holder.ts'
-import { leasedLoop } from '../../primitives/lease/leased-loop.ts'
+import { runWithLease } from '../../primitives/lease/leased-loop.ts'
 import { grownMs } from '../../runtime/backoff.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
@@ -43,10 +43,10 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
   const run: DatabaseStore['run'] = (statement) => relaying.watch(database.run(statement))
   const relay = outboxRelay(node, name, path, { run }, over)
   const unlisten = database.listen(path, wakes.notify)
-  await leasedLoop(node.runtime, {
+  await runWithLease(node.runtime, {
     leases,
     name: `outbox/${name}`,
-    over,
+    signal: over,
     label: 'outbox-relay',
     async work(isHeld) {
       relay.tookOver()
@@ -62,7 +62,7 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
       })
       await relayWhile(isHeld, streamed.send).finally(streamed.stop)
     },
-    failed: (error, retryMs) => relaying.failed(error, { retryMs }),
+    onError: (error, retryMs) => relaying.failed(error, { retryMs }),
   })
   unlisten()
 

@@ -5,8 +5,8 @@
 import type { Page } from '../../ports/node.ts'
 import type { Decision } from '../../primitives/decision/decision-contract.ts'
 import {
+  listParked,
   type ParkedDecisions,
-  parked,
   redriveParked,
 } from '../../primitives/decision/parked-decisions.ts'
 import { type HalfState, isParked, type SenderContext } from './check-back.ts'
@@ -41,7 +41,7 @@ export async function* parkedMessages(
   context: SenderContext,
   page: Page = {},
 ): AsyncGenerator<ParkedMessage> {
-  const lists = bothKinds(context).map((kind) => parked(kind, page))
+  const lists = bothKinds(context).map((kind) => listParked(kind, page))
   const heads = await Promise.all(lists.map((list) => list.next()))
   const keyOf = ({ state }: Decision<HalfState, unknown>): Buffer => Buffer.from(`${state.id}/`)
   for (let left = page.limit ?? Number.POSITIVE_INFINITY; left > 0; left -= 1) {

@@ -27,8 +27,8 @@ import type { Decision, Decisions } from '../../primitives/decision/decision-con
 import { type DecisionRunner, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
 import {
+  listParked,
   type ParkedDecisions,
-  parked,
   redriveParked,
   requireIds,
 } from '../../primitives/decision/parked-decisions.ts'
@@ -234,7 +234,7 @@ function webhookPart(
     },
     async *deadLetters(page) {
       checkPage(node, page)
-      for await (const { key, state } of parked(await givenUp(), page)) {
+      for await (const { key, state } of listParked(await givenUp(), page)) {
         yield { id: key.slice(prefix.length), to: state.to, reason: state.reason ?? '' }
       }
     },

@@ -61,14 +61,14 @@ export interface Checkpoint {
   rewind(to: bigint, reason: string): Promise<boolean>
 }
 
-interface Stored {
+interface CheckpointState {
   readonly value: bigint
   readonly generation: bigint
   readonly owner: string
   readonly rewound?: { readonly from: string; readonly reason: string } | undefined
 }
 
-interface Seen extends Stored {
+interface VersionedState extends CheckpointState {
   readonly version: bigint | 'absent'
 }
 
@@ -87,7 +87,7 @@ export function checkpoints(records: RecordStore, options: CheckpointOptions = {
   const { space = 'position' } = options
   requireText('space', space, 100)
 
-  async function read(name: string): Promise<Seen> {
+  async function read(name: string): Promise<VersionedState> {
     requireText('name', name, 512)
     const record = await records.get(space, name)
     if (record === undefined) return { value: 0n, generation: 0n, owner: '', version: 'absent' }
@@ -95,57 +95,63 @@ export function checkpoints(records: RecordStore, options: CheckpointOptions = {
   }
 
   /** @returns what is stored now, or `undefined` on conflict. */
-  async function write(name: string, seen: Seen, next: Stored): Promise<Seen | undefined> {
+  async function write(
+    name: string,
+    latest: VersionedState,
+    next: CheckpointState,
+  ): Promise<VersionedState | undefined> {
     const value = encode(next)
-    const version = await records.put({ space, key: name, value, expected: seen.version })
+    const version = await records.put({ space, key: name, value, expected: latest.version })
     return version === undefined ? undefined : { ...next, version }
   }
 
-  function checkpoint(name: string, first: Seen): Checkpoint {
-    let seen = first
+  function createCheckpoint(name: string, initial: VersionedState): Checkpoint {
+    let latest = initial
 
     async function advance(to: bigint): Promise<boolean> {
       // A local copy, because a concurrent rewind may move `latest` to a new generation.
-      let now = seen
-      const { generation } = now
+      let current = latest
+      const { generation } = current
       for (let conflicts = 0; conflicts < conflictsMax; conflicts += 1) {
-        if (to <= now.value) return true
-        const written = await write(name, now, { ...now, value: to }).catch(unknownAsConflict)
+        if (to <= current.value) return true
+        const written = await write(name, current, { ...current, value: to }).catch(
+          unknownAsConflict,
+        )
         if (written !== undefined) return adopt(written)
-        now = await read(name)
-        if (now.generation !== generation) return false
-        adopt(now)
+        current = await read(name)
+        if (current.generation !== generation) return false
+        adopt(current)
       }
-      throw crowded(name)
+      throw contentionError(name)
     }
 
     async function rewind(to: bigint, reason: string): Promise<boolean> {
-      let now = seen
-      const { generation, owner } = now
+      let current = latest
+      const { generation, owner } = current
       for (let conflicts = 0; conflicts < conflictsMax; conflicts += 1) {
-        const rewound = { from: String(now.value), reason }
+        const rewound = { from: String(current.value), reason }
         const next = { value: to, generation: generation + 1n, owner, rewound }
-        const written = await write(name, now, next)
+        const written = await write(name, current, next)
         if (written !== undefined) return adopt(written)
-        now = await read(name)
-        if (now.generation !== generation) return false
+        current = await read(name)
+        if (current.generation !== generation) return false
       }
-      throw crowded(name)
+      throw contentionError(name)
     }
 
     /** Keeps the newest version, because overlapping calls can complete in any order. */
-    function adopt(now: Seen): true {
-      if (seen.version === 'absent' || BigInt(now.version) > seen.version) seen = now
+    function adopt(current: VersionedState): true {
+      if (latest.version === 'absent' || BigInt(current.version) > latest.version) latest = current
       return true
     }
 
     return {
       name,
       get value() {
-        return seen.value
+        return latest.value
       },
       get generation() {
-        return seen.generation
+        return latest.generation
       },
       async advance(to) {
         requireBigint('to', to, 0n)
@@ -161,23 +167,23 @@ export function checkpoints(records: RecordStore, options: CheckpointOptions = {
 
   return {
     async open(name) {
-      return checkpoint(name, await read(name))
+      return createCheckpoint(name, await read(name))
     },
     async claim(name, owner) {
       requireText('owner', owner, 200)
       for (let conflicts = 0; conflicts < conflictsMax; conflicts += 1) {
-        const seen = await read(name)
-        const next = { ...seen, generation: seen.generation + 1n, owner }
+        const latest = await read(name)
+        const next = { ...latest, generation: latest.generation + 1n, owner }
         // After an unknown outcome it claims again. If the first write arrives late, it fails its version check.
-        const written = await write(name, seen, next).catch(unknownAsConflict)
-        if (written !== undefined) return checkpoint(name, written)
+        const written = await write(name, latest, next).catch(unknownAsConflict)
+        if (written !== undefined) return createCheckpoint(name, written)
       }
-      throw crowded(name)
+      throw contentionError(name)
     },
   }
 }
 
-function crowded(name: string): UnavailableError {
+function contentionError(name: string): UnavailableError {
   return new UnavailableError(`position "${name}" is written too often by others`)
 }
 
@@ -187,7 +193,7 @@ function unknownAsConflict(error: unknown): undefined {
   throw error
 }
 
-function encode({ value, generation, owner, rewound }: Stored): string {
+function encode({ value, generation, owner, rewound }: CheckpointState): string {
   return JSON.stringify({
     v: formatVersion,
     value: String(value),
@@ -197,7 +203,7 @@ function encode({ value, generation, owner, rewound }: Stored): string {
   })
 }
 
-function decode(text: string, name: string): Stored {
+function decode(text: string, name: string): CheckpointState {
   const { v, value, generation, owner, rewound } = JSON.parse(text)
   if (v > formatVersion) throw new FormatTooNewError(`position "${name}" has format ${v}`)
   if (v !== formatVersion || !/^\d+$/.test(value) || !/^\d+$/.test(generation)) {

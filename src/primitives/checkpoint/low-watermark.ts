@@ -89,14 +89,14 @@ export function lowWatermark(
   const { name, generation } = checkpoint
   const lost = new AbortController()
   const task = `storing position "${name}"`
-  const storing = outage(
+  const flushOutage = outage(
     { runtime, observer },
     { task, fields: { name }, failedEvent: 'positionFlushFailed' },
   )
   /** The items above the front, in increasing order, with whether each has finished. */
   const window = new Map<bigint, boolean>()
   const waiters = new Set<Waiter>()
-  let begun = checkpoint.value
+  let lastBegun = checkpoint.value
   let front = checkpoint.value
   let passedSinceFlush = 0
   let timer: Timer | undefined
@@ -104,7 +104,7 @@ export function lowWatermark(
   let closed = false
 
   function admit(item: bigint): void {
-    begun = item
+    lastBegun = item
     window.set(item, false)
   }
 
@@ -118,13 +118,13 @@ export function lowWatermark(
     }
   }
 
-  function refuseWaiters(reason: unknown): void {
+  function rejectWaiters(reason: unknown): void {
     for (const waiter of waiters) waiter.refuse(reason)
     waiters.clear()
   }
 
   function begin(item: bigint, signal: AbortSignal | undefined): Promise<void> {
-    const last = waiters.size === 0 ? begun : (Array.from(waiters).at(-1)?.item ?? begun)
+    const last = waiters.size === 0 ? lastBegun : (Array.from(waiters).at(-1)?.item ?? lastBegun)
     if (item <= last) {
       throw new InvalidArgumentError(`item ${item} came after ${last}; expected increasing items`)
     }
@@ -136,15 +136,15 @@ export function lowWatermark(
     if (waiters.size >= windowMax) {
       throw new LimitExceededError(`${windowMax} items already wait for a slot in the window`)
     }
-    return waitForRoom(waiters, item, signal)
+    return waitForSlot(waiters, item, signal)
   }
 
-  function lose(): void {
+  function markLost(): void {
     if (lost.signal.aborted) return
     timer?.cancel()
     observer.event('positionLost', { name, generation: String(generation) })
     lost.abort(new LeaseLostError(`position "${name}" belongs to a newer generation`))
-    refuseWaiters(lost.signal.reason)
+    rejectWaiters(lost.signal.reason)
   }
 
   function closedError(): ClosedError {
@@ -158,7 +158,7 @@ export function lowWatermark(
     passedSinceFlush = 0
     const target = front
     if (checkpoint.generation === generation && (await checkpoint.advance(target))) return true
-    lose()
+    markLost()
     return false
   }
 
@@ -171,7 +171,7 @@ export function lowWatermark(
   function flushInBackground(): void {
     runtime.tasks.spawn('position-flush', async () => {
       // `track` reports a failure. The checkpoint lags until the next attempt, and nothing is lost.
-      await storing.track(flush()).catch(flushLater)
+      await flushOutage.track(flush()).catch(flushLater)
     })
   }
 
@@ -184,7 +184,7 @@ export function lowWatermark(
   }
 
   /** Advances the front past the leading finished items. */
-  function pass(): void {
+  function advanceFront(): void {
     for (const [item, finished] of window) {
       if (!finished) break
       window.delete(item)
@@ -199,7 +199,7 @@ export function lowWatermark(
 
   async function close(): Promise<void> {
     closed = true
-    refuseWaiters(closedError())
+    rejectWaiters(closedError())
     timer?.cancel()
     if (!lost.signal.aborted) await flush()
   }
@@ -214,7 +214,7 @@ export function lowWatermark(
     },
     finish(item) {
       if (window.get(item) === false) window.set(item, true)
-      pass()
+      advanceFront()
     },
     flush,
     close,
@@ -222,7 +222,7 @@ export function lowWatermark(
   }
 }
 
-function waitForRoom(
+function waitForSlot(
   waiters: Set<Waiter>,
   item: bigint,
   signal: AbortSignal | undefined,

@@ -40,13 +40,13 @@ export const cursorOf = (position: Position, nowMs: number): number =>
   gapAt(position, nowMs)?.afterMs ?? position.throughMs
 
 /** Whether future due times count as already begun and no gap covers the present, so that nothing would run. */
-export const isSilenced = (position: Position, times: DueTimes, nowMs: number): boolean =>
+export const isBlockedByClockSkew = (position: Position, times: DueTimes, nowMs: number): boolean =>
   isAhead(position, nowMs) &&
   gapAt(position, nowMs) === undefined &&
   (times.next(nowMs) ?? Number.POSITIVE_INFINITY) <= position.throughMs
 
 /** The position after `toMs` has been begun or passed over. @param times without them, no gap is recorded. */
-export function advanced(
+export function advancePosition(
   position: Position,
   toMs: number,
   nowMs: number,
@@ -54,7 +54,7 @@ export function advanced(
 ): Position {
   const { throughMs, gaps } = position
   const gap = gapAt(position, nowMs)
-  if (gap !== undefined && toMs < gap.untilMs) return moved(position, gap, toMs)
+  if (gap !== undefined && toMs < gap.untilMs) return advanceGap(position, gap, toMs)
   const hasSkipped = toMs - throughMs > toleranceMs && (times?.next(throughMs) ?? toMs) < toMs
   return {
     throughMs: Math.max(throughMs, toMs),
@@ -67,35 +67,37 @@ export function advanced(
  * @param begunMs the due times of the latest runs, from which a gap that was not recorded may follow. Empty: nothing has run.
  * @returns `undefined` if nothing changes.
  */
-export function recovered(
+export function recoverPosition(
   position: Position,
   times: DueTimes,
   nowMs: number,
   begunMs: readonly number[],
 ): Position | undefined {
   const gap = gapAt(position, nowMs)
-  if (gap !== undefined) return gap.isInUse ? undefined : moved(position, gap, gap.afterMs)
-  if (!isSilenced(position, times, nowMs)) return undefined
+  if (gap !== undefined) return gap.isInUse ? undefined : advanceGap(position, gap, gap.afterMs)
+  if (!isBlockedByClockSkew(position, times, nowMs)) return undefined
   // A run inside a gap says nothing about the times after that gap.
-  const isInGap = (ms: number) => position.gaps?.some((one) => one.isInUse && ms < one.untilMs)
+  const isInGap = (ms: number) =>
+    position.gaps?.some((other) => other.isInUse && ms < other.untilMs)
   if (begunMs.some(isInGap)) return undefined
   if (begunMs.length > 0 && begunMs.every((ms) => ms > nowMs)) return undefined
   const untilMs = Math.min(position.throughMs + 1, ...begunMs.filter((ms) => ms > nowMs))
-  return rewound(position, nowMs, untilMs)
+  return rewindPosition(position, nowMs, untilMs)
 }
 
 /** Lets the times from `nowMs` to `untilMs` run, whether or not they have been begun. */
-export const rewound = (position: Position, nowMs: number, untilMs: number): Position => ({
+export const rewindPosition = (position: Position, nowMs: number, untilMs: number): Position => ({
   throughMs: position.throughMs,
   gaps: withGap(position.gaps, { afterMs: nowMs, untilMs, isInUse: true }),
 })
 
-function moved({ throughMs, gaps }: Position, gap: Gap, toMs: number): Position {
+function advanceGap({ throughMs, gaps }: Position, gap: Gap, toMs: number): Position {
   const next: Gap = { afterMs: Math.max(gap.afterMs, toMs), untilMs: gap.untilMs, isInUse: true }
-  return { throughMs, gaps: gaps?.map((one) => (one === gap ? next : one)) }
+  return { throughMs, gaps: gaps?.map((other) => (other === gap ? next : other)) }
 }
 
 function withGap(gaps: readonly Gap[] = [], gap: Gap): readonly Gap[] {
-  const dropped = gaps.length < gapsMax ? undefined : (gaps.find((one) => !one.isInUse) ?? gaps[0])
-  return [...gaps.filter((one) => one !== dropped), gap]
+  const dropped =
+    gaps.length < gapsMax ? undefined : (gaps.find((other) => !other.isInUse) ?? gaps[0])
+  return [...gaps.filter((other) => other !== dropped), gap]
 }

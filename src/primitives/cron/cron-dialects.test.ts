@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { ambiguityOf } from './cron-dialects.ts'
+import { describeAmbiguity } from './cron-dialects.ts'
 import { dueTimes } from './due-times.ts'
 
 const saturday = Date.parse('2025-03-01T00:00:30Z')
@@ -23,7 +23,7 @@ it.each([
   ['0 12 * * 1', '03-03T12:00', '03-10T12:00'],
 ])('%s is due at the times of its dialect', (cron, ...expected) => {
   expect(next(cron)).toEqual(expected)
-  expect(ambiguityOf(cron, 'UTC')).toBeUndefined()
+  expect(describeAmbiguity(cron, 'UTC')).toBeUndefined()
 })
 
 it('refuses an abbreviation that would be another zone', () => {
@@ -35,7 +35,7 @@ it.each([
   ['0 0 12 1-7 * MON', 'UTC', 'Spring'],
   ['0 9 * * *', 'EST', 'America/New_York'],
 ])('%s in %s is ambiguous', (cron, timeZone, advice) => {
-  expect(ambiguityOf(cron, timeZone)).toContain(advice)
+  expect(describeAmbiguity(cron, timeZone)).toContain(advice)
 })
 
 it.each([

@@ -10,7 +10,7 @@ export interface CronPattern {
 }
 
 /** AWS has six fields from the minute to the year. It always has a "?", in a place where other dialects have none. */
-export function cronPatternOf(cron: string): CronPattern {
+export function toCronPattern(cron: string): CronPattern {
   const pattern = cron.trim().replace(/^cron\((.*)\)$/, '$1')
   const fields = pattern.trim().split(/\s+/)
   const isAws =
@@ -22,7 +22,7 @@ export function cronPatternOf(cron: string): CronPattern {
 }
 
 /** @returns advice if the expression uses another scheduler's syntax. */
-export function foreignForm(cron: string): string | undefined {
+export function explainUnsupportedSyntax(cron: string): string | undefined {
   if (/^\s*(CRON_)?TZ=/.test(cron))
     return 'expected the line without its time zone, which belongs in the option timeZone'
   if (/^\s*(rate\(|@every\b)/.test(cron))
@@ -31,7 +31,7 @@ export function foreignForm(cron: string): string | undefined {
 }
 
 /** ICU gives these to another zone than the one that is commonly meant. */
-const misreadZones: Readonly<Record<string, string>> = {
+const misleadingZones: Readonly<Record<string, string>> = {
   ACT: 'Australia/Sydney or America/Rio_Branco',
   ART: 'America/Argentina/Buenos_Aires',
   AST: 'America/Halifax or Asia/Riyadh',
@@ -49,19 +49,19 @@ const ambiguousZones: Readonly<Record<string, string>> = {
 }
 
 /** @returns why the zone is refused. */
-export function misreadZone(timeZone: string): string | undefined {
+export function explainMisleadingZone(timeZone: string): string | undefined {
   const name = timeZone.toUpperCase()
-  if (!Object.hasOwn(misreadZones, name)) return undefined
-  return `this abbreviation stands for several zones; expected an IANA name, such as ${misreadZones[name]}`
+  if (!Object.hasOwn(misleadingZones, name)) return undefined
+  return `this abbreviation stands for several zones; expected an IANA name, such as ${misleadingZones[name]}`
 }
 
 /** @returns how Holdfast interprets the schedule, if it is ambiguous. */
-export function ambiguityOf(cron: string, timeZone: string): string | undefined {
+export function describeAmbiguity(cron: string, timeZone: string): string | undefined {
   const name = timeZone.toUpperCase()
   if (Object.hasOwn(ambiguousZones, name)) {
     return `the time zone "${timeZone}" is ambiguous, and is read as ${ambiguousZones[name]}`
   }
-  const { pattern, alternativeWeekdays } = cronPatternOf(cron)
+  const { pattern, alternativeWeekdays } = toCronPattern(cron)
   const fields = pattern.split(/\s+/)
   const [, , , day = '*', , weekday = '*'] = fields
   if (!/^[*?]$/.test(day) && !/^([*?]$|\+)/.test(weekday)) {

@@ -8,7 +8,7 @@ import { CronDate, CronPattern } from 'croner'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { type TimeZone, timeZoneOf } from '../../runtime/text/time-zone.ts'
-import { cronPatternOf, foreignForm, misreadZone } from './cron-dialects.ts'
+import { explainMisleadingZone, explainUnsupportedSyntax, toCronPattern } from './cron-dialects.ts'
 
 export interface DueTimes {
   /** Returns the first due time after `afterMs`, if there is one. */
@@ -22,13 +22,13 @@ const stepMs = 1_000
 const dayMs = 86_400_000
 
 /** `sloppyRanges` admits `0/15`, the usual step in AWS, Quartz and Spring. */
-const patternOf = (line: string, alternativeWeekdays = false): CronPattern =>
-  new CronPattern(line, undefined, { sloppyRanges: true, alternativeWeekdays })
+const parsePattern = (expression: string, alternativeWeekdays = false): CronPattern =>
+  new CronPattern(expression, undefined, { sloppyRanges: true, alternativeWeekdays })
 
 /** The first match at or after a time in UTC; infinite if there is none. The library's `Cron` would read the real clock. */
 function firstMatch(pattern: CronPattern, fromMs: number): number {
-  const found = new CronDate(new Date(fromMs - stepMs), 0).increment(pattern, {}, false)
-  return found?.getTime() ?? Number.POSITIVE_INFINITY
+  const match = new CronDate(new Date(fromMs - stepMs), 0).increment(pattern, {}, false)
+  return match?.getTime() ?? Number.POSITIVE_INFINITY
 }
 
 /** @throws {InvalidArgumentError} the line or the time zone is wrong, or there is no due time after `nowMs`. */
@@ -38,7 +38,7 @@ export function dueTimes(
   nowMs: number,
   subject = 'cron',
 ): DueTimes {
-  const next = parsed(cron, timeZone, nowMs, subject)
+  const next = parseCron(cron, timeZone, nowMs, subject)
   return {
     next,
     last(afterMs, untilMs) {
@@ -48,8 +48,8 @@ export function dueTimes(
       let [low, high] = [first, untilMs]
       while (high - low >= stepMs) {
         const middle = Math.floor((low + high) / 2)
-        const found = next(middle) ?? Number.POSITIVE_INFINITY
-        if (found <= untilMs) low = found
+        const match = next(middle) ?? Number.POSITIVE_INFINITY
+        if (match <= untilMs) low = match
         else high = middle
       }
       return low
@@ -58,7 +58,7 @@ export function dueTimes(
 }
 
 /** The library matches local times as if they were UTC. Its own zones repeat lists of hours and drop skipped ones. */
-function nextIn(zone: TimeZone, local: CronPattern, isInterval: boolean): DueTimes['next'] {
+function nextInZone(zone: TimeZone, local: CronPattern, isInterval: boolean): DueTimes['next'] {
   const matchFrom = (localMs: number): number => firstMatch(local, localMs)
 
   return (afterMs) => {
@@ -82,50 +82,55 @@ function nextIn(zone: TimeZone, local: CronPattern, isInterval: boolean): DueTim
   }
 }
 
-function isIntervalLine(cron: string): boolean {
+function isIntervalExpression(cron: string): boolean {
   const fields = cron.trim().split(/\s+/)
   if (fields.length === 1) return fields[0]?.toLowerCase() === '@hourly'
   const [minutes = '', hours = ''] = fields.slice(fields.length === 5 ? 0 : 1)
   if (/[*?/]/.test(minutes) || hours === '*') return true
-  return patternOf(`0 ${hours} * * *`).hour.every(Boolean)
+  return parsePattern(`0 ${hours} * * *`).hour.every(Boolean)
 }
 
-function parsed(cron: string, timeZone: string, nowMs: number, subject: string): DueTimes['next'] {
-  const refused = (why: string, cause?: unknown): InvalidArgumentError =>
+function parseCron(
+  cron: string,
+  timeZone: string,
+  nowMs: number,
+  subject: string,
+): DueTimes['next'] {
+  const invalidCron = (why: string, cause?: unknown): InvalidArgumentError =>
     new InvalidArgumentError(`${subject} is "${cron}" in the time zone "${timeZone}": ${why}`, {
       cause,
     })
   // The library also takes a single date, which is no schedule.
-  if (cron.includes(':')) throw refused('expected a line like "0 3 * * *"')
-  const misread = foreignForm(cron) ?? misreadZone(timeZone)
-  if (misread !== undefined) throw refused(misread)
-  const { pattern, alternativeWeekdays } = cronPatternOf(cron)
+  if (cron.includes(':')) throw invalidCron('expected a line like "0 3 * * *"')
+  const problem = explainUnsupportedSyntax(cron) ?? explainMisleadingZone(timeZone)
+  if (problem !== undefined) throw invalidCron(problem)
+  const { pattern, alternativeWeekdays } = toCronPattern(cron)
   let next: DueTimes['next']
   let first: number | undefined
   try {
-    const local = patternOf(pattern, alternativeWeekdays)
-    next = nextIn(timeZoneOf(timeZone), local, isIntervalLine(pattern))
+    const local = parsePattern(pattern, alternativeWeekdays)
+    next = nextInZone(timeZoneOf(timeZone), local, isIntervalExpression(pattern))
     first = next(nowMs)
   } catch (error) {
     const reason = errorMessage(error)
-    throw refused(
-      `${pattern === cron.trim() ? wrongField(cron) : ''}${reason.slice(0, 300)}; expected a line like "0 3 * * *"`,
+    throw invalidCron(
+      `${pattern === cron.trim() ? describeInvalidField(cron) : ''}${reason.slice(0, 300)}; expected a line like "0 3 * * *"`,
       error,
     )
   }
-  if (first === undefined) throw refused('it matches no future time')
+  if (first === undefined) throw invalidCron('it matches no future time')
   return next
 }
 
 const fieldNames = ['second', 'minute', 'hour', 'day', 'month', 'day of the week', 'year']
 
 /** Parses each field separately, because the library does not always name the invalid one. Returns '' if all are valid. */
-function wrongField(cron: string): string {
+function describeInvalidField(cron: string): string {
   const fields = cron.trim().split(/\s+/)
   if (fields.length < 5 || fields.length > fieldNames.length) return ''
   for (const [index, field] of fields.entries()) {
     try {
-      patternOf(fields.map((_, at) => (at === index ? field : '*')).join(' '))
+      parsePattern(fields.map((_, at) => (at === index ? field : '*')).join(' '))
     } catch {
       return `field ${index + 1} (${fieldNames[fields.length === 5 ? index + 1 : index]}) is "${field}": `
     }

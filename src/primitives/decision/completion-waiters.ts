@@ -8,22 +8,22 @@ import { notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
 const waitersMax = 10_000
-const paceMinMs = 250
-const paceMaxMs = 5_000
+const pollMinMs = 250
+const pollMaxMs = 5_000
 
 export interface CompletionWaitersOptions<Outcome> {
   readonly runtime: Runtime
   /** The outcome as it is stored, or `undefined` while there is none. */
   read(key: string): Promise<Outcome | undefined>
   /** Whether the decision runs in this process, so that polling is unnecessary. */
-  isHere(key: string): boolean
+  isLocal(key: string): boolean
 }
 
 export interface CompletionWaiters<Outcome> {
   /** @throws {CancelledError} @throws {ClosedError} @throws {LimitExceededError} */
   wait(key: string, signal?: AbortSignal): Promise<Outcome>
   /** Call it when the decision stops running in this process. Without an `outcome`, its waiters start polling. */
-  left(key: string, outcome: Outcome | undefined): void
+  onFinished(key: string, outcome: Outcome | undefined): void
   close(): void
 }
 
@@ -32,7 +32,7 @@ export function completionWaiters<Outcome>(
 ): CompletionWaiters<Outcome> {
   /** Receives the outcome, or `undefined` if the waiter must poll for it. */
   type Waiter = (outcome: Outcome | undefined) => void
-  const { runtime, read, isHere } = options
+  const { runtime, read, isLocal } = options
   /** Each list is emptied on removal, because deleted Map entries can survive the next garbage collection. */
   const waiters = new Map<string, { list: Waiter[] }>()
   let closed = false
@@ -46,19 +46,19 @@ export function completionWaiters<Outcome>(
 
   async function poll(key: string, signal?: AbortSignal): Promise<Outcome> {
     const changes = notifier(runtime.timers)
-    let told: Outcome | undefined
+    let notified: Outcome | undefined
     const waiter: Waiter = (outcome) => {
-      told = outcome
+      notified = outcome
       changes.notify()
     }
     try {
-      for (let paceMs = paceMinMs; ; paceMs = Math.min(paceMaxMs, paceMs * 1.5)) {
+      for (let pollMs = pollMinMs; ; pollMs = Math.min(pollMaxMs, pollMs * 1.5)) {
         add(key, waiter)
-        const outcome = told ?? (isHere(key) ? undefined : await read(key))
+        const outcome = notified ?? (isLocal(key) ? undefined : await read(key))
         if (outcome) return outcome
-        const jitteredMs = spreadMs(paceMs, 0.25, runtime.random, 'saga-wait')
+        const jitteredMs = spreadMs(pollMs, 0.25, runtime.random, 'saga-wait')
         await changes.wait({ timeoutMs: jitteredMs, signal })
-        if (told) return told
+        if (notified) return notified
         if (closed) throw new ClosedError('the node was stopped')
         if (signal?.aborted) {
           throw new CancelledError('the wait was aborted; the work goes on', {
@@ -68,12 +68,12 @@ export function completionWaiters<Outcome>(
       }
     } finally {
       const group = waiters.get(key)
-      if (group !== undefined) group.list = group.list.filter((one) => one !== waiter)
+      if (group !== undefined) group.list = group.list.filter((other) => other !== waiter)
       if (group?.list.length === 0) waiters.delete(key)
     }
   }
 
-  function tell(key: string, outcome: Outcome | undefined): void {
+  function notify(key: string, outcome: Outcome | undefined): void {
     const group = waiters.get(key)
     if (group === undefined) return
     waiters.delete(key)
@@ -88,7 +88,7 @@ export function completionWaiters<Outcome>(
       if (count >= waitersMax) throw new LimitExceededError(`${waitersMax} calls already wait`)
       count += 1
       try {
-        if (isHere(key) && signal === undefined) {
+        if (isLocal(key) && signal === undefined) {
           // The fast path needs no timer and no cleanup.
           const outcome = await new Promise<Outcome | undefined>((resolve) => add(key, resolve))
           if (outcome !== undefined) return outcome
@@ -99,10 +99,10 @@ export function completionWaiters<Outcome>(
         count -= 1
       }
     },
-    left: tell,
+    onFinished: notify,
     close() {
       closed = true
-      for (const key of [...waiters.keys()]) tell(key, undefined)
+      for (const key of [...waiters.keys()]) notify(key, undefined)
     },
   }
 }

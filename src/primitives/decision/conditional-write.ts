@@ -13,7 +13,7 @@ import { type DecisionDocument, decodeDocument, encodeDocument } from './decisio
 const attemptsMax = 6
 const backoff = { baseMs: 40, capMs: 1_000 }
 
-export interface DecisionSite {
+export interface DecisionContext {
   readonly runtime: Runtime
   readonly records: RecordStore
 }
@@ -21,9 +21,9 @@ export interface DecisionSite {
 /** All kinds of decisions share one space, so that one poll finds everything that is due. */
 export const decisionSpace: string = 'decision'
 
-export type WriteTerms = Pick<RecordWrite, 'dueInMs' | 'expiresInMs' | 'wakes'>
+export type WriteOptions = Pick<RecordWrite, 'dueInMs' | 'expiresInMs' | 'wakes'>
 
-export interface Written {
+export interface WriteResult {
   readonly version: bigint
   /** The stored document. After an unknown outcome, it may include requests that were added since. */
   readonly document: DecisionDocument
@@ -34,38 +34,38 @@ export interface Written {
  * @throws {OutcomeUnknownError} no attempt got a response. Read the record later.
  */
 export async function writeDocument(
-  site: DecisionSite,
+  context: DecisionContext,
   key: string,
   document: DecisionDocument,
   expected: bigint | 'absent',
-  terms: WriteTerms,
-): Promise<Written | undefined> {
+  options: WriteOptions,
+): Promise<WriteResult | undefined> {
   const value = encodeDocument(document)
-  const write: RecordWrite = { space: decisionSpace, key, expected, value, ...terms }
+  const write: RecordWrite = { space: decisionSpace, key, expected, value, ...options }
   try {
-    const version = await site.records.put(write)
+    const version = await context.records.put(write)
     return version === undefined ? undefined : { version, document }
   } catch (error) {
-    if (!isPassing(error)) throw error
-    return repeated(site, write, document, error)
+    if (!isTransient(error)) throw error
+    return retryWrite(context, write, document, error)
   }
 }
 
-async function repeated(
-  site: DecisionSite,
+async function retryWrite(
+  context: DecisionContext,
   write: RecordWrite,
   document: DecisionDocument,
-  first: unknown,
-): Promise<Written | undefined> {
-  const { records } = site
-  let inDoubt = outcomeOf(first) === 'unknown'
-  const again = async (): Promise<Written | undefined> => {
+  firstError: unknown,
+): Promise<WriteResult | undefined> {
+  const { records } = context
+  let mayBeWritten = outcomeOf(firstError) === 'unknown'
+  const attempt = async (): Promise<WriteResult | undefined> => {
     try {
       const version = await records.put(write)
       if (version !== undefined) return { version, document }
-      if (!inDoubt) return undefined
+      if (!mayBeWritten) return undefined
     } catch (error) {
-      if (outcomeOf(error) === 'unknown') inDoubt = true
+      if (outcomeOf(error) === 'unknown') mayBeWritten = true
       throw error
     }
     const current = await records.get(write.space, write.key)
@@ -75,22 +75,22 @@ async function repeated(
     return isOurs ? { version: current.version, document: stored } : undefined
   }
   try {
-    return await persist(site.runtime, again, first)
+    return await withStoreRetries(context.runtime, attempt, firstError)
   } catch (cause) {
-    if (!inDoubt || outcomeOf(cause) === 'unknown') throw cause
+    if (!mayBeWritten || outcomeOf(cause) === 'unknown') throw cause
     // The last attempt had no effect, but an earlier one may have.
     throw new OutcomeUnknownError(`no answer to a write of "${write.key}"`, { cause })
   }
 }
 
 /** Retries idempotent work with full jitter while the store is unavailable. */
-export async function persist<T>(
+export async function withStoreRetries<T>(
   runtime: Runtime,
   work: () => Promise<T>,
   /** Why the first attempt failed, if there was one. */
-  before?: unknown,
+  firstError?: unknown,
 ): Promise<T> {
-  let failures = before === undefined ? 0 : 1
+  let failures = firstError === undefined ? 0 : 1
   for (;;) {
     if (failures > 0) {
       const pauseMs = backoffMs(backoff, runtime.random, 'decision-backoff', failures)
@@ -100,11 +100,11 @@ export async function persist<T>(
       return await work()
     } catch (error) {
       failures += 1
-      if (!isPassing(error) || failures === attemptsMax) throw error
+      if (!isTransient(error) || failures === attemptsMax) throw error
     }
   }
 }
 
-function isPassing(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   return isHoldfastError(error) && error.outcome !== 'invalid' && error.code !== 'closed'
 }

@@ -49,7 +49,7 @@ export interface DecisionPage {
 
 export interface DecideOptions<State, Outcome> {
   /** A condition on the current decision, which is `undefined` if it was never opened. Default: always `true`. */
-  readonly when?: (found: Decision<State, Outcome> | undefined) => boolean
+  readonly when?: (decision: Decision<State, Outcome> | undefined) => boolean
   /** With `true` the decision becomes resolved and due at once, for follow-up work. Otherwise it is settled. Default `false`. */
   readonly followUp?: boolean
 }

@@ -50,13 +50,13 @@ export function decodeDocument(key: string, text: string): DecisionDocument {
       `decision "${key}" has format ${format}; this process reads up to ${formatVersion}`,
     )
   }
-  const isWhole =
+  const isValid =
     format === formatVersion &&
     (status === 'open' || status === 'resolved' || status === 'settled') &&
     Number.isSafeInteger(epoch) &&
     typeof stamp === 'string' &&
     Array.isArray(requests)
-  if (!isWhole) throw corrupt(key)
+  if (!isValid) throw corruptionError(key)
   return {
     format: 2,
     status,
@@ -74,11 +74,11 @@ function parse(key: string, text: string): Record<string, unknown> {
     const value: unknown = JSON.parse(text)
     if (typeof value === 'object' && value !== null) return value as Record<string, unknown>
   } catch (cause) {
-    throw corrupt(key, cause)
+    throw corruptionError(key, cause)
   }
-  throw corrupt(key)
+  throw corruptionError(key)
 }
 
-function corrupt(key: string, cause?: unknown): CorruptDataError {
+function corruptionError(key: string, cause?: unknown): CorruptDataError {
   return new CorruptDataError(`decision "${key}" is damaged; nothing was changed`, { cause })
 }

@@ -8,20 +8,20 @@ import { ClosedError, LeaseLostError } from '../../errors.ts'
 import type { Deadline } from '../../runtime/lifecycle/deadlines.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import {
-  type DecisionSite,
+  type DecisionContext,
   decisionSpace,
-  persist,
-  type WriteTerms,
+  type WriteOptions,
+  withStoreRetries,
   writeDocument,
 } from './conditional-write.ts'
 import type { Decided, OwnedUntil, Ownership } from './decision-contract.ts'
 import { type DecisionDocument, decodeDocument } from './decision-document.ts'
 
 /** Each concurrent request causes one conflict, and the number of requests is bounded. */
-const racesMax = 100
+const conflictsMax = 100
 
 /** The runner's view of an ownership, which it renews and can stop. */
-export interface Owned<State, Outcome> extends Ownership<State, Outcome>, Deadline {
+export interface ManagedOwnership<State, Outcome> extends Ownership<State, Outcome>, Deadline {
   /** The `dueInMs` with which the ownership was released. */
   readonly leftForMs: number | undefined
   /** Sends a heartbeat now, and picks up new requests. */
@@ -29,7 +29,7 @@ export interface Owned<State, Outcome> extends Ownership<State, Outcome>, Deadli
   stop(reason: Error): void
 }
 
-export interface OwnershipStart {
+export interface OwnershipOptions {
   readonly key: string
   readonly document: DecisionDocument
   readonly version: bigint
@@ -46,34 +46,34 @@ export interface OwnershipStart {
 type Change = (from: DecisionDocument, stamp: string) => DecisionDocument
 
 /** A class, so that the instances for all running sagas and webhooks share their methods. */
-export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> {
+export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State, Outcome> {
   readonly key: string
   before: Deadline | undefined = undefined
   after: Deadline | undefined = undefined
   atMs: number
   stopped: Error | undefined
   leftForMs: number | undefined
-  readonly #site: DecisionSite
-  readonly #start: OwnershipStart
-  readonly #held: WriteTerms
+  readonly #context: DecisionContext
+  readonly #options: OwnershipOptions
+  readonly #renewal: WriteOptions
   #document: DecisionDocument
   #version: bigint
   #validUntilMs: number
   /** Set after a takeover, a decision by another caller, `settle` or `giveUp`. No further write is allowed. */
-  #isOver = false
+  #hasEnded = false
   #listener: (() => void) | undefined
   #isWriting = false
   #queue: (() => void)[] | undefined
 
-  constructor(site: DecisionSite, start: OwnershipStart) {
-    const { key, ttlMs, sentAtMs, document, version } = start
+  constructor(context: DecisionContext, options: OwnershipOptions) {
+    const { key, ttlMs, sentAtMs, document, version } = options
     this.key = key
     this.atMs = sentAtMs + ttlMs / 3
     this.stopped = undefined
     this.leftForMs = undefined
-    this.#site = site
-    this.#start = start
-    this.#held = { dueInMs: ttlMs }
+    this.#context = context
+    this.#options = options
+    this.#renewal = { dueInMs: ttlMs }
     this.#document = document
     this.#version = version
     this.#validUntilMs = sentAtMs + ttlMs
@@ -106,45 +106,48 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
   }
 
   reached(nowMs: number): void {
-    const { ttlMs } = this.#start
-    if (nowMs >= this.#validUntilMs) this.#lose(`expired after ${ttlMs} ms`)
-    if (this.#isOver) {
+    const { ttlMs } = this.#options
+    if (nowMs >= this.#validUntilMs) this.#markLost(`expired after ${ttlMs} ms`)
+    if (this.#hasEnded) {
       this.atMs = nowMs + ttlMs
       return
     }
     // Wake no later than the lease's expiry, so that a loss is detected in time.
     this.atMs = Math.min(nowMs + ttlMs / 3, this.#validUntilMs)
     if (this.#isWriting) return
-    const { heartbeats } = this.#start
-    const beat = this.extend()
+    const { heartbeats } = this.#options
+    const heartbeat = this.extend()
     // `#markLost` has already reported a lost lease. After any other failure the next heartbeat retries.
-    void (heartbeats?.watch(beat) ?? beat).then(heartbeats?.recovered, (error: unknown) => {
-      if (error !== this.stopped) heartbeats?.failed(error)
-    })
+    void (heartbeats?.watch(heartbeat) ?? heartbeat).then(
+      heartbeats?.recovered,
+      (error: unknown) => {
+        if (error !== this.stopped) heartbeats?.failed(error)
+      },
+    )
   }
 
   save(state: State, answered: readonly string[] = []): Promise<void> {
-    return this.#mustBeOpen(
-      (from, stamp) => ({ ...from, stamp, state, requests: without(from, answered) }),
-      () => this.#hold(),
+    return this.#writeOrThrow(
+      (from, stamp) => ({ ...from, stamp, state, requests: pendingRequests(from, answered) }),
+      () => this.#renewalIfDue(),
     )
   }
 
   resolve(outcome: Outcome, state: State): Promise<Decided<Outcome>> {
-    return this.#decide('resolved', outcome, state, this.#hold())
+    return this.#decide('resolved', outcome, state, this.#renewalIfDue())
   }
 
   async settle(outcome: Outcome, state: State): Promise<Decided<Outcome>> {
-    const terms = { dueInMs: 'never', expiresInMs: this.#start.retainMs } as const
-    const decided = await this.#decide('settled', outcome, state, terms)
-    this.#isOver = true
+    const writeOptions = { dueInMs: 'never', expiresInMs: this.#options.retainMs } as const
+    const decided = await this.#decide('settled', outcome, state, writeOptions)
+    this.#hasEnded = true
     return decided
   }
 
   async giveUp({ state, answered = [], dueInMs }: OwnedUntil<State>): Promise<void> {
-    await this.#mustBeOpen(
+    await this.#writeOrThrow(
       (from, stamp) => {
-        const requests = without(from, answered)
+        const requests = pendingRequests(from, answered)
         return { ...from, stamp, state, requests, owner: undefined }
       },
       // A request that came in the meantime must not wait for the due time.
@@ -153,19 +156,19 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
           ? { dueInMs: 0, wakes: true }
           : { dueInMs: dueInMs ?? 'never' },
     )
-    this.#isOver = true
+    this.#hasEnded = true
     this.leftForMs = dueInMs
   }
 
   /** Moves only the due time. If the response is lost, the next write conflicts and reloads the version. */
   async extend(): Promise<void> {
     const before = this.requests.length
-    await this.#inTurn(async () => {
-      const sentAtMs = this.#site.runtime.clock.monotonicMs()
+    await this.#serializeWrite(async () => {
+      const sentAtMs = this.#context.runtime.clock.monotonicMs()
       const write = { space: decisionSpace, key: this.key, expected: this.#version }
-      const version = await this.#site.records.put({ ...write, ...this.#held })
-      if (version === undefined) return !(await this.#adopt())
-      this.#accept(version, this.#document, sentAtMs, true)
+      const version = await this.#context.records.put({ ...write, ...this.#renewal })
+      if (version === undefined) return !(await this.#reload())
+      this.#recordWrite(version, this.#document, sentAtMs, true)
       return true
     })
     if (this.requests.length > before) this.#listener?.()
@@ -175,7 +178,7 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
     status: 'resolved' | 'settled',
     outcome: Outcome,
     state: State,
-    terms: WriteTerms,
+    writeOptions: WriteOptions,
   ): Promise<Decided<Outcome>> {
     const change: Change = ({ format, epoch, owner, ...from }, stamp) => {
       const first = from.status === 'open' ? outcome : from.outcome
@@ -184,24 +187,30 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
       // Pending requests are kept, because they may concern the follow-up work.
       return { ...next, owner, requests: from.requests }
     }
-    const won = await this.#write(change, () => terms)
+    const won = await this.#write(change, () => writeOptions)
     return { outcome: this.#document.outcome as Outcome, won }
   }
 
-  async #mustBeOpen(change: Change, termsOf: (next: DecisionDocument) => WriteTerms) {
-    if (!(await this.#write(change, termsOf))) throw this.stopped
+  async #writeOrThrow(change: Change, optionsFor: (next: DecisionDocument) => WriteOptions) {
+    if (!(await this.#write(change, optionsFor))) throw this.stopped
   }
 
   /** @returns `false` if it was decided by another caller. */
-  #write(change: Change, termsOf: (next: DecisionDocument) => WriteTerms): Promise<boolean> {
-    return this.#inTurn(async () => {
-      const stamp = this.#start.stamp()
+  #write(change: Change, optionsFor: (next: DecisionDocument) => WriteOptions): Promise<boolean> {
+    return this.#serializeWrite(async () => {
+      const stamp = this.#options.stamp()
       const next = change(this.#document, stamp)
-      const sentAtMs = this.#site.runtime.clock.monotonicMs()
-      const terms = termsOf(next)
-      const written = await writeDocument(this.#site, this.key, next, this.#version, terms)
-      if (written === undefined) return !(await this.#adopt())
-      this.#accept(written.version, written.document, sentAtMs, terms === this.#held)
+      const sentAtMs = this.#context.runtime.clock.monotonicMs()
+      const writeOptions = optionsFor(next)
+      const written = await writeDocument(
+        this.#context,
+        this.key,
+        next,
+        this.#version,
+        writeOptions,
+      )
+      if (written === undefined) return !(await this.#reload())
+      this.#recordWrite(written.version, written.document, sentAtMs, writeOptions === this.#renewal)
       return true
     })
   }
@@ -211,20 +220,20 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
    * conflicted with a new request.
    * @param attempt returns `false` to be retried.
    */
-  async #inTurn(attempt: () => Promise<boolean>): Promise<boolean> {
+  async #serializeWrite(attempt: () => Promise<boolean>): Promise<boolean> {
     while (this.#isWriting) {
       await new Promise<void>((resolve) => {
         this.#queue ??= []
         this.#queue.push(resolve)
       })
     }
-    if (this.#isOver) throw this.stopped ?? new ClosedError(`"${this.key}" was given up`)
+    if (this.#hasEnded) throw this.stopped ?? new ClosedError(`"${this.key}" was given up`)
     this.#isWriting = true
     try {
-      for (let race = 0; race < racesMax; race += 1) {
-        if (await attempt()) return !this.#isOver
+      for (let conflict = 0; conflict < conflictsMax; conflict += 1) {
+        if (await attempt()) return !this.#hasEnded
       }
-      throw this.#lose('met too many conflicting writes')
+      throw this.#markLost('met too many conflicting writes')
     } finally {
       this.#isWriting = false
       this.#queue?.shift()?.()
@@ -232,15 +241,20 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
   }
 
   /** A write renews the lease only when a heartbeat is due, because moving the due time costs more. */
-  #hold(): WriteTerms {
-    return this.#site.runtime.clock.monotonicMs() < this.atMs ? {} : this.#held
+  #renewalIfDue(): WriteOptions {
+    return this.#context.runtime.clock.monotonicMs() < this.atMs ? {} : this.#renewal
   }
 
-  #accept(version: bigint, document: DecisionDocument, sentAtMs: number, isHeld: boolean): void {
+  #recordWrite(
+    version: bigint,
+    document: DecisionDocument,
+    sentAtMs: number,
+    isRenewed: boolean,
+  ): void {
     this.#version = version
     this.#document = document
-    if (!isHeld) return
-    const { ttlMs } = this.#start
+    if (!isRenewed) return
+    const { ttlMs } = this.#options
     this.#validUntilMs = sentAtMs + ttlMs
     this.atMs = sentAtMs + ttlMs / 3
   }
@@ -249,33 +263,33 @@ export class DecisionOwnership<State, Outcome> implements Owned<State, Outcome> 
    * Reloads the version and the requests after a conflict.
    * @returns `false` if another caller has set the outcome.
    */
-  async #adopt(): Promise<boolean> {
-    const { runtime, records } = this.#site
-    const stored = await persist(runtime, () => records.get(decisionSpace, this.key))
-    if (stored === undefined) throw this.#lose('is gone: the record was deleted')
-    const found = decodeDocument(this.key, stored.value)
-    if (found.status !== 'open' && this.#document.status === 'open') {
-      this.#document = found
-      this.#lose('ended: it was decided by another caller')
+  async #reload(): Promise<boolean> {
+    const { runtime, records } = this.#context
+    const stored = await withStoreRetries(runtime, () => records.get(decisionSpace, this.key))
+    if (stored === undefined) throw this.#markLost('is gone: the record was deleted')
+    const latest = decodeDocument(this.key, stored.value)
+    if (latest.status !== 'open' && this.#document.status === 'open') {
+      this.#document = latest
+      this.#markLost('ended: it was decided by another caller')
       return false
     }
-    if (found.epoch !== this.epoch || found.owner === undefined) {
-      throw this.#lose(`was taken over by epoch ${found.epoch}`)
+    if (latest.epoch !== this.epoch || latest.owner === undefined) {
+      throw this.#markLost(`was taken over by epoch ${latest.epoch}`)
     }
     this.#version = stored.version
-    this.#document = { ...this.#document, requests: found.requests }
+    this.#document = { ...this.#document, requests: latest.requests }
     return true
   }
 
-  #lose(reason: string): LeaseLostError {
+  #markLost(reason: string): LeaseLostError {
     const error = new LeaseLostError(`ownership of "${this.key}" (epoch ${this.epoch}) ${reason}`)
-    this.#isOver = true
+    this.#hasEnded = true
     this.stop(error)
     return error
   }
 }
 
-function without(
+function pendingRequests(
   from: DecisionDocument,
   answered: readonly string[],
 ): DecisionDocument['requests'] {

@@ -10,13 +10,18 @@ import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import { type Deadlines, deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { type DecisionSite, decisionSpace, persist, writeDocument } from './conditional-write.ts'
-import { decisionOf, retainMsDefault } from './decision.ts'
+import {
+  type DecisionContext,
+  decisionSpace,
+  withStoreRetries,
+  writeDocument,
+} from './conditional-write.ts'
+import { retainMsDefault, toDecision } from './decision.ts'
 import type { Decision, Ownership } from './decision-contract.ts'
 import { type DecisionDocument, decodeDocument } from './decision-document.ts'
-import { DecisionOwnership, type Owned } from './decision-ownership.ts'
-import { dueLooks } from './due-looks.ts'
-import { type IndexedKind, indexWriter } from './status-index/writer.ts'
+import { DecisionOwnership, type ManagedOwnership } from './decision-ownership.ts'
+import { createPoller } from './due-looks.ts'
+import { createIndexWriter, type IndexedKind } from './status-index/writer.ts'
 
 /** One kind of decision, such as the sagas or the webhooks of one name. */
 export interface DecisionKind<State, Outcome> extends IndexedKind<State, Outcome> {
@@ -34,9 +39,9 @@ export interface DecisionKind<State, Outcome> extends IndexedKind<State, Outcome
    * Works on a decision until it is settled or released. If it throws, another owner takes over after `ttlMs`.
    * @param isNew this process has just opened the decision.
    */
-  work(own: Ownership<State, Outcome>, isNew: boolean): Promise<void>
+  work(ownership: Ownership<State, Outcome>, isNew: boolean): Promise<void>
   /** Called when the decision stops running in this process, for any reason. */
-  left?(own: Ownership<State, Outcome>): void
+  left?(ownership: Ownership<State, Outcome>): void
 }
 
 export interface DecisionRunnerOptions {
@@ -61,7 +66,7 @@ export interface DecisionRunner {
   /** Registers a kind, and replaces any earlier one with the same prefix. */
   add<State, Outcome>(kind: DecisionKind<State, Outcome>): void
   /** Reports decisions under this prefix that stay due across polls and that this process cannot run. */
-  hearOfForeign(prefix: string, listener: ForeignListener): void
+  hearOfForeign(prefix: string, listener: UnclaimableListener): void
   /** Starts polling for due decisions. */
   start(): void
   /**
@@ -77,7 +82,7 @@ export interface DecisionRunner {
     dueInMs?: number,
   ): Promise<Begun<State, Outcome>>
   /** Returns the ownership of this key if it runs in this process. */
-  owned(key: string): Owned<unknown, unknown> | undefined
+  owned(key: string): ManagedOwnership<unknown, unknown> | undefined
   running(): readonly Ownership<unknown, unknown>[]
   /** Stops taking new work, and resolves when nothing is in flight. */
   drain(): Promise<void>
@@ -85,9 +90,11 @@ export interface DecisionRunner {
   close(reason: Error): Promise<void>
 }
 
-type ForeignListener = (due: readonly { readonly key: string; readonly state: unknown }[]) => void
+type UnclaimableListener = (
+  due: readonly { readonly key: string; readonly state: unknown }[],
+) => void
 
-interface Known {
+interface KindEntry {
   kind: DecisionKind<unknown, unknown>
   /** The number of decisions that are running or being acquired. */
   busy: number
@@ -95,41 +102,42 @@ interface Known {
 
 export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
   const { runtime, records, observer } = options
-  const site: DecisionSite = { runtime, records }
+  const context: DecisionContext = { runtime, records }
   const { clock, timers, identity } = runtime
-  const limits = deadlines(clock, timers)
+  const timeouts = deadlines(clock, timers)
   const stopping = new AbortController()
-  const { polls, heartbeats } = outagesOf(options, stopping.signal)
-  const index = indexWriter(options)
-  const known = new Map<string, Known>()
+  const { polls, heartbeats } = createOutages(options, stopping.signal)
+  const index = createIndexWriter(options)
+  const kinds = new Map<string, KindEntry>()
   /** Each slot is emptied on removal, because deleted Map entries can survive the next garbage collection. */
-  const inFlight = new Map<string, { own: Owned<unknown, unknown> | undefined }>()
-  const foreignListeners = new Map<string, ForeignListener>()
-  const whenIdle: (() => void)[] = []
+  const inFlight = new Map<string, { own: ManagedOwnership<unknown, unknown> | undefined }>()
+  const unclaimableListeners = new Map<string, UnclaimableListener>()
+  const idleWaiters: (() => void)[] = []
   const writer = identity.incarnation.slice(0, 16)
   const owner = `${identity.machine}/${identity.process}`.slice(-100)
   let stamps = 0
   /** The number of acquiring writes in flight. */
-  let asking = 0
+  let pendingWrites = 0
   let draining = false
-  let closedBy: Error | undefined
+  let closeReason: Error | undefined
 
   const stamp = (): string => {
     stamps += 1
     return `${writer}.${stamps.toString(36)}`
   }
-  const isFree = ({ busy, kind }: Known): boolean => !draining && busy < kind.concurrency
+  const hasFreeSlot = ({ busy, kind }: KindEntry): boolean => !draining && busy < kind.concurrency
 
-  function rest(): void {
-    if (inFlight.size === 0 && asking === 0) for (const resolve of whenIdle.splice(0)) resolve()
+  function notifyIfIdle(): void {
+    if (inFlight.size === 0 && pendingWrites === 0)
+      for (const resolve of idleWaiters.splice(0)) resolve()
   }
 
   /**
    * Writes the document of a new owner, and starts the handler.
    * @returns `false` on a version conflict.
    */
-  async function take(
-    entry: Known,
+  async function acquire(
+    entry: KindEntry,
     key: string,
     document: DecisionDocument,
     expected: bigint | 'absent',
@@ -137,65 +145,71 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     const { ttlMs, retainMs = options.retainMs ?? retainMsDefault } = entry.kind
     const sentAtMs = clock.monotonicMs()
     entry.busy += 1
-    asking += 1
+    pendingWrites += 1
     try {
-      const written = await writeDocument(site, key, document, expected, { dueInMs: ttlMs })
+      const written = await writeDocument(context, key, document, expected, { dueInMs: ttlMs })
       if (written === undefined) {
         entry.busy -= 1
         return false
       }
       const start = { key, ttlMs, retainMs, sentAtMs, stamp, heartbeats }
-      const own = new DecisionOwnership<unknown, unknown>(site, { ...start, ...written })
+      const ownership = new DecisionOwnership<unknown, unknown>(context, { ...start, ...written })
       heartbeats.recovered()
-      inFlight.set(key, { own })
-      limits.add(own)
-      void work(entry, own, expected === 'absent')
+      inFlight.set(key, { own: ownership })
+      timeouts.add(ownership)
+      void runHandler(entry, ownership, expected === 'absent')
       return true
     } catch (error) {
       entry.busy -= 1
       throw error
     } finally {
-      asking -= 1
-      rest()
+      pendingWrites -= 1
+      notifyIfIdle()
     }
   }
 
   /** Never rejects. */
-  async function work(entry: Known, own: Owned<unknown, unknown>, isNew: boolean): Promise<void> {
-    if (closedBy !== undefined) own.stop(closedBy)
-    const listed = isNew ? index.note(entry.kind, own.key, own) : entry.kind.listingOf?.(own)
+  async function runHandler(
+    entry: KindEntry,
+    ownership: ManagedOwnership<unknown, unknown>,
+    isNew: boolean,
+  ): Promise<void> {
+    if (closeReason !== undefined) ownership.stop(closeReason)
+    const listing = isNew
+      ? index.record(entry.kind, ownership.key, ownership)
+      : entry.kind.listingOf?.(ownership)
     try {
-      await entry.kind.work(own, isNew)
+      await entry.kind.work(ownership, isNew)
     } catch (error) {
       // The ownership was lost or the store is unavailable. The next owner resumes from the stored state.
-      const { key } = own
+      const { key } = ownership
       observer.event('decisionInterrupted', { key, ...errorFields(error) })
     }
     // Heartbeats stop after a failure too, so that the lease expires and another process can take over.
-    limits.remove(own)
-    const slot = inFlight.get(own.key)
+    timeouts.remove(ownership)
+    const slot = inFlight.get(ownership.key)
     if (slot !== undefined) slot.own = undefined
-    inFlight.delete(own.key)
+    inFlight.delete(ownership.key)
     entry.busy -= 1
-    index.note(entry.kind, own.key, own, listed)
-    entry.kind.left?.(own)
-    if (own.leftForMs !== undefined) looks.dueIn(own.leftForMs)
-    looks.slotFreed()
-    rest()
+    index.record(entry.kind, ownership.key, ownership, listing)
+    entry.kind.left?.(ownership)
+    if (ownership.leftForMs !== undefined) poller.wakeIn(ownership.leftForMs)
+    poller.onSlotFreed()
+    notifyIfIdle()
   }
 
-  function entryOf(key: string): Known | undefined {
+  function findKind(key: string): KindEntry | undefined {
     const end = key.indexOf('/', key.indexOf('/') + 1)
-    return known.get(key.slice(0, end + 1))
+    return kinds.get(key.slice(0, end + 1))
   }
 
-  const looks = dueLooks({
+  const poller = createPoller({
     runtime,
     observer,
-    limits,
+    timeouts,
     outage: polls,
-    lookMs: () => lookMsOf(known.values(), options.lookMs),
-    freeSlots: () => (draining ? 0 : freeSlotsOf(known.values())),
+    pollMs: () => pollIntervalMs(kinds.values(), options.lookMs),
+    freeSlots: () => (draining ? 0 : countFreeSlots(kinds.values())),
     async take(limit, holdMs) {
       const taken = await records.take(decisionSpace, { limit, holdMs })
       // The work whose heartbeat failed may be gone, so that no other heartbeat reports the recovery.
@@ -204,46 +218,46 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     },
     async claim({ key, value, version }: StoredRecord) {
       const document = decodeDocument(key, value)
-      const entry = entryOf(key)
+      const entry = findKind(key)
       if (inFlight.has(key)) return 'gone'
       if (entry === undefined || !entry.kind.accepts(document.state, document)) return 'foreign'
-      if (!isFree(entry)) return 'later'
+      if (!hasFreeSlot(entry)) return 'later'
       const next = { ...document, epoch: document.epoch + 1, owner, stamp: stamp() }
-      return (await take(entry, key, next, version)) ? 'claimed' : 'gone'
+      return (await acquire(entry, key, next, version)) ? 'claimed' : 'gone'
     },
-    passedOver: (due) => tellForeign(foreignListeners, due),
+    onUnclaimable: (due) => notifyUnclaimable(unclaimableListeners, due),
     watch: (wake) => records.watch(decisionSpace, wake),
   })
 
-  const running = (): readonly Owned<unknown, unknown>[] =>
+  const running = (): readonly ManagedOwnership<unknown, unknown>[] =>
     [...inFlight.values()].flatMap(({ own }) => own ?? [])
 
   async function drain(): Promise<void> {
     draining = true
-    looks.stop()
-    if (inFlight.size === 0 && asking === 0) return
+    poller.stop()
+    if (inFlight.size === 0 && pendingWrites === 0) return
     await new Promise<void>((resolve) => {
-      whenIdle.push(resolve)
+      idleWaiters.push(resolve)
     })
   }
 
   return {
-    deadlines: limits,
+    deadlines: timeouts,
     get isDraining() {
       return draining
     },
     add<State, Outcome>(kind: DecisionKind<State, Outcome>) {
-      const plain = kind as unknown as DecisionKind<unknown, unknown>
-      const entry = known.get(kind.prefix)
-      if (entry === undefined) known.set(kind.prefix, { kind: plain, busy: 0 })
-      else entry.kind = plain
-      looks.soon()
+      const untyped = kind as unknown as DecisionKind<unknown, unknown>
+      const entry = kinds.get(kind.prefix)
+      if (entry === undefined) kinds.set(kind.prefix, { kind: untyped, busy: 0 })
+      else entry.kind = untyped
+      poller.wake()
     },
-    hearOfForeign: (prefix, listener) => void foreignListeners.set(prefix, listener),
+    hearOfForeign: (prefix, listener) => void unclaimableListeners.set(prefix, listener),
     start() {
       if (draining) throw new ClosedError('the runner of decisions is closed')
       requireDueTimes(records)
-      looks.start()
+      poller.start()
     },
     async open<State, Outcome>(
       { prefix }: { readonly prefix: string },
@@ -252,28 +266,28 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
       dueInMs = 0,
     ): Promise<Begun<State, Outcome>> {
       const key = prefix + id
-      const entry = known.get(prefix)
+      const entry = kinds.get(prefix)
       if (entry === undefined || draining)
         throw new ClosedError('the runner is stopping and accepts no new work')
       for (;;) {
-        const isOwned = dueInMs === 0 && looks.isStarted() && isFree(entry)
+        const isOwned = dueInMs === 0 && poller.isStarted() && hasFreeSlot(entry)
         const fresh = { format: 2, status: 'open', requests: [], stamp: stamp() } as const
         if (isOwned) {
           const document = { ...fresh, epoch: 1, owner, state: stateOf(true) }
-          if (await take(entry, key, document, 'absent')) return { status: 'created' }
+          if (await acquire(entry, key, document, 'absent')) return { status: 'created' }
         } else {
           const document = { ...fresh, epoch: 0, state: stateOf(false) }
           // A runner that is merely full takes the decision when a slot frees up. One that has not started must wake others.
-          const terms = { dueInMs, wakes: dueInMs === 0 && !looks.isStarted() }
-          if ((await writeDocument(site, key, document, 'absent', terms)) !== undefined) {
-            index.note(entry.kind, key, document)
-            if (dueInMs === 0) looks.offered()
+          const writeOptions = { dueInMs, wakes: dueInMs === 0 && !poller.isStarted() }
+          if ((await writeDocument(context, key, document, 'absent', writeOptions)) !== undefined) {
+            index.record(entry.kind, key, document)
+            if (dueInMs === 0) poller.markWorkAvailable()
             return { status: 'created' }
           }
         }
-        const stored = await persist(runtime, () => records.get(decisionSpace, key))
+        const stored = await withStoreRetries(runtime, () => records.get(decisionSpace, key))
         if (stored === undefined) continue
-        const decision = decisionOf<State, Outcome>(key, decodeDocument(key, stored.value))
+        const decision = toDecision<State, Outcome>(key, decodeDocument(key, stored.value))
         return { status: 'found', decision }
       }
     },
@@ -281,30 +295,30 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     running,
     drain,
     async close(reason) {
-      closedBy = reason
+      closeReason = reason
       stopping.abort(reason)
       const ending = drain()
-      for (const own of running()) own.stop(reason)
+      for (const ownership of running()) ownership.stop(reason)
       await ending
-      limits.close()
+      timeouts.close()
       await index.close()
     },
   }
 }
 
-function lookMsOf(all: Iterable<Known>, longestMs = 5_000): number {
-  let lookMs = longestMs
-  for (const { kind } of all) lookMs = Math.min(lookMs, kind.ttlMs / 2)
-  return lookMs
+function pollIntervalMs(entries: Iterable<KindEntry>, longestMs = 5_000): number {
+  let pollMs = longestMs
+  for (const { kind } of entries) pollMs = Math.min(pollMs, kind.ttlMs / 2)
+  return pollMs
 }
 
-function freeSlotsOf(all: Iterable<Known>): number {
+function countFreeSlots(entries: Iterable<KindEntry>): number {
   let free = 0
-  for (const { kind, busy } of all) free += Math.max(0, kind.concurrency - busy)
+  for (const { kind, busy } of entries) free += Math.max(0, kind.concurrency - busy)
   return free
 }
 
-function outagesOf(context: DecisionRunnerOptions, signal: AbortSignal) {
+function createOutages(context: DecisionRunnerOptions, signal: AbortSignal) {
   const takeover = 'takeover of sagas, transactions, webhooks and other due work'
   const heartbeat = 'heartbeat of running sagas, transactions and webhooks'
   return {
@@ -313,13 +327,13 @@ function outagesOf(context: DecisionRunnerOptions, signal: AbortSignal) {
   }
 }
 
-function tellForeign(
-  listeners: ReadonlyMap<string, ForeignListener>,
+function notifyUnclaimable(
+  listeners: ReadonlyMap<string, UnclaimableListener>,
   due: readonly StoredRecord[],
 ): void {
-  const all = due.map(({ key, value }) => ({ key, state: decodeDocument(key, value).state }))
+  const entries = due.map(({ key, value }) => ({ key, state: decodeDocument(key, value).state }))
   for (const [prefix, listener] of listeners)
-    listener(all.filter(({ key }) => key.startsWith(prefix)))
+    listener(entries.filter(({ key }) => key.startsWith(prefix)))
 }
 
 /** @throws {CapabilityMissingError} names the feature, what the engine lacks, and what to do. */

@@ -7,7 +7,12 @@ import { OutcomeUnknownError } from '../../errors.ts'
 import { requireInteger, requireText } from '../../ports/arguments.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { decisionSpace, persist, type WriteTerms, writeDocument } from './conditional-write.ts'
+import {
+  decisionSpace,
+  type WriteOptions,
+  withStoreRetries,
+  writeDocument,
+} from './conditional-write.ts'
 import type { Decided, Decision, Decisions } from './decision-contract.ts'
 import { type DecisionDocument, decodeDocument } from './decision-document.ts'
 
@@ -15,9 +20,9 @@ export const centuryMs = 3_155_760_000_000
 export const retainMsDefault = 604_800_000
 const requestsMax = 32
 /** Every conflict means that another writer made progress, so this many in a row indicate a broken store. */
-const racesMax = 200
+const conflictsMax = 200
 
-interface Found {
+interface VersionedDocument {
   readonly version: bigint
   readonly document: DecisionDocument
 }
@@ -33,30 +38,30 @@ export function decisions(
   { retainMs = retainMsDefault }: { readonly retainMs?: number } = {},
 ): Decisions {
   requireInteger('retainMs', retainMs, 1_000, centuryMs)
-  const site = { runtime, records }
+  const context = { runtime, records }
 
-  async function read(key: string): Promise<Found | undefined> {
+  async function read(key: string): Promise<VersionedDocument | undefined> {
     requireText('key', key, 512)
-    const stored = await persist(runtime, () => records.get(decisionSpace, key))
+    const stored = await withStoreRetries(runtime, () => records.get(decisionSpace, key))
     return stored && { version: stored.version, document: decodeDocument(key, stored.value) }
   }
 
   /** Reads the decision and calls `step` until it returns a result. */
-  async function settled<T>(
+  async function retryOnConflict<T>(
     key: string,
-    step: (found: Found | undefined) => Promise<T | undefined>,
+    step: (current: VersionedDocument | undefined) => Promise<T | undefined>,
   ): Promise<T> {
-    for (let race = 0; race < racesMax; race += 1) {
-      const answer = await step(await read(key))
-      if (answer !== undefined) return answer
+    for (let conflict = 0; conflict < conflictsMax; conflict += 1) {
+      const result = await step(await read(key))
+      if (result !== undefined) return result
     }
-    throw new OutcomeUnknownError(`"${key}" changed ${racesMax} times while it was read`)
+    throw new OutcomeUnknownError(`"${key}" changed ${conflictsMax} times while it was read`)
   }
 
   return {
     async find<State, Outcome>(key: string) {
-      const found = await read(key)
-      return found && decisionOf<State, Outcome>(key, found.document)
+      const current = await read(key)
+      return current && toDecision<State, Outcome>(key, current.document)
     },
 
     async list<State, Outcome>({
@@ -65,27 +70,27 @@ export function decisions(
       limit,
     }: Parameters<Decisions['list']>[0]) {
       const page = { after: after > prefix ? after : prefix, limit }
-      const stored = await persist(runtime, () => records.list(decisionSpace, page))
+      const stored = await withStoreRetries(runtime, () => records.list(decisionSpace, page))
       return stored
         .filter(({ key }) => key.startsWith(prefix))
-        .map(({ key, value }) => decisionOf<State, Outcome>(key, decodeDocument(key, value)))
+        .map(({ key, value }) => toDecision<State, Outcome>(key, decodeDocument(key, value)))
     },
 
     async request(key, request) {
       requireText('request id', request.id, 200)
-      return settled(key, async (found) => {
-        if (found === undefined) return 'absent'
-        const { document, version } = found
+      return retryOnConflict(key, async (current) => {
+        if (current === undefined) return 'absent'
+        const { document, version } = current
         const { status, owner, requests } = document
         if (status === 'settled') return 'settled'
-        if (requests.some((known) => known.id === request.id)) return 'stored'
+        if (requests.some((pending) => pending.id === request.id)) return 'stored'
         if (requests.length >= requestsMax) return 'full'
         const next = { ...document, requests: [...requests, request] }
-        const due: WriteTerms = owner === undefined ? { dueInMs: 0, wakes: true } : {}
-        const written = await writeDocument(site, key, next, version, due)
+        const due: WriteOptions = owner === undefined ? { dueInMs: 0, wakes: true } : {}
+        const written = await writeDocument(context, key, next, version, due)
         // Requests do not change the stamp, so after an unknown outcome only the id shows whether ours was stored.
-        const isThere = written?.document.requests.some((known) => known.id === request.id)
-        return isThere ? 'stored' : undefined
+        const isStored = written?.document.requests.some((pending) => pending.id === request.id)
+        return isStored ? 'stored' : undefined
       })
     },
 
@@ -94,35 +99,35 @@ export function decisions(
       outcome: Outcome,
       { when = () => true, followUp = false }: Parameters<Decisions['decide']>[2] = {},
     ) {
-      const mine = runtime.random.id('decision-stamp')
-      const answer = await settled<Decided<Outcome> | 'refused'>(key, async (found) => {
-        const before = found?.document
+      const stamp = runtime.random.id('decision-stamp')
+      const result = await retryOnConflict<Decided<Outcome> | 'refused'>(key, async (current) => {
+        const before = current?.document
         if (before !== undefined && before.status !== 'open') {
-          return { outcome: before.outcome as Outcome, won: before.stamp === mine }
+          return { outcome: before.outcome as Outcome, won: before.stamp === stamp }
         }
-        if (!when(before && decisionOf<State, Outcome>(key, before))) return 'refused'
+        if (!when(before && toDecision<State, Outcome>(key, before))) return 'refused'
         const document: DecisionDocument = {
           format: 2,
           status: followUp ? 'resolved' : 'settled',
           epoch: before?.epoch ?? 0,
-          stamp: mine,
+          stamp,
           requests: followUp ? (before?.requests ?? []) : [],
           outcome,
           state: before?.state ?? null,
         }
-        const terms: WriteTerms = followUp
+        const writeOptions: WriteOptions = followUp
           ? { dueInMs: 0, wakes: true }
           : { dueInMs: 'never', expiresInMs: retainMs }
-        const version = found?.version ?? 'absent'
-        const written = await writeDocument(site, key, document, version, terms)
+        const version = current?.version ?? 'absent'
+        const written = await writeDocument(context, key, document, version, writeOptions)
         return written && { outcome, won: true }
       })
-      return answer === 'refused' ? undefined : answer
+      return result === 'refused' ? undefined : result
     },
   }
 }
 
-export function decisionOf<State, Outcome>(
+export function toDecision<State, Outcome>(
   key: string,
   document: DecisionDocument,
 ): Decision<State, Outcome> {

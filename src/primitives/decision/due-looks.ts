@@ -9,16 +9,16 @@ import type { StoredRecord, Taken } from '../../ports/record-store.ts'
 import { type Deadline, type Deadlines, deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { foreignDecisions } from './foreign-decisions.ts'
+import { trackUnclaimable } from './foreign-decisions.ts'
 
 /**
  * How long a fetched record is hidden from other pollers. It is short because this process may not be able to run it. A late
  * claim fails its version check.
  */
-const nominatedMs = 500
-const takenMax = 100
+const reservationMs = 500
+const batchMax = 100
 /** A poll reads up to this many batches to get past records that this process cannot run. */
-const crowdedLooksMax = 10
+const batchesPerPollMax = 10
 /** Wake-ups that find nothing back off between these bounds. A quiet period resets the backoff. */
 const gapMinMs = 50
 const gapMaxMs = 5_000
@@ -26,125 +26,125 @@ const dueTimesMax = 1_000
 /** Longer delays get no timer, because a regular poll finds them soon enough. */
 const dueTimeMaxMs = 60_000
 
-export type ClaimAnswer = 'claimed' | 'gone' | 'foreign' | 'later'
+export type ClaimResult = 'claimed' | 'gone' | 'foreign' | 'later'
 
-export interface DueLooksOptions {
+export interface PollerOptions {
   readonly runtime: Runtime
   readonly observer: Observer
-  readonly limits: Deadlines
+  readonly timeouts: Deadlines
   readonly outage: Outage
   /** The interval of regular polls. */
-  lookMs(): number
+  pollMs(): number
   freeSlots(): number
   take(limit: number, holdMs: number): Promise<Taken>
   /** @throws an `invalid` error: the record cannot be read. */
-  claim(record: StoredRecord): Promise<ClaimAnswer>
+  claim(record: StoredRecord): Promise<ClaimResult>
   /** Reports records that were due in several polls and that this process cannot run. */
-  passedOver(records: readonly StoredRecord[]): void
+  onUnclaimable(records: readonly StoredRecord[]): void
   watch(wake: () => void): () => void
 }
 
-export interface DueLooks {
+export interface Poller {
   start(): void
   isStarted(): boolean
   /** Polls soon, because work may be available. */
-  soon(): void
+  wake(): void
   /** Records that a decision was stored without an owner because no slot was free. */
-  offered(): void
+  markWorkAvailable(): void
   /** Polls when a released decision becomes due. */
-  dueIn(delayMs: number): void
-  slotFreed(): void
+  wakeIn(delayMs: number): void
+  onSlotFreed(): void
   stop(): void
 }
 
-export function dueLooks(options: DueLooksOptions): DueLooks {
-  const { runtime, observer, limits, outage } = options
+export function createPoller(options: PollerOptions): Poller {
+  const { runtime, observer, timeouts, outage } = options
   const { clock, random } = runtime
-  const foreign = foreignDecisions(options.passedOver)
+  const unclaimable = trackUnclaimable(options.onUnclaimable)
   const dueTimes = new Set<Deadline>()
   let unwatch: (() => void) | undefined
   let isStopped = false
-  let isLooking = false
+  let isPolling = false
   let hasClaimFailed = false
   /** Whether the store may have more due decisions for this process. */
   let hasMore = false
   /** Whether `wake` was called since the last poll began. */
-  let isExpected = false
+  let isWoken = false
   /** Fetched records that wait for a slot. */
   const waiting = new Map<string, StoredRecord>()
   /** Whether records were dropped because `waiting` was full. */
-  let isRowLonger = false
+  let hasOverflowed = false
   /** The keys of unreadable records that were already reported. */
   let unreadable: readonly string[] = []
-  let lastLookMs = Number.NEGATIVE_INFINITY
-  let lastReasonMs = Number.NEGATIVE_INFINITY
+  let lastPollMs = Number.NEGATIVE_INFINITY
+  let lastWakeMs = Number.NEGATIVE_INFINITY
   let gapMs = gapMinMs
-  const beat = deadlineOf(Number.POSITIVE_INFINITY, begin)
+  const nextPoll = deadlineOf(Number.POSITIVE_INFINITY, startPoll)
 
-  function begin(): void {
-    beat.atMs = Number.POSITIVE_INFINITY
-    if (!isLooking && !isStopped) runtime.tasks.spawn('decision-look', look)
+  function startPoll(): void {
+    nextPoll.atMs = Number.POSITIVE_INFINITY
+    if (!isPolling && !isStopped) runtime.tasks.spawn('decision-look', poll)
   }
 
-  function lookAt(atMs: number): void {
-    if (unwatch === undefined || isStopped || atMs >= beat.atMs) return
-    beat.atMs = atMs
-    limits.add(beat)
+  function pollAt(atMs: number): void {
+    if (unwatch === undefined || isStopped || atMs >= nextPoll.atMs) return
+    nextPoll.atMs = atMs
+    timeouts.add(nextPoll)
   }
 
-  function soon(): void {
+  function wake(): void {
     const nowMs = clock.monotonicMs()
-    if (nowMs - lastReasonMs > gapMaxMs) gapMs = gapMinMs
-    lastReasonMs = nowMs
+    if (nowMs - lastWakeMs > gapMaxMs) gapMs = gapMinMs
+    lastWakeMs = nowMs
     hasMore = true
-    isExpected = true
-    lookAt(Math.max(nowMs, lastLookMs + gapMs))
+    isWoken = true
+    pollAt(Math.max(nowMs, lastPollMs + gapMs))
   }
 
-  async function look(): Promise<void> {
-    isLooking = true
-    const wasExpected = isExpected
-    isExpected = false
+  async function poll(): Promise<void> {
+    isPolling = true
+    const wasWoken = isWoken
+    isWoken = false
     let claimed = 0
     try {
       hasClaimFailed = false
-      const canAsk = options.freeSlots() > 0
-      claimed = await outage.watch(work())
-      if (canAsk && !hasClaimFailed) outage.recovered()
+      const hasFreeSlots = options.freeSlots() > 0
+      claimed = await outage.watch(fetchAndClaim())
+      if (hasFreeSlots && !hasClaimFailed) outage.recovered()
     } catch (error) {
       if (!isStopped) outage.failed(error)
     }
-    isLooking = false
+    isPolling = false
     if (claimed > 0) gapMs = gapMinMs
-    else if (wasExpected) gapMs = Math.min(gapMaxMs, gapMs * 2)
+    else if (wasWoken) gapMs = Math.min(gapMaxMs, gapMs * 2)
     const nowMs = clock.monotonicMs()
     // Jitter only lengthens the interval, and keeps processes from polling together.
-    const spread = 1 + 0.25 * random.fraction('decision-look')
-    lookAt(nowMs + options.lookMs() * spread)
+    const jitter = 1 + 0.25 * random.fraction('decision-look')
+    pollAt(nowMs + options.pollMs() * jitter)
     // A process that cannot run the record may have reserved it, so poll again when that reservation ends.
-    const comesBack = wasExpected && claimed === 0 && gapMs < nominatedMs
-    if (comesBack) lookAt(nowMs + nominatedMs * spread)
-    if (claimed > 0 && hasMore && options.freeSlots() > 0) lookAt(nowMs)
+    const mayBeReserved = wasWoken && claimed === 0 && gapMs < reservationMs
+    if (mayBeReserved) pollAt(nowMs + reservationMs * jitter)
+    if (claimed > 0 && hasMore && options.freeSlots() > 0) pollAt(nowMs)
   }
 
   /** @returns how many were claimed. */
-  async function work(): Promise<number> {
+  async function fetchAndClaim(): Promise<number> {
     let claimed = await claimAll(nextWaiting(2 * options.freeSlots()))
     if (claimed > 0 && !hasMore) return claimed
-    isRowLonger = false
-    for (let round = 0; round < crowdedLooksMax && !isStopped; round += 1) {
+    hasOverflowed = false
+    for (let round = 0; round < batchesPerPollMax && !isStopped; round += 1) {
       const free = options.freeSlots()
       if (free === 0) break
-      lastLookMs = clock.monotonicMs()
-      const limit = round === 0 ? Math.min(takenMax, 2 * free) : takenMax
+      lastPollMs = clock.monotonicMs()
+      const limit = round === 0 ? Math.min(batchMax, 2 * free) : batchMax
       hasMore = false
-      const { records } = await options.take(limit, nominatedMs)
+      const { records } = await options.take(limit, reservationMs)
       const before = claimed
       claimed += await claimAll(records)
       hasMore ||= records.length === limit
       if (!hasMore || claimed > before) break
     }
-    foreign.tell(clock.monotonicMs())
+    unclaimable.report(clock.monotonicMs())
     return claimed
   }
 
@@ -155,9 +155,9 @@ export function dueLooks(options: DueLooksOptions): DueLooks {
   }
 
   /** A record that was fetched again replaces its older version. */
-  function wait(record: StoredRecord): void {
-    if (waiting.size < takenMax || waiting.has(record.key)) waiting.set(record.key, record)
-    else isRowLonger = true
+  function addWaiting(record: StoredRecord): void {
+    if (waiting.size < batchMax || waiting.has(record.key)) waiting.set(record.key, record)
+    else hasOverflowed = true
   }
 
   async function claimAll(records: readonly StoredRecord[]): Promise<number> {
@@ -166,7 +166,7 @@ export function dueLooks(options: DueLooksOptions): DueLooks {
     let claimed = 0
     await Promise.all(
       records.map(async (record) => {
-        const answer = await options.claim(record).catch((error: unknown) => {
+        const result = await options.claim(record).catch((error: unknown) => {
           if (outcomeOf(error) === 'invalid') broken.set(record.key, error)
           else if (!isStopped) {
             hasClaimFailed = true
@@ -174,10 +174,10 @@ export function dueLooks(options: DueLooksOptions): DueLooks {
           }
           return 'gone'
         })
-        if (answer === 'claimed') claimed += 1
-        if (answer === 'later') wait(record)
-        if (answer === 'foreign') foreign.seen(record, clock.monotonicMs())
-        else foreign.forget(record.key)
+        if (result === 'claimed') claimed += 1
+        if (result === 'later') addWaiting(record)
+        if (result === 'foreign') unclaimable.add(record, clock.monotonicMs())
+        else unclaimable.remove(record.key)
       }),
     )
     for (const [id, error] of broken) {
@@ -191,33 +191,33 @@ export function dueLooks(options: DueLooksOptions): DueLooks {
   return {
     start() {
       if (unwatch !== undefined) return
-      unwatch = options.watch(soon)
-      lookAt(clock.monotonicMs())
+      unwatch = options.watch(wake)
+      pollAt(clock.monotonicMs())
     },
     isStarted: () => unwatch !== undefined,
-    soon,
-    offered() {
+    wake,
+    markWorkAvailable() {
       hasMore = true
     },
-    dueIn(delayMs) {
+    wakeIn(delayMs) {
       if (isStopped || unwatch === undefined || delayMs > dueTimeMaxMs) return
       if (dueTimes.size >= dueTimesMax) return
       const due = deadlineOf(clock.monotonicMs() + delayMs, () => {
-        limits.remove(due)
+        timeouts.remove(due)
         dueTimes.delete(due)
-        soon()
+        wake()
       })
       dueTimes.add(due)
-      limits.add(due)
+      timeouts.add(due)
     },
-    slotFreed() {
-      if (hasMore || isRowLonger || waiting.size > 0) lookAt(clock.monotonicMs())
+    onSlotFreed() {
+      if (hasMore || hasOverflowed || waiting.size > 0) pollAt(clock.monotonicMs())
     },
     stop() {
       isStopped = true
       unwatch?.()
-      limits.remove(beat)
-      for (const due of dueTimes) limits.remove(due)
+      timeouts.remove(nextPoll)
+      for (const due of dueTimes) timeouts.remove(due)
     },
   }
 }

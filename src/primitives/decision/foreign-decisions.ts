@@ -4,35 +4,35 @@
  */
 import type { StoredRecord } from '../../ports/record-store.ts'
 
-const foreignMax = 1_000
+const trackedMax = 1_000
 /** A decision that has not been seen for this long is assumed to have an owner. */
-const forgottenMs = 30_000
+const expiryMs = 30_000
 
-export interface ForeignDecisions {
-  seen(record: StoredRecord, nowMs: number): void
-  forget(key: string): void
+export interface UnclaimableTracker {
+  add(record: StoredRecord, nowMs: number): void
+  remove(key: string): void
   /** Reports the decisions that were seen more than once, and an empty list once when none remain. */
-  tell(nowMs: number): void
+  report(nowMs: number): void
 }
 
-export function foreignDecisions(
-  passedOver: (records: readonly StoredRecord[]) => void,
-): ForeignDecisions {
-  const all = new Map<string, { record: StoredRecord; looks: number; lastMs: number }>()
-  let told = 0
+export function trackUnclaimable(
+  onUnclaimable: (records: readonly StoredRecord[]) => void,
+): UnclaimableTracker {
+  const tracked = new Map<string, { record: StoredRecord; polls: number; lastMs: number }>()
+  let reportedCount = 0
   return {
-    seen(record, nowMs) {
-      const looks = (all.get(record.key)?.looks ?? 0) + 1
-      if (looks === 1 && all.size >= foreignMax) return
-      all.set(record.key, { record, looks, lastMs: nowMs })
+    add(record, nowMs) {
+      const polls = (tracked.get(record.key)?.polls ?? 0) + 1
+      if (polls === 1 && tracked.size >= trackedMax) return
+      tracked.set(record.key, { record, polls, lastMs: nowMs })
     },
-    forget: (key) => void all.delete(key),
-    tell(nowMs) {
-      if (all.size === 0 && told === 0) return
-      for (const [key, { lastMs }] of all) if (lastMs + forgottenMs < nowMs) all.delete(key)
-      const stuck = [...all.values()].filter(({ looks }) => looks > 1)
-      if (stuck.length > 0 || told > 0) passedOver(stuck.map(({ record }) => record))
-      told = stuck.length
+    remove: (key) => void tracked.delete(key),
+    report(nowMs) {
+      if (tracked.size === 0 && reportedCount === 0) return
+      for (const [key, { lastMs }] of tracked) if (lastMs + expiryMs < nowMs) tracked.delete(key)
+      const stuck = [...tracked.values()].filter(({ polls }) => polls > 1)
+      if (stuck.length > 0 || reportedCount > 0) onUnclaimable(stuck.map(({ record }) => record))
+      reportedCount = stuck.length
     },
   }
 }

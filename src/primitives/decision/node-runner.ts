@@ -19,10 +19,10 @@ export interface NodeRunner extends Part {
  * TCC and other long-running operations share it.
  */
 export function decisionRunnerOf(node: HoldfastNode): NodeRunner {
-  return node.part('decisions', 'decisions', {}, () => runnerPart(node))
+  return node.part('decisions', 'decisions', {}, () => createRunnerPart(node))
 }
 
-function runnerPart(node: HoldfastNode): NodeRunner {
+function createRunnerPart(node: HoldfastNode): NodeRunner {
   const { runtime, observer } = node
   const runner = openOnce(async () =>
     decisionRunner({ runtime, records: await node.port('records'), observer }),

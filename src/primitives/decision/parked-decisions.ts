@@ -22,12 +22,12 @@ export interface ParkedDecisions<State> {
   endOf(id: string): string
 }
 
-type Parked<State> = Decision<State, unknown>
+type ParkedDecision<State> = Decision<State, unknown>
 
-function isOfThem<State>(
+function isParkedDecision<State>(
   { isParked }: ParkedDecisions<State>,
   decision: Decision<State | null, unknown>,
-): decision is Parked<State> {
+): decision is ParkedDecision<State> {
   const { status, state, outcome } = decision
   return status !== 'settled' && state !== null && isParked(state, outcome)
 }
@@ -36,24 +36,24 @@ function isOfThem<State>(
  * Yields parked decisions in key order, by scanning the whole prefix. `page.after` is an id, and the page must have passed
  * `requirePage`.
  */
-export async function* parked<State>(
+export async function* listParked<State>(
   decisions: ParkedDecisions<State>,
   page: Page = {},
-): AsyncGenerator<Parked<State>> {
+): AsyncGenerator<ParkedDecision<State>> {
   const { stored, prefix, endOf } = decisions
-  const { limit: most = Number.POSITIVE_INFINITY, signal } = page
+  const { limit = Number.POSITIVE_INFINITY, signal } = page
   let after = page.after === undefined ? prefix : endOf(page.after)
-  for (let given = 0; ; ) {
-    const found = await stored.list<State | null, unknown>({ prefix, after, limit: pageMax })
-    for (const decision of found) {
+  for (let count = 0; ; ) {
+    const batch = await stored.list<State | null, unknown>({ prefix, after, limit: pageMax })
+    for (const decision of batch) {
       after = decision.key
-      if (!isOfThem(decisions, decision)) continue
+      if (!isParkedDecision(decisions, decision)) continue
       if (signal?.aborted) return
       yield decision
-      given += 1
-      if (given === most) return
+      count += 1
+      if (count === limit) return
     }
-    if (found.length < pageMax) return
+    if (batch.length < pageMax) return
   }
 }
 
@@ -75,17 +75,18 @@ export async function redriveParked<State>(
   ids: readonly string[] | 'all',
 ): Promise<number> {
   let count = 0
-  async function redrive({ key }: Parked<State>): Promise<void> {
-    const answer = await decisions.stored.request(key, { id: redriveRequest, body: null })
-    if (answer === 'full') throw new LimitExceededError(`too many requests wait for "${key}"`)
-    if (answer === 'stored') count += 1
+  async function redrive({ key }: ParkedDecision<State>): Promise<void> {
+    const result = await decisions.stored.request(key, { id: redriveRequest, body: null })
+    if (result === 'full') throw new LimitExceededError(`too many requests wait for "${key}"`)
+    if (result === 'stored') count += 1
   }
   if (ids === 'all') {
-    for await (const one of parked(decisions)) await redrive(one)
+    for await (const decision of listParked(decisions)) await redrive(decision)
     return count
   }
   for (const id of new Set(ids)) {
-    for (const one of await decisions.find(id)) if (isOfThem(decisions, one)) await redrive(one)
+    for (const decision of await decisions.find(id))
+      if (isParkedDecision(decisions, decision)) await redrive(decision)
   }
   return count
 }

@@ -7,11 +7,11 @@
 import type { Decision, Decisions } from './decision-contract.ts'
 
 const pageLength = 500
-const keptMax = 100
+const cachedMax = 100
 const rereadsMax = 10
-/** Snapshots to skip between two scans: this many for each page that was read, and at least `restMin`. */
-const restPerPage = 10
-const restMin = 30
+/** Snapshots to skip between two scans: this many for each page that was read, and at least `skipsMin`. */
+const skipsPerPage = 10
+const skipsMin = 30
 
 export interface ParkedWatch<State, Outcome> {
   /** Keeps one that this process has just parked. */
@@ -26,37 +26,38 @@ export function parkedWatch<State, Outcome>(
   isParked: (decision: Decision<State, Outcome>) => boolean,
 ): ParkedWatch<State, Outcome> {
   /** The one that was read longest ago comes first. */
-  const kept = new Map<string, Decision<State, Outcome>>()
+  const cached = new Map<string, Decision<State, Outcome>>()
   let after = prefix
   let pages = 0
-  let rest = 0
+  let skipsLeft = 0
   let isReading = false
 
-  function update(key: string, found: Decision<State, Outcome> | undefined): void {
+  function update(key: string, decision: Decision<State, Outcome> | undefined): void {
     // A slow read must not undo a later `add`.
-    if (found !== undefined && found.epoch < (kept.get(key)?.epoch ?? 0)) return
-    kept.delete(key)
-    if (found !== undefined && isParked(found) && kept.size < keptMax) kept.set(key, found)
+    if (decision !== undefined && decision.epoch < (cached.get(key)?.epoch ?? 0)) return
+    cached.delete(key)
+    if (decision !== undefined && isParked(decision) && cached.size < cachedMax)
+      cached.set(key, decision)
   }
 
   async function read(): Promise<void> {
-    for (const key of [...kept.keys()].slice(0, rereadsMax)) {
+    for (const key of [...cached.keys()].slice(0, rereadsMax)) {
       update(key, await stored.find<State, Outcome>(key))
     }
-    if (rest > 0) {
-      rest -= 1
+    if (skipsLeft > 0) {
+      skipsLeft -= 1
       return
     }
     const page = await stored.list<State, Outcome>({ prefix, after, limit: pageLength })
-    for (const found of page) update(found.key, found)
+    for (const decision of page) update(decision.key, decision)
     pages += 1
     after = page[pageLength - 1]?.key ?? prefix
     if (after !== prefix) return
-    rest = Math.max(restMin, pages * restPerPage)
+    skipsLeft = Math.max(skipsMin, pages * skipsPerPage)
     pages = 0
   }
 
-  function finished(): void {
+  function onReadEnd(): void {
     isReading = false
   }
 
@@ -66,9 +67,9 @@ export function parkedWatch<State, Outcome>(
       // The runner's poll reports an outage, and the next snapshot repeats the read.
       if (!isReading) {
         isReading = true
-        read().then(finished, finished)
+        read().then(onReadEnd, onReadEnd)
       }
-      return [...kept.values()]
+      return [...cached.values()]
     },
   }
 }

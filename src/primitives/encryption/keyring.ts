@@ -50,16 +50,16 @@ export const currentKeyId = (encryption: Encryption): string => keyIdOf(encrypti
  */
 export function requireSecrets(secrets: readonly string[], subject = 'secrets'): void {
   if (!Array.isArray(secrets) || secrets.length < 1 || secrets.length > secretsMax) {
-    const found = Array.isArray(secrets) ? `has ${secrets.length} entries` : 'is not a list'
-    throw new InvalidArgumentError(`${subject} ${found}; expected a list of 1 to ${secretsMax}`)
+    const problem = Array.isArray(secrets) ? `has ${secrets.length} entries` : 'is not a list'
+    throw new InvalidArgumentError(`${subject} ${problem}; expected a list of 1 to ${secretsMax}`)
   }
   const { min, max } = secretLength
   for (const [index, secret] of secrets.entries()) {
     const isText = typeof secret === 'string'
     if (secret === unencrypted || (isText && secret.length >= min && secret.length <= max)) continue
-    const found = isText ? `has ${secret.length} characters` : 'is not a string'
+    const problem = isText ? `has ${secret.length} characters` : 'is not a string'
     throw new InvalidArgumentError(
-      `${subject}[${index}] ${found}; expected ${min} to ${max} random characters, as from "openssl rand -hex 32"`,
+      `${subject}[${index}] ${problem}; expected ${min} to ${max} random characters, as from "openssl rand -hex 32"`,
     )
   }
 }
@@ -80,29 +80,29 @@ export function keyring(
   const first = secrets[0] === unencrypted ? undefined : keys[0]
   const acceptsPlain = secrets.includes(unencrypted)
   const dataKeys = new Map<string, Uint8Array>()
-  let writing: { readonly start: string; readonly key: Uint8Array; left: number } | undefined
+  let activeKey: { readonly start: string; readonly key: Uint8Array; left: number } | undefined
 
   function parse(stored: string, place: readonly string[]) {
     const [start, id, salt] = header.exec(stored) ?? []
-    if (start === undefined) throw changed(place)
+    if (start === undefined) throw tamperedError(place)
     const secret = keys.find((key) => key.id === id)
     if (secret !== undefined) return { start, secret, salt }
     throw new UnavailableError(
-      `${shown(place)} is encrypted with key ${id}; expected its secret in holdfast({ secrets })`,
+      `${formatPlace(place)} is encrypted with key ${id}; expected its secret in holdfast({ secrets })`,
     )
   }
 
   function nextKey({ id, derive }: (typeof keys)[number]) {
-    if (writing === undefined || writing.left === 0) {
+    if (activeKey === undefined || activeKey.left === 0) {
       const salt = random.id('encryption-salt')
-      writing = {
+      activeKey = {
         start: `${encryptedPrefix}${id}.${salt}.`,
         key: derive('data', salt),
         left: valuesPerKeyMax,
       }
     }
-    writing.left -= 1
-    return writing
+    activeKey.left -= 1
+    return activeKey
   }
   const nonce = (): string => random.id('encryption-nonce').slice(0, 24)
   const ids = keys.map(({ id }) => id)
@@ -118,27 +118,27 @@ export function keyring(
     encryptBytes(plain, place) {
       if (first === undefined) return undefined
       const { start, key } = nextKey(first)
-      const { encryptBytes = noBytes } = cryptography
+      const { encryptBytes = throwBytesUnsupported } = cryptography
       return { header: start, bytes: encryptBytes(key, nonce(), plain, JSON.stringify(place)) }
     },
     decryptBytes(start, bytes, place) {
       const { secret, salt } = parse(start, place)
-      const { decryptBytes = noBytes } = cryptography
+      const { decryptBytes = throwBytesUnsupported } = cryptography
       const plain = decryptBytes(secret.derive('data', salt), bytes, JSON.stringify(place))
-      if (plain === undefined) throw changed(place)
+      if (plain === undefined) throw tamperedError(place)
       return plain
     },
     decrypt(stored, place) {
       if (!isEncrypted(stored)) {
         if (acceptsPlain) return stored
         throw new CorruptDataError(
-          `${shown(place)} is not encrypted; expected '${unencrypted}' among the secrets if it was written before encryption was enabled, or by a SQL statement`,
+          `${formatPlace(place)} is not encrypted; expected '${unencrypted}' among the secrets if it was written before encryption was enabled, or by a SQL statement`,
         )
       }
       const { start, secret, salt } = parse(stored, place)
       const key = dataKeys.get(start) ?? secret.derive('data', salt)
       const text = cryptography.decrypt(key, stored.slice(start.length), JSON.stringify(place))
-      if (text === undefined) throw changed(place)
+      if (text === undefined) throw tamperedError(place)
       if (dataKeys.size >= dataKeysMax) dataKeys.clear()
       // A new text as the key: `start` is a slice, which would keep the whole value alive.
       if (!dataKeys.has(start)) dataKeys.set([...start].join(''), key)
@@ -153,11 +153,13 @@ export function keyring(
   }
 }
 
-function noBytes(): never {
+function throwBytesUnsupported(): never {
   throw new CapabilityMissingError('the runtime cannot encrypt bytes; expected that of Node')
 }
 
-const shown = (place: readonly string[]): string => place.join(' ').trim().slice(0, 300)
+const formatPlace = (place: readonly string[]): string => place.join(' ').trim().slice(0, 300)
 
-const changed = (place: readonly string[]): CorruptDataError =>
-  new CorruptDataError(`${shown(place)} was changed in the store, or moved from another place`)
+const tamperedError = (place: readonly string[]): CorruptDataError =>
+  new CorruptDataError(
+    `${formatPlace(place)} was changed in the store, or moved from another place`,
+  )

@@ -45,7 +45,7 @@ const clients =
   'pg, postgres.js, mysql2, better-sqlite3, node:sqlite, Prisma, TypeORM, Knex, Sequelize, MikroORM, Kysely or Drizzle, or sqlTransaction()'
 
 /** @param remedy replaces the list of clients, if the client is known. */
-export function noTransaction(
+export function noTransactionError(
   what: string,
   remedy?: string,
   cause?: unknown,
@@ -57,9 +57,9 @@ export function noTransaction(
   )
 }
 
-export function endedTransaction(client: string, cause?: unknown): InvalidArgumentError {
+export function endedTransactionError(client: string, cause?: unknown): InvalidArgumentError {
   const remedy = 'await this call before the commit or rollback'
-  return noTransaction(`a transaction of ${client} that has ended`, remedy, cause)
+  return noTransactionError(`a transaction of ${client} that has ended`, remedy, cause)
 }
 
 const dialects: ReadonlyMap<unknown, SqlDialect> = new Map([
@@ -77,7 +77,7 @@ const dialects: ReadonlyMap<unknown, SqlDialect> = new Map([
 ])
 
 /** @param name what the ORM calls its database. @throws {InvalidArgumentError} Holdfast has no SQL for it. */
-export function dialectNamed(orm: string, name: unknown): SqlDialect {
+export function parseDialect(orm: string, name: unknown): SqlDialect {
   const dialect = dialects.get(name)
   if (dialect !== undefined) return dialect
   throw new InvalidArgumentError(
@@ -85,8 +85,8 @@ export function dialectNamed(orm: string, name: unknown): SqlDialect {
   )
 }
 
-export function rowsOf(found: unknown): PartAnswer['rows'] {
-  return Array.isArray(found) ? found : []
+export function rowsOf(result: unknown): PartAnswer['rows'] {
+  return Array.isArray(result) ? result : []
 }
 
 /** A binary column of MySQL arrives as a `Buffer` or, from Prisma, as a plain `Uint8Array`. */

@@ -5,14 +5,14 @@ import type { PartStatement } from '../../ports/transaction.ts'
 import { isInTransaction, returnsRows, whole } from '../../runtime/sqlite/sqlite.ts'
 import { numbered } from '../../runtime/text/sql-text.ts'
 import {
-  endedTransaction,
-  noTransaction,
+  endedTransactionError,
+  noTransactionError,
   type Run,
   rowsOf,
   type StatementRunner,
 } from './contract.ts'
-import { isMysql2, mysql2Answer, mysql2Runner } from './mysql2.ts'
-import { checkedRun } from './open-check.ts'
+import { isMysql2, mysql2Runner, toMysql2Result } from './mysql2.ts'
+import { withOpenCheck } from './open-check.ts'
 import { isOpenInPg } from './postgres-clients.ts'
 import { isSyncSqlite } from './sync-sqlite.ts'
 
@@ -27,13 +27,13 @@ interface DrizzleTransaction {
 const entityKind: unique symbol = Symbol.for('drizzle:entityKind')
 
 /** The names that Drizzle gives to an object's classes; they survive minifying. Empty: it is not Drizzle's. */
-export function kindsOfDrizzle(tx: unknown): readonly string[] {
+export function drizzleKinds(tx: unknown): readonly string[] {
   const kinds: string[] = []
-  let made: unknown = Reflect.get(tx as object, 'constructor')
-  while (typeof made === 'function') {
-    const kind: unknown = Object.hasOwn(made, entityKind) && Reflect.get(made, entityKind)
+  let type: unknown = Reflect.get(tx as object, 'constructor')
+  while (typeof type === 'function') {
+    const kind: unknown = Object.hasOwn(type, entityKind) && Reflect.get(type, entityKind)
     if (typeof kind === 'string') kinds.push(kind)
-    made = Object.getPrototypeOf(made)
+    type = Object.getPrototypeOf(type)
   }
   return kinds
 }
@@ -43,11 +43,11 @@ export function drizzleRunner(tx: unknown, kinds: readonly string[]): StatementR
   const client = drizzle.session?.client
   if (kinds.includes('PgTransaction')) {
     const run: Run = async ({ text, values }) =>
-      postgresAnswer(await drizzle.execute(queryOf({ text: numbered(text, '$'), values })))
+      toPostgresResult(await drizzle.execute(toQuery({ text: numbered(text, '$'), values })))
     const dialect = 'postgres'
     if (isOpenInPg(client)) return { dialect, sync: false, run }
-    const notOpen = () => endedTransaction('Drizzle')
-    return { dialect, sync: false, run: checkedRun({ dialect, run, notOpen, keepsOrder: true }) }
+    const notOpen = () => endedTransactionError('Drizzle')
+    return { dialect, sync: false, run: withOpenCheck({ dialect, run, notOpen, keepsOrder: true }) }
   }
   if (kinds.includes('MySqlTransaction')) {
     if (isMysql2(client)) return mysql2Runner(client)
@@ -55,46 +55,47 @@ export function drizzleRunner(tx: unknown, kinds: readonly string[]): StatementR
       dialect: 'mysql',
       sync: false,
       async run(statement) {
-        const [found] = (await drizzle.execute(queryOf(statement))) as readonly unknown[]
-        return mysql2Answer(found)
+        const [result] = (await drizzle.execute(toQuery(statement))) as readonly unknown[]
+        return toMysql2Result(result)
       },
     }
   }
   if (kinds.includes('SQLiteTransaction')) return sqliteRunner(drizzle)
-  throw noTransaction(`of Drizzle, but a ${kinds[0]}`)
+  throw noTransactionError(`of Drizzle, but a ${kinds[0]}`)
 }
 
 /** pg gives an object, postgres.js a list with a count. */
-function postgresAnswer(found: unknown): { rows: ReturnType<typeof rowsOf>; changed: number } {
-  const { rows, rowCount, count } = found as {
+function toPostgresResult(result: unknown): { rows: ReturnType<typeof rowsOf>; changed: number } {
+  const { rows, rowCount, count } = result as {
     readonly rows?: unknown
     readonly rowCount?: number | null
     readonly count?: number
   }
-  return { rows: rowsOf(rows ?? found), changed: rowCount ?? count ?? 0 }
+  return { rows: rowsOf(rows ?? result), changed: rowCount ?? count ?? 0 }
 }
 
 function sqliteRunner(drizzle: DrizzleTransaction): StatementRunner {
-  const ask = ({ text, values }: PartStatement): unknown => {
-    const query = queryOf({ text, values: values.map(whole) })
+  const execute = ({ text, values }: PartStatement): unknown => {
+    const query = toQuery({ text, values: values.map(whole) })
     return returnsRows(text) ? drizzle.all(query) : drizzle.run(query)
   }
-  const answer = (found: unknown) => {
-    if (Array.isArray(found)) return { rows: rowsOf(found), changed: found.length }
-    const { changes, rowsAffected } = (found ?? {}) as Readonly<Record<string, number | bigint>>
+  const toResult = (result: unknown) => {
+    if (Array.isArray(result)) return { rows: rowsOf(result), changed: result.length }
+    const { changes, rowsAffected } = (result ?? {}) as Readonly<Record<string, number | bigint>>
     return { rows: [], changed: Number(changes ?? rowsAffected ?? 0) }
   }
   const dialect = 'sqlite'
   const client = drizzle.session?.client
   if (drizzle.resultKind === 'sync') {
-    if (isSyncSqlite(client) && isInTransaction(client) === false) throw endedTransaction('Drizzle')
-    return { dialect, sync: true, run: (statement) => answer(ask(statement)) }
+    if (isSyncSqlite(client) && isInTransaction(client) === false)
+      throw endedTransactionError('Drizzle')
+    return { dialect, sync: true, run: (statement) => toResult(execute(statement)) }
   }
-  return { dialect, sync: false, run: async (statement) => answer(await ask(statement)) }
+  return { dialect, sync: false, run: async (statement) => toResult(await execute(statement)) }
 }
 
 /** Drizzle accepts any object with these methods as a query. `sql.raw` cannot carry values. */
-function queryOf({ text, values }: PartStatement): object {
+function toQuery({ text, values }: PartStatement): object {
   const query = {
     getSQL: () => query,
     toQuery: () => ({ sql: text, params: [...values], typings: [] }),

@@ -28,24 +28,24 @@ import { statementRunner } from './statement-runner.ts'
  */
 export function join<Tx extends Transaction, Result>(
   tx: Tx,
-  make: (dialect: SqlDialect) => TransactionPart<Result>,
+  createPart: (dialect: SqlDialect) => TransactionPart<Result>,
   schema?: string,
 ): Joined<Tx, Result>
 export function join<Result>(
   tx: Transaction,
-  make: (dialect: SqlDialect) => TransactionPart<Result>,
+  createPart: (dialect: SqlDialect) => TransactionPart<Result>,
   schema?: string,
 ): Result | Promise<Result> {
-  return runPart(statementRunner(tx), make, schema)
+  return runPart(statementRunner(tx), createPart, schema)
 }
 
 /** As `join`, for several parts in a row: the runner checks only once that the transaction is open. */
 export function runPart<Result>(
   runner: StatementRunner,
-  make: (dialect: SqlDialect) => TransactionPart<Result>,
+  createPart: (dialect: SqlDialect) => TransactionPart<Result>,
   schema?: string,
 ): Result | Promise<Result> {
-  const part = make(runner.dialect)
+  const part = createPart(runner.dialect)
   if (!runner.sync)
     return runAsync(part, runner, runner.dialect === 'postgres' ? schema : undefined)
   try {
@@ -62,13 +62,13 @@ async function runAsync<Result>(
   runner: AsyncRunner,
   schema: string | undefined,
 ): Promise<Result> {
-  const placed = (statement: PartStatement): PartStatement =>
+  const qualify = (statement: PartStatement): PartStatement =>
     schema === undefined ? statement : { ...statement, text: inSchema(statement.text, schema) }
   try {
     // Statements must run in program order: the outbox relies on the row lock of an earlier update.
     if (runner.unitOfWork !== undefined) await runner.unitOfWork.flush()
     let step = part.next()
-    while (!step.done) step = part.next(await runner.run(placed(step.value)))
+    while (!step.done) step = part.next(await runner.run(qualify(step.value)))
     return step.value
   } catch (error) {
     throw withMissingTable(error, runner.dialect)
@@ -82,10 +82,10 @@ const missingTable =
 export const isMissingTable = (text: string): boolean => missingTable.test(text)
 
 function withMissingTable(error: unknown, dialect: SqlDialect): unknown {
-  const found = missingTable.exec(messagesOf(error))
-  if (found === null) return error
+  const match = missingTable.exec(messagesOf(error))
+  if (match === null) return error
   return new ConfigurationError(
-    `your database says: ${found[0]}; "npx holdfast tables ${dialect}" prints the tables that it needs, and "npx holdfast migrate URL" creates them`,
+    `your database says: ${match[0]}; "npx holdfast tables ${dialect}" prints the tables that it needs, and "npx holdfast migrate URL" creates them`,
     { cause: error },
   )
 }

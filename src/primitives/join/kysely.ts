@@ -8,13 +8,13 @@ import { whole } from '../../runtime/sqlite/sqlite.ts'
 import { numbered } from '../../runtime/text/sql-text.ts'
 import {
   type AsyncRunner,
-  endedTransaction,
+  endedTransactionError,
   hasMethods,
-  noTransaction,
+  noTransactionError,
   type Run,
   rowsOf,
 } from './contract.ts'
-import { checkedRun } from './open-check.ts'
+import { withOpenCheck } from './open-check.ts'
 
 export interface KyselyTransaction {
   readonly isTransaction: boolean
@@ -39,12 +39,12 @@ export function isKysely(tx: unknown): tx is KyselyTransaction {
 
 /** @param orm for messages. */
 export function kyselyRunner(kysely: KyselyTransaction, orm = 'Kysely'): AsyncRunner {
-  if (!kysely.isTransaction) throw noTransaction('a Kysely database, not a transaction of it')
+  if (!kysely.isTransaction) throw noTransactionError('a Kysely database, not a transaction of it')
   const tx = kysely.withoutPlugins()
   const dialect = kyselyDialect(tx)
   const run: Run = async ({ text, values }) => {
     // In some versions the copy without plugins does not learn that the transaction has ended.
-    if (kysely.isCommitted || kysely.isRolledBack) throw endedTransaction(orm)
+    if (kysely.isCommitted || kysely.isRolledBack) throw endedTransactionError(orm)
     const sql = dialect === 'postgres' ? numbered(text, '$') : text
     const parameters: readonly PartValue[] = dialect === 'sqlite' ? values.map(whole) : values
     // A compiled query is a plain object; `RawNode` is what Kysely's own `sql` makes.
@@ -52,18 +52,18 @@ export function kyselyRunner(kysely: KyselyTransaction, orm = 'Kysely'): AsyncRu
     const queryId = { queryId: 'holdfast' }
     try {
       const { rows, numAffectedRows } = await tx.executeQuery({ sql, parameters, query, queryId })
-      const found = rowsOf(rows)
-      return { rows: found, changed: Number(numAffectedRows ?? found.length) }
+      const resultRows = rowsOf(rows)
+      return { rows: resultRows, changed: Number(numAffectedRows ?? resultRows.length) }
     } catch (error) {
-      throw ended.test(errorMessage(error)) ? endedTransaction(orm, error) : error
+      throw endedPattern.test(errorMessage(error)) ? endedTransactionError(orm, error) : error
     }
   }
   if (isWatched(kysely) || refusesAfterEnd(kysely, dialect)) return { dialect, sync: false, run }
-  const notOpen = () => endedTransaction(orm)
-  return { dialect, sync: false, run: checkedRun({ dialect, run, notOpen, keepsOrder: true }) }
+  const notOpen = () => endedTransactionError(orm)
+  return { dialect, sync: false, run: withOpenCheck({ dialect, run, notOpen, keepsOrder: true }) }
 }
 
-const ended = /^Transaction is already (?:committed|committing|rolled back)/
+const endedPattern = /^Transaction is already (?:committed|committing|rolled back)/
 
 /** Whether Kysely can be trusted to refuse a late statement. If a minifier has changed the name, the database is asked. */
 function refusesAfterEnd(kysely: KyselyTransaction, dialect: SqlDialect): boolean {
@@ -80,5 +80,5 @@ export function kyselyDialect(kysely: KyselyTransaction): SqlDialect {
   if (sql.includes('`')) return 'mysql'
   if (sql.includes('$1')) return 'postgres'
   if (sql.endsWith('?')) return 'sqlite'
-  throw noTransaction(`a transaction of Kysely that compiles to "${sql.slice(0, 60)}"`)
+  throw noTransactionError(`a transaction of Kysely that compiles to "${sql.slice(0, 60)}"`)
 }

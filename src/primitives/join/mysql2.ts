@@ -4,7 +4,7 @@
 import { OutcomeUnknownError } from '../../errors.ts'
 import type { PartAnswer, PartStatement, PartValue } from '../../ports/transaction.ts'
 import { isWatched } from '../../runtime/lifecycle/refusal-notes.ts'
-import { type AsyncRunner, hasMethods, noTransaction, rowsOf } from './contract.ts'
+import { type AsyncRunner, hasMethods, noTransactionError, rowsOf } from './contract.ts'
 
 interface Mysql2Query {
   readonly sql: string
@@ -17,7 +17,7 @@ interface Mysql2Connection {
 }
 interface Mysql2CallbackConnection {
   promise(): Mysql2Connection
-  query(query: Mysql2Query | string, done?: (error: unknown, found: unknown) => void): Command
+  query(query: Mysql2Query | string, done?: (error: unknown, result: unknown) => void): Command
 }
 interface Command {
   sql: string
@@ -42,7 +42,7 @@ export function isMysql2(tx: unknown): tx is Mysql2Connection | Mysql2CallbackCo
 }
 
 export function mysql2Runner(tx: Mysql2Connection | Mysql2CallbackConnection): AsyncRunner {
-  if (hasMethods(tx, 'getConnection')) throw noTransaction('a pool of mysql2')
+  if (hasMethods(tx, 'getConnection')) throw noTransactionError('a pool of mysql2')
   const connection = 'promise' in tx ? tx.promise() : tx
   const queue = connection.connection as Mysql2CallbackConnection
   let isChecked = isWatched(tx) || !hasMethods(queue, 'promise')
@@ -50,15 +50,15 @@ export function mysql2Runner(tx: Mysql2Connection | Mysql2CallbackConnection): A
     dialect: 'mysql',
     sync: false,
     async run(statement) {
-      if (isChecked) return mysql2Answer((await connection.query(queryOf(statement)))[0])
+      if (isChecked) return toMysql2Result((await connection.query(toQuery(statement)))[0])
       isChecked = true
       connection.format('') // throws if Holdfast has revoked the connection
-      return mysql2Answer(await checkedQuery(queue, statement))
+      return toMysql2Result(await queryIfInTransaction(queue, statement))
     },
   }
 }
 
-const queryOf = ({ text, values }: PartStatement): Mysql2Query => ({
+const toQuery = ({ text, values }: PartStatement): Mysql2Query => ({
   sql: text,
   values,
   ...rowsAsObjects,
@@ -68,7 +68,10 @@ const queryOf = ({ text, values }: PartStatement): Mysql2Query => ({
  * Only the answer to a statement tells whether a transaction is open. Both statements are queued at once, so that no
  * ROLLBACK gets between them. mysql2 emits the first result before it sends the second, which can then still be replaced.
  */
-function checkedQuery(queue: Mysql2CallbackConnection, statement: PartStatement): Promise<unknown> {
+function queryIfInTransaction(
+  queue: Mysql2CallbackConnection,
+  statement: PartStatement,
+): Promise<unknown> {
   return new Promise((resolve, reject) => {
     let command: Command | undefined
     function cancel(error: unknown): void {
@@ -80,10 +83,10 @@ function checkedQuery(queue: Mysql2CallbackConnection, statement: PartStatement)
       .on('error', cancel)
       .on('result', (header) => {
         if (!isAutocommitted(header)) return
-        cancel(noTransaction('a connection of mysql2 on which no transaction was open'))
+        cancel(noTransactionError('a connection of mysql2 on which no transaction was open'))
       })
-    command = queue.query(queryOf(statement), (error, found) =>
-      error ? reject(error) : resolve(found),
+    command = queue.query(toQuery(statement), (error, result) =>
+      error ? reject(error) : resolve(result),
     )
   })
 }
@@ -94,18 +97,18 @@ const [inTransaction, autocommit] = [1, 2]
 const isAutocommitted = ({ serverStatus = inTransaction }: Mysql2Header): boolean =>
   (serverStatus & (inTransaction | autocommit)) === autocommit
 
-const committedAlone =
+const autocommitMessage =
   'the server had ended the transaction, as it does after a deadlock or DDL, so a statement of Holdfast committed by itself; ' +
   'roll back after an error, and await each statement before the next'
 
-/** Whether `mysql2Answer` threw it: the statement has succeeded, and left no transaction open. */
-export const isCommittedAlone = (error: unknown): boolean =>
-  error instanceof OutcomeUnknownError && error.message.includes(committedAlone)
+/** Whether `toMysql2Result` threw it: the statement has succeeded, and left no transaction open. */
+export const isAutocommitError = (error: unknown): boolean =>
+  error instanceof OutcomeUnknownError && error.message.includes(autocommitMessage)
 
 /** @throws {OutcomeUnknownError} the statement was a transaction of its own. */
-export function mysql2Answer(found: unknown): PartAnswer {
-  if (Array.isArray(found)) return { rows: rowsOf(found), changed: 0 }
-  const header: Mysql2Header = Object(found)
-  if (isAutocommitted(header)) throw new OutcomeUnknownError(committedAlone)
+export function toMysql2Result(result: unknown): PartAnswer {
+  if (Array.isArray(result)) return { rows: rowsOf(result), changed: 0 }
+  const header: Mysql2Header = Object(result)
+  if (isAutocommitted(header)) throw new OutcomeUnknownError(autocommitMessage)
   return { rows: [], changed: header.affectedRows ?? 0 }
 }

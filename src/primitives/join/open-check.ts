@@ -18,7 +18,7 @@ export interface OpenCheck {
 }
 
 /** A `run` that checks with its first statement. */
-export function checkedRun(check: OpenCheck): Run {
+export function withOpenCheck(check: OpenCheck): Run {
   let isChecked = false
   return async (statement) => {
     if (isChecked) return check.run(statement)
@@ -38,29 +38,30 @@ export const postgresProbe = 'LOCK TABLE pg_catalog.pg_type IN ACCESS SHARE MODE
 let savepoints = 0
 
 async function isOpen({ dialect, run }: OpenCheck): Promise<boolean> {
-  const ask = (text: string): Promise<PartAnswer> => run({ text, values: [] })
+  const execute = (text: string): Promise<PartAnswer> => run({ text, values: [] })
   if (dialect === 'sqlite') {
     try {
-      await ask('BEGIN')
+      await execute('BEGIN')
     } catch (error) {
       if (messagesOf(error).includes('within a transaction')) return true
       throw error
     }
     // Not ROLLBACK: the connection may be shared, and another caller's statement may have come in between.
-    await ask('COMMIT')
+    await execute('COMMIT')
     return false
   }
   try {
-    if (dialect === 'postgres') await ask(postgresProbe)
+    if (dialect === 'postgres') await execute(postgresProbe)
     else {
       const savepoint = `SAVEPOINT holdfast_open_${++savepoints % 10_000}`
-      for (const verb of ['', 'RELEASE ']) await ask(verb + savepoint)
+      for (const verb of ['', 'RELEASE ']) await execute(verb + savepoint)
     }
     return true
   } catch (error) {
-    const says =
+    const notOpenPattern =
       /only be used in transaction blocks|holdfast_open_\d+ does not exist|The transaction has ended/
-    if (hasErrorCode(error, /^(25P01|1305)$/) || says.test(messagesOf(error))) return false
+    if (hasErrorCode(error, /^(25P01|1305)$/) || notOpenPattern.test(messagesOf(error)))
+      return false
     throw error
   }
 }
@@ -97,6 +98,6 @@ async function guardedWrite(check: OpenCheck, statement: PartStatement): Promise
   )
   // The guard is evaluated for each written row.
   if (rows.length === 0 && !(await isOpen(check))) throw check.notOpen()
-  const own = hasRows ? rows.map(({ holdfastguard: _, ...row }) => row) : []
-  return { rows: own, changed: rows.length }
+  const resultRows = hasRows ? rows.map(({ holdfastguard: _, ...row }) => row) : []
+  return { rows: resultRows, changed: rows.length }
 }

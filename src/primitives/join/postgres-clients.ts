@@ -4,8 +4,8 @@
 import type { PartValue } from '../../ports/transaction.ts'
 import { isWatched } from '../../runtime/lifecycle/refusal-notes.ts'
 import { numbered } from '../../runtime/text/sql-text.ts'
-import { type AsyncRunner, hasMethods, noTransaction, type Run, rowsOf } from './contract.ts'
-import { checkedRun } from './open-check.ts'
+import { type AsyncRunner, hasMethods, noTransactionError, type Run, rowsOf } from './contract.ts'
+import { withOpenCheck } from './open-check.ts'
 
 interface PgClient {
   query(
@@ -19,7 +19,7 @@ export function isPg(tx: unknown): tx is PgClient {
 }
 
 export function pgRunner(client: PgClient): AsyncRunner {
-  if ('totalCount' in client) throw noTransaction('a pool of pg')
+  if ('totalCount' in client) throw noTransactionError('a pool of pg')
   const run: Run = async ({ text, values }) => {
     const { rows, rowCount } = await client.query(numbered(text, '$'), values)
     return { rows: rowsOf(rows), changed: rowCount ?? 0 }
@@ -27,10 +27,10 @@ export function pgRunner(client: PgClient): AsyncRunner {
   const dialect = 'postgres'
   if (isOpenInPg(client)) return { dialect, sync: false, run }
   // A BEGIN or ROLLBACK may be in flight, or this version of pg does not report its transaction status.
-  const notOpen = () => noTransaction('a client of pg on which no transaction is open')
+  const notOpen = () => noTransactionError('a client of pg on which no transaction is open')
   // The versions that report the status have deprecated queueing.
   const keepsOrder = !hasMethods(client, 'getTransactionStatus')
-  return { dialect, sync: false, run: checkedRun({ dialect, run, notOpen, keepsOrder }) }
+  return { dialect, sync: false, run: withOpenCheck({ dialect, run, notOpen, keepsOrder }) }
 }
 
 /**
@@ -67,15 +67,16 @@ export function isPostgresJs(tx: unknown): tx is PostgresJsTransaction {
 export function postgresJsRunner(sql: PostgresJsTransaction): AsyncRunner {
   // A connection of `reserve()` can be released, and its owner begins and commits by hand.
   if (!hasMethods(sql, 'savepoint') && !hasMethods(sql, 'release')) {
-    throw noTransaction('a pool of postgres.js')
+    throw noTransactionError('a pool of postgres.js')
   }
   const run: Run = async ({ text, values }) => {
     // It takes a bigint only for columns whose type it was told.
-    const sent = values.map((value) => (typeof value === 'bigint' ? String(value) : value))
-    const found = await sql.unsafe(numbered(text, '$'), sent, { prepare: true })
-    return { rows: rowsOf([...found]), changed: found.count ?? 0 }
+    const parameters = values.map((value) => (typeof value === 'bigint' ? String(value) : value))
+    const result = await sql.unsafe(numbered(text, '$'), parameters, { prepare: true })
+    return { rows: rowsOf([...result]), changed: result.count ?? 0 }
   }
   const dialect = 'postgres'
-  const notOpen = () => noTransaction('a connection of postgres.js on which no transaction is open')
-  return { dialect, sync: false, run: checkedRun({ dialect, run, notOpen, keepsOrder: true }) }
+  const notOpen = () =>
+    noTransactionError('a connection of postgres.js on which no transaction is open')
+  return { dialect, sync: false, run: withOpenCheck({ dialect, run, notOpen, keepsOrder: true }) }
 }

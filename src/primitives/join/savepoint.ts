@@ -22,10 +22,10 @@ export function openSavepoint(
 }
 
 export async function sqlSavepoint(run: AsyncRunner['run'], name: string): Promise<Savepoint> {
-  const ask = (verb: string): Promise<unknown> => run({ text: `${verb} ${name}`, values: [] })
-  await ask('SAVEPOINT')
-  const release = (): Promise<unknown> => ask('RELEASE SAVEPOINT')
-  return { release, rollBack: () => ask('ROLLBACK TO SAVEPOINT').then(release) }
+  const execute = (verb: string): Promise<unknown> => run({ text: `${verb} ${name}`, values: [] })
+  await execute('SAVEPOINT')
+  const release = (): Promise<unknown> => execute('RELEASE SAVEPOINT')
+  return { release, rollBack: () => execute('ROLLBACK TO SAVEPOINT').then(release) }
 }
 
 /** Changes that an ORM has not flushed would otherwise be written on the wrong side of the savepoint. */

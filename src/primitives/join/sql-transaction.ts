@@ -6,8 +6,8 @@ import { requireFunction, requireObject, requireOneOf, shownValue } from '../../
 import type { PartAnswer, SqlDialect, SqlTransaction } from '../../ports/transaction.ts'
 import { returnsRows } from '../../runtime/sqlite/sqlite.ts'
 import { numbered } from '../../runtime/text/sql-text.ts'
-import { type AsyncRunner, noTransaction, type Run, withoutBigint } from './contract.ts'
-import { checkedRun } from './open-check.ts'
+import { type AsyncRunner, noTransactionError, type Run, withoutBigint } from './contract.ts'
+import { withOpenCheck } from './open-check.ts'
 
 export interface SqlTransactionOptions {
   /** `mysql` is also for MariaDB. */
@@ -46,28 +46,28 @@ export function sqlTransaction(options: SqlTransactionOptions): SqlTransaction {
   requireOneOf('dialect of sqlTransaction()', dialect, ['postgres', 'mysql', 'sqlite'])
   requireFunction('query of sqlTransaction()', options.query)
   const run: Run = async ({ text, values }) => {
-    const sent = values.map((value) =>
+    const parameters = values.map((value) =>
       dialect === 'sqlite' && typeof value === 'boolean' ? Number(value) : withoutBigint(value),
     )
     const sql = dialect === 'postgres' ? numbered(text, '$') : text
     const kind = { returnsRows: returnsRows(text) }
-    return answerOf(text, await options.query(sql, sent as (string | number)[], kind))
+    return toResult(text, await options.query(sql, parameters as (string | number)[], kind))
   }
   const notOpen = () =>
-    noTransaction(
+    noTransactionError(
       'a sqlTransaction() on whose connection no transaction is open',
       'its query must use the connection that ran BEGIN, not a pool',
     )
   const holdfastRunner = (): AsyncRunner => ({
     dialect,
     sync: false,
-    run: checkedRun({ dialect, run, notOpen }),
+    run: withOpenCheck({ dialect, run, notOpen }),
   })
   return { holdfastRunner }
 }
 
-function answerOf(text: string, result: unknown): PartAnswer {
-  const wrong = (expected: string) =>
+function toResult(text: string, result: unknown): PartAnswer {
+  const invalidResult = (expected: string) =>
     new InvalidArgumentError(
       `query of sqlTransaction() returned ${shownValue(result)}; expected ${expected}. Roll back`,
     )
@@ -75,10 +75,10 @@ function answerOf(text: string, result: unknown): PartAnswer {
   if (returnsRows(text)) {
     const isRow = (row: unknown) => typeof row === 'object' && row !== null && !Array.isArray(row)
     if (!Array.isArray(rows) || !rows.every(isRow))
-      throw wrong('{ rows } with an object for each row')
+      throw invalidResult('{ rows } with an object for each row')
     return { rows, changed: rows.length }
   }
   const isCount = typeof rowCount === 'number' || typeof rowCount === 'bigint'
-  if (!isCount && /^\s*(?:insert|update|delete)\b/i.test(text)) throw wrong('{ rowCount }')
+  if (!isCount && /^\s*(?:insert|update|delete)\b/i.test(text)) throw invalidResult('{ rowCount }')
   return { rows: [], changed: Number(rowCount ?? 0) }
 }

@@ -5,15 +5,15 @@
  * rejected, because their statements do not form one transaction.
  */
 import { shownValue } from '../../ports/arguments.ts'
-import { hasMethods, noTransaction, type StatementRunner } from './contract.ts'
-import { drizzleRunner, kindsOfDrizzle } from './drizzle.ts'
+import { hasMethods, noTransactionError, type StatementRunner } from './contract.ts'
+import { drizzleKinds, drizzleRunner } from './drizzle.ts'
 import { isKysely, kyselyRunner } from './kysely.ts'
 import { isMysql2, mysql2Runner } from './mysql2.ts'
 import { isKnex, knexRunner } from './orms/knex.ts'
 import { isMikroOrm, mikroOrmRunner } from './orms/mikro-orm.ts'
 import { isPrisma, prismaRunner } from './orms/prisma.ts'
 import { isPrisma8, prisma8Runner } from './orms/prisma-8.ts'
-import { isOfSequelize, sequelizeRunner } from './orms/sequelize.ts'
+import { isSequelizeObject, sequelizeRunner } from './orms/sequelize.ts'
 import { isTypeorm, typeormRunner } from './orms/typeorm.ts'
 import { isPg, isPostgresJs, pgRunner, postgresJsRunner } from './postgres-clients.ts'
 import { isSyncSqlite, syncSqliteRunner } from './sync-sqlite.ts'
@@ -21,7 +21,7 @@ import { isSyncSqlite, syncSqliteRunner } from './sync-sqlite.ts'
 /** @throws {InvalidArgumentError} the value is not a transaction of a supported client. */
 export function statementRunner(tx: unknown): StatementRunner {
   const isObject = (typeof tx === 'object' && tx !== null) || typeof tx === 'function'
-  if (!isObject) throw noTransaction(shownValue(tx))
+  if (!isObject) throw noTransactionError(shownValue(tx))
   if (hasMethods(tx, 'holdfastRunner')) return tx.holdfastRunner() as StatementRunner
   // Wrappers first: a wrapper may have methods of what it wraps.
   if (isPrisma(tx)) return prismaRunner(tx)
@@ -30,13 +30,13 @@ export function statementRunner(tx: unknown): StatementRunner {
   if (isKnex(tx)) return knexRunner(tx)
   if (isMikroOrm(tx)) return mikroOrmRunner(tx)
   if (isTypeorm(tx)) return typeormRunner(tx)
-  if (isOfSequelize(tx)) return sequelizeRunner(tx)
-  const drizzle = kindsOfDrizzle(tx)
+  if (isSequelizeObject(tx)) return sequelizeRunner(tx)
+  const drizzle = drizzleKinds(tx)
   if (drizzle.length > 0) return drizzleRunner(tx, drizzle)
   if (isPostgresJs(tx)) return postgresJsRunner(tx)
   // mysql2 has a `prepare` of its own, which means something else.
   if (isMysql2(tx)) return mysql2Runner(tx)
   if (isPg(tx)) return pgRunner(tx)
   if (isSyncSqlite(tx)) return syncSqliteRunner(tx)
-  throw noTransaction(hasMethods(tx, 'then') ? 'a promise' : shownValue(tx))
+  throw noTransactionError(hasMethods(tx, 'then') ? 'a promise' : shownValue(tx))
 }

@@ -2,7 +2,7 @@
  * The statement runner for the synchronous clients better-sqlite3 and node:sqlite.
  */
 import { isInTransaction, runSync, type SyncSqlite } from '../../runtime/sqlite/sqlite.ts'
-import { hasMethods, noTransaction, type SyncRunner } from './contract.ts'
+import { hasMethods, noTransactionError, type SyncRunner } from './contract.ts'
 
 export function isSyncSqlite(tx: unknown): tx is SyncSqlite {
   return hasMethods(tx, 'prepare', 'exec') && !hasMethods(tx, 'query')
@@ -10,7 +10,7 @@ export function isSyncSqlite(tx: unknown): tx is SyncSqlite {
 
 export function syncSqliteRunner(database: SyncSqlite): SyncRunner {
   if (isInTransaction(database) === false) {
-    throw noTransaction('a database in which no transaction is open')
+    throw noTransactionError('a database in which no transaction is open')
   }
   return { dialect: 'sqlite', sync: true, run: (statement) => runSync(database, statement) }
 }

@@ -49,7 +49,7 @@ export interface HeldLeaseView {
 }
 
 /** What all leases of one holder have in common. */
-export interface LeaseTerms {
+export interface HolderContext {
   readonly runtime: Runtime
   readonly store: LeaseStore
   readonly observer: Observer
@@ -63,7 +63,7 @@ export interface LeaseTerms {
   readonly fair: boolean
   /** `undefined` for an exclusive lease. */
   readonly sharing: Pick<LeaseRequest, 'capacity' | 'shared'> | undefined
-  readonly lost: (name: string, reason: LeaseLostError) => void
+  readonly onLost: (name: string, reason: LeaseLostError) => void
   /** The releases in flight, including those of lost leases. */
   readonly releases: Set<Promise<unknown>>
   /** The holder is closed, and must not call the store any more. */
@@ -71,13 +71,13 @@ export interface LeaseTerms {
 }
 
 /** A held lease, as the renewal schedule sees it. */
-export interface RenewedLease extends HeldLease {
-  readonly terms: LeaseTerms
+export interface RenewableLease extends HeldLease {
+  readonly context: HolderContext
   /** Neighbours in the list of `LeaseRenewals`. */
-  before: RenewedLease | undefined
-  after: RenewedLease | undefined
+  before: RenewableLease | undefined
+  after: RenewableLease | undefined
   /** Renews if a renewal is due. @returns when to call again; `Infinity` once the lease has ended. */
-  look(nowMs: number): number
+  renewIfDue(nowMs: number): number
   /** Renews at once, to find out whether the lease was evicted. */
   recheck(): void
   view(nowMs: number, wallMs: number): HeldLeaseView
@@ -85,10 +85,10 @@ export interface RenewedLease extends HeldLease {
 
 export interface LeaseRenewals {
   /** Returns the leases that are held or whose release is in flight. */
-  all(): readonly RenewedLease[]
+  all(): readonly RenewableLease[]
   /** Schedules the lease's renewals, starting at the monotonic time `atMs`. */
-  keep(lease: RenewedLease, atMs: number): void
-  forget(lease: RenewedLease): void
+  add(lease: RenewableLease, atMs: number): void
+  remove(lease: RenewableLease): void
   /** Makes the timer fire no later than `atMs`. */
-  lookBy(atMs: number): void
+  wakeBy(atMs: number): void
 }

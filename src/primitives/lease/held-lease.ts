@@ -13,43 +13,43 @@
 import { errorFields, errorReport } from '../../errors/describe-error.ts'
 import { ClosedError, isHoldfastError, LeaseLostError } from '../../errors.ts'
 import type { Lease } from '../../ports/lease-store.ts'
-import type { HeldLeaseView, LeaseTerms, RenewedLease } from './contract.ts'
+import type { HeldLeaseView, HolderContext, RenewableLease } from './contract.ts'
 import { releaseLease } from './lease-attempt.ts'
 
 /** Timers fire up to this late on an idle machine, so the deadline is set this much earlier. */
-const timerGrainMs = 2
+const timerSlackMs = 2
 
 /** The wait queue that granted the lease. */
 interface Grantor {
-  lost(): void
+  onLeaseLost(): void
   release(lease: Lease): Promise<boolean>
 }
 
-export class KeptLease implements RenewedLease {
-  readonly terms: LeaseTerms
-  before: RenewedLease | undefined
-  after: RenewedLease | undefined
-  private readonly line: Grantor
-  private readonly takenMs: number
+export class ManagedLease implements RenewableLease {
+  readonly context: HolderContext
+  before: RenewableLease | undefined
+  after: RenewableLease | undefined
+  private readonly queue: Grantor
+  private readonly acquiredAtMs: number
   /** The fields of events, errors and snapshots. */
-  private readonly facts: Pick<HeldLeaseView, 'name' | 'token' | 'holder'>
+  private readonly fields: Pick<HeldLeaseView, 'name' | 'token' | 'holder'>
   private lease: Lease
   private renewAtMs: number
-  private over: 'released' | LeaseLostError | undefined
+  private endReason: 'released' | LeaseLostError | undefined
   private controller: AbortController | undefined
   private released: Promise<boolean> | undefined
 
-  constructor(terms: LeaseTerms, line: Grantor, lease: Lease, nowMs: number) {
-    this.terms = terms
-    this.line = line
+  constructor(context: HolderContext, queue: Grantor, lease: Lease, nowMs: number) {
+    this.context = context
+    this.queue = queue
     this.lease = lease
-    this.takenMs = nowMs
-    this.renewAtMs = renewalOf(lease, terms)
-    this.facts = { name: lease.name, token: lease.token?.toString(), holder: terms.holder }
-    terms.renewals.keep(this, this.nextLookMs())
-    const { name, token, holder } = this.facts
-    terms.observer.event('leaseAcquired', { name, token, holder, ttlMs: terms.ttlMs })
-    terms.observer.count('leasesAcquired')
+    this.acquiredAtMs = nowMs
+    this.renewAtMs = renewalTimeMs(lease, context)
+    this.fields = { name: lease.name, token: lease.token?.toString(), holder: context.holder }
+    context.renewals.add(this, this.nextCheckMs())
+    const { name, token, holder } = this.fields
+    context.observer.event('leaseAcquired', { name, token, holder, ttlMs: context.ttlMs })
+    context.observer.count('leasesAcquired')
   }
 
   get name(): string {
@@ -63,13 +63,13 @@ export class KeptLease implements RenewedLease {
   get signal(): AbortSignal {
     if (this.controller === undefined) {
       this.controller = new AbortController()
-      if (this.over !== undefined) this.controller.abort(this.reason())
+      if (this.endReason !== undefined) this.controller.abort(this.reason())
     }
     return this.controller.signal
   }
 
   remainingMs(): number {
-    return this.remainingAt(this.terms.runtime.clock.monotonicMs())
+    return this.remainingAt(this.context.runtime.clock.monotonicMs())
   }
 
   isHeld(): boolean {
@@ -77,13 +77,13 @@ export class KeptLease implements RenewedLease {
   }
 
   assertHeld(): void {
-    if (!this.heldAt(this.terms.runtime.clock.monotonicMs())) throw this.reason()
+    if (!this.checkHeld(this.context.runtime.clock.monotonicMs())) throw this.reason()
   }
 
   release(): Promise<boolean> {
     if (this.released === undefined) {
-      const { releases } = this.terms
-      const released = this.giveBack()
+      const { releases } = this.context
+      const released = this.releaseInStore()
       this.released = released
       releases.add(released)
       const done = (): boolean => releases.delete(released)
@@ -96,42 +96,42 @@ export class KeptLease implements RenewedLease {
     await this.release().catch(() => false)
   }
 
-  look(nowMs: number): number {
-    if (!this.heldAt(nowMs)) return Number.POSITIVE_INFINITY
+  renewIfDue(nowMs: number): number {
+    if (!this.checkHeld(nowMs)) return Number.POSITIVE_INFINITY
     // A little early, so that leases taken together are renewed together.
-    if (nowMs >= this.renewAtMs - this.terms.ttlMs / 16) this.renew(nowMs)
-    return this.nextLookMs()
+    if (nowMs >= this.renewAtMs - this.context.ttlMs / 16) this.renew(nowMs)
+    return this.nextCheckMs()
   }
 
   recheck(): void {
-    this.renew(this.terms.runtime.clock.monotonicMs())
+    this.renew(this.context.runtime.clock.monotonicMs())
   }
 
   view(nowMs: number, wallMs: number): HeldLeaseView {
     const remainingMs = Math.round(this.remainingAt(nowMs))
-    return { ...this.facts, remainingMs, sinceMs: Math.round(wallMs - nowMs + this.takenMs) }
+    return { ...this.fields, remainingMs, sinceMs: Math.round(wallMs - nowMs + this.acquiredAtMs) }
   }
 
   private deadlineMs(): number {
-    const { holdMaxMs } = this.terms
-    return Math.min(this.lease.validUntilMs - timerGrainMs, this.takenMs + holdMaxMs)
+    const { holdMaxMs } = this.context
+    return Math.min(this.lease.validUntilMs - timerSlackMs, this.acquiredAtMs + holdMaxMs)
   }
 
-  private nextLookMs(): number {
+  private nextCheckMs(): number {
     return Math.min(this.renewAtMs, this.deadlineMs())
   }
 
   private remainingAt(nowMs: number): number {
-    return this.over === undefined ? Math.max(0, this.deadlineMs() - nowMs) : 0
+    return this.endReason === undefined ? Math.max(0, this.deadlineMs() - nowMs) : 0
   }
 
   /** Marks the lease as lost if its deadline has passed. It goes by the clock, because timers can be late. */
-  private heldAt(nowMs: number): boolean {
+  private checkHeld(nowMs: number): boolean {
     if (this.remainingAt(nowMs) > 0) return true
-    if (this.over !== undefined) return false
-    const { holdMaxMs, runtime, store } = this.terms
-    this.lose(
-      nowMs - this.takenMs >= holdMaxMs
+    if (this.endReason !== undefined) return false
+    const { holdMaxMs, runtime, store } = this.context
+    this.markLost(
+      nowMs - this.acquiredAtMs >= holdMaxMs
         ? `was held for longer than its holdMaxMs of ${holdMaxMs}`
         : 'expired before a renewal succeeded',
     )
@@ -143,7 +143,7 @@ export class KeptLease implements RenewedLease {
   }
 
   private renew(nowMs: number): void {
-    const { store, renewals, observer, outage, runtime, ttlMs } = this.terms
+    const { store, renewals, observer, outage, runtime, ttlMs } = this.context
     const { clock, random } = runtime
     // If this renewal hangs, the next one starts anyway. Renewing twice does no harm.
     this.renewAtMs = nowMs + ttlMs / 4
@@ -151,74 +151,74 @@ export class KeptLease implements RenewedLease {
       (renewed) => {
         outage.recovered()
         observer.measure('leaseRenewalMs', clock.monotonicMs() - nowMs)
-        if (this.over !== undefined || !this.heldAt(clock.monotonicMs())) return
+        if (this.endReason !== undefined || !this.checkHeld(clock.monotonicMs())) return
         if (renewed.validUntilMs > this.lease.validUntilMs) this.lease = renewed
-        this.renewAtMs = renewalOf(this.lease, this.terms)
-        renewals.lookBy(this.nextLookMs())
+        this.renewAtMs = renewalTimeMs(this.lease, this.context)
+        renewals.wakeBy(this.nextCheckMs())
       },
       (error: unknown) => {
         const isRefused = isHoldfastError(error) && error.code === 'lease-lost'
         if (isRefused) outage.recovered()
-        if (this.over !== undefined || !this.heldAt(clock.monotonicMs())) return
+        if (this.endReason !== undefined || !this.checkHeld(clock.monotonicMs())) return
         observer.count('leaseRenewalsFailed')
-        if (isRefused) return this.lose('was refused renewal', error)
+        if (isRefused) return this.markLost('was refused renewal', error)
         outage.failed(error)
         const pauseMs = ttlMs * (0.02 + 0.06 * random.fraction('lease-renew'))
         this.renewAtMs = clock.monotonicMs() + pauseMs
-        renewals.lookBy(this.nextLookMs())
+        renewals.wakeBy(this.nextCheckMs())
       },
     )
   }
 
-  private lose(what: string, cause?: unknown): void {
-    const { observer, lost } = this.terms
+  private markLost(what: string, cause?: unknown): void {
+    const { observer, onLost } = this.context
     const { name } = this.lease
     const reason = new LeaseLostError(`the lease of "${name}" ${what}`, {
       cause,
-      details: this.facts,
+      details: this.fields,
     })
     this.end(reason)
-    this.terms.renewals.forget(this)
+    this.context.renewals.remove(this)
     observer.event('leaseLost', {
-      ...this.facts,
+      ...this.fields,
       error: reason.message,
       ...(cause !== undefined && { errorStack: errorReport(cause) }),
     })
     observer.count('leasesLost')
-    lost(name, reason)
-    this.line.lost()
+    onLost(name, reason)
+    this.queue.onLeaseLost()
   }
 
-  private end(how: 'released' | LeaseLostError): void {
-    this.over = how
+  private end(endReason: 'released' | LeaseLostError): void {
+    this.endReason = endReason
     this.controller?.abort(this.reason())
   }
 
   private reason(): LeaseLostError | ClosedError {
-    if (this.over instanceof LeaseLostError) return this.over
+    if (this.endReason instanceof LeaseLostError) return this.endReason
     return new ClosedError(`the lease of "${this.name}" was released`)
   }
 
-  private giveBack(): Promise<boolean> {
-    const { runtime, store, ttlMs, observer, renewals } = this.terms
-    const { name, token, holder } = this.facts
-    const wasHeld = this.heldAt(runtime.clock.monotonicMs())
+  private releaseInStore(): Promise<boolean> {
+    const { runtime, store, ttlMs, observer, renewals } = this.context
+    const { name, token, holder } = this.fields
+    const wasHeld = this.checkHeld(runtime.clock.monotonicMs())
     if (wasHeld) this.end('released')
-    else if (this.terms.isClosed) return Promise.resolve(false)
+    else if (this.context.isClosed) return Promise.resolve(false)
     const released = wasHeld
-      ? this.line.release(this.lease)
+      ? this.queue.release(this.lease)
       : releaseLease(runtime, store, this.lease, ttlMs)
     return released.then(
       (inTime) => {
-        renewals.forget(this)
+        renewals.remove(this)
         observer.event('leaseReleased', { name, token, holder, inTime })
         // The lease was evicted or lost in a failover, and the work ended before that was noticed.
         if (wasHeld && !inTime) observer.count('leasesLost')
         return inTime
       },
       (error: unknown) => {
-        renewals.forget(this)
-        observer.event('leaseReleaseFailed', { ...this.facts, ...errorFields(error) })
+        renewals.remove(this)
+        observer.event('leaseReleaseFailed', { ...this.fields, ...errorFields(error) })
         throw error
       },
     )
@@ -226,6 +226,6 @@ export class KeptLease implements RenewedLease {
 }
 
 /** A third of the time to live after the lease began. */
-function renewalOf({ validUntilMs }: Lease, { ttlMs }: LeaseTerms): number {
+function renewalTimeMs({ validUntilMs }: Lease, { ttlMs }: HolderContext): number {
   return validUntilMs - (ttlMs * 2) / 3
 }

@@ -18,14 +18,14 @@ export class LeaseAttempt implements PlaceInLine {
   readonly id: string
   readonly fair: boolean
   /** The request in flight. */
-  asked: Promise<LeaseAnswer> | undefined
+  pending: Promise<LeaseAnswer> | undefined
   /** The monotonic time of the first request with an unknown outcome since the last response. */
-  doubtSinceMs: number | undefined
+  unknownSinceMs: number | undefined
   /** The store may have a wait queue entry or a lease for this attempt. */
-  leavesTraces = false
+  needsWithdrawal = false
   failures = 0
   private readonly runtime: Runtime
-  private turns: Notifier | undefined
+  private wakeups: Notifier | undefined
 
   constructor(runtime: Runtime, fair: boolean) {
     this.runtime = runtime
@@ -35,24 +35,24 @@ export class LeaseAttempt implements PlaceInLine {
 
   /** Called by the store when the name may be free. A wake-up that arrives before `waitForRetry` is remembered. */
   wake(): void {
-    this.turns ??= notifier(this.runtime.timers)
-    this.turns.notify()
+    this.wakeups ??= notifier(this.runtime.timers)
+    this.wakeups.notify()
   }
 
   /** Resolves after `delayMs`, or earlier on a wake-up. */
-  turn(delayMs: number): Promise<void> {
-    this.turns ??= notifier(this.runtime.timers)
-    return this.turns.wait({ timeoutMs: delayMs })
+  waitForRetry(delayMs: number): Promise<void> {
+    this.wakeups ??= notifier(this.runtime.timers)
+    return this.wakeups.wait({ timeoutMs: delayMs })
   }
 
   /** Withdraws the attempt in the background. If that fails, its entry or lease expires. */
   abandon(store: LeaseStore, name: string): void {
     this.wake()
-    const { asked } = this
-    if (asked === undefined && !this.leavesTraces && this.doubtSinceMs === undefined) return
+    const { pending } = this
+    if (pending === undefined && !this.needsWithdrawal && this.unknownSinceMs === undefined) return
     this.runtime.tasks.spawn('lease-withdraw', async () => {
       // Wait for the request in flight. If it arrived after the withdrawal, it would join the wait queue again.
-      await asked?.catch(() => {})
+      await pending?.catch(() => {})
       await this.withdraw(store, name)
     })
   }

@@ -21,12 +21,12 @@ import { requireInteger, requireLength, requireNumber, requireText } from '../..
 import type { LeaseStore } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/index.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
-import type { HeldLease, LeaseTerms, RenewedLease } from './contract.ts'
+import type { HeldLease, HolderContext, RenewableLease } from './contract.ts'
 import { isTransient } from './lease-attempt.ts'
-import { LeaseLine } from './lease-line.ts'
-import { renewalsOf } from './lease-renewals.ts'
+import { LeaseWaitQueue } from './lease-line.ts'
+import { getRenewals } from './lease-renewals.ts'
 import { LeaseWaiter } from './lease-waiter.ts'
-import { longWaits } from './long-waits.ts'
+import { monitorLongWaits } from './long-waits.ts'
 import { publishWaiters } from './published-waiters.ts'
 
 export type { HeldLease } from './contract.ts'
@@ -106,44 +106,47 @@ const waitersMax = 10_000
  * @throws {InvalidArgumentError}
  */
 export function leaseHolder(
-  given: Runtime,
+  baseRuntime: Runtime,
   store: LeaseStore,
   options: LeaseHolderOptions,
 ): LeaseHolder {
-  const runtime = given?.leaseClock === undefined ? given : { ...given, clock: given.leaseClock }
-  const terms = termsOf(runtime, store, options)
+  const runtime =
+    baseRuntime?.leaseClock === undefined
+      ? baseRuntime
+      : { ...baseRuntime, clock: baseRuntime.leaseClock }
+  const context = createContext(runtime, store, options)
   const { clock, timers } = runtime
   /** The wait queue of each name that this holder holds or is acquiring. */
-  const lines = new Map<string, LeaseLine>()
+  const queues = new Map<string, LeaseWaitQueue>()
   /** Separate queues for calls that try once while the name already has a queue. */
-  const strays = new Set<LeaseLine>()
-  const withdraw = publishWaiters(terms, lines)
-  const long = options.waitsLong && longWaits(timers, lines, options.waitsLong)
+  const tryOnceQueues = new Set<LeaseWaitQueue>()
+  const unpublish = publishWaiters(context, queues)
+  const longWaitMonitor = options.waitsLong && monitorLongWaits(timers, queues, options.waitsLong)
   let closed: ClosedError | undefined
   let waiting = 0
 
-  function emptied(line: LeaseLine): void {
-    strays.delete(line)
-    if (lines.get(line.name) === line) lines.delete(line.name)
+  function onEmpty(queue: LeaseWaitQueue): void {
+    tryOnceQueues.delete(queue)
+    if (queues.get(queue.name) === queue) queues.delete(queue.name)
   }
 
-  function lineFor(name: string, asksOnce: boolean): LeaseLine {
-    const known = lines.get(name)
-    if (known !== undefined && !asksOnce) return known
-    const line = new LeaseLine(terms, name, emptied)
-    if (known === undefined) lines.set(name, line)
-    else strays.add(line)
-    return line
+  function getQueue(name: string, triesOnce: boolean): LeaseWaitQueue {
+    const existing = queues.get(name)
+    if (existing !== undefined && !triesOnce) return existing
+    const queue = new LeaseWaitQueue(context, name, onEmpty)
+    if (existing === undefined) queues.set(name, queue)
+    else tryOnceQueues.add(queue)
+    return queue
   }
 
-  function settled(): void {
+  function onSettled(): void {
     waiting -= 1
   }
 
-  const mine = (): readonly RenewedLease[] =>
-    terms.renewals.all().filter((lease) => lease.terms === terms)
+  const heldLeases = (): readonly RenewableLease[] =>
+    context.renewals.all().filter((lease) => lease.context === context)
 
-  function join(
+  function enqueue(
     name: string,
     waitMs: number,
     signal: AbortSignal | undefined,
@@ -151,23 +154,23 @@ export function leaseHolder(
     return new Promise((resolve, reject) => {
       requireText('name', name, 512)
       if (closed !== undefined) throw closed
-      if (signal?.aborted) throw cancelled(name, signal)
+      if (signal?.aborted) throw cancelledError(name, signal)
       if (waiting >= waitersMax) {
         throw new LimitExceededError(
           `${waitersMax} calls already wait for leases such as "${name}"`,
         )
       }
       waiting += 1
-      const waiter = new LeaseWaiter(resolve, reject, settled)
-      const line = lineFor(name, waitMs === 0)
-      if (waitMs === 0) waiter.isLate = true
+      const waiter = new LeaseWaiter(resolve, reject, onSettled)
+      const queue = getQueue(name, waitMs === 0)
+      if (waitMs === 0) waiter.isTimedOut = true
       else if (waitMs !== Number.POSITIVE_INFINITY) {
-        waiter.timer = timers.schedule(waitMs, () => line.timeUp(waiter))
-      } else long?.watch()
+        waiter.timer = timers.schedule(waitMs, () => queue.onTimeout(waiter))
+      } else longWaitMonitor?.watch()
       if (signal !== undefined) {
-        waiter.listen(signal, () => line.leave(waiter, cancelled(name, signal)))
+        waiter.listen(signal, () => queue.leave(waiter, cancelledError(name, signal)))
       }
-      line.join(waiter)
+      queue.join(waiter)
     })
   }
 
@@ -175,50 +178,54 @@ export function leaseHolder(
    * For a name with several holders, each caller first tries once, concurrently. Only refused callers join the wait queue,
    * where the process still has a single entry.
    */
-  async function joinMany(
+  async function acquireShared(
     name: string,
     waitMs: number,
     signal: AbortSignal | undefined,
   ): Promise<HeldLease | undefined> {
-    if (lines.get(name)?.isStanding) return join(name, waitMs, signal)
+    if (queues.get(name)?.isQueuedInStore) return enqueue(name, waitMs, signal)
     const endMs = clock.monotonicMs() + waitMs
     try {
-      const lease = await join(name, 0, signal)
+      const lease = await enqueue(name, 0, signal)
       if (lease !== undefined || waitMs === 0) return lease
     } catch (error) {
       if (waitMs === 0 || !isTransient(error)) throw error
     }
-    return join(name, Math.max(0, endMs - clock.monotonicMs()), signal)
+    return enqueue(name, Math.max(0, endMs - clock.monotonicMs()), signal)
   }
 
-  const canBeMany = terms.sharing?.capacity !== undefined || terms.sharing?.shared === true
-  const take = canBeMany ? joinMany : join
+  const isShared = context.sharing?.capacity !== undefined || context.sharing?.shared === true
+  const acquire = isShared ? acquireShared : enqueue
 
   return {
     // Without a time limit, the result is never `undefined`.
     acquire: (name, { signal } = {}) =>
-      take(name, Number.POSITIVE_INFINITY, signal) as Promise<HeldLease>,
+      acquire(name, Number.POSITIVE_INFINITY, signal) as Promise<HeldLease>,
     async tryAcquire(name, { waitMs = 0, signal } = {}) {
       requireNumber('waitMs', waitMs, 0, Number.POSITIVE_INFINITY)
-      return take(name, waitMs, signal)
+      return acquire(name, waitMs, signal)
     },
     recheck(name) {
-      for (const lease of mine()) if (lease.name === name && lease.isHeld()) lease.recheck()
+      for (const lease of heldLeases()) if (lease.name === name && lease.isHeld()) lease.recheck()
     },
     async close(reason) {
       closed ??= reason
-      withdraw()
-      long?.close()
-      for (const line of [...lines.values(), ...strays]) line.close(closed)
+      unpublish()
+      longWaitMonitor?.close()
+      for (const queue of [...queues.values(), ...tryOnceQueues]) queue.close(closed)
       // `release` reports its own failures.
-      for (const lease of mine()) lease.release().catch(() => {})
-      await Promise.allSettled(terms.releases)
-      terms.isClosed = true
+      for (const lease of heldLeases()) lease.release().catch(() => {})
+      await Promise.allSettled(context.releases)
+      context.isClosed = true
     },
   }
 }
 
-function termsOf(runtime: Runtime, store: LeaseStore, options: LeaseHolderOptions): LeaseTerms {
+function createContext(
+  runtime: Runtime,
+  store: LeaseStore,
+  options: LeaseHolderOptions,
+): HolderContext {
   const { identity } = runtime
   const { ttlMs, holdMaxMs, fair = false, capacity = 1, shared, lost = () => {} } = options
   const { holder = `${identity.machine}/${identity.process}`.slice(0, 200) } = options
@@ -232,7 +239,7 @@ function termsOf(runtime: Runtime, store: LeaseStore, options: LeaseHolderOption
     runtime,
     store,
     observer,
-    renewals: renewalsOf(runtime, store, observer),
+    renewals: getRenewals(runtime, store, observer),
     outage: outage(
       { runtime, observer },
       { task: `the lease store${options.subject === undefined ? '' : ` of ${options.subject}`}` },
@@ -242,12 +249,12 @@ function termsOf(runtime: Runtime, store: LeaseStore, options: LeaseHolderOption
     holder,
     fair,
     sharing: shared === undefined ? (capacity === 1 ? undefined : { capacity }) : { shared },
-    lost,
+    onLost: lost,
     releases: new Set(),
     isClosed: false,
   }
 }
 
-function cancelled(name: string, signal: AbortSignal): CancelledError {
+function cancelledError(name: string, signal: AbortSignal): CancelledError {
   return new CancelledError(`waiting for "${name}" was aborted`, { cause: signal.reason })
 }

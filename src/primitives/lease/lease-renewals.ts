@@ -5,7 +5,7 @@
 import type { Observer } from '../../observability/observer.ts'
 import type { LeaseStore } from '../../ports/lease-store.ts'
 import type { Runtime, Timer } from '../../runtime/index.ts'
-import type { HeldLeaseView, LeaseRenewals, RenewedLease } from './contract.ts'
+import type { HeldLeaseView, LeaseRenewals, RenewableLease } from './contract.ts'
 
 /** The maximum number of leases that a snapshot lists. The rest are only counted. */
 const shownMax = 1_000
@@ -13,49 +13,53 @@ const shownMax = 1_000
 const renewalsByStore = new WeakMap<LeaseStore, LeaseRenewals>()
 
 /** Returns the store's renewal schedule, which uses the runtime and observer of the first caller. */
-export function renewalsOf(runtime: Runtime, store: LeaseStore, observer: Observer): LeaseRenewals {
-  const known = renewalsByStore.get(store)
-  if (known !== undefined) return known
-  const renewals = leaseRenewals(runtime, observer)
+export function getRenewals(
+  runtime: Runtime,
+  store: LeaseStore,
+  observer: Observer,
+): LeaseRenewals {
+  const existing = renewalsByStore.get(store)
+  if (existing !== undefined) return existing
+  const renewals = createRenewals(runtime, observer)
   renewalsByStore.set(store, renewals)
   return renewals
 }
 
-function leaseRenewals({ clock, timers }: Runtime, observer: Observer): LeaseRenewals {
+function createRenewals({ clock, timers }: Runtime, observer: Observer): LeaseRenewals {
   /**
    * A linked list. With a Set, each of a hundred thousand locks a second would leave garbage that outlives the next
    * collection.
    */
-  let first: RenewedLease | undefined
+  let first: RenewableLease | undefined
   let timer: Timer | undefined
   let timerAtMs = Number.POSITIVE_INFINITY
-  let withdrawView: (() => void) | undefined
+  let removeSnapshot: (() => void) | undefined
 
-  function lookBy(atMs: number): void {
+  function wakeBy(atMs: number): void {
     if (atMs >= timerAtMs) return
     timer?.cancel()
     timerAtMs = atMs
     // A background timer, because a lease alone must not keep the process alive.
     const delayMs = Math.max(0, atMs - clock.monotonicMs())
-    timer = timers.schedule(delayMs, look, { background: true })
+    timer = timers.schedule(delayMs, renewDue, { background: true })
   }
 
-  function all(): readonly RenewedLease[] {
-    const found: RenewedLease[] = []
-    for (let lease = first; lease !== undefined; lease = lease.after) found.push(lease)
-    return found
+  function all(): readonly RenewableLease[] {
+    const leases: RenewableLease[] = []
+    for (let lease = first; lease !== undefined; lease = lease.after) leases.push(lease)
+    return leases
   }
 
-  function look(): void {
+  function renewDue(): void {
     timerAtMs = Number.POSITIVE_INFINITY
     const nowMs = clock.monotonicMs()
     let nextMs = Number.POSITIVE_INFINITY
-    for (const lease of all()) nextMs = Math.min(nextMs, lease.look(nowMs))
-    lookBy(nextMs)
+    for (const lease of all()) nextMs = Math.min(nextMs, lease.renewIfDue(nowMs))
+    wakeBy(nextMs)
     // The snapshot is removed here and not at each release, because a busy lock is released very often.
     if (first !== undefined) return
-    withdrawView?.()
-    withdrawView = undefined
+    removeSnapshot?.()
+    removeSnapshot = undefined
   }
 
   function view(): { readonly total: number; readonly held: readonly HeldLeaseView[] } {
@@ -67,14 +71,14 @@ function leaseRenewals({ clock, timers }: Runtime, observer: Observer): LeaseRen
 
   return {
     all,
-    keep(lease, atMs) {
+    add(lease, atMs) {
       lease.after = first
       if (first !== undefined) first.before = lease
       first = lease
-      withdrawView ??= observer.snapshot('locks', view)
-      lookBy(atMs)
+      removeSnapshot ??= observer.snapshot('locks', view)
+      wakeBy(atMs)
     },
-    forget(lease) {
+    remove(lease) {
       const { before, after } = lease
       if (before !== undefined) before.after = after
       else if (first === lease) first = after
@@ -82,6 +86,6 @@ function leaseRenewals({ clock, timers }: Runtime, observer: Observer): LeaseRen
       lease.before = undefined
       lease.after = undefined
     },
-    lookBy,
+    wakeBy,
   }
 }

@@ -7,30 +7,30 @@ import type { HeldLease } from './contract.ts'
 
 export class LeaseWaiter {
   /** The wait has timed out, so the store's next response settles it. */
-  isLate = false
+  isTimedOut = false
   timer: Timer | undefined
   private readonly resolve: (lease: HeldLease | undefined) => void
   private readonly reject: (error: unknown) => void
-  private readonly settled: () => void
+  private readonly onSettled: () => void
   private stopListening: (() => void) | undefined
 
   constructor(
     resolve: (lease: HeldLease | undefined) => void,
     reject: (error: unknown) => void,
-    settled: () => void,
+    onSettled: () => void,
   ) {
     this.resolve = resolve
     this.reject = reject
-    this.settled = settled
+    this.onSettled = onSettled
   }
 
-  listen(signal: AbortSignal, aborted: () => void): void {
-    signal.addEventListener('abort', aborted, { once: true })
-    this.stopListening = () => signal.removeEventListener('abort', aborted)
+  listen(signal: AbortSignal, onAbort: () => void): void {
+    signal.addEventListener('abort', onAbort, { once: true })
+    this.stopListening = () => signal.removeEventListener('abort', onAbort)
   }
 
   /** @param lease is `undefined` if the name stayed taken. */
-  give(lease: HeldLease | undefined): void {
+  complete(lease: HeldLease | undefined): void {
     this.end()
     this.resolve(lease)
   }
@@ -43,6 +43,6 @@ export class LeaseWaiter {
   private end(): void {
     this.timer?.cancel()
     this.stopListening?.()
-    this.settled()
+    this.onSettled()
   }
 }

@@ -8,42 +8,45 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { HeldLease, LeaseHolder } from './lease-holder.ts'
 
-export interface LeasedLoop {
+export interface LeasedLoopOptions {
   readonly leases: LeaseHolder
   readonly name: string
-  readonly over: AbortSignal
+  readonly signal: AbortSignal
   /** The label of the random stream for the backoff. */
   readonly label: string
   /** The longest pause after a failure, unless its error asks for more. Default 30_000. */
   readonly retryMsMax?: number
-  work(isHeld: () => boolean, progressed: () => void, lease: HeldLease): Promise<void>
-  failed(error: unknown, retryMs: number): void
+  work(isHeld: () => boolean, resetBackoff: () => void, lease: HeldLease): Promise<void>
+  onError(error: unknown, retryMs: number): void
 }
 
 /** Runs until `signal` aborts. Never rejects. */
-export async function leasedLoop({ timers, random }: Runtime, loop: LeasedLoop): Promise<void> {
-  const { leases, name, over, retryMsMax = 30_000 } = loop
-  const afterFailure = { baseMs: 200, capMs: retryMsMax, jitter: 'equal' } as const
+export async function runWithLease(
+  { timers, random }: Runtime,
+  loop: LeasedLoopOptions,
+): Promise<void> {
+  const { leases, name, signal, retryMsMax = 30_000 } = loop
+  const backoff = { baseMs: 200, capMs: retryMsMax, jitter: 'equal' } as const
   let failures = 0
-  const progressed = (): void => {
+  const resetBackoff = (): void => {
     failures = 0
   }
-  while (!over.aborted) {
+  while (!signal.aborted) {
     try {
-      const right = await leases.acquire(name, { signal: over })
+      const lease = await leases.acquire(name, { signal })
       try {
-        await loop.work(() => !over.aborted && right.isHeld(), progressed, right)
+        await loop.work(() => !signal.aborted && lease.isHeld(), resetBackoff, lease)
       } finally {
-        await right.release()
+        await lease.release()
       }
-      progressed()
+      resetBackoff()
     } catch (error) {
-      if (over.aborted) break
+      if (signal.aborted) break
       failures += 1
-      const ownMs = backoffMs(afterFailure, random, loop.label, failures)
-      const retryMs = Math.max(ownMs, retryAfterMsOf(error))
-      loop.failed(error, retryMs)
-      await sleep(timers, retryMs, { signal: over, background: true }).catch(() => {})
+      const delayMs = backoffMs(backoff, random, loop.label, failures)
+      const retryMs = Math.max(delayMs, retryAfterMsOf(error))
+      loop.onError(error, retryMs)
+      await sleep(timers, retryMs, { signal, background: true }).catch(() => {})
     }
   }
 }

@@ -3,10 +3,10 @@
  * holder, so a wait costs nothing.
  */
 import type { Timer, Timers } from '../../runtime/clock.ts'
-import type { LeaseLine } from './lease-line.ts'
+import type { LeaseWaitQueue } from './lease-line.ts'
 import type { LeaseWaiter } from './lease-waiter.ts'
 
-export interface LongWaits {
+export interface LongWaitMonitor {
   /** A caller has begun to wait. */
   watch(): void
   close(): void
@@ -15,25 +15,25 @@ export interface LongWaits {
 const everyMs = 15_000
 
 /** @param report is called once for a waiter that heads its queue at two consecutive checks. */
-export function longWaits(
+export function monitorLongWaits(
   timers: Timers,
-  lines: ReadonlyMap<string, LeaseLine>,
+  queues: ReadonlyMap<string, LeaseWaitQueue>,
   report: (name: string, waiting: number) => void,
-): LongWaits {
-  const looks = new WeakMap<LeaseWaiter, number>()
+): LongWaitMonitor {
+  const checkCounts = new WeakMap<LeaseWaiter, number>()
   let timer: Timer | undefined
 
   function watch(): void {
-    timer ??= timers.schedule(everyMs, look, { background: true })
+    timer ??= timers.schedule(everyMs, check, { background: true })
   }
 
-  function look(): void {
+  function check(): void {
     timer = undefined
-    for (const { name, waiting } of lines.values()) {
+    for (const { name, waiting } of queues.values()) {
       const [first] = waiting
       if (first === undefined) continue
-      const count = (looks.get(first) ?? 0) + 1
-      looks.set(first, count)
+      const count = (checkCounts.get(first) ?? 0) + 1
+      checkCounts.set(first, count)
       if (count === 2 && first.timer === undefined) report(name, waiting.length)
       watch()
     }

@@ -5,36 +5,39 @@
 
 import { type Observer, silentObserver } from '../../observability/observer.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
-import type { LeaseTerms } from './contract.ts'
-import type { LeaseLine } from './lease-line.ts'
+import type { HolderContext } from './contract.ts'
+import type { LeaseWaitQueue } from './lease-line.ts'
 import type { LeaseWaiter } from './lease-waiter.ts'
 
-type Lines = ReadonlyMap<string, LeaseLine>
+type WaitQueues = ReadonlyMap<string, LeaseWaitQueue>
 
 const shownMax = 1_000
 const sections = processWide(
   'published-waiters.sections',
-  () => new WeakMap<Observer, { readonly holders: Set<Lines>; withdraw(): void }>(),
+  () => new WeakMap<Observer, { readonly holders: Set<WaitQueues>; withdraw(): void }>(),
 )
 const seenAtMs = new WeakMap<LeaseWaiter, number>()
 
 /** @returns a function that removes these queues from the snapshot. */
-export function publishWaiters({ observer, runtime }: LeaseTerms, lines: Lines): () => void {
+export function publishWaiters(
+  { observer, runtime }: HolderContext,
+  queues: WaitQueues,
+): () => void {
   if (observer === silentObserver) return () => {}
   const holders = sections.get(observer)?.holders ?? new Set()
   if (holders.size === 0) {
     const withdraw = observer.snapshot('waiters', () => view(holders, runtime.clock.monotonicMs()))
     sections.set(observer, { holders, withdraw })
   }
-  holders.add(lines)
+  holders.add(queues)
   return () => {
-    if (holders.delete(lines) && holders.size === 0) sections.get(observer)?.withdraw()
+    if (holders.delete(queues) && holders.size === 0) sections.get(observer)?.withdraw()
   }
 }
 
-function view(holders: ReadonlySet<Lines>, nowMs: number): readonly object[] {
-  const lines = [...holders].flatMap((each) => [...each.values()])
-  const waits = lines.flatMap(({ name, waiting }) => {
+function view(holders: ReadonlySet<WaitQueues>, nowMs: number): readonly object[] {
+  const queues = [...holders].flatMap((byName) => [...byName.values()])
+  const waits = queues.flatMap(({ name, waiting }) => {
     const [first] = waiting
     if (first === undefined) return []
     const sinceMs = seenAtMs.get(first) ?? nowMs

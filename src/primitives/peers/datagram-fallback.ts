@@ -13,8 +13,8 @@ export interface Route {
 
 export interface DatagramFallback {
   route(address: string, nowMs: number): Route
-  heardDatagram(address: string): void
-  heardStream(address: string, nowMs: number, asksForStream: boolean): void
+  onDatagram(address: string): void
+  onStream(address: string, nowMs: number, asksForStream: boolean): void
 }
 
 export interface FallbackEvents {
@@ -36,9 +36,9 @@ interface Path {
 const unansweredMin = 3
 const silenceMs = 1_000
 const probeEveryMs = 500
-const askedMs = 5_000
+const streamRequestMs = 5_000
 /** After a partition heals, a stream message may arrive shortly before a datagram. */
-const certainMs = 3_000
+const confirmAfterMs = 3_000
 const pathsMax = 4_096
 const byDatagram: Route = { datagram: true, stream: false, asksForStream: false }
 
@@ -46,9 +46,9 @@ export function datagramFallback(events: FallbackEvents): DatagramFallback {
   const paths = new Map<string, Path>()
   const blocked = new Set<string>()
 
-  function pathOf(address: string): Path {
-    const known = paths.get(address)
-    if (known !== undefined) return known
+  function getPath(address: string): Path {
+    const existing = paths.get(address)
+    if (existing !== undefined) return existing
     const [oldest] = paths.keys()
     if (oldest !== undefined && paths.size >= pathsMax) {
       paths.delete(oldest)
@@ -68,7 +68,7 @@ export function datagramFallback(events: FallbackEvents): DatagramFallback {
 
   return {
     route(address, nowMs) {
-      const path = pathOf(address)
+      const path = getPath(address)
       const asksForStream = isSilent(path, nowMs)
       if (path.unanswered++ === 0) path.sinceMs = nowMs
       if (!asksForStream && nowMs >= path.askedUntilMs) return byDatagram
@@ -76,18 +76,18 @@ export function datagramFallback(events: FallbackEvents): DatagramFallback {
       if (datagram) path.probedAtMs = nowMs
       return { datagram, stream: true, asksForStream }
     },
-    heardDatagram(address) {
-      const path = pathOf(address)
+    onDatagram(address) {
+      const path = getPath(address)
       path.unanswered = 0
       path.firstStreamAtMs = undefined
       if (blocked.delete(address) && blocked.size === 0) events.unblocked(address)
     },
-    heardStream(address, nowMs, asksForStream) {
-      const path = pathOf(address)
-      if (asksForStream) path.askedUntilMs = nowMs + askedMs
+    onStream(address, nowMs, asksForStream) {
+      const path = getPath(address)
+      if (asksForStream) path.askedUntilMs = nowMs + streamRequestMs
       if (!isSilent(path, nowMs) || blocked.has(address)) return
       path.firstStreamAtMs ??= nowMs
-      if (nowMs - path.firstStreamAtMs < certainMs) return
+      if (nowMs - path.firstStreamAtMs < confirmAfterMs) return
       if (blocked.add(address).size === 1) events.blocked(address)
     },
   }

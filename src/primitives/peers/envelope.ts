@@ -4,20 +4,20 @@
  */
 import { CorruptDataError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { formatVersion, peerOf } from './address-book.ts'
+import { formatVersion, toPeer } from './address-book.ts'
 import type { Peer } from './contract.ts'
 
-export interface Envelopes<Message> {
+export interface EnvelopeCodec<Message> {
   /** @param to a process; empty for whoever has the address. */
   encode(from: Peer, to: string, message: Message, asksForStream?: boolean): Uint8Array
   /**
    * @returns `undefined` if the message is for a previous user of this address.
    * @throws if it cannot be read.
    */
-  decode(bytes: Uint8Array): Opened<Message> | undefined
+  decode(bytes: Uint8Array): DecodedEnvelope<Message> | undefined
 }
 
-export interface Opened<Message> {
+export interface DecodedEnvelope<Message> {
   readonly from: Peer
   readonly message: Message
   /** The sender gets no datagrams from this process. */
@@ -28,7 +28,10 @@ const encoder = new TextEncoder()
 const decoder = new TextDecoder()
 const place = ['peer']
 
-export function envelopes<Message>(node: HoldfastNode, group: string): Envelopes<Message> {
+export function createEnvelopeCodec<Message>(
+  node: HoldfastNode,
+  group: string,
+): EnvelopeCodec<Message> {
   const { encryption, endpoint, runtime } = node
   const isSecured = endpoint.tls !== undefined
   return {
@@ -47,16 +50,15 @@ export function envelopes<Message>(node: HoldfastNode, group: string): Envelopes
     },
     decode(bytes) {
       const text = decoder.decode(bytes)
-      const [format, itsGroup, to, process, incarnation, address, message, asks] = JSON.parse(
-        isSecured ? text : encryption.decrypt(text, place),
-      ) as unknown[]
-      const from = peerOf(process, incarnation, address)
+      const [format, senderGroup, to, process, incarnation, address, message, streamFlag] =
+        JSON.parse(isSecured ? text : encryption.decrypt(text, place)) as unknown[]
+      const from = toPeer(process, incarnation, address)
       if (format !== formatVersion || from === undefined) {
         throw new CorruptDataError(`expected a message of format ${formatVersion} with its sender`)
       }
-      const isOurs = itsGroup === group && (to === '' || to === runtime.identity.process)
+      const isOurs = senderGroup === group && (to === '' || to === runtime.identity.process)
       return isOurs
-        ? { from, message: message as Message, asksForStream: asks === true }
+        ? { from, message: message as Message, asksForStream: streamFlag === true }
         : undefined
     },
   }

@@ -21,7 +21,7 @@ interface Link {
   readonly dropping: AbortController
   stream?: ByteStream
   /** Resolves when the connection has ended, or could not be made. */
-  over?: Promise<void>
+  closed?: Promise<void>
   waiting: Uint8Array[]
   waitingBytes: number
   /** A flush is due, or the stream is not there yet, or is full. */
@@ -38,7 +38,7 @@ export const frameBytesMax = 24_000_000
 const waitingBytesMax = 16_777_216
 /** The limit for each direction. The oldest connection is closed to make room. */
 const connectionsMax = 2_048
-const answerMs = 3_000
+const responseTimeoutMs = 3_000
 const pingEveryMs = 1_000
 /** A ping waits behind what was written before it, on a network that may be this slow. */
 const bytesPerMsMin = 1_000
@@ -65,8 +65,8 @@ export class Links {
     if (this.#isClosing) return
     const nowMs = this.#runtime.clock.monotonicMs()
     this.#sweep(nowMs)
-    const known = this.#outgoing.get(address)
-    if (known !== undefined && nowMs > known.pongDueAtMs) this.#drop(address, known)
+    const existing = this.#outgoing.get(address)
+    if (existing !== undefined && nowMs > existing.pongDueAtMs) this.#drop(address, existing)
     const link = this.#outgoing.get(address) ?? this.#open(address)
     link.usedAtMs = nowMs
     if (link.waitingBytes > waitingBytesMax) return
@@ -120,7 +120,11 @@ export class Links {
     this.#isClosing = true
     const links = [...this.#outgoing.values()]
     for (const link of links) if (!link.isBusy) this.#flush(link)
-    await settledWithin(this.#runtime.timers, closeMs, Promise.all(links.map(({ over }) => over)))
+    await settledWithin(
+      this.#runtime.timers,
+      closeMs,
+      Promise.all(links.map(({ closed }) => closed)),
+    )
     for (const [address, link] of this.#outgoing) this.#drop(address, link)
     for (const stream of this.#incoming.keys()) this.#hangUp(stream)
   }
@@ -134,20 +138,24 @@ export class Links {
       ...{ pingedAtMs: -Infinity, pongDueAtMs: Infinity, bytesSincePing: 0 },
     }
     this.#outgoing.set(address, link)
-    link.over = this.#connect(address, link)
+    link.closed = this.#connect(address, link)
     return link
   }
 
   async #connect(address: string, link: Link): Promise<void> {
     const { network, timers } = this.#runtime
     const { signal } = link.dropping
-    const isWanted = (): boolean => this.#outgoing.get(address) === link
+    const isCurrent = (): boolean => this.#outgoing.get(address) === link
     try {
       const { security } = this.#options
-      const stream = await network.connect(address, { ...security, timeoutMs: answerMs, signal })
+      const stream = await network.connect(address, {
+        ...security,
+        timeoutMs: responseTimeoutMs,
+        signal,
+      })
       link.stream = stream
       this.#options.connected(address)
-      if (isWanted()) await this.#carry(link, stream)
+      if (isCurrent()) await this.#pump(link, stream)
       this.#drop(address, link)
     } catch (error) {
       if (this.#isClosing) return
@@ -155,14 +163,14 @@ export class Links {
       link.waiting = []
       link.waitingBytes = 0
       const redial = (): void => {
-        if (isWanted() && link.waiting.length > 0) link.over = this.#connect(address, link)
+        if (isCurrent() && link.waiting.length > 0) link.closed = this.#connect(address, link)
         else this.#drop(address, link)
       }
       timers.schedule(redialMs, redial, { background: true })
     }
   }
 
-  #carry(link: Link, stream: ByteStream): Promise<unknown> {
+  #pump(link: Link, stream: ByteStream): Promise<unknown> {
     return new Promise((resolve) => {
       const pong = (): void => {
         link.pongDueAtMs = Infinity
@@ -181,10 +189,10 @@ export class Links {
     if (link.pongDueAtMs === Infinity && nowMs - link.pingedAtMs >= pingEveryMs) {
       waiting.push(new Uint8Array(0))
       link.pingedAtMs = nowMs
-      link.pongDueAtMs = nowMs + answerMs + link.bytesSincePing / bytesPerMsMin
+      link.pongDueAtMs = nowMs + responseTimeoutMs + link.bytesSincePing / bytesPerMsMin
       link.bytesSincePing = 0
     }
-    link.isBusy = waiting.length > 0 && !stream.write(framed(waiting, link.waitingBytes))
+    link.isBusy = waiting.length > 0 && !stream.write(encodeFrames(waiting, link.waitingBytes))
     link.waiting = []
     link.waitingBytes = 0
     if (this.#isClosing) stream.end()
@@ -215,13 +223,13 @@ export class Links {
     for (const [address, link] of this.#outgoing) {
       if (nowMs - link.usedAtMs > idleMs) this.#drop(address, link)
     }
-    for (const [stream, heardAtMs] of this.#incoming) {
-      if (nowMs - heardAtMs > 3 * idleMs) this.#hangUp(stream)
+    for (const [stream, receivedAtMs] of this.#incoming) {
+      if (nowMs - receivedAtMs > 3 * idleMs) this.#hangUp(stream)
     }
   }
 }
 
-function framed(bodies: readonly Uint8Array[], bodyBytes: number): Uint8Array {
+function encodeFrames(bodies: readonly Uint8Array[], bodyBytes: number): Uint8Array {
   const frames = new Uint8Array(bodyBytes + 4 * bodies.length)
   const view = new DataView(frames.buffer)
   let at = 0

@@ -75,7 +75,7 @@ export async function hostMachine<Hosted extends Machine<Message, Event>, Messag
     })
   }
 
-  const listed = (): readonly Peer[] =>
+  const listPeers = (): readonly Peer[] =>
     options.listsNamesakes ? [...peers.current(), ...peers.namesakes()] : peers.current()
 
   const peers: Peers<Message> = await openPeers(node, {
@@ -83,12 +83,12 @@ export async function hostMachine<Hosted extends Machine<Message, Event>, Messag
     replaced: options.replaced,
     receive: (from, message) =>
       run((_, nowMs) => machine.receive(nowMs, from[options.addressing], message)),
-    changed: () => run((_, nowMs) => options.changed?.(machine, listed(), nowMs)),
+    changed: () => run((_, nowMs) => options.changed?.(machine, listPeers(), nowMs)),
   })
   let machine: Hosted
   try {
     machine = options.create(peers)
-    options.changed?.(machine, listed(), clock.monotonicMs())
+    options.changed?.(machine, listPeers(), clock.monotonicMs())
   } catch (error) {
     await peers.close()
     throw error

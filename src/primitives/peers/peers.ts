@@ -14,13 +14,13 @@ import {
   isReachable,
   requireAdvertised,
 } from '../registration/advertised-address.ts'
-import { watchForNamesake } from '../registration/namesake-watch.ts'
+import { watchForNameConflict } from '../registration/namesake-watch.ts'
 import { nodeSession } from '../registration/node-session.ts'
-import { watchedRegistry } from '../registration/watched-registry.ts'
-import { addressBook, formatVersion } from './address-book.ts'
+import { watchRegistry } from '../registration/watched-registry.ts'
+import { createAddressBook, formatVersion } from './address-book.ts'
 import type { Peer, PeerOptions, Peers } from './contract.ts'
 import { datagramFallback } from './datagram-fallback.ts'
-import { envelopes } from './envelope.ts'
+import { createEnvelopeCodec } from './envelope.ts'
 import { frameBytesMax, Links } from './links.ts'
 
 /** Fits into an Ethernet frame, also with IPv6. */
@@ -45,7 +45,7 @@ export async function openPeers<Message>(
 ): Promise<Peers<Message>> {
   const { clock, timers, identity } = node.runtime
   const group = `${options.kind}/${encodeURIComponent(options.name)}`
-  const codec = envelopes<Message>(node, `${node.namespace}/${group}`)
+  const codec = createEnvelopeCodec<Message>(node, `${node.namespace}/${group}`)
   let early: (() => void)[] | undefined = []
   let closing: Promise<void> | undefined
 
@@ -62,14 +62,14 @@ export async function openPeers<Message>(
   const receive: Receive = (bytes, remote, isDatagram) =>
     whenOpen(() => {
       try {
-        const opened = codec.decode(bytes)
-        if (opened === undefined) return
+        const envelope = codec.decode(bytes)
+        if (envelope === undefined) return
         const nowMs = clock.monotonicMs()
-        directory.book.heard(opened.from, nowMs)
-        if (isDatagram) fallback.heardDatagram(opened.from.address)
+        directory.book.remember(envelope.from, nowMs)
+        if (isDatagram) fallback.onDatagram(envelope.from.address)
         else if (port.hasDatagrams)
-          fallback.heardStream(opened.from.address, nowMs, opened.asksForStream)
-        options.receive(opened.from, opened.message)
+          fallback.onStream(envelope.from.address, nowMs, envelope.asksForStream)
+        options.receive(envelope.from, envelope.message)
       } catch (error) {
         node.observer.event('peerMessageRefused', { group, remote, ...errorFields(error) })
       }
@@ -103,19 +103,19 @@ export async function openPeers<Message>(
     current: directory.book.current,
     namesakes: directory.book.namesakes,
     hasList: () => directory.heardAtMs() > Number.NEGATIVE_INFINITY,
-    send(to, message, how) {
+    send(to, message, sendOptions) {
       if (closing !== undefined) return
       if (to === self.process || to === self.address) {
         const bytes = codec.encode(self, '', message)
         return timers.defer(() => receive(bytes, self.address))
       }
-      const named = directory.book.addressOf(to, directory.heardAtMs())
-      if (named === undefined && !isReachable(to)) return
-      const [address, receiver] = named === undefined ? [to, ''] : [named, to]
+      const knownAddress = directory.book.addressOf(to, directory.heardAtMs())
+      if (knownAddress === undefined && !isReachable(to)) return
+      const [address, receiver] = knownAddress === undefined ? [to, ''] : [knownAddress, to]
       const bytes = codec.encode(self, receiver, message)
       if (bytes.length > frameBytesMax)
         return node.observer.event('peerMessageTooLarge', { group, bytes: bytes.length })
-      if (!port.hasDatagrams || how?.stream || bytes.length > datagramBytesMax)
+      if (!port.hasDatagrams || sendOptions?.stream || bytes.length > datagramBytesMax)
         return port.send(address, bytes, true)
       const { datagram, stream, asksForStream } = fallback.route(address, clock.monotonicMs())
       if (datagram) port.send(address, bytes, false)
@@ -139,30 +139,34 @@ async function register(
   const prefix = `peer/${group}/`
   const session = nodeSession(node, ttlMs)
   const registry = await node.port('registry')
-  const book = addressBook(prefix, self)
-  const heard = notifier(timers)
+  const book = createAddressBook(prefix, self)
+  const updates = notifier(timers)
   const { process, incarnation, address } = self
   const value = JSON.stringify({ format: formatVersion, incarnation, address })
-  const entry = session.keep({ prefix, name: process, value })
+  const entry = session.register({ prefix, name: process, value })
   // Registering before watching ensures that, of two processes that start together, at least one sees the other at once.
   await settledWithin(timers, firstListMs, entry.registered())
   let isStarted = false
-  const watch = watchedRegistry(node.runtime, registry, {
+  const watch = watchRegistry(node.runtime, registry, {
     prefix,
     report: { observer: node.observer, task: `the watch of the peers of ${group}` },
-    heard(news) {
-      if (book.apply(news) && isStarted) changed()
-      heard.notify()
+    onUpdate(update) {
+      if (book.apply(update) && isStarted) changed()
+      updates.notify()
     },
   })
-  if (entry.isRegistered) await heard.wait({ timeoutMs: firstListMs })
+  if (entry.isRegistered) await updates.wait({ timeoutMs: firstListMs })
   isStarted = true
   const namesakes =
     replaced &&
-    watchForNamesake(node.runtime, registry, { prefix, life: () => entry.life, replaced })
+    watchForNameConflict(node.runtime, registry, {
+      prefix,
+      registrationId: () => entry.id,
+      replaced,
+    })
   const close = () =>
     settledWithin(timers, leaveMs, Promise.all([entry.leave(), watch.close(), namesakes?.close()]))
-  return { book, heardAtMs: watch.heardAtMs, close }
+  return { book, heardAtMs: watch.syncedAtMs, close }
 }
 
 /** Any free port on the node's host, with the same number for TCP and UDP. */
@@ -189,8 +193,8 @@ async function openPort(
     const peer = peerAt(address)?.process
     if (peer === undefined || failing.has(address)) return void silent.delete(address)
     const nowMs = runtime.clock.monotonicMs()
-    const known = silent.get(address)
-    const sinceMs = known && nowMs - known.lastMs < unreachableMs ? known.sinceMs : nowMs
+    const previous = silent.get(address)
+    const sinceMs = previous && nowMs - previous.lastMs < unreachableMs ? previous.sinceMs : nowMs
     if (silent.size >= failingMax) silent.clear()
     silent.set(address, { sinceMs, lastMs: nowMs })
     if (nowMs - sinceMs < unreachableMs || failing.size >= failingMax) return

@@ -10,26 +10,26 @@ export interface DesiredState<Value> {
   version(): number
   change(value: Value): void
   /** Resolves when the current version, or a later one, has been applied. */
-  granted(signal?: AbortSignal): Promise<void>
-  isGranted(): boolean
-  grant(version: number): void
+  waitUntilApplied(signal?: AbortSignal): Promise<void>
+  isApplied(): boolean
+  markApplied(version: number): void
   /** Records that the other system has lost the value. */
-  revoke(): void
+  markUnapplied(): void
   /** Resolves when the version is no longer `version`, or the signal aborts. */
-  changed(version: number, signal: AbortSignal): Promise<void>
+  waitForChange(version: number, signal: AbortSignal): Promise<void>
   /** Rejects current and future waits for a version that has not been applied. */
   close(reason: Error): void
 }
 
-export function desiredState<Value>(first: Value): DesiredState<Value> {
-  let value = first
+export function desiredState<Value>(initial: Value): DesiredState<Value> {
+  let value = initial
   let version = 1
-  let grantedVersion = 0
+  let appliedVersion = 0
   let closed: Error | undefined
   const changes = subscribers()
 
   /** Calls `check` now and after each change, until it returns `true` or an error, or the signal aborts. */
-  function until(look: () => boolean | Error, signal: AbortSignal | undefined): Promise<void> {
+  function waitUntil(check: () => boolean | Error, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
       const settle = (error: Error | undefined): void => {
         unsubscribe()
@@ -37,16 +37,16 @@ export function desiredState<Value>(first: Value): DesiredState<Value> {
         if (error) reject(error)
         else resolve()
       }
-      const again = (): void => {
-        const answer = look()
-        if (answer !== false) settle(answer === true ? undefined : answer)
+      const recheck = (): void => {
+        const result = check()
+        if (result !== false) settle(result === true ? undefined : result)
       }
       const abort = (): void =>
         settle(new CancelledError('the wait was aborted', { cause: signal?.reason }))
-      const unsubscribe = changes.add(again)
+      const unsubscribe = changes.add(recheck)
       signal?.addEventListener('abort', abort)
       if (signal?.aborted) abort()
-      else again()
+      else recheck()
     })
   }
 
@@ -58,19 +58,20 @@ export function desiredState<Value>(first: Value): DesiredState<Value> {
       version++
       changes.notify()
     },
-    granted(signal) {
-      const mine = version
-      return until(() => grantedVersion >= mine || (closed ?? false), signal)
+    waitUntilApplied(signal) {
+      const target = version
+      return waitUntil(() => appliedVersion >= target || (closed ?? false), signal)
     },
-    isGranted: () => grantedVersion === version,
-    grant(granted) {
-      grantedVersion = granted
+    isApplied: () => appliedVersion === version,
+    markApplied(applied) {
+      appliedVersion = applied
       changes.notify()
     },
-    revoke() {
-      grantedVersion = 0
+    markUnapplied() {
+      appliedVersion = 0
     },
-    changed: (known, signal) => until(() => version !== known, signal).catch(() => {}),
+    waitForChange: (seenVersion, signal) =>
+      waitUntil(() => version !== seenVersion, signal).catch(() => {}),
     close(reason) {
       closed = reason
       changes.notify()

@@ -11,25 +11,25 @@ import type { RegistryEntry, RegistryNews } from '../../ports/registry.ts'
 export const leftValue = 'left'
 
 /** Identifies a registration by the session that created it and a sequence number. */
-export interface Life {
+export interface RegistrationId {
   readonly incarnation: bigint
-  readonly turn: number
+  readonly sequence: number
 }
 
 /** A snapshot or a list of changes. */
-export type HeardNews = Exclude<RegistryNews, { readonly kind: 'silence' }>
+export type RegistryUpdate = Exclude<RegistryNews, { readonly kind: 'silence' }>
 
 export interface MembershipListOptions<Value> {
   readonly prefix: string
   /** @returns `undefined` if it is not readable: damaged, or written in a newer format. */
-  read(text: string, name: string, life: string): Value | undefined
+  read(text: string, name: string, id: string): Value | undefined
 }
 
 /** An anomaly in an update. Each value is the name of an event. */
-export type MembershipListDoubt = 'entryUnreadable' | 'resurrectionRefused'
+export type MembershipAnomaly = 'entryUnreadable' | 'resurrectionRefused'
 
 export interface MembershipList<Value> {
-  apply(news: HeardNews, nowMs: number): readonly MembershipListDoubt[]
+  apply(update: RegistryUpdate, nowMs: number): readonly MembershipAnomaly[]
   present(): readonly Value[]
   /** Returns the members that disappeared without leaving gracefully, and were not replaced. */
   vanished(): readonly { readonly value: Value; readonly sinceMs: number }[]
@@ -39,7 +39,7 @@ export interface MembershipList<Value> {
 
 interface Row {
   readonly entry: RegistryEntry
-  readonly life: Life
+  readonly id: RegistrationId
 }
 interface PresentRow<Value> extends Row {
   readonly value: Value
@@ -60,7 +60,7 @@ export function membershipList<Value>({
   /** In order of departure. */
   const gone = new Map<string, GoneRow<Value>>()
 
-  function went(name: string, row: GoneRow<Value>): void {
+  function markGone(name: string, row: GoneRow<Value>): void {
     present.delete(name)
     gone.delete(name)
     gone.set(name, row)
@@ -68,47 +68,48 @@ export function membershipList<Value>({
     if (gone.size > goneMax && oldest !== undefined) gone.delete(oldest)
   }
 
-  function put(entry: RegistryEntry): MembershipListDoubt | undefined {
-    const place = placeOf(prefix, entry.key)
-    if (place === undefined) return 'entryUnreadable'
-    const { name, life, lifeText } = place
-    const here = present.get(name)
-    const away = gone.get(name)
-    const known = here ?? away
-    if (known !== undefined && isOlder(life, known.life)) return undefined
-    const isSame = known?.entry.key === entry.key
-    const hasLeft = isSame && away !== undefined && away.vanished === undefined
+  function put(entry: RegistryEntry): MembershipAnomaly | undefined {
+    const parsed = parseRegistrationKey(prefix, entry.key)
+    if (parsed === undefined) return 'entryUnreadable'
+    const { name, id, idText } = parsed
+    const presentRow = present.get(name)
+    const goneRow = gone.get(name)
+    const previous = presentRow ?? goneRow
+    if (previous !== undefined && isOlder(id, previous.id)) return undefined
+    const isSame = previous?.entry.key === entry.key
+    const hasLeft = isSame && goneRow !== undefined && goneRow.vanished === undefined
     if (entry.value === leftValue) {
-      if (!hasLeft) went(name, { entry, life })
+      if (!hasLeft) markGone(name, { entry, id })
       return undefined
     }
     if (hasLeft) return 'resurrectionRefused'
-    if (here?.entry.key === entry.key && here.entry.value === entry.value) return undefined
-    const value = read(entry.value, name, lifeText)
+    if (presentRow?.entry.key === entry.key && presentRow.entry.value === entry.value)
+      return undefined
+    const value = read(entry.value, name, idText)
     if (value === undefined) return 'entryUnreadable'
     gone.delete(name)
-    present.set(name, { entry, life, value })
+    present.set(name, { entry, id, value })
     return undefined
   }
 
   function remove(key: string, sinceMs: number): void {
-    const name = placeOf(prefix, key)?.name ?? ''
+    const name = parseRegistrationKey(prefix, key)?.name ?? ''
     const row = present.get(name)
     if (row?.entry.key !== key) return
-    const { entry, life, value } = row
-    went(name, { entry, life, vanished: { value, sinceMs } })
+    const { entry, id, value } = row
+    markGone(name, { entry, id, vanished: { value, sinceMs } })
   }
 
   return {
-    apply(news, nowMs) {
-      if (news.kind === 'changes') {
-        for (const key of news.gone) remove(key, nowMs)
+    apply(update, nowMs) {
+      if (update.kind === 'changes') {
+        for (const key of update.gone) remove(key, nowMs)
       } else {
-        const keys = new Set(news.entries.map(({ key }) => key))
+        const keys = new Set(update.entries.map(({ key }) => key))
         const missing = [...present.values()].filter(({ entry }) => !keys.has(entry.key))
         for (const { entry } of missing) remove(entry.key, nowMs)
       }
-      const entries = news.kind === 'changes' ? news.put : news.entries
+      const entries = update.kind === 'changes' ? update.put : update.entries
       return entries.flatMap((entry) => put(entry) ?? [])
     },
     present: () => Array.from(present.values(), ({ value }) => value),
@@ -120,28 +121,28 @@ export function membershipList<Value>({
   }
 }
 
-export function registrationKey(prefix: string, name: string, life: Life): string {
-  return `${prefix}${name}/${life.incarnation}.${life.turn}`
+export function registrationKey(prefix: string, name: string, id: RegistrationId): string {
+  return `${prefix}${name}/${id.incarnation}.${id.sequence}`
 }
 
-const lifeForm = /^(\d{1,20})\.(\d{1,9})$/
+const idPattern = /^(\d{1,20})\.(\d{1,9})$/
 
-export function placeOf(
+export function parseRegistrationKey(
   prefix: string,
   key: string,
-): { readonly name: string; readonly life: Life; readonly lifeText: string } | undefined {
+): { readonly name: string; readonly id: RegistrationId; readonly idText: string } | undefined {
   const slash = key.lastIndexOf('/')
   if (!key.startsWith(prefix) || slash <= prefix.length) return undefined
-  const lifeText = key.slice(slash + 1)
-  const [, incarnation, turn] = lifeForm.exec(lifeText) ?? []
+  const idText = key.slice(slash + 1)
+  const [, incarnation, turn] = idPattern.exec(idText) ?? []
   if (incarnation === undefined) return undefined
-  const life = { incarnation: BigInt(incarnation), turn: Number(turn) }
-  return { name: key.slice(prefix.length, slash), life, lifeText }
+  const id = { incarnation: BigInt(incarnation), turn: Number(turn) }
+  return { name: key.slice(prefix.length, slash), id, idText }
 }
 
-export function isOlder(left: Life, right: Life): boolean {
+export function isOlder(left: RegistrationId, right: RegistrationId): boolean {
   return (
     left.incarnation < right.incarnation ||
-    (left.incarnation === right.incarnation && left.turn < right.turn)
+    (left.incarnation === right.incarnation && left.sequence < right.sequence)
   )
 }

@@ -4,36 +4,37 @@
  */
 import type { Registry } from '../../ports/registry.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { isOlder, placeOf } from './membership-list.ts'
-import { watchedRegistry } from './watched-registry.ts'
+import { isOlder, parseRegistrationKey } from './membership-list.ts'
+import { watchRegistry } from './watched-registry.ts'
 
-export interface NamesakeWatchOptions {
+export interface NameConflictOptions {
   readonly prefix: string
   /** Returns the id of this process's registration, or `undefined` until it is registered. */
-  life(): string | undefined
+  registrationId(): string | undefined
   /** Whether a newer entry is also of this process. */
-  isOwn?(life: string): boolean
+  isOwn?(id: string): boolean
   /** Called once, also if the newer process has left already: watchers never return to the older entry. */
   replaced(): void
 }
 
-export function watchForNamesake(
+export function watchForNameConflict(
   runtime: Runtime,
   registry: Registry,
-  { prefix, life, isOwn, replaced }: NamesakeWatchOptions,
+  { prefix, registrationId, isOwn, replaced }: NameConflictOptions,
 ): { close(): Promise<void> } {
   const { process } = runtime.identity
   let isReplaced = false
   function isNewer({ key }: { readonly key: string }): boolean {
-    const own = placeOf(prefix, `${prefix}${process}/${life()}`)
-    const other = placeOf(prefix, key)
+    const own = parseRegistrationKey(prefix, `${prefix}${process}/${registrationId()}`)
+    const other = parseRegistrationKey(prefix, key)
     if (own === undefined || other?.name !== process) return false
-    return isOlder(own.life, other.life) && !isOwn?.(other.lifeText)
+    return isOlder(own.id, other.id) && !isOwn?.(other.idText)
   }
-  return watchedRegistry(runtime, registry, {
+  return watchRegistry(runtime, registry, {
     prefix: `${prefix}${process}/`,
-    heard(news) {
-      if (isReplaced || !(news.kind === 'changes' ? news.put : news.entries).some(isNewer)) return
+    onUpdate(update) {
+      if (isReplaced || !(update.kind === 'changes' ? update.put : update.entries).some(isNewer))
+        return
       isReplaced = true
       replaced()
     },

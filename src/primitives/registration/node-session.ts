@@ -9,10 +9,10 @@ import { type SharedSession, sharedSession } from './shared-session.ts'
 
 /** The session closes in the last phase of the node's shutdown, which removes any remaining entries. */
 export function nodeSession(node: HoldfastNode, ttlMs: number): SharedSession {
-  return node.part('registry session', `of ${ttlMs} ms`, {}, () => sessionPart(node, ttlMs))
+  return node.part('registry session', `of ${ttlMs} ms`, {}, () => createSessionPart(node, ttlMs))
 }
 
-function sessionPart(node: HoldfastNode, ttlMs: number): SharedSession & Part {
+function createSessionPart(node: HoldfastNode, ttlMs: number): SharedSession & Part {
   const { runtime, observer } = node
   const session = sharedSession(runtime, {
     registry: () => node.port('registry'),

@@ -12,17 +12,17 @@ import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 
 /** A changing state, such as a list of endpoints or members. */
-export interface Followed<State> {
+export interface StateSource<State> {
   state(): State
   /** @returns a function that unsubscribes. */
-  subscribe(changed: () => void): () => void
+  subscribe(onChange: () => void): () => void
   /** Resolves once anything is known. Rejects when it is closed. */
   ready(signal?: AbortSignal): Promise<void>
   /** The last state stays readable. Safe to repeat. */
   close(): Promise<void>
 }
 
-export interface ObservedOptions<State, Source extends Followed<State>> {
+export interface ObservedOptions<State, Source extends StateSource<State>> {
   /** `discovery of "inventory"`. */
   readonly subject: string
   readonly unknown: State
@@ -38,22 +38,22 @@ export interface ObservedPart<State, Source> extends Observed<State>, Part {
 /** How long the node's start waits for the first state. Without a registry it goes on with an unknown one. */
 const firstStateMs = 5_000
 
-export function observedPart<State, Source extends Followed<State>>(
+export function observedPart<State, Source extends StateSource<State>>(
   node: HoldfastNode,
   { subject, unknown, open }: ObservedOptions<State, Source>,
 ): ObservedPart<State, Source> {
   const { timers } = node.runtime
-  const opened = openOnce(begin)
+  const opened = openOnce(openSource)
   const lifecycle = createLifecycle(`the ${subject}`, {
     close: async () => (await opened.settled())?.close(),
   })
-  const opening = outage(node, { task: `opening the ${subject}`, signal: lifecycle.signal })
+  const openOutage = outage(node, { task: `opening the ${subject}`, signal: lifecycle.signal })
 
-  async function begin(): Promise<Source> {
-    const begun = await open()
-    opening.recovered()
-    if (lifecycle.signal.aborted) await begun.close()
-    return begun
+  async function openSource(): Promise<Source> {
+    const source = await open()
+    openOutage.recovered()
+    if (lifecycle.signal.aborted) await source.close()
+    return source
   }
 
   return {
@@ -62,25 +62,25 @@ export function observedPart<State, Source extends Followed<State>>(
     },
     current() {
       // Open in the background, so that later calls get a state even if the node is never started.
-      if (opened.attempt === undefined && !lifecycle.signal.aborted) void opening.track(opened())
+      if (opened.attempt === undefined && !lifecycle.signal.aborted) void openOutage.track(opened())
       return opened.current?.state() ?? unknown
     },
     async *watch(options) {
       requireOptions('options', options)
       checkSignalOption(node, `watch() of the ${subject}`, options)
       const { signal } = options ?? {}
-      const ends =
+      const stopSignal =
         signal === undefined ? lifecycle.signal : AbortSignal.any([signal, lifecycle.signal])
-      if (ends.aborted) return
-      const followed = await opened()
+      if (stopSignal.aborted) return
+      const source = await opened()
       const changes = notifier(timers)
-      const unsubscribe = followed.subscribe(changes.notify)
+      const unsubscribe = source.subscribe(changes.notify)
       try {
-        await followed.ready(ends).catch(() => {})
-        while (!ends.aborted) {
+        await source.ready(stopSignal).catch(() => {})
+        while (!stopSignal.aborted) {
           changes.clear()
-          yield followed.state()
-          await changes.wait({ signal: ends })
+          yield source.state()
+          await changes.wait({ signal: stopSignal })
         }
       } finally {
         unsubscribe()
@@ -88,10 +88,10 @@ export function observedPart<State, Source extends Followed<State>>(
     },
     ...lifecycle.running,
     async start() {
-      const followed = await opened()
-      const known = new AbortController()
-      await settledWithin(timers, firstStateMs, followed.ready(known.signal))
-      known.abort()
+      const source = await opened()
+      const controller = new AbortController()
+      await settledWithin(timers, firstStateMs, source.ready(controller.signal))
+      controller.abort()
     },
   }
 }

@@ -12,11 +12,11 @@ import { sharedAbortController } from '../../runtime/lifecycle/shared-signal.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { type DesiredState, desiredState } from './desired-state.ts'
-import { type Life, leftValue, registrationKey } from './membership-list.ts'
+import { leftValue, type RegistrationId, registrationKey } from './membership-list.ts'
 
 export interface SharedSession {
   /** Registers the entry and keeps it registered, through lost sessions and outages, until `leave`. */
-  keep(definition: EntryDefinition): KeptEntry
+  register(definition: EntryDefinition): Registration
   /** Removes all entries. If one has just left, it first waits for watchers to see that. */
   close(): Promise<void>
 }
@@ -37,9 +37,9 @@ export interface EntryDefinition {
   readonly value: string
 }
 
-export interface KeptEntry {
+export interface Registration {
   /** The registration id, which is `undefined` until a session has been opened. */
-  readonly life: string | undefined
+  readonly id: string | undefined
   /** Whether the registry has the current value, as far as this process knows. */
   readonly isRegistered: boolean
   change(value: string): void
@@ -57,16 +57,16 @@ export interface KeptEntry {
 }
 
 interface Entry extends EntryDefinition {
-  readonly turn: number
-  readonly wanted: DesiredState<string>
+  readonly sequence: number
+  readonly desired: DesiredState<string>
   readonly leaving: AbortController
-  life: Life | undefined
+  id: RegistrationId | undefined
 }
 
 const reopenBackoff = { baseMs: 500, capMs: 10_000, jitter: 'full' } as const
 const writeBackoff = { baseMs: 100, capMs: 2_000, jitter: 'equal' } as const
 /** The time that notified watchers need to read a change. */
-const spreadMs = 200
+const propagationMs = 200
 
 /**
  * Opens nothing until the first entry.
@@ -93,18 +93,18 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
       { ...reporting, task: 'writing to the registry', failedEvent: 'registrationFailed' },
     ),
   }
-  let keeping: Promise<void> | undefined
-  let turns = 0
+  let sessionLoop: Promise<void> | undefined
+  let lastSequence = 0
   let noticeMs = 0
   let leftAtMs = Number.NEGATIVE_INFINITY
 
-  async function pause(failures: number, over: AbortSignal): Promise<void> {
+  async function pause(failures: number, signal: AbortSignal): Promise<void> {
     const pauseMs = backoffMs(writeBackoff, random, 'registration-backoff', failures)
-    await sleep(timers, pauseMs, { signal: over, background: true }).catch(() => {})
+    await sleep(timers, pauseMs, { signal, background: true }).catch(() => {})
   }
 
   /** Opens a new session whenever the last one is lost. An `invalid` or `closed` error ends the loop. */
-  async function keepSession(): Promise<void> {
+  async function maintainSession(): Promise<void> {
     for (let failures = 0; !closing.signal.aborted; ) {
       let session: Session | undefined
       try {
@@ -115,12 +115,12 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
         outages.session.recovered()
         failures = 0
         sessions.change(session)
-        await aborted(AbortSignal.any([session.lost, closing.signal]))
+        await waitForAbort(AbortSignal.any([session.lost, closing.signal]))
         outages.session.failed(session.lost.reason)
       } catch (error) {
-        const isOver = isHoldfastError(error) && error.code === 'closed'
-        if (!isOver) outages.opening.failed(error)
-        if (isOver || outcomeOf(error) === 'invalid') closing.abort(error)
+        const isClosed = isHoldfastError(error) && error.code === 'closed'
+        if (!isClosed) outages.opening.failed(error)
+        if (isClosed || outcomeOf(error) === 'invalid') closing.abort(error)
       }
       sessions.change(undefined)
       // Close a lost session too, because its remaining entries would block the next one.
@@ -133,13 +133,13 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
   }
 
   /** Retries until the write succeeds or the signal aborts. */
-  async function written(
+  async function writeWithRetries(
     session: Session,
     { name, prefix }: Entry,
-    over: AbortSignal,
+    signal: AbortSignal,
     write: () => Promise<boolean>,
   ): Promise<boolean> {
-    for (let failures = 1; !over.aborted; failures++) {
+    for (let failures = 1; !signal.aborted; failures++) {
       try {
         const isWritten = await outages.writing.watch(write())
         if (!isWritten) throw new UnavailableError('an earlier session still has the entry')
@@ -149,91 +149,93 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
         if (outcomeOf(error) === 'invalid') throw error
         if (session.lost.aborted) return false
         outages.writing.failed(error, { entry: prefix + name })
-        await pause(failures, over)
+        await pause(failures, signal)
       }
     }
     return false
   }
 
-  async function keepIn(session: Session, entry: Entry): Promise<void> {
-    const { prefix, name, wanted, turn } = entry
-    entry.life ??= { incarnation: session.incarnation, turn }
-    const key = registrationKey(prefix, name, entry.life)
-    const over = AbortSignal.any([entry.leaving.signal, closing.signal, session.lost])
-    while (!over.aborted) {
-      const version = wanted.version()
-      const write = (): Promise<boolean> => session.register(key, wanted.value())
-      if (!(await written(session, entry, over, write))) return
-      wanted.grant(version)
-      await wanted.changed(version, over)
+  async function syncEntry(session: Session, entry: Entry): Promise<void> {
+    const { prefix, name, desired, sequence } = entry
+    entry.id ??= { incarnation: session.incarnation, sequence }
+    const key = registrationKey(prefix, name, entry.id)
+    const signal = AbortSignal.any([entry.leaving.signal, closing.signal, session.lost])
+    while (!signal.aborted) {
+      const version = desired.version()
+      const write = (): Promise<boolean> => session.register(key, desired.value())
+      if (!(await writeWithRetries(session, entry, signal, write))) return
+      desired.markApplied(version)
+      await desired.waitForChange(version, signal)
     }
   }
 
-  async function keepEntry(entry: Entry): Promise<void> {
-    const { wanted } = entry
-    const over = AbortSignal.any([entry.leaving.signal, closing.signal])
+  async function maintainEntry(entry: Entry): Promise<void> {
+    const { desired } = entry
+    const signal = AbortSignal.any([entry.leaving.signal, closing.signal])
     try {
-      while (!over.aborted) {
+      while (!signal.aborted) {
         const version = sessions.version()
         const session = sessions.value()
-        if (session !== undefined && !session.lost.aborted) await keepIn(session, entry)
-        wanted.revoke()
-        await sessions.changed(version, over)
+        if (session !== undefined && !session.lost.aborted) await syncEntry(session, entry)
+        desired.markUnapplied()
+        await sessions.waitForChange(version, signal)
       }
-      wanted.close(closing.signal.reason ?? new ClosedError(`"${entry.name}" has left`))
+      desired.close(closing.signal.reason ?? new ClosedError(`"${entry.name}" has left`))
     } catch (error) {
       // Report it here, because the entry may have no waiter to get the error.
       observer.event('registrationFailed', {
         entry: entry.prefix + entry.name,
         ...errorFields(error),
       })
-      wanted.close(error as Error)
+      desired.close(error as Error)
     }
   }
 
   async function leave(entry: Entry): Promise<boolean> {
     entry.leaving.abort()
     const session = sessions.value()
-    if (session === undefined || entry.life === undefined) return false
-    const key = registrationKey(entry.prefix, entry.name, entry.life)
-    const over = AbortSignal.any([closing.signal, session.lost])
+    if (session === undefined || entry.id === undefined) return false
+    const key = registrationKey(entry.prefix, entry.name, entry.id)
+    const signal = AbortSignal.any([closing.signal, session.lost])
     // This follows any write in flight, because a session's calls take effect in order.
-    const isSaid = await written(session, entry, over, () => session.register(key, leftValue))
-    if (!isSaid) return false
+    const isAnnounced = await writeWithRetries(session, entry, signal, () =>
+      session.register(key, leftValue),
+    )
+    if (!isAnnounced) return false
     leftAtMs = clock.monotonicMs()
     tasks.spawn('registration-removal', async () => {
       // Wait until polling watchers have seen the departure, too.
-      const seenMs = 2 * noticeMs + 1_000
-      await sleep(timers, seenMs, { signal: over, background: true }).catch(() => {})
-      await written(session, entry, over, () => session.deregister(key).then(() => true))
+      const lingerMs = 2 * noticeMs + 1_000
+      await sleep(timers, lingerMs, { signal, background: true }).catch(() => {})
+      await writeWithRetries(session, entry, signal, () => session.deregister(key).then(() => true))
     })
     return true
   }
 
   return {
-    keep(definition) {
+    register(definition) {
       const entry: Entry = {
         ...definition,
-        turn: ++turns,
-        wanted: desiredState(definition.value),
+        sequence: ++lastSequence,
+        desired: desiredState(definition.value),
         leaving: new AbortController(),
-        life: undefined,
+        id: undefined,
       }
-      keeping ??= new Promise((resolve) => {
-        tasks.spawn('registry-session', () => keepSession().finally(resolve))
+      sessionLoop ??= new Promise((resolve) => {
+        tasks.spawn('registry-session', () => maintainSession().finally(resolve))
       })
-      tasks.spawn(`registration/${definition.name}`, () => keepEntry(entry))
-      const { wanted } = entry
+      tasks.spawn(`registration/${definition.name}`, () => maintainEntry(entry))
+      const { desired } = entry
       let leaving: Promise<boolean> | undefined
       return {
-        get life() {
-          return entry.life && `${entry.life.incarnation}.${entry.life.turn}`
+        get id() {
+          return entry.id && `${entry.id.incarnation}.${entry.id.sequence}`
         },
         get isRegistered() {
-          return sessions.value()?.lost.aborted === false && wanted.isGranted()
+          return sessions.value()?.lost.aborted === false && desired.isApplied()
         },
-        change: wanted.change,
-        registered: wanted.granted,
+        change: desired.change,
+        registered: desired.waitUntilApplied,
         leave() {
           leaving ??= leave(entry)
           return leaving
@@ -241,15 +243,15 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
       }
     },
     async close() {
-      const restMs = leftAtMs + spreadMs - clock.monotonicMs()
-      if (restMs > 0 && !closing.signal.aborted) await sleep(timers, restMs)
+      const remainingMs = leftAtMs + propagationMs - clock.monotonicMs()
+      if (remainingMs > 0 && !closing.signal.aborted) await sleep(timers, remainingMs)
       closing.abort(new ClosedError('the session in the registry was closed'))
-      await keeping
+      await sessionLoop
     },
   }
 }
 
-function aborted(signal: AbortSignal): Promise<void> {
+function waitForAbort(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal.aborted) resolve()
     else signal.addEventListener('abort', () => resolve(), { once: true })

@@ -10,74 +10,74 @@ import { backoffMs } from '../../runtime/backoff.ts'
 import { type OutageContext, type OutageOptions, outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import type { HeardNews } from './membership-list.ts'
+import type { RegistryUpdate } from './membership-list.ts'
 
-export interface WatchedRegistryOptions {
+export interface RegistryWatchOptions {
   readonly prefix: string
   /** Where outages and recoveries are reported, and under which names. */
   readonly report?: Pick<OutageContext, 'observer'> & Omit<OutageOptions, 'signal'>
-  heard(news: HeardNews): void
+  onUpdate(update: RegistryUpdate): void
   /** Called once for each outage of the registry. */
-  silent?(why: string): void
+  silent?(reason: string): void
 }
 
-export interface WatchedRegistry {
+export interface RegistryWatch {
   /** `starting` until the first update, and `silent` while the registry is unavailable after that. */
   readonly state: 'starting' | 'live' | 'silent'
   /** The monotonic time when the data was last current: now while the watch is live, and `-Infinity` before the first update. */
-  heardAtMs(): number
+  syncedAtMs(): number
   /** Safe to repeat. */
   close(): Promise<void>
 }
 
 const retryBackoff = { baseMs: 200, capMs: 5_000, jitter: 'equal' } as const
 
-export function watchedRegistry(
+export function watchRegistry(
   runtime: Runtime,
   registry: Registry,
-  { prefix, report, heard, silent }: WatchedRegistryOptions,
-): WatchedRegistry {
+  { prefix, report, onUpdate, silent }: RegistryWatchOptions,
+): RegistryWatch {
   const { clock, timers, random, tasks } = runtime
   const closing = new AbortController()
   const observer = report?.observer ?? silentObserver
   const health = outage({ runtime, observer }, { task: prefix, ...report, signal: closing.signal })
-  let answered = (): void => {}
+  let onFirstResponse = (): void => {}
   void health.watch(
     new Promise<void>((resolve) => {
-      answered = resolve
+      onFirstResponse = resolve
     }),
   )
-  let state: WatchedRegistry['state'] = 'starting'
-  let heardAtMs = Number.NEGATIVE_INFINITY
+  let state: RegistryWatch['state'] = 'starting'
+  let syncedAtMs = Number.NEGATIVE_INFINITY
 
-  function lost(why: unknown): void {
-    answered()
-    health.failed(why)
+  function onFailure(reason: unknown): void {
+    onFirstResponse()
+    health.failed(reason)
     if (state !== 'live' || closing.signal.aborted) return
-    heardAtMs = clock.monotonicMs()
+    syncedAtMs = clock.monotonicMs()
     state = 'silent'
-    silent?.(errorText(why))
+    silent?.(errorText(reason))
   }
 
   /** Restarts the watch if it ends or fails before it is closed. */
   async function follow(): Promise<void> {
     for (let failures = 1; !closing.signal.aborted; failures++) {
       try {
-        for await (const news of registry.watch(prefix, closing.signal)) {
+        for await (const update of registry.watch(prefix, closing.signal)) {
           if (closing.signal.aborted) return
-          if (news.kind === 'silence') {
-            lost('the registry is silent')
+          if (update.kind === 'silence') {
+            onFailure('the registry is silent')
             continue
           }
           failures = 1
           state = 'live'
-          answered()
-          heard(news)
+          onFirstResponse()
+          onUpdate(update)
           health.recovered()
         }
-        lost('the watch ended')
+        onFailure('the watch ended')
       } catch (error) {
-        lost(error)
+        onFailure(error)
       }
       const pauseMs = backoffMs(retryBackoff, random, 'registry-watch-backoff', failures)
       await sleep(timers, pauseMs, { signal: closing.signal, background: true }).catch(() => {})
@@ -92,7 +92,7 @@ export function watchedRegistry(
     get state() {
       return state
     },
-    heardAtMs: () => (state === 'live' ? clock.monotonicMs() : heardAtMs),
+    syncedAtMs: () => (state === 'live' ? clock.monotonicMs() : syncedAtMs),
     close() {
       closing.abort(new ClosedError(`the watch of "${prefix}" was closed`))
       return done

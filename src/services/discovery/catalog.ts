@@ -7,9 +7,9 @@
  */
 import type { RegistryEntry } from '../../ports/registry.ts'
 import {
-  type HeardNews,
-  type MembershipListDoubt,
+  type MembershipAnomaly,
   membershipList,
+  type RegistryUpdate,
 } from '../../primitives/registration/membership-list.ts'
 import type { Endpoint } from '../endpoint.ts'
 import { readEndpoint, servicePrefix } from './service-entry.ts'
@@ -31,7 +31,7 @@ export interface CatalogView {
 }
 
 export interface Catalog {
-  apply(news: HeardNews, nowMs: number): readonly MembershipListDoubt[]
+  apply(news: RegistryUpdate, nowMs: number): readonly MembershipAnomaly[]
   view(nowMs: number): CatalogView
   /** What is known, to begin with after a restart. */
   entries(): readonly RegistryEntry[]

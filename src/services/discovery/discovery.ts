@@ -7,7 +7,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { requireNode, requireOptions, requireText, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode, Observed, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { type Followed, observedPart } from '../../primitives/registration/observed-part.ts'
+import { observedPart, type StateSource } from '../../primitives/registration/observed-part.ts'
 import type { Endpoint, EndpointSource } from '../endpoint.ts'
 import type { FollowedEndpoints } from './followed-endpoints.ts'
 import { requireSegment } from './service-entry.ts'
@@ -74,7 +74,7 @@ function discoveryPart(
   name: string,
   { from, file }: DiscoveryOptions,
 ): Endpoints & Part & Pick<FollowedEndpoints, 'recheck'> {
-  const part = observedPart<readonly Endpoint[], Followed<readonly Endpoint[]> & EndpointSource>(
+  const part = observedPart<readonly Endpoint[], StateSource<readonly Endpoint[]> & EndpointSource>(
     node,
     {
       subject: `discovery of "${name}"`,

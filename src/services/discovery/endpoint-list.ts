@@ -43,8 +43,8 @@ export function endpointList(): EndpointList {
     },
 
     subscribe: changes.add,
-    settle: () => first.grant(first.version()),
-    settled: first.granted,
+    settle: () => first.markApplied(first.version()),
+    settled: first.waitUntilApplied,
     close(reason) {
       first.close(reason)
       changes.clear()

@@ -162,7 +162,7 @@ describe('registration', () => {
       const about = { ttlMs: 1, owner: 'a', observer: silentObserver }
       const session = sharedSession(runtime, { registry: opening, ...about })
       for (const name of ['a', 'b']) {
-        const entry = session.keep({ prefix: 'x/', name, value: '1' })
+        const entry = session.register({ prefix: 'x/', name, value: '1' })
         await expect(entry.registered()).rejects.toThrow(/ttlMs is 1; expected/)
         expect(await entry.leave()).toBe(false)
       }

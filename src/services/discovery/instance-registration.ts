@@ -68,7 +68,7 @@ export async function registerInstance(
   requireEndpoint(options)
   let { address, weight, metadata } = options
   const value = (): string => entryValue({ address, weight, metadata, server })
-  const entry = session.keep({ prefix: servicePrefix(service), name: instance, value: value() })
+  const entry = session.register({ prefix: servicePrefix(service), name: instance, value: value() })
 
   let leaving: Promise<boolean> | undefined
 
@@ -86,7 +86,7 @@ export async function registerInstance(
   }
   observer.event('instanceRegistered', { service, instance, address })
   return {
-    id: endpointId(instance, entry.life ?? ''),
+    id: endpointId(instance, entry.id ?? ''),
     get isRegistered() {
       return entry.isRegistered
     },

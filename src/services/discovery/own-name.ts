@@ -1,7 +1,7 @@
 /** Registration of an instance under a name that another process may have too. */
 import { errorFields } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { suffixedName, watchForNamesake } from '../../primitives/registration/namesake-watch.ts'
+import { suffixedName, watchForNameConflict } from '../../primitives/registration/namesake-watch.ts'
 import type { InstanceRegistration } from './instance-registration.ts'
 import { servicePrefix } from './service-entry.ts'
 
@@ -38,9 +38,9 @@ export async function underOwnName(
     }
   }
 
-  const watch = watchForNamesake(runtime, registry, {
+  const watch = watchForNameConflict(runtime, registry, {
     prefix: servicePrefix(service),
-    life: () => current.id.slice(process.length + 1),
+    registrationId: () => current.id.slice(process.length + 1),
     replaced() {
       if (!left.signal.aborted) moving = move()
     },

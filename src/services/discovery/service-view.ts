@@ -6,8 +6,8 @@ import { ClosedError } from '../../errors.ts'
 import { type Observer, silentObserver } from '../../observability/observer.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import type { Registry } from '../../ports/registry.ts'
-import type { HeardNews } from '../../primitives/registration/membership-list.ts'
-import { watchedRegistry } from '../../primitives/registration/watched-registry.ts'
+import type { RegistryUpdate } from '../../primitives/registration/membership-list.ts'
+import { watchRegistry } from '../../primitives/registration/watched-registry.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { catalog } from './catalog.ts'
@@ -104,14 +104,14 @@ export function serviceView(
     disk?.save(known.entries())
   }
 
-  function heard(news: HeardNews): void {
+  function onUpdate(news: RegistryUpdate): void {
     for (const doubt of known.apply(news, clock.monotonicMs())) observer.event(doubt, { service })
     isSilent = false
     publish()
     list.settle()
   }
 
-  const watch = watchedRegistry(runtime, registry, {
+  const watch = watchRegistry(runtime, registry, {
     prefix: servicePrefix(service),
     report: {
       observer,
@@ -120,7 +120,7 @@ export function serviceView(
       failedEvent: 'registryLost',
       recoveredEvent: 'registryRegained',
     },
-    heard,
+    onUpdate,
     silent() {
       isSilent = true
     },
@@ -142,7 +142,7 @@ export function serviceView(
   }
 
   function ageMs(): number {
-    return Math.max(0, clock.monotonicMs() - Math.max(watch.heardAtMs(), savedAtMs))
+    return Math.max(0, clock.monotonicMs() - Math.max(watch.syncedAtMs(), savedAtMs))
   }
 
   const withdraw = observer.snapshot(`discovery/${service}`, () => ({

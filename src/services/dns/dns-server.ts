@@ -8,7 +8,7 @@ import { requireInteger, requireNode, requireObject, requireText } from '../../p
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { desiredState } from '../../primitives/registration/desired-state.ts'
-import { watchedRegistry } from '../../primitives/registration/watched-registry.ts'
+import { watchRegistry } from '../../primitives/registration/watched-registry.ts'
 import { framed, readMessage, unframer } from '../../runtime/dns/message.ts'
 import { isName } from '../../runtime/dns/name-resolver.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
@@ -101,12 +101,12 @@ function serverPart(
       const directory = serviceDirectory()
       const { clock, network } = runtime
       const first = desiredState(undefined)
-      const watch = watchedRegistry(runtime, registry, {
+      const watch = watchRegistry(runtime, registry, {
         prefix: servicesPrefix,
         report: { observer: node.observer, task: subject },
-        heard(news) {
+        onUpdate(news) {
           directory.apply(news, clock.monotonicMs())
-          first.grant(first.version())
+          first.markApplied(first.version())
         },
       })
       closers.push(watch.close)
@@ -131,7 +131,7 @@ function serverPart(
       })
       closers.push(socket.close)
       // Without a registry it says so to whoever asks.
-      await settledWithin(runtime.timers, firstNewsMs, first.granted(lifecycle.signal))
+      await settledWithin(runtime.timers, firstNewsMs, first.waitUntilApplied(lifecycle.signal))
     },
   }
 }

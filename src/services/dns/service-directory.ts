@@ -3,13 +3,13 @@
  * held for a while.
  */
 import type { RegistryEntry } from '../../ports/registry.ts'
-import type { HeardNews } from '../../primitives/registration/membership-list.ts'
+import type { RegistryUpdate } from '../../primitives/registration/membership-list.ts'
 import { type Catalog, catalog } from '../discovery/catalog.ts'
 import { servicesPrefix } from '../discovery/service-entry.ts'
 import type { Endpoint } from '../endpoint.ts'
 
 export interface ServiceDirectory {
-  apply(news: HeardNews, nowMs: number): void
+  apply(news: RegistryUpdate, nowMs: number): void
   /** Who takes calls. Empty: there is no such service. Names of DNS know no case, so this does not either. */
   endpoints(service: string, nowMs: number): readonly Endpoint[]
   /** Of all services. */

@@ -9,7 +9,7 @@ import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { checkCallOptions, checkSignalOption } from '../../ports/options/signal-option.ts'
 import { completionWaiters } from '../../primitives/decision/completion-waiters.ts'
-import { persist } from '../../primitives/decision/conditional-write.ts'
+import { withStoreRetries } from '../../primitives/decision/conditional-write.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
 import { type DecisionKind, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
@@ -59,7 +59,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
   const endpoints = endpointsOf(service)
   /** A deploy can change the option, as by a new `version`, while a rollout has the traffic split of the old name. */
   const serviceOf = (state: RolloutState | null): string => state?.service ?? service
-  const waiters = completionWaiters({ runtime, read: endOf, isHere: () => false })
+  const waiters = completionWaiters({ runtime, read: endOf, isLocal: () => false })
 
   const kind: DecisionKind<RolloutState, End> = {
     prefix,
@@ -75,7 +75,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
       const releases = (): readonly string[] => releasesOf(found)
       await controlRollout({ node, records, service: listedAs, rules, releases, isLeaving }, own)
     },
-    left: ({ key }) => waiters.left(key, undefined),
+    left: ({ key }) => waiters.onFinished(key, undefined),
   }
 
   async function opened() {
@@ -96,7 +96,9 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     const found = await stored.find<RolloutState | null, End>(key)
     const isCommitted = found?.outcome?.status === 'committed'
     if (found?.status === 'resolved')
-      await persist(runtime, () => endCanary(records, serviceOf(found.state), key, isCommitted))
+      await withStoreRetries(runtime, () =>
+        endCanary(records, serviceOf(found.state), key, isCommitted),
+      )
     return found && { state: found.state, end: isCommitted ? committed : found.outcome }
   }
 
@@ -162,7 +164,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
           { cause },
         )
       })
-      waiters.left(key, end)
+      waiters.onFinished(key, end)
       return end?.status === 'rolled-back'
     },
   }

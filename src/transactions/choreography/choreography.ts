@@ -123,7 +123,7 @@ function choreographyPart<Event>(
   const read = async (key: string) => (await storedOf(node)).find<Watched, End>(key)
   const waits = completionWaiters<End>({
     runtime,
-    isHere: () => false,
+    isLocal: () => false,
     read: async (key) => (await read(key))?.outcome,
   })
   const group = options.from.group(`choreography-${name}`)
@@ -136,7 +136,7 @@ function choreographyPart<Event>(
     listingOf: choreographyListing,
     work: async (own) =>
       watch({ node, overdue, behindMs, deadlines: (await shared.runner()).deadlines }, own),
-    left: ({ key, outcome }) => waits.left(key, outcome),
+    left: ({ key, outcome }) => waits.onFinished(key, outcome),
   }
   group.consume(correlator(node, name, options, kind), { concurrency, ttlMs, attemptsMax: 30 })
   function keyOf(id: string): string {

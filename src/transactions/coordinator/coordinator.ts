@@ -70,7 +70,7 @@ export class Coordinator {
     )
     this.waiters = completionWaiters({
       runtime: node.runtime,
-      isHere: (key) => runner.owned(key) !== undefined,
+      isLocal: (key) => runner.owned(key) !== undefined,
       async read(key) {
         const found = await log.find<CommitState | null, Verdict>(key)
         return found && settledOf({ state: found.state, outcome: found.outcome })
@@ -204,7 +204,7 @@ export class Coordinator {
 
   #left(own: Round['own']): void {
     const end = settledOf(own)
-    this.waiters.left(own.key, end)
+    this.waiters.onFinished(own.key, end)
     this.#waiting.delete(own.key)
     const list = end === undefined ? this.#waiting : this.#ended
     list.set(own.key, own)

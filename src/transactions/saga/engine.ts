@@ -86,7 +86,7 @@ export function sagaEngine(
   const snapshots = sagaSnapshots(observer, { runner, stored, known })
   const waits = completionWaiters({
     runtime,
-    isHere: (key) => runner.owned(key) !== undefined,
+    isLocal: (key) => runner.owned(key) !== undefined,
     read: readEnd,
   })
 
@@ -221,7 +221,7 @@ export function sagaEngine(
         accepts: (state, record) => isClaimable(known.fitOf(state, record), state, record.epoch),
         work,
         listingOf: sagaListing,
-        left: ({ key, state, outcome }) => waits.left(key, outcome && { outcome, state }),
+        left: ({ key, state, outcome }) => waits.onFinished(key, outcome && { outcome, state }),
       }
       kinds.set(name, kind)
       runner.add(kind)

@@ -6,7 +6,7 @@
 import { CorruptDataError, KeyReusedError } from '../../errors.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
-import { persist } from '../../primitives/decision/conditional-write.ts'
+import { withStoreRetries } from '../../primitives/decision/conditional-write.ts'
 import { centuryMs } from '../../primitives/decision/decision.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { type CheckedInput, checkInput } from '../steps/checked-input.ts'
@@ -39,7 +39,7 @@ export function sagaInputs(
     async keep(key, text) {
       if (text.length <= inlineLengthMax) return { input: JSON.parse(text) }
       const write = { space, key, expected: 'absent', value: text } as const
-      while ((await persist(runtime, () => records.put(write))) === undefined) {
+      while ((await withStoreRetries(runtime, () => records.put(write))) === undefined) {
         const known = await records.get(space, key)
         if (known === undefined) continue
         if (!isSameInput(JSON.parse(known.value), JSON.parse(text))) {
@@ -49,13 +49,13 @@ export function sagaInputs(
         }
         // It may be left from an expired saga, and about to expire too. `joined` sets the expiry again.
         const kept = { space, key, expected: known.version, expiresInMs: centuryMs }
-        if (await persist(runtime, () => records.put(kept))) break
+        if (await withStoreRetries(runtime, () => records.put(kept))) break
       }
       return { inputLength: text.length }
     },
     async of(key, state) {
       if (state.inputLength === undefined) return state.input
-      const stored = await persist(runtime, () => records.get(space, key))
+      const stored = await withStoreRetries(runtime, () => records.get(space, key))
       if (stored !== undefined) return JSON.parse(stored.value)
       throw new CorruptDataError(
         `the input of "${key}" is missing from the store; the saga cannot continue`,

@@ -8,7 +8,7 @@
 import { isHoldfastError } from '../../../errors.ts'
 import type { RecordStore, StoredRecord } from '../../../ports/record-store.ts'
 import { decisionSpace } from '../../../primitives/decision/conditional-write.ts'
-import { decisionOf } from '../../../primitives/decision/decision.ts'
+import { toDecision } from '../../../primitives/decision/decision.ts'
 import type { Decision } from '../../../primitives/decision/decision-contract.ts'
 import { decodeDocument } from '../../../primitives/decision/decision-document.ts'
 import type { Listing } from '../../../primitives/decision/status-index/format.ts'
@@ -56,7 +56,7 @@ function keep(found: Found, key: string, { status, atMs }: Listing): void {
 /** @returns `undefined` for a record that this release cannot read. Its own page says why. */
 export function readable({ key, value }: StoredRecord): Decision<never, never> | undefined {
   try {
-    return decisionOf(key, decodeDocument(key, value))
+    return toDecision(key, decodeDocument(key, value))
   } catch (error) {
     if (isHoldfastError(error)) return undefined
     throw error

@@ -3,7 +3,7 @@
  */
 
 import type { RecordStore, RecordWrite, StoredRecord } from '../../../ports/record-store.ts'
-import { advanced, cursorOf, type Position } from '../../../primitives/cron/clock-gaps.ts'
+import { advancePosition, cursorOf, type Position } from '../../../primitives/cron/clock-gaps.ts'
 import type { DueTimes } from '../../../primitives/cron/due-times.ts'
 import type { WorkAction, WorkDetail, WorkEntry, WorkFact, WorkStatus } from '../contract.ts'
 
@@ -61,7 +61,7 @@ export function controlled<State extends Control>(
   const { isPaused, requestedAtMs } = state
   if (action === 'pause' && !isPaused) return { ...state, isPaused: true, requestedAtMs: undefined }
   if (action === 'resume' && isPaused)
-    return { ...state, isPaused: undefined, ...advanced(state, nowMs, nowMs) }
+    return { ...state, isPaused: undefined, ...advancePosition(state, nowMs, nowMs) }
   if (action === 'run-now' && requestedAtMs === undefined) return { ...state, requestedAtMs: nowMs }
   return undefined
 }

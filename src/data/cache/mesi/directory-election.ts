@@ -8,7 +8,7 @@ import { ClosedError } from '../../../errors.ts'
 import type { LeaseStore } from '../../../ports/lease-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { type HeldLease, leaseHolder } from '../../../primitives/lease/lease-holder.ts'
-import { leasedLoop } from '../../../primitives/lease/leased-loop.ts'
+import { runWithLease } from '../../../primitives/lease/leased-loop.ts'
 import type { Peers } from '../../../primitives/peers/contract.ts'
 import type { MachineHost } from '../../../primitives/peers/machine-host.ts'
 import { MesiDirectory } from '../../../protocols/mesi/directory.ts'
@@ -105,11 +105,11 @@ export async function standForDirectory<Value>(
     return isDone
   }
 
-  await leasedLoop(runtime, {
-    ...{ leases, over, name: `cache-directory/${name}`, label: 'mesi-election' },
+  await runWithLease(runtime, {
+    ...{ leases, signal: over, name: `cache-directory/${name}`, label: 'mesi-election' },
     retryMsMax: ttlMs,
     work: (_isHeld, _progressed, right) => direct(right),
-    failed: (error) => elections.failed(error),
+    onError: (error) => elections.failed(error),
   })
   await leases.close(new ClosedError(`the cache "${name}" was stopped`))
 }

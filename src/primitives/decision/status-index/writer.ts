@@ -22,7 +22,7 @@ type Kind = IndexedKind<unknown, unknown>
 
 export interface IndexWriter {
   /** @param before an earlier listing of the decision: nothing is written if it still holds. @returns the present one. */
-  note(
+  record(
     kind: Kind,
     key: string,
     decision: Listable<unknown, unknown>,
@@ -39,7 +39,7 @@ export interface IndexWriterOptions {
   readonly retainMs?: number
 }
 
-interface Noted {
+interface PendingEntry {
   readonly kind: Kind
   readonly dueAtMs: number
   readonly listing: Listing & { readonly isStuck?: boolean }
@@ -52,17 +52,17 @@ const lastWriteMs = 500
 const batchMax = 500
 /** During an outage further entries are dropped. The reader's scan finds their decisions. */
 const pendingMax = 100_000
-const stuckMs = 400 * 86_400_000
+const stuckRetainMs = 400 * 86_400_000
 
-export function indexWriter(options: IndexWriterOptions): IndexWriter {
+export function createIndexWriter(options: IndexWriterOptions): IndexWriter {
   const { runtime, records, retainMs = retainMsDefault } = options
   const closed = new AbortController()
-  const writing = outage(options, {
+  const writeOutage = outage(options, {
     task: 'the status index of transactions and webhooks',
     signal: closed.signal,
   })
   const writer = runtime.identity.incarnation.slice(0, 16)
-  let pending = new Map<string, Noted>()
+  let pending = new Map<string, PendingEntry>()
   let timer: Timer | undefined
   let flushing: Promise<unknown> | undefined
   let batches = 0
@@ -78,27 +78,30 @@ export function indexWriter(options: IndexWriterOptions): IndexWriter {
     timer = runtime.timers.schedule(everyMs, write, { background: true })
   }
 
-  async function put(place: string, batch: readonly (readonly [string, Noted])[]): Promise<void> {
-    const { kind, listing } = (batch[0] as readonly [string, Noted])[1]
+  async function put(
+    keyPrefix: string,
+    batch: readonly (readonly [string, PendingEntry])[],
+  ): Promise<void> {
+    const { kind, listing } = (batch[0] as readonly [string, PendingEntry])[1]
     const ids = batch.map(([key]) => key.slice(kind.prefix.length))
-    const ms = batch.map(([, noted]) => Math.floor(noted.listing.atMs % 1_000))
+    const ms = batch.map(([, entry]) => Math.floor(entry.listing.atMs % 1_000))
     batches += 1
-    const key = `${place}/${writer}.${batches.toString(36)}`
-    const expiresInMs = listing.isStuck ? stuckMs : (kind.retainMs ?? retainMs)
+    const key = `${keyPrefix}/${writer}.${batches.toString(36)}`
+    const expiresInMs = listing.isStuck ? stuckRetainMs : (kind.retainMs ?? retainMs)
     try {
       const value = JSON.stringify({ ids, ms })
       await records.put({ space: indexSpace, key, expected: 'absent', value, expiresInMs })
-      writing.recovered()
+      writeOutage.recovered()
     } catch (error) {
-      writing.failed(error, { retryMs: everyMs })
+      writeOutage.failed(error, { retryMs: everyMs })
       // If it was stored after all, readers drop the duplicates.
-      for (const [own, noted] of batch)
-        if (!pending.has(own) && pending.size < pendingMax) pending.set(own, noted)
+      for (const [decisionKey, entry] of batch)
+        if (!pending.has(decisionKey) && pending.size < pendingMax) pending.set(decisionKey, entry)
     }
   }
 
   function flush(): Promise<unknown> {
-    const places = new Map<string, (readonly [string, Noted])[]>()
+    const groups = new Map<string, (readonly [string, PendingEntry])[]>()
     const all = pending
     const nowMs = closed.signal.aborted ? Number.POSITIVE_INFINITY : runtime.clock.monotonicMs()
     pending = new Map()
@@ -108,27 +111,27 @@ export function indexWriter(options: IndexWriterOptions): IndexWriter {
         pending.set(...entry)
         continue
       }
-      const place = seriesOf(kind.prefix, listing.status) + secondKey(secondOf(listing.atMs))
-      const known = places.get(place)
-      if (known === undefined) places.set(place, [entry])
-      else known.push(entry)
+      const keyPrefix = seriesOf(kind.prefix, listing.status) + secondKey(secondOf(listing.atMs))
+      const group = groups.get(keyPrefix)
+      if (group === undefined) groups.set(keyPrefix, [entry])
+      else group.push(entry)
     }
     return (async () => {
       // One at a time: the index must not take the connections that decisions need.
-      for (const [place, own] of places)
-        for (let at = 0; at < own.length; at += batchMax)
-          await put(place, own.slice(at, at + batchMax))
+      for (const [keyPrefix, entries] of groups)
+        for (let at = 0; at < entries.length; at += batchMax)
+          await put(keyPrefix, entries.slice(at, at + batchMax))
     })()
   }
 
   return {
-    note(kind, key, decision, before) {
+    record(kind, key, decision, before) {
       const listing = kind.listingOf?.(decision)
       if (listing === undefined) return undefined
-      const isNews = listing.status !== before?.status || listing.atMs !== before.atMs
+      const hasChanged = listing.status !== before?.status || listing.atMs !== before.atMs
       const isOpen = decision.outcome === undefined && !listing.isStuck
       const dueAtMs = isOpen ? runtime.clock.monotonicMs() + openAfterMs : 0
-      if (isNews && pending.size < pendingMax) pending.set(key, { kind, listing, dueAtMs })
+      if (hasChanged && pending.size < pendingMax) pending.set(key, { kind, listing, dueAtMs })
       schedule()
       return listing
     },

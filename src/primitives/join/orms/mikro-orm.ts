@@ -2,7 +2,7 @@
  * Statements in a transaction of MikroORM, through the Knex or Kysely transaction that its `EntityManager` holds.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
-import { type AsyncRunner, hasMethods, noTransaction, type UnitOfWork } from '../contract.ts'
+import { type AsyncRunner, hasMethods, noTransactionError, type UnitOfWork } from '../contract.ts'
 import { isKysely, kyselyRunner } from '../kysely.ts'
 import { isKnex, knexRunner } from './knex.ts'
 
@@ -29,10 +29,10 @@ export function isMikroOrm(tx: unknown): tx is EntityManager {
 
 export function mikroOrmRunner(em: EntityManager): AsyncRunner {
   const handle = em.getTransactionContext()
-  const own = { handle: handle as object, unitOfWork: unitOfWork(em) }
-  if (isKnex(handle)) return { ...knexRunner(handle, 'MikroORM'), ...own }
-  if (isKysely(handle)) return { ...kyselyRunner(handle, 'MikroORM'), ...own }
-  throw noTransaction(
+  const overrides = { handle: handle as object, unitOfWork: unitOfWork(em) }
+  if (isKnex(handle)) return { ...knexRunner(handle, 'MikroORM'), ...overrides }
+  if (isKysely(handle)) return { ...kyselyRunner(handle, 'MikroORM'), ...overrides }
+  throw noTransactionError(
     'an EntityManager of MikroORM without a SQL transaction',
     'pass the em of em.transactional(async (em) => …), or call em.begin() first',
   )
@@ -50,8 +50,8 @@ function unitOfWork(em: EntityManager): UnitOfWork {
       const before = new Set(uow.getIdentityMap())
       // Otherwise the next flush writes the refused changes, or later work computes with their values.
       return async () => {
-        const known = [...uow.getPersistStack(), ...uow.getIdentityMap()]
-        for (const entity of known) if (!before.has(entity)) uow.unsetIdentity(entity)
+        const entities = [...uow.getPersistStack(), ...uow.getIdentityMap()]
+        for (const entity of entities) if (!before.has(entity)) uow.unsetIdentity(entity)
         uow.getPersistStack().clear()
         uow.getRemoveStack().clear()
         uow.getOrphanRemoveStack().clear()

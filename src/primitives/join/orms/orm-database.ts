@@ -29,7 +29,7 @@ import { type RefusalNote, watchRefusals } from '../../../runtime/lifecycle/refu
 import { topicSubscribers } from '../../../runtime/notifier.ts'
 import { requireSchemaName } from '../../../runtime/text/sql-schema-names.ts'
 import type { AsyncRunner } from '../contract.ts'
-import { isCommittedAlone } from '../mysql2.ts'
+import { isAutocommitError } from '../mysql2.ts'
 import { postgresProbe } from '../open-check.ts'
 import type { RunsAlone } from '../run-alone.ts'
 import { statementRunner } from '../statement-runner.ts'
@@ -105,10 +105,11 @@ export function ormDatabase(
       requireOptions('options', settings)
       const { isolation, ...others } = settings
       if (isolation !== undefined) requireOneOf('isolation', isolation, isolations)
-      if (others.readOnly && dialect === 'mysql') throw missing('a read-only transaction on MySQL')
+      if (others.readOnly && dialect === 'mysql')
+        throw unsupportedError('a read-only transaction on MySQL')
       return transact(transactions, work, dialect === 'sqlite' ? others : settings)
     },
-    session: () => Promise.reject(missing('a connection outside a transaction')),
+    session: () => Promise.reject(unsupportedError('a connection outside a transaction')),
     runAlone: (statement) => inOwnTransaction(transactions, statement),
   }
   return database
@@ -124,13 +125,13 @@ async function inOwnTransaction(
       rows = (await statementRunner(tx).run(statement)).rows
     } catch (error) {
       // DDL on MySQL commits the transaction around it.
-      if (!isCommittedAlone(error)) throw error
+      if (!isAutocommitError(error)) throw error
     }
   }, {})
   return rows
 }
 
-const missing = (what: string): CapabilityMissingError =>
+const unsupportedError = (what: string): CapabilityMissingError =>
   new CapabilityMissingError(
     `this feature needs ${what}, which ormDatabase() cannot give; expected the driver of the database, such as postgres(pool)`,
   )
@@ -153,9 +154,9 @@ async function transact<Result>(
 ): Promise<Result> {
   const { signal } = options
   const progress: Progress<Result> = { phase: 'begin', notes: [] }
-  const running = async (): Promise<void> => {
+  const runTransaction = async (): Promise<void> => {
     try {
-      await orm.run((tx) => inside(orm, tx, work, options, progress), options)
+      await orm.run((tx) => runWork(orm, tx, work, options, progress), options)
     } catch (cause) {
       if (progress.phase === 'commit') throw commitError(cause)
       if (progress.end !== undefined) return
@@ -164,24 +165,24 @@ async function transact<Result>(
     // Knex resolves as soon as the work calls `trx.commit()`.
     if (progress.phase === 'work') throw endedByWorkError()
   }
-  await unlessAborted(signal, running, () => {
+  await unlessAborted(signal, runTransaction, () => {
     if (progress.phase === 'commit')
       return new OutcomeUnknownError('aborted during its commit, which may have happened')
-    return progress.commits?.hasEnded() ? endedByWorkError(signal?.reason) : cancelled(signal)
+    return progress.commits?.hasEnded() ? endedByWorkError(signal?.reason) : cancelledError(signal)
   })
-  const { end = { error: cancelled(signal) }, notes } = progress
+  const { end = { error: cancelledError(signal) }, notes } = progress
   if (notes.length > 0) {
-    const writeNotes = async (tx: object): Promise<void> => {
+    const writeRefusals = async (tx: object): Promise<void> => {
       for (const note of notes) await note.write(tx)
     }
     const isolation = orm.dialect === 'sqlite' ? {} : ({ isolation: 'read committed' } as const)
-    await transact(orm, writeNotes, { ...isolation, ...(signal && { signal }) })
+    await transact(orm, writeRefusals, { ...isolation, ...(signal && { signal }) })
   }
   if ('error' in end) throw end.error
   return end.result
 }
 
-async function inside<Result>(
+async function runWork<Result>(
   orm: OrmTransactions,
   tx: object,
   work: (tx: object) => Result | Promise<Result>,
@@ -192,21 +193,21 @@ async function inside<Result>(
   try {
     const runner = statementRunner(tx) as AsyncRunner
     const check = await beginChecks(runner, readOnly)
-    let checked: Promise<unknown> | undefined
+    let checkResult: Promise<unknown> | undefined
     if (orm.dialect === 'postgres') progress.commits = watchCommits(await clientOf(tx))
     progress.phase = 'work'
-    const working = async (): Promise<Result> => work(tx)
+    const callWork = async (): Promise<Result> => work(tx)
     try {
-      if (signal?.aborted) throw cancelled(signal)
+      if (signal?.aborted) throw cancelledError(signal)
       const limit = orm.refusesLateStatements ? signal : undefined
-      const result = await unlessAborted(limit, working, () => cancelled(signal))
+      const result = await unlessAborted(limit, callWork, () => cancelledError(signal))
       progress.end = { result }
       if (!isRefusal(result)) {
         await runner.unitOfWork?.flush()
-        checked = check()
-        await checked
+        checkResult = check()
+        await checkResult
         if (progress.commits?.hasEnded()) throw endedByWorkError()
-        if (signal?.aborted) throw cancelled(signal)
+        if (signal?.aborted) throw cancelledError(signal)
         progress.phase = 'commit'
         return
       }
@@ -215,8 +216,8 @@ async function inside<Result>(
     }
     const failure = 'error' in progress.end ? progress.end.error : progress.end.result
     // After an abort, the check would wait for the running statement.
-    const canAsk = !signal?.aborted && !isMysqlRollback(failure)
-    const isGone = canAsk && (await (checked ?? check()).then(() => false, isEndedByWork))
+    const canCheck = !signal?.aborted && !isMysqlRollback(failure)
+    const isGone = canCheck && (await (checkResult ?? check()).then(() => false, isEndedByWork))
     if (isGone || progress.commits?.hasEnded()) progress.end = { error: endedByWorkError(failure) }
     else if (isRefusal(failure)) {
       await refusals.claim(tx)
@@ -237,8 +238,8 @@ async function beginChecks(
   { dialect, run }: AsyncRunner,
   readOnly: boolean | undefined,
 ): Promise<() => Promise<unknown>> {
-  const ask = (text: string): Promise<unknown> => run({ text, values: [] })
-  const lost = (cause: unknown): never => {
+  const execute = (text: string): Promise<unknown> => run({ text, values: [] })
+  const throwCheckError = (cause: unknown): never => {
     if (hasErrorCode(cause, /^25P02$/)) {
       throw new InvalidArgumentError(
         'the work caught an error that rolled its transaction back; expected it to throw',
@@ -249,30 +250,30 @@ async function beginChecks(
     throw new UnavailableError(`nothing was committed: ${errorMessage(cause)}`, { cause })
   }
   if (dialect === 'postgres') {
-    if (readOnly) await ask('SET TRANSACTION READ ONLY')
-    return () => ask(postgresProbe).catch(lost)
+    if (readOnly) await execute('SET TRANSACTION READ ONLY')
+    return () => execute(postgresProbe).catch(throwCheckError)
   }
   try {
-    await ask('SAVEPOINT holdfast')
+    await execute('SAVEPOINT holdfast')
   } catch (error) {
     if (isNotPreparable(error)) return async () => {}
     throw error
   }
-  return () => ask('RELEASE SAVEPOINT holdfast').catch(lost)
+  return () => execute('RELEASE SAVEPOINT holdfast').catch(throwCheckError)
 }
 
 /** A serialization failure, a deadlock or a deferred constraint, in the codes of the databases and of Prisma. */
-const rolledBack = /^(40001|40P01|23...|1213|SQLITE_(BUSY|CONSTRAINT).*|P2034|P200[23])$/
+const rollbackCodes = /^(40001|40P01|23...|1213|SQLITE_(BUSY|CONSTRAINT).*|P2034|P200[23])$/
 
 function commitError(cause: unknown): Error {
   const message = errorMessage(cause)
-  if (hasErrorCode(cause, rolledBack) || message.includes('on an expired transaction')) {
+  if (hasErrorCode(cause, rollbackCodes) || message.includes('on an expired transaction')) {
     return new UnavailableError(`nothing was committed: ${message}`, { cause })
   }
   return new OutcomeUnknownError(`the commit failed, but may have happened: ${message}`, { cause })
 }
 
-const cancelled = (signal: AbortSignal | undefined): CancelledError =>
+const cancelledError = (signal: AbortSignal | undefined): CancelledError =>
   new CancelledError('aborted before its commit', { cause: signal?.reason })
 
 function unlessAborted<Value>(

@@ -5,8 +5,8 @@ import { CapabilityMissingError, InvalidArgumentError } from '../../../errors.ts
 import { shownValue } from '../../../ports/arguments.ts'
 import type { DatabaseTransactionOptions, SqlDialect } from '../../../ports/transaction.ts'
 import { processWide } from '../../../runtime/modules/process-wide.ts'
-import { dialectNamed, hasMethods } from '../contract.ts'
-import { kindsOfDrizzle } from '../drizzle.ts'
+import { hasMethods, parseDialect } from '../contract.ts'
+import { drizzleKinds } from '../drizzle.ts'
 import { isKysely, kyselyDialect } from '../kysely.ts'
 import { isKnex } from './knex.ts'
 import { isMikroOrm } from './mikro-orm.ts'
@@ -27,8 +27,9 @@ export interface OrmTransactions {
 
 /** The methods of the ORMs, which differ in their arguments. */
 type Calls = Readonly<Record<string, (...values: unknown[]) => Calls & PromiseLike<unknown>>>
-const call = (on: unknown, method: string, ...values: unknown[]) =>
-  Reflect.apply(Reflect.get(on as object, method), on, values) as Calls & PromiseLike<unknown>
+const call = (target: unknown, method: string, ...values: unknown[]) =>
+  Reflect.apply(Reflect.get(target as object, method), target, values) as Calls &
+    PromiseLike<unknown>
 
 /** Holdfast's own time limit replaces Prisma's five seconds. */
 const dayMs = 86_400_000
@@ -38,15 +39,15 @@ const prismaLevel = (isolation: string | undefined): string | undefined =>
 
 /** @throws {InvalidArgumentError} the value is not a supported ORM, or is one of its transactions. */
 export function ormTransactions(orm: object): OrmTransactions {
-  const found = Object(orm) === orm ? find(orm) : undefined
-  if (found !== undefined) return found
+  const transactions = Object(orm) === orm ? detectOrm(orm) : undefined
+  if (transactions !== undefined) return transactions
   throw new InvalidArgumentError(
     `orm is ${shownValue(orm)}; expected a PrismaClient, a DataSource of TypeORM, orm.em of MikroORM, or an instance of Knex, ` +
       'Sequelize, Kysely or Drizzle, and not one of their transactions',
   )
 }
 
-function find(orm: object): OrmTransactions | undefined {
+function detectOrm(orm: object): OrmTransactions | undefined {
   if (isPrisma(orm)) {
     if (!hasMethods(orm, '$connect')) return undefined
     const run: OrmTransactions['run'] = (work, { isolation, signal }) =>
@@ -81,7 +82,7 @@ function find(orm: object): OrmTransactions | undefined {
     if (orm.isTransaction) return undefined
     const run: OrmTransactions['run'] = (work, { isolation }) =>
       call(orm, 'transaction', work, { isolationLevel: isolation })
-    return { dialect: dialectNamed('Knex', orm.client.dialect), refusesLateStatements: true, run }
+    return { dialect: parseDialect('Knex', orm.client.dialect), refusesLateStatements: true, run }
   }
   if (isMikroOrm(orm)) {
     // A fork has no entities of an attempt that was rolled back, and is in no transaction.
@@ -94,9 +95,10 @@ function find(orm: object): OrmTransactions | undefined {
     if (isKysely(builder))
       return { dialect: kyselyDialect(builder), refusesLateStatements: false, run }
     const name = isKnex(builder) ? builder.client.dialect : 'a database without SQL'
-    return { dialect: dialectNamed('MikroORM', name), refusesLateStatements: true, run }
+    return { dialect: parseDialect('MikroORM', name), refusesLateStatements: true, run }
   }
-  if (isTypeorm(orm)) return hasMethods(orm, 'createQueryRunner') ? ofTypeorm(orm) : undefined
+  if (isTypeorm(orm))
+    return hasMethods(orm, 'createQueryRunner') ? typeormTransactions(orm) : undefined
   if (isSequelize(orm)) {
     const run: OrmTransactions['run'] = (work, { isolation }) =>
       call(
@@ -106,12 +108,12 @@ function find(orm: object): OrmTransactions | undefined {
         work,
       )
     return {
-      dialect: dialectNamed('Sequelize', orm.getDialect()),
+      dialect: parseDialect('Sequelize', orm.getDialect()),
       refusesLateStatements: true,
       run,
     }
   }
-  return ofDrizzle(orm)
+  return drizzleTransactions(orm)
 }
 
 /** The database client under a transaction, or a promise of it. Prisma and Kysely keep theirs private. */
@@ -124,10 +126,13 @@ export function clientOf(tx: object): unknown {
   return queryRunner?.databaseConnection ?? session?.client ?? connection
 }
 
-const lastOf = processWide('join.typeormTurns', () => new WeakMap<object, Promise<unknown>>())
+const lastTransactions = processWide(
+  'join.typeormTurns',
+  () => new WeakMap<object, Promise<unknown>>(),
+)
 
-function ofTypeorm(dataSource: object): OrmTransactions {
-  const dialect = dialectNamed('TypeORM', typeormType(dataSource))
+function typeormTransactions(dataSource: object): OrmTransactions {
+  const dialect = parseDialect('TypeORM', typeormType(dataSource))
   const run: OrmTransactions['run'] = (work, { isolation }) =>
     call(dataSource, 'transaction', ...(isolation ? [isolation.toUpperCase(), work] : [work]))
   if (dialect !== 'sqlite') return { dialect, refusesLateStatements: false, run }
@@ -136,8 +141,8 @@ function ofTypeorm(dataSource: object): OrmTransactions {
     dialect,
     refusesLateStatements: false,
     run(work, options) {
-      const next = Promise.resolve(lastOf.get(dataSource)).then(() => run(work, options))
-      lastOf.set(
+      const next = Promise.resolve(lastTransactions.get(dataSource)).then(() => run(work, options))
+      lastTransactions.set(
         dataSource,
         next.catch(() => {}),
       ) // its caller gets the failure
@@ -146,8 +151,8 @@ function ofTypeorm(dataSource: object): OrmTransactions {
   }
 }
 
-function ofDrizzle(db: object): OrmTransactions | undefined {
-  const kinds = kindsOfDrizzle(db)
+function drizzleTransactions(db: object): OrmTransactions | undefined {
+  const kinds = drizzleKinds(db)
   if (kinds.some((kind) => kind.endsWith('Transaction'))) return undefined
   if (kinds.includes('BaseSQLiteDatabase')) {
     throw new CapabilityMissingError(

@@ -8,10 +8,10 @@ import { returnsRows } from '../../../runtime/sqlite/sqlite.ts'
 import { splitSql } from '../../../runtime/text/sql-lexer.ts'
 import {
   type AsyncRunner,
-  dialectNamed,
-  endedTransaction,
+  endedTransactionError,
   hasMethods,
-  noTransaction,
+  noTransactionError,
+  parseDialect,
   rowsOf,
 } from '../contract.ts'
 
@@ -37,33 +37,33 @@ export function isPrisma8(tx: unknown): tx is Prisma8 {
 }
 
 export const prisma8Dialect = (client: Prisma8): SqlDialect =>
-  dialectNamed('Prisma', client.raw.sql(['SELECT 1']).affectedCount().build().meta.target)
+  parseDialect('Prisma', client.raw.sql(['SELECT 1']).affectedCount().build().meta.target)
 
 export function prisma8Runner(tx: Prisma8): AsyncRunner {
   if (tx.invalidated === undefined) {
-    throw noTransaction('a client of Prisma', 'pass the tx of db.transaction(async (tx) => …)')
+    throw noTransactionError('a client of Prisma', 'pass the tx of db.transaction(async (tx) => …)')
   }
-  if (tx.invalidated) throw endedTransaction('Prisma')
+  if (tx.invalidated) throw endedTransactionError('Prisma')
   return {
     dialect: prisma8Dialect(tx),
     sync: false,
     async run(statement) {
       try {
-        const plan = planOf(tx, statement)
+        const plan = buildPlan(tx, statement)
         if (!returnsRows(statement.text))
           return { rows: [], changed: (await tx.execute(plan)).affectedRows }
         const rows = rowsOf(await tx.query(plan))
         return { rows, changed: rows.length }
       } catch (error) {
         const hasEnded = hasErrorCode(error, /^RUNTIME\.TRANSACTION_CLOSED$/)
-        throw hasEnded ? endedTransaction('Prisma', error) : error
+        throw hasEnded ? endedTransactionError('Prisma', error) : error
       }
     },
   }
 }
 
 /** A plan that declares no columns gives its rows undecoded. Prisma cannot bind `null`, so that goes into the text. */
-function planOf(client: Prisma8, { text, values }: PartStatement): Plan {
+function buildPlan(client: Prisma8, { text, values }: PartStatement): Plan {
   const [first = '', ...rest] = splitSql(text, prisma8Dialect(client), '?').map((part) => part.text)
   const strings = [first]
   for (const [index, part] of rest.entries()) {

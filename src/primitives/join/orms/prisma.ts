@@ -11,10 +11,10 @@ import { returnsRows } from '../../../runtime/sqlite/sqlite.ts'
 import { numbered } from '../../../runtime/text/sql-text.ts'
 import {
   type AsyncRunner,
-  dialectNamed,
-  endedTransaction,
+  endedTransactionError,
   hasMethods,
-  noTransaction,
+  noTransactionError,
+  parseDialect,
   type Run,
   rowsOf,
   type Savepoint,
@@ -37,11 +37,14 @@ export function isPrisma(tx: unknown): tx is PrismaClient {
 }
 
 export const prismaDialect = (client: PrismaClient): SqlDialect =>
-  dialectNamed('Prisma', client._activeProvider)
+  parseDialect('Prisma', client._activeProvider)
 
 export function prismaRunner(tx: PrismaClient): AsyncRunner {
   if (hasMethods(tx as unknown, '$connect')) {
-    throw noTransaction('a PrismaClient', 'pass the tx of prisma.$transaction(async (tx) => …)')
+    throw noTransactionError(
+      'a PrismaClient',
+      'pass the tx of prisma.$transaction(async (tx) => …)',
+    )
   }
   const dialect = prismaDialect(tx)
   const run: Run = async ({ text, values }) => {
@@ -68,7 +71,7 @@ export const isNotPreparable = (error: unknown): boolean => hasErrorCode(error, 
 
 function closedError(cause: unknown): Error {
   if (/committed transaction|was rolled back/.test(errorMessage(cause))) {
-    return endedTransaction('Prisma', cause)
+    return endedTransactionError('Prisma', cause)
   }
   return new DeadlineExceededError(
     'not-applied',
@@ -82,7 +85,7 @@ const innermost = processWide('join.prismaNested', () => new WeakMap<object, Pri
 
 function nestedTransaction(tx: PrismaClient, cause: unknown): Promise<Savepoint> {
   const outer = innermost.get(tx) ?? tx
-  return new Promise((opened, failed) => {
+  return new Promise((resolve, reject) => {
     if (outer.$transaction === undefined) {
       throw new CapabilityMissingError(
         'a participant needs a savepoint, which Prisma cannot make on MySQL before version 7.5; upgrade Prisma',
@@ -98,7 +101,7 @@ function nestedTransaction(tx: PrismaClient, cause: unknown): Promise<Savepoint>
             finish()
             return ended
           }
-          opened({
+          resolve({
             release: () => end(commit),
             rollBack: () => end(() => rollBack(undo)),
             abandon: () => end(() => rollBack(undo)).catch(() => {}), // the caller has the first error
@@ -109,6 +112,6 @@ function nestedTransaction(tx: PrismaClient, cause: unknown): Promise<Savepoint>
       .catch((error: unknown) => {
         if (error !== undo) throw error
       })
-    ended.catch(failed)
+    ended.catch(reject)
   })
 }

@@ -5,10 +5,10 @@ import { returnsRows } from '../../../runtime/sqlite/sqlite.ts'
 import { numbered } from '../../../runtime/text/sql-text.ts'
 import {
   type AsyncRunner,
-  dialectNamed,
-  endedTransaction,
+  endedTransactionError,
   hasMethods,
-  noTransaction,
+  noTransactionError,
+  parseDialect,
   rowsOf,
   withoutBigint,
 } from '../contract.ts'
@@ -29,7 +29,7 @@ export const isSequelize = (value: unknown): value is Sequelize =>
   hasMethods(value, 'getDialect', 'getQueryInterface')
 
 /** Matches a transaction, or a Sequelize instance that was passed by mistake. */
-export function isOfSequelize(tx: object): tx is SequelizeTransaction | Sequelize {
+export function isSequelizeObject(tx: object): tx is SequelizeTransaction | Sequelize {
   return (
     isSequelize(tx) || (hasMethods(tx, 'afterCommit') && isSequelize(Reflect.get(tx, 'sequelize')))
   )
@@ -43,29 +43,29 @@ const plainRows = { raw: true, plain: false, nest: false, supportsSearchPath: fa
 
 export function sequelizeRunner(transaction: SequelizeTransaction | Sequelize): AsyncRunner {
   if (isSequelize(transaction)) {
-    throw noTransaction(
+    throw noTransactionError(
       'a Sequelize instance',
       'pass the t of sequelize.transaction(async (t) => …)',
     )
   }
-  if (hasEnded(transaction)) throw endedTransaction('Sequelize')
+  if (hasEnded(transaction)) throw endedTransactionError('Sequelize')
   const { sequelize } = transaction
-  const dialect = dialectNamed('Sequelize', sequelize.getDialect())
+  const dialect = parseDialect('Sequelize', sequelize.getDialect())
   return {
     dialect,
     sync: false,
     async run({ text, values }) {
-      if (hasEnded(transaction)) throw endedTransaction('Sequelize')
+      if (hasEnded(transaction)) throw endedTransactionError('Sequelize')
       const hasRows = returnsRows(text)
       // Sequelize treats a text that begins with INSERT or UPDATE as its own, whatever the type.
-      const found = await sequelize.query(`/* holdfast */ ${numbered(text, '$')}`, {
+      const result = await sequelize.query(`/* holdfast */ ${numbered(text, '$')}`, {
         ...plainRows,
         transaction,
         type: hasRows ? 'SELECT' : 'BULKUPDATE',
         ...(values.length > 0 && { bind: values.map(withoutBigint) }),
       })
-      if (hasRows) return { rows: rowsOf(found), changed: rowsOf(found).length }
-      return { rows: [], changed: Number(found) || 0 }
+      if (hasRows) return { rows: rowsOf(result), changed: rowsOf(result).length }
+      return { rows: [], changed: Number(result) || 0 }
     },
   }
 }

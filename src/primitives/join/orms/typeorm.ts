@@ -7,24 +7,24 @@ import { returnsRows, whole } from '../../../runtime/sqlite/sqlite.ts'
 import { numbered } from '../../../runtime/text/sql-text.ts'
 import {
   type AsyncRunner,
-  dialectNamed,
-  endedTransaction,
+  endedTransactionError,
   hasMethods,
-  noTransaction,
+  noTransactionError,
+  parseDialect,
   type Run,
   rowsOf,
   withoutBigint,
 } from '../contract.ts'
-import { mysql2Answer } from '../mysql2.ts'
-import { checkedRun } from '../open-check.ts'
+import { toMysql2Result } from '../mysql2.ts'
+import { withOpenCheck } from '../open-check.ts'
 
 /** TypeORM 1 has renamed `connection` to `dataSource`. */
-interface OfDataSource {
+interface HasDataSource {
   readonly dataSource?: { readonly options: { readonly type: string } }
   readonly connection?: { readonly options: { readonly type: string } }
 }
 
-interface QueryRunner extends OfDataSource {
+interface QueryRunner extends HasDataSource {
   readonly isTransactionActive: boolean
   readonly isReleased: boolean
   query(
@@ -43,8 +43,8 @@ export function isTypeorm(tx: unknown): boolean {
 }
 
 export function typeormType(owner: object): string | undefined {
-  const { dataSource, options } = owner as OfDataSource & { options?: { type: string } }
-  return (options ?? (dataSource ?? (owner as OfDataSource).connection)?.options)?.type
+  const { dataSource, options } = owner as HasDataSource & { options?: { type: string } }
+  return (options ?? (dataSource ?? (owner as HasDataSource).connection)?.options)?.type
 }
 
 export function typeormRunner(tx: object): AsyncRunner {
@@ -53,27 +53,32 @@ export function typeormRunner(tx: object): AsyncRunner {
     | undefined
   const remedy =
     'pass the manager of dataSource.transaction(async (manager) => …), or a QueryRunner after startTransaction()'
-  if (runner === undefined) throw noTransaction('a DataSource of TypeORM, or its manager', remedy)
+  if (runner === undefined)
+    throw noTransactionError('a DataSource of TypeORM, or its manager', remedy)
   function requireOpen({ isTransactionActive, isReleased }: QueryRunner): void {
     if (isTransactionActive && !isReleased) return
-    throw noTransaction('of TypeORM, and its transaction has not begun or has ended', remedy)
+    throw noTransactionError('of TypeORM, and its transaction has not begun or has ended', remedy)
   }
   requireOpen(runner)
   const type = typeormType(runner)
-  const dialect = dialectNamed('TypeORM', type)
-  const bound = type === 'better-sqlite3' ? whole : dialect === 'mysql' ? undefined : withoutBigint
+  const dialect = parseDialect('TypeORM', type)
+  const convert =
+    type === 'better-sqlite3' ? whole : dialect === 'mysql' ? undefined : withoutBigint
   const run: Run = async ({ text, values }) => {
     requireOpen(runner)
     const sql = dialect === 'postgres' ? numbered(text, '$') : text
     // On sqlite3, TypeORM drops the rows of a statement that begins with INSERT, UPDATE or DELETE.
-    const hidden = dialect === 'sqlite' && returnsRows(text) ? `/* holdfast */ ${sql}` : sql
-    const found = await runner.query(hidden, bound ? values.map(bound) : values, true)
-    if (dialect === 'mysql') return mysql2Answer(found.raw)
-    const rows = rowsOf(found.records)
-    return { rows, changed: returnsRows(text) ? rows.length : (found.affected ?? 0) }
+    const prefixed = dialect === 'sqlite' && returnsRows(text) ? `/* holdfast */ ${sql}` : sql
+    const result = await runner.query(prefixed, convert ? values.map(convert) : values, true)
+    if (dialect === 'mysql') return toMysql2Result(result.raw)
+    const rows = rowsOf(result.records)
+    return { rows, changed: returnsRows(text) ? rows.length : (result.affected ?? 0) }
   }
-  const own = { dialect, sync: false, handle: runner } as const
-  if (dialect !== 'postgres' || isWatched(tx)) return { ...own, run }
+  const base = { dialect, sync: false, handle: runner } as const
+  if (dialect !== 'postgres' || isWatched(tx)) return { ...base, run }
   // TypeORM accepts statements until ROLLBACK is answered. On Postgres a write can check for itself.
-  return { ...own, run: checkedRun({ dialect, run, notOpen: () => endedTransaction('TypeORM') }) }
+  return {
+    ...base,
+    run: withOpenCheck({ dialect, run, notOpen: () => endedTransactionError('TypeORM') }),
+  }
 }

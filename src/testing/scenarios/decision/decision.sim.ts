@@ -19,7 +19,7 @@ import type {
   Decisions,
   Ownership,
 } from '../../../primitives/decision/decision-contract.ts'
-import type { Owned } from '../../../primitives/decision/decision-ownership.ts'
+import type { ManagedOwnership } from '../../../primitives/decision/decision-ownership.ts'
 import {
   type DecisionKind,
   type DecisionRunner,
@@ -136,7 +136,7 @@ async function hold(
   const { epoch } = own
   const id = own.key.slice(prefix.length)
   // The next sign of life is due a third of the time after the write that made the right was sent.
-  const sentAtMs = (own as Owned<Count, Verdict>).atMs - ttlMs / 3
+  const sentAtMs = (own as ManagedOwnership<Count, Verdict>).atMs - ttlMs / 3
   const sinceMs = world.nowMs() - (clock.monotonicMs() - sentAtMs) - 1
   if (own.outcome === undefined) judge.claimed(id, epoch, own.state.n, sinceMs)
   else judge.outcome(id, own.outcome)
