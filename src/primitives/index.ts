@@ -3,6 +3,8 @@ export { checkpoints } from './checkpoint/checkpoint.ts'
 export type { LowWatermark, LowWatermarkOptions } from './checkpoint/low-watermark.ts'
 export { lowWatermark } from './checkpoint/low-watermark.ts'
 export { decisions } from './decision/decision.ts'
+export type { Begun, DecisionKind, DecisionRunner } from './decision/decision-runner.ts'
+export { decisionRunnerOf } from './decision/node-runner.ts'
 export type {
   Decided,
   DecideOptions,
@@ -11,16 +13,13 @@ export type {
   Decisions,
   OwnedUntil,
   Ownership,
-} from './decision/decision-contract.ts'
-export type { Begun, DecisionKind, DecisionRunner } from './decision/decision-runner.ts'
-export { decisionRunnerOf } from './decision/node-runner.ts'
+} from './decision/types.ts'
 export { join } from './join/join.ts'
 export {
   type SqlTransactionOptions,
   type SqlTransactionResult,
   sqlTransaction,
 } from './join/sql-transaction.ts'
-export type { HeldLeaseView } from './lease/contract.ts'
 export type {
   HeldLease,
   LeaseHolder,
@@ -28,3 +27,4 @@ export type {
   TryAcquireOptions,
 } from './lease/lease-holder.ts'
 export { leaseHolder } from './lease/lease-holder.ts'
+export type { HeldLeaseView } from './lease/types.ts'

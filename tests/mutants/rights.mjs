@@ -47,7 +47,7 @@ export const rights = [
   mutant(
     'release-passes-nothing-on',
     'lock',
-    'src/primitives/lease/lease-line.ts',
+    'src/primitives/lease/wait-queue.ts',
     'if (this.waiters.length === 0 || this.attempt !== undefined) {',
     'if (this.waiters.length >= 0) {',
     'who waits in the process of the holder is forgotten at the release',

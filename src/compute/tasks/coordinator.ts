@@ -3,8 +3,8 @@
  * intermediate files at the end, and after `retainMs` the results and whatever late workers have left.
  */
 import { DeadlineExceededError, isHoldfastError } from '../../errors.ts'
-import type { Ownership } from '../../primitives/decision/decision-contract.ts'
 import type { DecisionKind } from '../../primitives/decision/decision-runner.ts'
+import type { Ownership } from '../../primitives/decision/types.ts'
 import type { StoredInput } from '../input/input.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import { splitsOf } from '../input/splits.ts'

@@ -5,7 +5,7 @@
 import { UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { membershipList } from '../../primitives/registration/membership-list.ts'
-import { watchRegistry } from '../../primitives/registration/watched-registry.ts'
+import { watchRegistry } from '../../primitives/registration/registry-watch.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { roundRobin } from '../../services/balancing/balancer.ts'
 import { endpointAt, fixedEndpoints } from '../../services/endpoint.ts'

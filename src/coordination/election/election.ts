@@ -20,7 +20,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { desiredState } from '../../primitives/registration/desired-state.ts'
 import { membershipList } from '../../primitives/registration/membership-list.ts'
 import { observedPart, type StateSource } from '../../primitives/registration/observed-part.ts'
-import { watchRegistry } from '../../primitives/registration/watched-registry.ts'
+import { watchRegistry } from '../../primitives/registration/registry-watch.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import type { Held } from '../lock/held.ts'
 import { keysBelow } from '../lock/key-path.ts'

@@ -4,7 +4,7 @@ import { ClosedError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { hostMachine } from '../../primitives/peers/machine-host.ts'
 import { desiredState } from '../../primitives/registration/desired-state.ts'
-import { suffixedName } from '../../primitives/registration/namesake-watch.ts'
+import { suffixedName } from '../../primitives/registration/name-conflict.ts'
 import type { StateSource } from '../../primitives/registration/observed-part.ts'
 import {
   type DetectorEvent,

@@ -15,11 +15,11 @@ import {
   membershipList,
   type RegistryUpdate,
 } from '../../primitives/registration/membership-list.ts'
-import { suffixedName, watchForNameConflict } from '../../primitives/registration/namesake-watch.ts'
+import { suffixedName, watchForNameConflict } from '../../primitives/registration/name-conflict.ts'
 import { nodeSession } from '../../primitives/registration/node-session.ts'
 import type { StateSource } from '../../primitives/registration/observed-part.ts'
+import { watchRegistry } from '../../primitives/registration/registry-watch.ts'
 import type { Registration } from '../../primitives/registration/shared-session.ts'
-import { watchRegistry } from '../../primitives/registration/watched-registry.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'

@@ -4,7 +4,7 @@
  */
 import { UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import type { Peer } from '../../primitives/peers/contract.ts'
+import type { Peer } from '../../primitives/peers/types.ts'
 import type { KeyspaceMachine } from '../../protocols/keyspace/contract.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'

@@ -6,7 +6,7 @@
 import { errorMessage } from '../../errors/describe-error.ts'
 import { ConfigurationError, outcomeOf, StoreBusyError } from '../../errors.ts'
 import type { End } from '../../ports/durable.ts'
-import type { Ownership } from '../../primitives/decision/decision-contract.ts'
+import type { Ownership } from '../../primitives/decision/types.ts'
 import { grownMs } from '../../runtime/backoff.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'

@@ -3,12 +3,12 @@
  * or removed `checkBack`.
  */
 import type { Page } from '../../ports/node.ts'
-import type { Decision } from '../../primitives/decision/decision-contract.ts'
 import {
   listParked,
   type ParkedDecisions,
   redriveParked,
 } from '../../primitives/decision/parked-decisions.ts'
+import type { Decision } from '../../primitives/decision/types.ts'
 import { type HalfState, isParked, type SenderContext } from './check-back.ts'
 import type { LocalOutcome } from './evidence.ts'
 

@@ -23,7 +23,6 @@ import { parseMaybeAsync, type SchemaOption } from '../../ports/schema.ts'
 import { checkedEncoder, type EncodedValue } from '../../ports/values/checked-encoder.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
 import { decisions, requireRetention } from '../../primitives/decision/decision.ts'
-import type { Decision, Decisions } from '../../primitives/decision/decision-contract.ts'
 import { type DecisionRunner, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
 import {
@@ -32,6 +31,7 @@ import {
   redriveParked,
   requireIds,
 } from '../../primitives/decision/parked-decisions.ts'
+import type { Decision, Decisions } from '../../primitives/decision/types.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../runtime/sleep.ts'

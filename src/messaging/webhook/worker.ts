@@ -4,10 +4,10 @@
  */
 import { causedBy } from '../../observability/tracing/propagation.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import type { Ownership } from '../../primitives/decision/decision-contract.ts'
 import type { DecisionKind } from '../../primitives/decision/decision-runner.ts'
 import { redriveRequest } from '../../primitives/decision/parked-decisions.ts'
 import type { Listable, Listing } from '../../primitives/decision/status-index/format.ts'
+import type { Ownership } from '../../primitives/decision/types.ts'
 import { type DeliveryOptions, deliver } from './delivery.ts'
 import { inFlightMax, receivers } from './receivers.ts'
 import { type Attempted, redriven, verdictOf, type WebhookState } from './schedule.ts'

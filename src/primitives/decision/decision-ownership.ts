@@ -14,8 +14,8 @@ import {
   withStoreRetries,
   writeDocument,
 } from './conditional-write.ts'
-import type { Decided, OwnedUntil, Ownership } from './decision-contract.ts'
 import { type DecisionDocument, decodeDocument } from './decision-document.ts'
+import type { Decided, OwnedUntil, Ownership } from './types.ts'
 
 /** Each concurrent request causes one conflict, and the number of requests is bounded. */
 const conflictsMax = 100

@@ -9,8 +9,8 @@ import { type Runtime, sleep } from '../../runtime/index.ts'
 import { mortalRuntime } from '../../testing/conformance/killable-runtime.ts'
 import { inVirtualTime } from '../../testing/index.ts'
 import { trialRecords } from '../../testing/scenarios/decision/unreliable-store.sim.ts'
-import type { Ownership } from './decision-contract.ts'
 import { type DecisionKind, type DecisionRunner, decisionRunner } from './decision-runner.ts'
+import type { Ownership } from './types.ts'
 
 type Job = Ownership<unknown, unknown>
 type Kind = DecisionKind<unknown, unknown>

@@ -17,11 +17,11 @@ import {
   writeDocument,
 } from './conditional-write.ts'
 import { retainMsDefault, toDecision } from './decision.ts'
-import type { Decision, Ownership } from './decision-contract.ts'
 import { type DecisionDocument, decodeDocument } from './decision-document.ts'
 import { DecisionOwnership, type ManagedOwnership } from './decision-ownership.ts'
-import { createPoller } from './due-looks.ts'
+import { createPoller } from './poller.ts'
 import { createIndexWriter, type IndexedKind } from './status-index/writer.ts'
+import type { Decision, Ownership } from './types.ts'
 
 /** One kind of decision, such as the sagas or the webhooks of one name. */
 export interface DecisionKind<State, Outcome> extends IndexedKind<State, Outcome> {

@@ -13,8 +13,8 @@ import {
   withStoreRetries,
   writeDocument,
 } from './conditional-write.ts'
-import type { Decided, Decision, Decisions } from './decision-contract.ts'
 import { type DecisionDocument, decodeDocument } from './decision-document.ts'
+import type { Decided, Decision, Decisions } from './types.ts'
 
 export const centuryMs = 3_155_760_000_000
 export const retainMsDefault = 604_800_000

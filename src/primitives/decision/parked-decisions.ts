@@ -4,7 +4,7 @@
 import { InvalidArgumentError, LimitExceededError } from '../../errors.ts'
 import { requireText, shownValue } from '../../ports/arguments.ts'
 import type { Page } from '../../ports/node.ts'
-import type { Decision, Decisions } from './decision-contract.ts'
+import type { Decision, Decisions } from './types.ts'
 
 const pageMax = 100
 

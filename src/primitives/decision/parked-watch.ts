@@ -4,7 +4,7 @@
  * The store has no index of them, so they are found by a scan. Only snapshots advance it, one page each: a process that
  * nobody observes reads nothing.
  */
-import type { Decision, Decisions } from './decision-contract.ts'
+import type { Decision, Decisions } from './types.ts'
 
 const pageLength = 500
 const cachedMax = 100

@@ -4,16 +4,16 @@
 import type { PartStatement } from '../../ports/transaction.ts'
 import { isInTransaction, returnsRows, whole } from '../../runtime/sqlite/sqlite.ts'
 import { numbered } from '../../runtime/text/sql-text.ts'
+import { isMysql2, mysql2Runner, toMysql2Result } from './mysql2.ts'
+import { withOpenCheck } from './open-check.ts'
+import { isOpenInPg } from './postgres-clients.ts'
 import {
   endedTransactionError,
   noTransactionError,
   type Run,
   rowsOf,
   type StatementRunner,
-} from './contract.ts'
-import { isMysql2, mysql2Runner, toMysql2Result } from './mysql2.ts'
-import { withOpenCheck } from './open-check.ts'
-import { isOpenInPg } from './postgres-clients.ts'
+} from './runner.ts'
 import { isSyncSqlite } from './sync-sqlite.ts'
 
 interface DrizzleTransaction {

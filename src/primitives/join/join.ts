@@ -17,7 +17,7 @@ import type {
   TransactionPart,
 } from '../../ports/transaction.ts'
 import { inSchema } from '../../runtime/text/sql-schema-names.ts'
-import type { AsyncRunner, StatementRunner } from './contract.ts'
+import type { AsyncRunner, StatementRunner } from './runner.ts'
 import { statementRunner } from './statement-runner.ts'
 
 /**

@@ -6,6 +6,7 @@ import type { PartValue, SqlDialect } from '../../ports/transaction.ts'
 import { isWatched } from '../../runtime/lifecycle/refusal-notes.ts'
 import { whole } from '../../runtime/sqlite/sqlite.ts'
 import { numbered } from '../../runtime/text/sql-text.ts'
+import { withOpenCheck } from './open-check.ts'
 import {
   type AsyncRunner,
   endedTransactionError,
@@ -13,8 +14,7 @@ import {
   noTransactionError,
   type Run,
   rowsOf,
-} from './contract.ts'
-import { withOpenCheck } from './open-check.ts'
+} from './runner.ts'
 
 export interface KyselyTransaction {
   readonly isTransaction: boolean

@@ -4,7 +4,7 @@
 import { OutcomeUnknownError } from '../../errors.ts'
 import type { PartAnswer, PartStatement, PartValue } from '../../ports/transaction.ts'
 import { isWatched } from '../../runtime/lifecycle/refusal-notes.ts'
-import { type AsyncRunner, hasMethods, noTransactionError, rowsOf } from './contract.ts'
+import { type AsyncRunner, hasMethods, noTransactionError, rowsOf } from './runner.ts'
 
 interface Mysql2Query {
   readonly sql: string

@@ -6,7 +6,7 @@
 import { hasErrorCode, messagesOf } from '../../errors/client-error.ts'
 import type { PartAnswer, PartStatement, SqlDialect } from '../../ports/transaction.ts'
 import { returnsRows } from '../../runtime/sqlite/sqlite.ts'
-import type { Run } from './contract.ts'
+import type { Run } from './runner.ts'
 
 export interface OpenCheck {
   readonly dialect: SqlDialect

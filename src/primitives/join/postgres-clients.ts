@@ -4,8 +4,8 @@
 import type { PartValue } from '../../ports/transaction.ts'
 import { isWatched } from '../../runtime/lifecycle/refusal-notes.ts'
 import { numbered } from '../../runtime/text/sql-text.ts'
-import { type AsyncRunner, hasMethods, noTransactionError, type Run, rowsOf } from './contract.ts'
 import { withOpenCheck } from './open-check.ts'
+import { type AsyncRunner, hasMethods, noTransactionError, type Run, rowsOf } from './runner.ts'
 
 interface PgClient {
   query(

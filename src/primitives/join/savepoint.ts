@@ -1,7 +1,7 @@
 /**
  * Savepoints in a joined transaction.
  */
-import type { AsyncRunner, Savepoint, StatementRunner } from './contract.ts'
+import type { AsyncRunner, Savepoint, StatementRunner } from './runner.ts'
 
 /** @returns a promise if the client is asynchronous. */
 export function openSavepoint(

@@ -6,8 +6,8 @@ import { requireFunction, requireObject, requireOneOf, shownValue } from '../../
 import type { PartAnswer, SqlDialect, SqlTransaction } from '../../ports/transaction.ts'
 import { returnsRows } from '../../runtime/sqlite/sqlite.ts'
 import { numbered } from '../../runtime/text/sql-text.ts'
-import { type AsyncRunner, noTransactionError, type Run, withoutBigint } from './contract.ts'
 import { withOpenCheck } from './open-check.ts'
+import { type AsyncRunner, noTransactionError, type Run, withoutBigint } from './runner.ts'
 
 export interface SqlTransactionOptions {
   /** `mysql` is also for MariaDB. */

@@ -5,7 +5,6 @@
  * rejected, because their statements do not form one transaction.
  */
 import { shownValue } from '../../ports/arguments.ts'
-import { hasMethods, noTransactionError, type StatementRunner } from './contract.ts'
 import { drizzleKinds, drizzleRunner } from './drizzle.ts'
 import { isKysely, kyselyRunner } from './kysely.ts'
 import { isMysql2, mysql2Runner } from './mysql2.ts'
@@ -16,6 +15,7 @@ import { isPrisma8, prisma8Runner } from './orms/prisma-8.ts'
 import { isSequelizeObject, sequelizeRunner } from './orms/sequelize.ts'
 import { isTypeorm, typeormRunner } from './orms/typeorm.ts'
 import { isPg, isPostgresJs, pgRunner, postgresJsRunner } from './postgres-clients.ts'
+import { hasMethods, noTransactionError, type StatementRunner } from './runner.ts'
 import { isSyncSqlite, syncSqliteRunner } from './sync-sqlite.ts'
 
 /** @throws {InvalidArgumentError} the value is not a transaction of a supported client. */

@@ -2,7 +2,7 @@
  * The statement runner for the synchronous clients better-sqlite3 and node:sqlite.
  */
 import { isInTransaction, runSync, type SyncSqlite } from '../../runtime/sqlite/sqlite.ts'
-import { hasMethods, noTransactionError, type SyncRunner } from './contract.ts'
+import { hasMethods, noTransactionError, type SyncRunner } from './runner.ts'
 
 export function isSyncSqlite(tx: unknown): tx is SyncSqlite {
   return hasMethods(tx, 'prepare', 'exec') && !hasMethods(tx, 'query')

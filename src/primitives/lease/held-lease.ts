@@ -13,8 +13,8 @@
 import { errorFields, errorReport } from '../../errors/describe-error.ts'
 import { ClosedError, isHoldfastError, LeaseLostError } from '../../errors.ts'
 import type { Lease } from '../../ports/lease-store.ts'
-import type { HeldLeaseView, HolderContext, RenewableLease } from './contract.ts'
 import { releaseLease } from './lease-attempt.ts'
+import type { HeldLeaseView, HolderContext, RenewableLease } from './types.ts'
 
 /** Timers fire up to this late on an idle machine, so the deadline is set this much earlier. */
 const timerSlackMs = 2

@@ -6,7 +6,7 @@
  * another holder. Not guaranteed: that the lease is still held when the process acts. It can be paused after the check, so the
  * protected resource must reject old fencing tokens (M. Kleppmann, "How to do distributed locking", 2016).
  *
- * Read next: `lease-line.ts` (local waiters), `lease-attempt.ts` (requests and cleanup), `held-lease.ts` (renewal and release)
+ * Read next: `wait-queue.ts` (local waiters), `lease-attempt.ts` (requests and cleanup), `held-lease.ts` (renewal and release)
  * and `lease-renewals.ts` (the shared timer).
  */
 
@@ -21,15 +21,15 @@ import { requireInteger, requireLength, requireNumber, requireText } from '../..
 import type { LeaseStore } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/index.ts'
 import { outage } from '../../runtime/lifecycle/outage.ts'
-import type { HeldLease, HolderContext, RenewableLease } from './contract.ts'
 import { isTransient } from './lease-attempt.ts'
-import { LeaseWaitQueue } from './lease-line.ts'
 import { getRenewals } from './lease-renewals.ts'
 import { LeaseWaiter } from './lease-waiter.ts'
 import { monitorLongWaits } from './long-waits.ts'
 import { publishWaiters } from './published-waiters.ts'
+import type { HeldLease, HolderContext, RenewableLease } from './types.ts'
+import { LeaseWaitQueue } from './wait-queue.ts'
 
-export type { HeldLease } from './contract.ts'
+export type { HeldLease } from './types.ts'
 
 export interface LeaseHolderOptions {
   /**

@@ -5,7 +5,7 @@
 import type { Observer } from '../../observability/observer.ts'
 import type { LeaseStore } from '../../ports/lease-store.ts'
 import type { Runtime, Timer } from '../../runtime/index.ts'
-import type { HeldLeaseView, LeaseRenewals, RenewableLease } from './contract.ts'
+import type { HeldLeaseView, LeaseRenewals, RenewableLease } from './types.ts'
 
 /** The maximum number of leases that a snapshot lists. The rest are only counted. */
 const shownMax = 1_000

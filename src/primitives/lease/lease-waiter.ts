@@ -3,7 +3,7 @@
  * A class, because ten thousand of them may wait.
  */
 import type { Timer } from '../../runtime/index.ts'
-import type { HeldLease } from './contract.ts'
+import type { HeldLease } from './types.ts'
 
 export class LeaseWaiter {
   /** The wait has timed out, so the store's next response settles it. */

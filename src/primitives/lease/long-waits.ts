@@ -3,8 +3,8 @@
  * holder, so a wait costs nothing.
  */
 import type { Timer, Timers } from '../../runtime/clock.ts'
-import type { LeaseWaitQueue } from './lease-line.ts'
 import type { LeaseWaiter } from './lease-waiter.ts'
+import type { LeaseWaitQueue } from './wait-queue.ts'
 
 export interface LongWaitMonitor {
   /** A caller has begun to wait. */

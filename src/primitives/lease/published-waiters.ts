@@ -5,9 +5,9 @@
 
 import { type Observer, silentObserver } from '../../observability/observer.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
-import type { HolderContext } from './contract.ts'
-import type { LeaseWaitQueue } from './lease-line.ts'
 import type { LeaseWaiter } from './lease-waiter.ts'
+import type { HolderContext } from './types.ts'
+import type { LeaseWaitQueue } from './wait-queue.ts'
 
 type WaitQueues = ReadonlyMap<string, LeaseWaitQueue>
 

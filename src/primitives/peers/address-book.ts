@@ -3,7 +3,7 @@
  * registry, so addresses are remembered after their entry is gone, and learned from messages.
  */
 import { membershipList, type RegistryUpdate } from '../registration/membership-list.ts'
-import type { Peer } from './contract.ts'
+import type { Peer } from './types.ts'
 
 export interface AddressBook {
   current(): readonly Peer[]

@@ -5,7 +5,7 @@
 import { CorruptDataError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { formatVersion, toPeer } from './address-book.ts'
-import type { Peer } from './contract.ts'
+import type { Peer } from './types.ts'
 
 export interface EnvelopeCodec<Message> {
   /** @param to a process; empty for whoever has the address. */

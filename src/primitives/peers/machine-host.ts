@@ -4,8 +4,8 @@
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Machine } from '../../protocols/machine.ts'
 import type { Timer } from '../../runtime/clock.ts'
-import type { Peer, PeerOptions, Peers } from './contract.ts'
 import { openPeers } from './peers.ts'
+import type { Peer, PeerOptions, Peers } from './types.ts'
 
 export interface MachineHostOptions<Hosted, Message, Event>
   extends Pick<PeerOptions<Message>, 'kind' | 'name' | 'transport' | 'replaced'> {

@@ -3,8 +3,8 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { simulatedCertificate } from '../../testing/simulator/tls/handshake.ts'
 import { inVirtualTime, type WorldNodeOptions } from '../../testing/world.ts'
-import type { Peers } from './contract.ts'
 import { openPeers } from './peers.ts'
+import type { Peers } from './types.ts'
 
 interface Member extends Peers<string> {
   readonly node: HoldfastNode

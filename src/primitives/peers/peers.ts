@@ -14,14 +14,14 @@ import {
   isReachable,
   requireAdvertised,
 } from '../registration/advertised-address.ts'
-import { watchForNameConflict } from '../registration/namesake-watch.ts'
+import { watchForNameConflict } from '../registration/name-conflict.ts'
 import { nodeSession } from '../registration/node-session.ts'
-import { watchRegistry } from '../registration/watched-registry.ts'
+import { watchRegistry } from '../registration/registry-watch.ts'
 import { createAddressBook, formatVersion } from './address-book.ts'
-import type { Peer, PeerOptions, Peers } from './contract.ts'
 import { datagramFallback } from './datagram-fallback.ts'
 import { createEnvelopeCodec } from './envelope.ts'
 import { frameBytesMax, Links } from './links.ts'
+import type { Peer, PeerOptions, Peers } from './types.ts'
 
 /** Fits into an Ethernet frame, also with IPv6. */
 const datagramBytesMax = 1_432

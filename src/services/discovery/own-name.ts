@@ -1,7 +1,7 @@
 /** Registration of an instance under a name that another process may have too. */
 import { errorFields } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { suffixedName, watchForNameConflict } from '../../primitives/registration/namesake-watch.ts'
+import { suffixedName, watchForNameConflict } from '../../primitives/registration/name-conflict.ts'
 import type { InstanceRegistration } from './instance-registration.ts'
 import { servicePrefix } from './service-entry.ts'
 

@@ -8,7 +8,7 @@ import { requireInteger, requireNode, requireObject, requireText } from '../../p
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { desiredState } from '../../primitives/registration/desired-state.ts'
-import { watchRegistry } from '../../primitives/registration/watched-registry.ts'
+import { watchRegistry } from '../../primitives/registration/registry-watch.ts'
 import { framed, readMessage, unframer } from '../../runtime/dns/message.ts'
 import { isName } from '../../runtime/dns/name-resolver.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'

@@ -5,7 +5,7 @@
 import type { End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
-import type { Ownership } from '../../primitives/decision/decision-contract.ts'
+import type { Ownership } from '../../primitives/decision/types.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { readSamples } from './call-samples.ts'
 import type { AnalysisRules } from './canary-analysis.ts'

@@ -10,9 +10,9 @@ import {
   type CompletionWaiters,
   completionWaiters,
 } from '../../primitives/decision/completion-waiters.ts'
-import type { Decisions } from '../../primitives/decision/decision-contract.ts'
 import type { DecisionKind, DecisionRunner } from '../../primitives/decision/decision-runner.ts'
 import { type ParkedWatch, parkedWatch } from '../../primitives/decision/parked-watch.ts'
+import type { Decisions } from '../../primitives/decision/types.ts'
 import { deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
 import { type Outage, outage } from '../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../runtime/sleep.ts'

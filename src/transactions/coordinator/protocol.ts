@@ -4,7 +4,7 @@
  */
 
 import type { BranchOutcome } from '../../ports/database-store.ts'
-import type { Decisions } from '../../primitives/decision/decision-contract.ts'
+import type { Decisions } from '../../primitives/decision/types.ts'
 import type { StepContext } from '../steps/step.ts'
 import type { Round, RoundPlan } from './round.ts'
 

@@ -4,8 +4,8 @@
 
 import type { BranchOutcome } from '../../ports/database-store.ts'
 import type { DurableView, End } from '../../ports/durable.ts'
-import type { Decision } from '../../primitives/decision/decision-contract.ts'
 import type { Listable } from '../../primitives/decision/status-index/format.ts'
+import type { Decision } from '../../primitives/decision/types.ts'
 import type { FailedAttempt, ResultReader, StepError } from '../saga/state.ts'
 import type { CheckedInput } from '../steps/checked-input.ts'
 import { parkedSince, type TransactionListing } from '../steps/listing.ts'

@@ -4,7 +4,7 @@
  */
 
 import type { PartTables, SqlDialect, TransactionPart } from '../../ports/transaction.ts'
-import { textOf } from '../../primitives/join/contract.ts'
+import { textOf } from '../../primitives/join/runner.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import { type EffectState, effectOnceTables } from '../idempotency/idempotent-effect.ts'
 

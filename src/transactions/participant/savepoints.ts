@@ -5,7 +5,7 @@
 import { isTransactionGone } from '../../errors/client-error.ts'
 import { endedByWorkError } from '../../errors/ended-transaction.ts'
 import { isRefusal } from '../../errors.ts'
-import type { Savepoint, StatementRunner } from '../../primitives/join/contract.ts'
+import type { Savepoint, StatementRunner } from '../../primitives/join/runner.ts'
 import { openSavepoint } from '../../primitives/join/savepoint.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 

@@ -4,7 +4,7 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
-import type { Decision } from '../../primitives/decision/decision-contract.ts'
+import type { Decision } from '../../primitives/decision/types.ts'
 import { letterOf, type PlannedStep, type SagaPlan } from './definition.ts'
 import type { Parked, ResultReader, SagaState } from './state.ts'
 import { isCommitted, mayHaveEffect, resumed, withDoubts } from './transitions.ts'

@@ -4,7 +4,7 @@
  */
 
 import { requireText } from '../../ports/arguments.ts'
-import type { Decisions } from '../../primitives/decision/decision-contract.ts'
+import type { Decisions } from '../../primitives/decision/types.ts'
 import type { OperatorAnswer, SagaEngine } from './contract.ts'
 import { tellEnded } from './executor.ts'
 import { type Parked, parkedOf, type SagaEnd, type SagaRequest, type SagaState } from './state.ts'

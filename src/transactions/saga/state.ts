@@ -4,7 +4,7 @@
  */
 
 import { describeError, errorFields, errorMessage } from '../../errors/describe-error.ts'
-import type { Ownership } from '../../primitives/decision/decision-contract.ts'
+import type { Ownership } from '../../primitives/decision/types.ts'
 import type { CheckedInput } from '../steps/checked-input.ts'
 
 export interface SagaState {

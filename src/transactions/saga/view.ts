@@ -3,10 +3,10 @@
  */
 import type { Observer } from '../../observability/observer.ts'
 import type { DurableView, End } from '../../ports/durable.ts'
-import type { Decision, Decisions } from '../../primitives/decision/decision-contract.ts'
 import type { DecisionRunner } from '../../primitives/decision/decision-runner.ts'
 import { parkedWatch } from '../../primitives/decision/parked-watch.ts'
 import type { Listable } from '../../primitives/decision/status-index/format.ts'
+import type { Decision, Decisions } from '../../primitives/decision/types.ts'
 import { parkedSince, type TransactionListing } from '../steps/listing.ts'
 import type { SagaOutcome, SagaView } from './contract.ts'
 import { type Definitions, resultReader } from './definitions.ts'

@@ -3,7 +3,7 @@
  * scans in a row have seen. It only applies decisions, so any number of processes may scan at once.
  */
 import type { BranchOutcome, BranchStore } from '../../ports/database-store.ts'
-import type { Decisions } from '../../primitives/decision/decision-contract.ts'
+import type { Decisions } from '../../primitives/decision/types.ts'
 import { type CommitState, commitKey, type Verdict } from '../coordinator/state.ts'
 import { Resources } from './resources.ts'
 

@@ -1,8 +1,9 @@
 /**
  * Entries of the lists of decisions, and their order: newest first, then by key.
  */
-import type { Decision } from '../../../primitives/decision/decision-contract.ts'
+
 import type { Listing } from '../../../primitives/decision/status-index/format.ts'
+import type { Decision } from '../../../primitives/decision/types.ts'
 
 /** Decisions that are stored under one prefix, as `PREFIX NAME/ID`. */
 export interface Family {

@@ -6,7 +6,6 @@ import { InvalidArgumentError } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { RecordStore } from '../../../ports/record-store.ts'
 import { decisionSpace } from '../../../primitives/decision/conditional-write.ts'
-import type { Decision } from '../../../primitives/decision/decision-contract.ts'
 import {
   type IndexBatch,
   indexSpace,
@@ -15,6 +14,7 @@ import {
   secondOfKey,
   seriesOf,
 } from '../../../primitives/decision/status-index/format.ts'
+import type { Decision } from '../../../primitives/decision/types.ts'
 import { outage } from '../../../runtime/lifecycle/outage.ts'
 import type { WorkName, WorkQuery, WorkStatus } from '../contract.ts'
 import { type Family, inOrder, merged, nameAndId, type Pointer } from './entries.ts'

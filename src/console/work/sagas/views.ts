@@ -2,7 +2,7 @@
  * Stored sagas, commits and choreographies as entries and details.
  */
 import type { End } from '../../../ports/durable.ts'
-import type { Decision } from '../../../primitives/decision/decision-contract.ts'
+import type { Decision } from '../../../primitives/decision/types.ts'
 import {
   choreographyListing,
   choreographyPrefix,

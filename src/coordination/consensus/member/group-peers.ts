@@ -11,8 +11,8 @@ import {
   outcomeOf,
 } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import type { Peers } from '../../../primitives/peers/contract.ts'
 import { openPeers } from '../../../primitives/peers/peers.ts'
+import type { Peers } from '../../../primitives/peers/types.ts'
 import { type Waiting, waiting } from '../../../protocol-hosts/raft/cancellable-wait.ts'
 import type { Definition } from './replica.ts'
 

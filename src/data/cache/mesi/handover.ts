@@ -3,7 +3,7 @@
  * acknowledged parts, and last of all its lease. The caches keep their sessions and lines.
  */
 import type { Lease } from '../../../ports/lease-store.ts'
-import type { Peers } from '../../../primitives/peers/contract.ts'
+import type { Peers } from '../../../primitives/peers/types.ts'
 import type { MesiDirectoryState } from '../../../protocols/mesi/directory.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import { notifier } from '../../../runtime/notifier.ts'

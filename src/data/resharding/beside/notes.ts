@@ -4,7 +4,7 @@
  * takes only the notes that are younger than the oldest transaction logged since: see `noteWrite`.
  */
 
-import { textOf } from '../../../primitives/join/contract.ts'
+import { textOf } from '../../../primitives/join/runner.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
 import type { Field } from '../rows/row-sql.ts'
 import { inCondition, tupleSql } from '../rows/row-sql.ts'

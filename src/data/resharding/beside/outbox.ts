@@ -3,7 +3,7 @@
  * and must not overtake them. So the switch waits for the relay of the source. What that relay does not send in time is
  * copied to the target's outbox in its order, under the same ids, and may then be sent from both.
  */
-import { textOf } from '../../../primitives/join/contract.ts'
+import { textOf } from '../../../primitives/join/runner.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
 import { inCondition, type Selection, tupleSql } from '../rows/row-sql.ts'
 import { insertTuples, nextChunk, walkOf } from '../rows/row-steps.ts'

@@ -2,7 +2,7 @@
  * The tables of other features that join a transaction on a shard. Their rows do not name a shard key.
  */
 import { ConfigurationError } from '../../../errors.ts'
-import { textOf } from '../../../primitives/join/contract.ts'
+import { textOf } from '../../../primitives/join/runner.ts'
 import { allExist } from '../../../runtime/migrations/sql-schema.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
 import type { Field } from '../rows/row-sql.ts'

@@ -2,7 +2,7 @@
  * The steps that measure, read, sum up, insert and delete a selection of rows. No step holds more than a page.
  */
 import { ConfigurationError } from '../../../errors.ts'
-import { textOf } from '../../../primitives/join/contract.ts'
+import { textOf } from '../../../primitives/join/runner.ts'
 import { textHash } from '../../../services/hashing/half-sip-hash.ts'
 import type { Dialect } from '../../sharding/dialects.ts'
 import type { Steps } from '../../sharding/shard.ts'

@@ -3,7 +3,7 @@
  * mover repairs what they do to sharded tables, and refuses those whose effect it cannot repair. A trigger can test
  * `@holdfast_resharding` to skip itself.
  */
-import { textOf } from '../../../primitives/join/contract.ts'
+import { textOf } from '../../../primitives/join/runner.ts'
 import { sqlCode } from '../../../runtime/text/sql-lexer.ts'
 import type { Catalog, Tables } from '../../sharding/catalog.ts'
 import type { Row } from '../../sharding/dialects.ts'

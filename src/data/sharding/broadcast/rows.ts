@@ -8,7 +8,7 @@ import {
   LimitExceededError,
   outcomeOf,
 } from '../../../errors.ts'
-import { textOf } from '../../../primitives/join/contract.ts'
+import { textOf } from '../../../primitives/join/runner.ts'
 import { inCondition, insertSql, tupleSql } from '../../resharding/rows/row-sql.ts'
 import { ask } from '../../resharding/schema/contract.ts'
 import { engines } from '../../resharding/schema/schema.ts'

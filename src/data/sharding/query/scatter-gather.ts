@@ -4,7 +4,7 @@
  */
 import type { SelectQueryNode, ValueNode } from 'kysely'
 import { DeadlineExceededError, isHoldfastError, LimitExceededError } from '../../../errors.ts'
-import { textOf } from '../../../primitives/join/contract.ts'
+import { textOf } from '../../../primitives/join/runner.ts'
 import type { Answer, Row, Statement } from '../dialects.ts'
 import { headOf } from '../ownership.ts'
 import type { Router, View } from '../router.ts'

@@ -5,7 +5,7 @@
 
 import { endedByWorkError } from '../../../errors/ended-transaction.ts'
 import type { SqlDialect, TransactionPart } from '../../../ports/transaction.ts'
-import { textOf } from '../../../primitives/join/contract.ts'
+import { textOf } from '../../../primitives/join/runner.ts'
 import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
 
 const standard = [

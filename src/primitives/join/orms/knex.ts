@@ -3,6 +3,7 @@
  */
 import type { PartStatement, PartValue } from '../../../ports/transaction.ts'
 import { returnsRows } from '../../../runtime/sqlite/sqlite.ts'
+import { rowsAsObjects, toMysql2Result } from '../mysql2.ts'
 import {
   type AsyncRunner,
   endedTransactionError,
@@ -11,8 +12,7 @@ import {
   parseDialect,
   rowsOf,
   withoutBigint,
-} from '../contract.ts'
-import { rowsAsObjects, toMysql2Result } from '../mysql2.ts'
+} from '../runner.ts'
 
 interface Raw extends PromiseLike<unknown> {
   options(options: object): Raw

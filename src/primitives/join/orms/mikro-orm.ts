@@ -2,8 +2,8 @@
  * Statements in a transaction of MikroORM, through the Knex or Kysely transaction that its `EntityManager` holds.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
-import { type AsyncRunner, hasMethods, noTransactionError, type UnitOfWork } from '../contract.ts'
 import { isKysely, kyselyRunner } from '../kysely.ts'
+import { type AsyncRunner, hasMethods, noTransactionError, type UnitOfWork } from '../runner.ts'
 import { isKnex, knexRunner } from './knex.ts'
 
 interface Entity {

@@ -13,7 +13,7 @@ import {
   noTransactionError,
   parseDialect,
   rowsOf,
-} from '../contract.ts'
+} from '../runner.ts'
 
 interface Plan {
   readonly meta: { readonly target: string }

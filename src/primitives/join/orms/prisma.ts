@@ -18,7 +18,7 @@ import {
   type Run,
   rowsOf,
   type Savepoint,
-} from '../contract.ts'
+} from '../runner.ts'
 import { sqlSavepoint } from '../savepoint.ts'
 
 export interface PrismaClient {

@@ -11,7 +11,7 @@ import {
   parseDialect,
   rowsOf,
   withoutBigint,
-} from '../contract.ts'
+} from '../runner.ts'
 
 export interface Sequelize {
   getDialect(): string

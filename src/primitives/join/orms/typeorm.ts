@@ -5,6 +5,8 @@ import type { PartValue } from '../../../ports/transaction.ts'
 import { isWatched } from '../../../runtime/lifecycle/refusal-notes.ts'
 import { returnsRows, whole } from '../../../runtime/sqlite/sqlite.ts'
 import { numbered } from '../../../runtime/text/sql-text.ts'
+import { toMysql2Result } from '../mysql2.ts'
+import { withOpenCheck } from '../open-check.ts'
 import {
   type AsyncRunner,
   endedTransactionError,
@@ -14,9 +16,7 @@ import {
   type Run,
   rowsOf,
   withoutBigint,
-} from '../contract.ts'
-import { toMysql2Result } from '../mysql2.ts'
-import { withOpenCheck } from '../open-check.ts'
+} from '../runner.ts'
 
 /** TypeORM 1 has renamed `connection` to `dataSource`. */
 interface HasDataSource {

@@ -14,17 +14,13 @@ import { HoldfastError } from '../../../errors.ts'
 import { silentObserver } from '../../../observability/observer.ts'
 import type { RecordStore } from '../../../ports/record-store.ts'
 import { decisions } from '../../../primitives/decision/decision.ts'
-import type {
-  Decision,
-  Decisions,
-  Ownership,
-} from '../../../primitives/decision/decision-contract.ts'
 import type { ManagedOwnership } from '../../../primitives/decision/decision-ownership.ts'
 import {
   type DecisionKind,
   type DecisionRunner,
   decisionRunner,
 } from '../../../primitives/decision/decision-runner.ts'
+import type { Decision, Decisions, Ownership } from '../../../primitives/decision/types.ts'
 import { type Runtime, sleep } from '../../../runtime/index.ts'
 import type { World } from '../../simulator/world.ts'
 import { type RecordFaults, trialRecords } from './unreliable-store.sim.ts'

@@ -9,7 +9,7 @@ import type { StoredRecord, Taken } from '../../ports/record-store.ts'
 import { type Deadline, type Deadlines, deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { trackUnclaimable } from './foreign-decisions.ts'
+import { trackUnclaimable } from './unclaimable.ts'
 
 /**
  * How long a fetched record is hidden from other pollers. It is short because this process may not be able to run it. A late

@@ -9,10 +9,10 @@
 import { OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import type { Lease, LeaseAnswer, LeaseRequest } from '../../ports/lease-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
-import type { HolderContext } from './contract.ts'
 import { ManagedLease } from './held-lease.ts'
 import { isTransient, LeaseAttempt, releaseLease } from './lease-attempt.ts'
 import type { LeaseWaiter } from './lease-waiter.ts'
+import type { HolderContext } from './types.ts'
 
 /** Without `fair`, a name is handed between local waiters for at most this long before other processes get a chance. */
 const handoverMsMax = 100

@@ -5,7 +5,7 @@
 import type { Registry } from '../../ports/registry.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { isOlder, parseRegistrationKey } from './membership-list.ts'
-import { watchRegistry } from './watched-registry.ts'
+import { watchRegistry } from './registry-watch.ts'
 
 export interface NameConflictOptions {
   readonly prefix: string
