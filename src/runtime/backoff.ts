@@ -1,31 +1,31 @@
 /**
- * Exponential backoff with jitter: how long to pause before the next attempt. The pauses grow, so that a
- * sick server gets air, and are random, so that those who failed together do not come back together.
+ * Exponential backoff with jitter. Delays grow so that an overloaded server can recover, and are randomized so that clients
+ * that failed together do not retry together.
  *
- * The shapes are those of M. Brooker, "Exponential Backoff And Jitter" (AWS Architecture Blog, 2015).
- * Full jitter has the least load on the server; the other two never pause for almost nothing.
+ * The variants are those of M. Brooker, "Exponential Backoff And Jitter" (AWS Architecture Blog, 2015). Full jitter puts the
+ * least load on the server. The other two never give a delay near zero.
  */
 import type { RandomSource } from './random.ts'
 
 export interface Backoff {
-  /** The scale of the first pause. 1 to 3_600_000. */
+  /** The first delay, before jitter. 1 to 3_600_000. */
   readonly baseMs: number
-  /** No pause is longer, unless the server asked for more. `baseMs` to 86_400_000. */
+  /** The longest delay, unless the server asks for more. `baseMs` to 86_400_000. */
   readonly capMs: number
   /**
-   * With grown = base · 2^(failures − 1), at most the cap. `full`: uniform from 0 to grown. `equal`:
-   * uniform from grown / 2 to grown. `decorrelated`: uniform from base to three times the last pause.
-   * `none`: exactly grown. Default `full`.
+   * How the delay `d = min(capMs, baseMs · 2^(failures − 1))` is randomized. `full`: uniform from 0 to d. `equal`: uniform
+   * from d / 2 to d. `decorrelated`: uniform from `baseMs` to three times the previous delay. `none`: exactly d. Default
+   * `full`.
    */
   readonly jitter?: 'full' | 'equal' | 'decorrelated' | 'none'
 }
 
 /**
- * @returns milliseconds, with a fraction.
- * @param stream labels the random draws: it is part of every recorded run.
+ * @param stream the label of the random stream, which is part of every recorded simulation.
  * @param failures how many attempts have failed so far, 1 or more.
- * @param lastMs the pause before the attempt that just failed; 0 if there was none.
- * A caller that does not remember it, as after a redelivery, leaves it out.
+ * @param lastMs the delay before the attempt that just failed, or 0 if there was none. Omit it if it is unknown, as after a
+ * redelivery.
+ * @returns the delay, which may be fractional.
  */
 export function backoffMs(
   backoff: Backoff,
@@ -44,14 +44,14 @@ export function backoffMs(
   return jitter === 'full' ? share * longestMs : longestMs * (0.5 + 0.5 * share)
 }
 
-/** The pause without chance: doubled with each failure, up to the cap. */
+/** The delay without jitter. It doubles with each failure, up to the cap. */
 export function grownMs({ baseMs, capMs }: Backoff, failures: number): number {
   return Math.min(capMs, baseMs * 2 ** (failures - 1))
 }
 
 /**
- * A regular delay that is a little different each time, so that many processes do not all come in the
- * same instant: uniform from `1 − share` to `1 + share` of `delayMs`.
+ * Jitters a periodic delay so that processes do not synchronize. The result is uniform from `1 − fraction` to `1 + fraction`
+ * of `delayMs`.
  */
 export function spreadMs(
   delayMs: number,

@@ -1,15 +1,15 @@
 /**
- * Two clocks, because no single one can do both jobs: the wall clock can be compared with a date but
- * jumps and drifts; the monotonic clock never goes back but means nothing on another machine or after
- * a reboot. Durations and leases use the monotonic clock; only due dates use the wall clock.
+ * Clocks and timers. The wall clock can be compared with a date, but it jumps and drifts. The monotonic clock never goes back,
+ * but means nothing on another machine or after a reboot. Durations and leases use the monotonic clock, and only due dates use
+ * the wall clock.
  */
 export interface Clock {
   /** Milliseconds since 1970 UTC. May jump either way. Never compare it with another machine's. */
   wallMs(): number
   /**
-   * Milliseconds since some instant of this boot, never decreasing, may have a fraction. All
-   * processes of a machine read the same clock, so readings may be shared between them together with
-   * `bootId`. It may stand still while a virtual machine is suspended: fencing is still needed.
+   * Fractional milliseconds since some instant of this boot. It never decreases. All processes of a machine read the same
+   * clock, so they can share readings together with `bootId`. It may stop while a virtual machine is suspended, so fencing is
+   * still needed.
    */
   monotonicMs(): number
   /** Names the boot that `monotonicMs` counts from. Readings under different ids are not comparable. */
@@ -23,8 +23,8 @@ export interface Timers {
    */
   schedule(delayMs: number, callback: () => void, options?: TimerOptions): Timer
   /**
-   * Calls back once, after all that this turn of the event loop still has to do: so that what is asked in one turn
-   * can travel together. Does not keep the process alive longer than that turn.
+   * Calls back once at the end of this event loop tick, so that the requests of one tick can be batched. It keeps the process
+   * alive only until then.
    */
   defer(callback: () => void): void
   /**

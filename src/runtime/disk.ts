@@ -1,11 +1,11 @@
 /**
- * Files with the truth about durability: a write is in the page cache until `sync` returns, and a new
- * or renamed name is not durable until `syncDirectory` of its folder returns. After a machine crash
- * any subset of unsynced sectors may be there, torn or in another order.
+ * File access with explicit durability. A write is only in the page cache until `sync` returns, and a new or renamed file is
+ * not durable until `syncDirectory` of its folder returns. After a machine crash, unsynced sectors may be missing, torn or
+ * reordered.
  *
- * Paths use `/`. Failures are `UnavailableError` (not found, no space, refused: nothing happened) or
- * `OutcomeUnknownError` (a write or sync failed part way: assume any of it may be on disk, and never
- * retry a failed `sync`, because the kernel may have dropped the pages).
+ * Paths use `/`. An `UnavailableError` (not found, no space, access denied) means that nothing changed. An
+ * `OutcomeUnknownError` means that a write or sync failed midway, and any part of it may be on disk. Never retry a failed
+ * `sync`, because the kernel may have dropped the pages.
  */
 export interface Disk {
   open(path: string, mode: OpenMode): Promise<DiskFile>
@@ -31,14 +31,14 @@ export interface Disk {
 }
 
 export interface FileStatus {
-  /** Device and inode. It stays over a rename, and a later file can get that of a deleted one. */
+  /** The device and inode. It survives a rename, and a new file can reuse that of a deleted one. */
   readonly id: string
   readonly sizeBytes: number
   /** Changes when the file is written. */
   readonly revision: string
 }
 
-/** `read`: must exist. `update`: must exist. `create`: created if absent, else kept as it is. */
+/** `read` and `update` need an existing file. `create` creates a missing file and keeps an existing one. */
 export type OpenMode = 'read' | 'update' | 'create'
 
 export interface DiskFile {

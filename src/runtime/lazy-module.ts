@@ -1,5 +1,5 @@
 /**
- * Lazy loading that the simulator can follow. An `import()` takes real time, which does not pass in a world, so the
+ * Lazy loading that works in the simulator. An `import()` takes real time, which a simulation cannot wait for, so the
  * simulator loads these modules before its first event.
  */
 import { processWide } from './modules/process-wide.ts'

@@ -1,8 +1,8 @@
 /**
- * The network as Holdfast sees it: ordered byte streams that can break at any moment, and datagrams
- * that may be lost, doubled or reordered. Nothing here promises that the other side exists.
+ * The network interface: ordered byte streams that can break at any moment, and datagrams that may be lost, duplicated or
+ * reordered.
  *
- * An address is `host:port`. A listener may ask for port 0 and reads the real one from `address`.
+ * An address is `host:port`. A listener may ask for port 0 and read the real port from `address`.
  */
 import type {
   HttpServer,
@@ -13,7 +13,7 @@ import type {
 import type { NetworkTls } from './tls/credentials.ts'
 
 export interface Network {
-  /** @throws {ConfigurationError} the address is taken or not ours, or the own certificates are of no use. */
+  /** @throws {ConfigurationError} the address is in use or not local, or the local certificates are invalid. */
   listen(
     address: string,
     accept: (stream: ByteStream) => void,
@@ -21,15 +21,16 @@ export interface Network {
   ): Promise<Listener>
   /**
    * With `tls` it resolves when both sides have accepted each other, so nothing was sent if it fails.
-   * @throws {UnavailableError} refused, unreachable, no answer within `timeoutMs`, or a certificate was not accepted.
-   * @throws {ConfigurationError} the own certificates are of no use, or the pre-shared key was refused.
+   * @throws {UnavailableError} the connection was refused or timed out, the host is unreachable, or a certificate was
+   * rejected.
+   * @throws {ConfigurationError} the local certificates are invalid, or the pre-shared key was rejected.
    */
   connect(address: string, options: StreamOptions): Promise<ByteStream>
   /** Datagrams of at most 65_507 bytes. @throws {ConfigurationError} the address is taken. */
   bind(address: string, receive: (datagram: Datagram) => void): Promise<DatagramSocket>
   /**
-   * Asks the name servers of this machine. Names are taken as they are: no search domains, no `hosts` file.
-   * @throws {UnavailableError} none of them could say: what was known before may still hold.
+   * Queries the name servers of this machine. It uses neither search domains nor the `hosts` file.
+   * @throws {UnavailableError} no server gave a usable response. An earlier result may still be valid.
    */
   resolve<Type extends keyof RecordsByType>(
     name: string,
@@ -37,14 +38,21 @@ export interface Network {
     options: ConnectOptions,
   ): Promise<NameAnswer<RecordsByType[Type]>>
   /**
-   * One HTTP request on a connection of its own. Follows no redirect, and keeps the body of the answer only on request.
-   * @throws {UnavailableError} nothing was asked: no connection, or a certificate that is not valid for the host.
-   * @throws {OutcomeUnknownError} it was sent, and no answer came in time, or before `signal` aborted.
+   * Sends one HTTP request on a new connection. It follows no redirects, and keeps the response body only with
+   * `answerBytesMax`.
+   * @throws {UnavailableError} nothing was sent, because the connection failed or the certificate is not valid for the host.
+   * @throws {OutcomeUnknownError} the request was sent, but no response came before the timeout or the abort.
    */
   request(request: HttpRequest): Promise<HttpAnswer>
-  /** Absent in the simulator. @throws {ConfigurationError} the address is taken, or the certificate is of no use. */
+  /**
+   * Absent in the simulator.
+   * @throws {ConfigurationError} the address is in use, or the certificate is invalid.
+   */
   readonly serveHttp?: (options: HttpServerOptions) => Promise<HttpServer>
-  /** For `serveHttp`, and absent with it. @throws {ConfigurationError} the certificate or the key is of no use. */
+  /**
+   * Present if `serveHttp` is.
+   * @throws {ConfigurationError} the certificate or the key is invalid.
+   */
   readonly httpUpstream?: (options: UpstreamOptions) => Promise<HttpUpstream>
 }
 
@@ -52,12 +60,12 @@ export interface HttpRequest extends ConnectOptions {
   readonly method: 'GET' | 'POST'
   /** With `https:` the certificate must be valid for its host. */
   readonly url: string
-  /** Where to connect, whatever name servers say by now: an IP address, IPv6 without brackets. Or the host of `url`. */
+  /** The IP address to connect to without another DNS lookup (IPv6 without brackets), or the host of `url`. */
   readonly address: string
   /** Names in lower case. */
   readonly headers: Readonly<Record<string, string>>
   readonly body?: string
-  /** Waits for the body of the answer, within `timeoutMs`, and keeps about this much of it. */
+  /** If set, waits for the response body within `timeoutMs`, and keeps about this many bytes of it. */
   readonly answerBytesMax?: number
 }
 
@@ -70,9 +78,9 @@ export interface HttpAnswer {
 }
 
 export interface NameAnswer<NameRecord> {
-  /** Empty: there is no such name, or no such record of it. */
+  /** Empty if the name does not exist or has no record of this type. */
   readonly records: readonly NameRecord[]
-  /** How long the answer holds, also an empty one. */
+  /** How long the result may be cached, even if it is empty. */
   readonly ttlMs: number
 }
 
@@ -111,9 +119,9 @@ export interface StreamOptions extends ConnectOptions {
 }
 
 export interface ListenOptions {
-  /** Only peers that have proven who they are reach `accept`. */
+  /** Only authenticated peers reach `accept`. */
   readonly tls?: NetworkTls | undefined
-  /** A handshake failed. */
+  /** Called when a handshake fails. */
   readonly refused?: (remote: string, error: Error) => void
 }
 
@@ -124,7 +132,7 @@ export interface Listener {
 }
 
 export interface ByteStream {
-  /** The other side's address, for people. */
+  /** The peer's address, for messages and logs. */
   readonly remote: string
   /** With TLS: the DNS and URI names in the other side's certificate, or the name of its key. Never empty. */
   readonly peerNames?: readonly string[] | undefined
@@ -136,18 +144,18 @@ export interface ByteStream {
    */
   receive(receiver: StreamReceiver): void
   /**
-   * Sends bytes in order. The bytes are the stream's from now on: do not change them.
-   * @returns `false` when more than `highWaterBytes` wait to leave: stop, and go on after `drained`.
-   * Nothing is said about arrival, ever. After `end`, `destroy` or failure, the bytes are dropped.
+   * Sends bytes in order. The stream takes ownership of them, so do not change them. Delivery is never confirmed. After `end`,
+   * `destroy` or a failure, the bytes are dropped.
+   * @returns `false` when more than `streamHighWaterBytes` are buffered. Wait for `drained` before writing more.
    */
   write(bytes: Uint8Array): boolean
   /** Resolves when the buffer is below the high-water mark again, or the stream is over. */
   drained(): Promise<void>
-  /** Asks the sender to stop for a while (`true`) or to go on: backpressure. */
+  /** Pauses (`true`) or resumes reading, for backpressure. */
   pause(paused: boolean): void
   /** Sends the rest, then tells the other side that no more will come. */
   end(): void
-  /** Gives up at once; what was not sent is lost. Safe to repeat. */
+  /** Closes the stream at once and discards unsent bytes. Safe to repeat. */
   destroy(): void
 }
 
@@ -159,7 +167,7 @@ export interface StreamReceiver {
   failed(error: Error): void
 }
 
-/** How many unsent bytes a stream holds before `write` answers `false`. */
+/** How many unsent bytes a stream buffers before `write` returns `false`. */
 export const streamHighWaterBytes: number = 1_048_576
 
 export interface Datagram {
@@ -169,7 +177,7 @@ export interface Datagram {
 
 export interface DatagramSocket {
   readonly address: string
-  /** Sends and forgets. */
+  /** Sends without any confirmation. */
   send(target: string, bytes: Uint8Array): void
   close(): Promise<void>
 }

@@ -1,24 +1,23 @@
 /**
- * A notifier is an in-process wake-up signal: one side says that something changed, the other side
- * sleeps until then. A notification that comes while nobody waits is kept, so none is slept through.
- * Beside it are subscribers: callbacks that hear of each change, of one thing or of many by topic.
+ * In-process notifications. A `Notifier` wakes one waiter, and remembers a notification that arrives while nobody waits, so no
+ * wake-up is lost. `Subscribers` and `TopicSubscribers` are lists of callbacks.
  */
 import type { Timer, Timers } from './clock.ts'
 
 export interface Notifier {
-  /** Wakes who waits, or ends the next wait at once. Many notifications count as one. */
+  /** Wakes the waiter, or makes the next wait return at once. Several notifications count as one. */
   notify(): void
-  /** Forgets what was kept. Call it before looking at what may have changed, never after. */
+  /** Discards a pending notification. Call it before reading the state, never after. */
   clear(): void
   /**
-   * Resolves after a notification, when `timeoutMs` are over, or on abort; never rejects. Leaves no
-   * timer and no listener. One wait at a time: a second one would miss what the first has heard.
+   * Resolves on a notification, timeout or abort, and never rejects. It leaves no timer or listener behind. Only one wait may
+   * be active at a time.
    */
   wait(options?: NotifierWait): Promise<void>
 }
 
 export interface NotifierWait {
-  /** Absent: for as long as it takes. */
+  /** Default: no timeout. */
   readonly timeoutMs?: number
   readonly signal?: AbortSignal | undefined
   /** The timeout alone does not keep the process alive. Default `false`. */
@@ -58,12 +57,12 @@ export function notifier(timers: Timers): Notifier {
   }
 }
 
-/** The same callback may subscribe twice; each subscription ends by itself. */
+/** The same callback may subscribe twice, and the subscriptions are independent. */
 export interface Subscribers<Value = void> {
   readonly size: number
-  /** @returns unsubscribes; safe to repeat. */
+  /** @returns an idempotent function that unsubscribes. */
   add(callback: (value: Value) => void): () => void
-  /** Calls all who are subscribed now. A callback must not throw. */
+  /** Calls all current subscribers. A callback must not throw. */
   notify(value: Value): void
   clear(): void
 }
@@ -88,18 +87,18 @@ export function subscribers<Value = void>(): Subscribers<Value> {
 }
 
 export interface TopicSubscribers {
-  /** Those with at least one subscriber. */
+  /** The topics with at least one subscriber. */
   readonly topics: readonly string[]
   readonly size: number
   has(topic: string): boolean
-  /** @returns unsubscribes; safe to repeat. */
+  /** @returns an idempotent function that unsubscribes. */
   add(topic: string, callback: () => void): () => void
   notify(topic: string): void
-  /** Everything may have changed. */
+  /** Notifies the subscribers of every topic. */
   notifyAll(): void
 }
 
-/** `changed` is called when a topic gets its first subscriber or loses its last. */
+/** `onTopicsChanged` is called when a topic gets its first subscriber or loses its last. */
 export function topicSubscribers(changed: () => void = () => {}): TopicSubscribers {
   const byTopic = new Map<string, Subscribers>()
   return {

@@ -1,8 +1,7 @@
 /**
- * Chance, by named streams. A stream is a label such as `retry-jitter`; the simulator draws each
- * stream of each process from its own generator, so that removing one fault from a failing run does
- * not change every later draw, and failures shrink to what matters. In production all streams are the
- * system's cryptographic generator.
+ * Randomness in labelled streams, such as `retry-jitter`. The simulator has one generator for each stream of each process.
+ * Removing a fault from a failing run therefore does not change every later draw, which lets failures be shrunk. In
+ * production, all streams use the system's cryptographic generator.
  */
 export interface RandomSource {
   /** Uniform in [0, 1). */

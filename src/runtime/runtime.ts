@@ -1,8 +1,7 @@
 /**
- * Runtime is the one door to everything that is not deterministic: time, chance, network, disk, SQL
- * and background tasks. Production code gets the Node one; the simulator hands out the same
- * interfaces driven by a seed. Code that reaches the world by any other way cannot be put on trial,
- * so a check in CI refuses it.
+ * `Runtime` is the only access to everything nondeterministic: time, randomness, network, disk, SQL and background tasks.
+ * Production uses the Node implementation, and the simulator provides one that is driven by a seed. Code that bypasses it
+ * cannot be simulated, so a check in CI rejects it.
  */
 import type { Clock, Timers } from './clock.ts'
 import type { Disk } from './disk.ts'
@@ -13,7 +12,7 @@ import type { SqlEngine } from './sql.ts'
 import type { HandlerThread, Tasks, Thread } from './tasks.ts'
 
 export interface Runtime {
-  /** Who runs here. Names are for people and logs; `incarnation` is what must be compared. */
+  /** Identifies this process. The names are for people and logs. Compare processes by `incarnation`. */
   readonly identity: ProcessIdentity
   readonly clock: Clock
   /** Measures leases instead of `clock`. Only a test node has one: it stands still while idle time is skipped. */
@@ -72,7 +71,7 @@ export interface ProcessIdentity {
   readonly incarnation: string
 }
 
-/** Symmetric cryptography of the platform. Synchronous and without chance of its own, so a seed repeats it. */
+/** The platform's symmetric cryptography. It is synchronous and deterministic, so a seed reproduces it. */
 export interface Cryptography {
   /** 32 bytes by HKDF-SHA-256. */
   deriveKey(secret: string, salt: string, purpose: string): Uint8Array
@@ -90,13 +89,13 @@ export interface Cryptography {
 /** Hooks for the simulator. In production both do nothing and cost one call. */
 export interface Probe {
   /**
-   * Writes a line into the trace and the timeline. `data` must be JSON. From data with a whole `term` and a
-   * `role` on, until the next such note, the timeline shows the process in the colour of that term.
+   * Writes a line into the trace and the timeline. `data` must be JSON. If it has an integer `term` and a `role`, the timeline
+   * shows the process in that term's colour until the next such note.
    */
   note(kind: string, data?: unknown): void
   /**
-   * Should something unusual but legal happen here (a short batch, an early timeout)? Always `false`
-   * in production; in the simulator true for some seeds. `label` names the place.
+   * Whether to take an unusual but legal path here, such as a short batch or an early timeout. It is always `false` in
+   * production, and true for some seeds in the simulator. `label` names the call site.
    */
   chance(label: string): boolean
 }

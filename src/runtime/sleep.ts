@@ -1,5 +1,5 @@
 /**
- * Waiting, in one place: every pause in Holdfast can be aborted and leaves no timer behind.
+ * Abortable waits that leave no timer behind.
  */
 import { CancelledError } from '../errors.ts'
 import type { Timers } from './clock.ts'
@@ -32,7 +32,7 @@ export function sleep(
   })
 }
 
-/** Waits until the work has settled, or the time is up: then the work goes on. Never rejects. */
+/** Waits until the work has settled or the time is up. It does not cancel the work, and never rejects. */
 export async function settledWithin(
   timers: Timers,
   durationMs: number,

@@ -56,10 +56,9 @@ export interface SqlFile {
    */
   run(batch: SqlBatch): Promise<SqlOutcome>
   /**
-   * Calls `wake` after a commit, by this or another process of the machine, of a batch that carried
-   * `topic` in its hints. Hints are hints: they can be lost, late, doubled or spurious. Have a slow
-   * poll behind them. The callback must not throw.
-   * @returns stops listening.
+   * Calls `wake` after any process on this machine commits a batch with `topic` in its `hints`. Notifications can be lost,
+   * late, duplicated or spurious, so also poll slowly. The callback must not throw.
+   * @returns a function that stops listening.
    */
   listen(topic: string, wake: () => void): () => void
   /** Finishes what was sent, then closes. Safe to repeat. */
@@ -79,7 +78,7 @@ export interface SqlBatch {
    * the process, but a power cut may take the last relaxed batches (always a suffix). Default `full`.
    */
   readonly durability?: 'full' | 'relaxed'
-  /** Topics to wake after the commit, if the batch took effect. At most 64, of 1 to 200 characters. */
+  /** The topics to notify after the commit, if the batch was applied. At most 64, of 1 to 200 characters. */
   readonly hints?: readonly string[]
 }
 

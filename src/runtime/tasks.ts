@@ -1,6 +1,6 @@
 /**
- * Background work with an owner. Nothing in Holdfast floats a promise: whatever runs on its own is
- * spawned here under a name, so that a failure is reported and the simulator knows whose it is.
+ * Background tasks and worker threads. A task is spawned under a name, so that its failure is reported and the simulator can
+ * attribute it.
  */
 
 export interface Tasks {

@@ -1,5 +1,5 @@
 /**
- * DNS messages (RFC 1035, RFC 6891) in and out, reduced to the records that Holdfast asks for or answers with.
+ * Encodes and decodes DNS messages (RFC 1035, RFC 6891), for the record types that Holdfast uses.
  */
 import type * as wire from 'dns-packet'
 import { dnsPacket } from './packet-codec.ts'
@@ -8,18 +8,18 @@ export interface DnsMessage {
   readonly id: number
   readonly isResponse: boolean
   readonly isAuthoritative: boolean
-  /** The rest did not fit: ask again by TCP. */
+  /** The response did not fit, so the client should retry over TCP. */
   readonly isTruncated: boolean
-  /** Copied from the question into the answer. */
+  /** The RD flag, which is copied from the query to the response. */
   readonly wantsRecursion: boolean
-  /** 0: a question. Others are for operators of name servers. */
+  /** 0 is a standard query. Other opcodes administer name servers. */
   readonly opcode: number
   readonly code: DnsCode
   readonly question: DnsQuestion | undefined
   readonly answers: readonly DnsRecord[]
   readonly authorities: readonly DnsRecord[]
   readonly additionals: readonly DnsRecord[]
-  /** How large an answer by UDP may be; `undefined`: the sender knows only 512 bytes. */
+  /** The EDNS limit for a UDP response. `undefined` means that the sender accepts only 512 bytes. */
   readonly udpBytesMax: number | undefined
 }
 
@@ -50,11 +50,11 @@ export interface DnsAuthority {
   readonly refresh: number
   readonly retry: number
   readonly expire: number
-  /** How long it may be remembered that something does not exist. */
+  /** The TTL for negative caching. */
   readonly minimum: number
 }
 
-/** What an answer says beside its records. */
+/** Response codes (RCODE). */
 export const dnsCodes = {
   fine: 0,
   malformed: 1,
@@ -63,14 +63,17 @@ export const dnsCodes = {
   notImplemented: 4,
   refused: 5,
 } as const
-/** Others exist; whoever reads them only asks whether it is one of these. */
+/** Any RCODE, including those that `dnsCodes` does not list. */
 export type DnsCode = number
 
 const flagBits = { authoritative: 1 << 10, truncated: 1 << 9, recursion: 1 << 8 }
 const known: ReadonlySet<string> = new Set(['A', 'AAAA', 'CNAME', 'SRV', 'SOA'])
 type PacketRecord = NonNullable<wire.Packet['answers']>[number]
 
-/** @returns `undefined` if it is damaged. Records of other types are left out. */
+/**
+ * Skips records of unsupported types.
+ * @returns `undefined` if the message is malformed.
+ */
 export function readMessage(bytes: Uint8Array): DnsMessage | undefined {
   let packet: wire.DecodedPacket
   try {
@@ -130,7 +133,7 @@ function packetRecord({ name, type, ttlS, data }: DnsRecord): PacketRecord {
   return { name, type, ttl: ttlS, data } as PacketRecord
 }
 
-/** By TCP a message follows its length. */
+/** Adds the two-byte length prefix that DNS over TCP uses. */
 export function framed(message: Uint8Array): Uint8Array {
   const frame = new Uint8Array(2 + message.length)
   frame[0] = message.length >> 8
@@ -139,7 +142,10 @@ export function framed(message: Uint8Array): Uint8Array {
   return frame
 }
 
-/** Puts messages together that come by TCP in pieces. @returns takes a piece and gives the whole messages. */
+/**
+ * Reassembles messages from a TCP stream.
+ * @returns a function that takes a chunk and returns the complete messages.
+ */
 export function unframer(): (piece: Uint8Array) => readonly Uint8Array[] {
   let kept: Uint8Array = new Uint8Array(0)
   return (piece) => {

@@ -1,6 +1,6 @@
 /**
- * DNS stub resolver (RFC 1035): asks the machine's name servers one after the other, by UDP, and by TCP if the answer
- * does not fit. Unlike `dns.resolveSrv` it tells how long an answer holds, also that there is none.
+ * A DNS stub resolver (RFC 1035). It queries the machine's name servers in order, over UDP, and over TCP if the response is
+ * truncated. Unlike `dns.resolveSrv`, it returns the TTL, also for a negative response.
  */
 import { CancelledError, InvalidArgumentError, UnavailableError } from '../../errors.ts'
 import type { NameAnswer, Network, RecordsByType } from '../network.ts'
@@ -26,17 +26,18 @@ export interface NameQuestion<Type extends keyof RecordsByType> {
   readonly signal?: AbortSignal
 }
 
-/** Each server is asked twice at most: datagrams get lost. */
+/** Each server is queried up to twice, because datagrams can be lost. */
 const rounds = 2
 const udpBytesMax = 1_232
-/** An answer that counts for ever would hide every change; one that counts for nothing would be asked for each time. */
+/** A very long TTL would hide changes, and a TTL of zero would cause a query for every use. */
 const ttlRangeS = { min: 1, max: 3_600 }
-/** For servers that say "there is none" without saying for how long. */
+/** For negative responses without an SOA record. */
 const noneTtlS = 5
 
 /**
  * @param servers `1.1.1.1`, `10.0.0.2:5353` or `[fd00::1]:53`.
- * @throws {UnavailableError} nobody could say. @throws {CancelledError}
+ * @throws {UnavailableError} no server gave a usable response.
+ * @throws {CancelledError}
  */
 export async function resolveName<Type extends keyof RecordsByType>(
   runtime: ResolverRuntime,
@@ -83,7 +84,7 @@ async function ask(
   timeoutMs: number,
 ): Promise<DnsMessage | undefined> {
   const { random } = runtime
-  // Chance in the id and in the port of the socket is what keeps strangers from answering.
+  // The random id and source port protect against spoofed responses.
   const id = Math.floor(random.fraction('name-resolver') * 65_536)
   const query: DnsMessage = {
     ...{ id, question: { name, type }, udpBytesMax, opcode: 0, code: 0 },
@@ -110,7 +111,7 @@ interface Asked {
   readonly signal: AbortSignal | undefined
 }
 
-/** Resolves with the first answer, or `undefined` after the time allowed. */
+/** Resolves with the first matching response, or with `undefined` after the timeout. */
 function firstAnswer(
   { timers }: ResolverRuntime,
   { isOurs, timeoutMs, signal }: Asked,
@@ -171,7 +172,7 @@ async function byStream(runtime: ResolverRuntime, asked: Asked): Promise<DnsMess
   }
 }
 
-/** The name may be an alias of others: whatever has the type belongs to the answer. */
+/** The name may be a CNAME, so every record of the requested type counts. */
 function answerOf<Type extends keyof RecordsByType>(
   { answers, authorities }: DnsMessage,
   type: Type,

@@ -1,38 +1,38 @@
 /**
- * Length-prefixed frames out of a byte stream that cuts them anywhere. Each is a head, which begins with
- * the length of the body, and the body. The peer may be hostile: a length is checked before a byte of the
- * body is kept, and room is made for what has come, not for what was announced.
+ * Reads length-prefixed frames from a byte stream. A frame is a header, which starts with the body's length, followed by the
+ * body. The peer may be hostile, so the length is checked before any of the body is buffered, and the buffer grows with the
+ * bytes received.
  */
 
 export interface FrameReaderOptions {
-  /** Width of the length, big-endian. */
+  /** The width of the big-endian length. */
   readonly lengthBytes: 2 | 4
-  /** Size of the whole head. Default: the length is all of it. */
+  /** The size of the whole header. Default: `lengthBytes`. */
   readonly headBytes?: number
-  /** Asked for each frame, because the limit may grow once the peer is known. */
+  /** Called for each frame, because the limit may grow once the peer is known. */
   bodyBytesMax(): number
   /**
-   * `body` may be a view of the pushed bytes, which belong to the reader from then on. The head stands in
-   * `head` at `headAt`, and only during this call.
+   * `body` may be a view of the pushed bytes, which belong to the reader from then on. The header is in `head` at `headAt`,
+   * and is valid only during this call.
    */
   accept(body: Uint8Array, head: Uint8Array, headAt: number): void
-  /** The error that ends it all. */
+  /** Creates the fatal error for an oversized frame. */
   tooLong(length: number, max: number): Error
 }
 
 export interface FrameReader {
-  /** @throws what `tooLong` made, or what `accept` throws: do not push again. */
+  /** @throws the error from `tooLong` or `accept`. Do not push again after that. */
   push(bytes: Uint8Array): void
 }
 
-/** Room made for a body before any of it has come. */
+/** The most that is allocated for a body before any of it has arrived. */
 const roomBytes = 1_048_576
 
 export function frameReader(options: FrameReaderOptions): FrameReader {
   const { lengthBytes, headBytes = lengthBytes } = options
   const head = new Uint8Array(headBytes)
   let headFilled = 0
-  /** The body that is being filled, or the beginning of it; `undefined` while the head is. */
+  /** The buffer of the current body. It is `undefined` while the header is being read. */
   let body: Uint8Array | undefined
   let bodyLength = 0
   let bodyFilled = 0
@@ -47,7 +47,7 @@ export function frameReader(options: FrameReaderOptions): FrameReader {
     return length
   }
 
-  /** Fills the head from `at`. @returns how many bytes that took. */
+  /** @returns the number of bytes consumed. */
   function fillHead(bytes: Uint8Array, at: number): number {
     const taken = Math.min(headBytes - headFilled, bytes.length - at)
     head.set(bytes.subarray(at, at + taken), headFilled)
@@ -60,7 +60,7 @@ export function frameReader(options: FrameReaderOptions): FrameReader {
     return taken
   }
 
-  /** Fills the body from `at`. @returns how many bytes that took. */
+  /** @returns the number of bytes consumed. */
   function fillBody(begun: Uint8Array, bytes: Uint8Array, at: number): number {
     const taken = Math.min(bodyLength - bodyFilled, bytes.length - at)
     const room = roomFor(begun, bodyFilled + taken, bodyLength)
@@ -97,7 +97,7 @@ export function frameReader(options: FrameReaderOptions): FrameReader {
   }
 }
 
-/** Doubled, up to the whole body, so that each byte is moved once or twice. */
+/** Doubles the buffer, up to the body's length, so that each byte is copied once or twice on average. */
 function roomFor(begun: Uint8Array, needed: number, bodyLength: number): Uint8Array {
   if (needed <= begun.length) return begun
   const larger = new Uint8Array(Math.min(bodyLength, Math.max(needed, 2 * begun.length)))

@@ -15,7 +15,7 @@ export interface HttpServerOptions extends ExchangeLimits {
 }
 
 export interface ExchangeLimits {
-  /** Of a request body that is forwarded. */
+  /** The size limit for a forwarded request body. */
   readonly bodyBytesMax: number
   /** An exchange or a tunnel on which no byte moves for this long is closed. */
   readonly idleMs: number
@@ -23,11 +23,11 @@ export interface ExchangeLimits {
 
 export interface HttpServer {
   readonly address: string
-  /** For requests from now on. */
+  /** Applies to new requests. */
   setIdleMs(idleMs: number): void
   /** Takes no new connections, and closes each one when its requests are answered. WebSockets are closed with 1001. */
   drain(): void
-  /** Breaks all connections, on both sides. */
+  /** Destroys all connections to clients and endpoints. */
   close(): Promise<void>
 }
 
@@ -77,31 +77,31 @@ export interface HttpExchange {
   /** The IP address of the peer. */
   readonly remote: string
   readonly isSecure: boolean
-  /** Has the whole request arrived? */
+  /** Whether the whole request has arrived. */
   readonly isComplete: boolean
-  /** `false` once more of the body has been forwarded than is kept. */
+  /** `false` once more of the body has been forwarded than is buffered. */
   readonly isReplayable: boolean
-  /** The response has left, or the client has. */
+  /** Whether the response has been sent or the client has disconnected. */
   readonly isOver: boolean
-  /** Of the response, once it has begun. */
+  /** The status of the response, once it has begun. */
   readonly status: number | undefined
   /** @param name in lower case. */
   header(name: string): string | undefined
-  /** Calls once, when it is over. Never, if it is over already. */
+  /** Calls `listener` once when the exchange ends. It is not called if the exchange has already ended. */
   onOver(listener: () => void): void
   /** Changes the headers of the response, whether it is forwarded or not. */
   filterResponse(filter: ResponseFilter): void
-  /** For a request that is not forwarded. It throws if the client leaves before the end. */
+  /** Reads the body of a request that is not forwarded. It throws if the client disconnects before the end. */
   body(): AsyncIterable<Uint8Array>
   respond(status: number, headers: HttpHeaders, body: string): void
-  /** Reads `body` as fast as the client does. If it throws, the response is broken off. Never rejects. */
+  /** Streams `body` with backpressure. If `body` throws, the response is aborted. Never rejects. */
   respondStream(
     status: number,
     headers: HttpHeaders,
     body: AsyncIterable<Uint8Array | string> | Iterable<string>,
     trailers?: () => HttpHeaders,
   ): Promise<void>
-  /** Only while `isReplayable`. Several may be under way only if `isComplete`. */
+  /** Requires `isReplayable`. Concurrent attempts also require `isComplete`. */
   forward(request: ForwardRequest): Forwarded
 }
 
@@ -109,17 +109,20 @@ export interface ForwardRequest {
   readonly address: string
   /** `undefined`: plain HTTP/1.1. */
   readonly upstream?: HttpUpstream | undefined
-  /** Names and values in turn. They take the place of all forwarding headers of the client. */
+  /** Alternating names and values. They replace all forwarding headers of the client. */
   readonly headers: readonly string[]
   /** Takes the place of the client's trace context. */
   readonly trace?: HttpHeaders | undefined
   /** Added to the response. */
   readonly cookie: string | undefined
-  /** Is asked when the head of a response arrives. @returns `true` if it has cancelled this request. */
+  /**
+   * Called when the response headers arrive.
+   * @returns `true` if it has cancelled this request.
+   */
   readonly declines?: ((status: number, hasRetryAfter: boolean) => boolean) | undefined
-  /** This response goes to the client: cancel all others now. */
+  /** Called when this response is chosen for the client. Cancel all other attempts then. */
   responded(status: number): void
-  /** Once, never before `forward` has returned, and not after `cancel`. */
+  /** Called once, never before `forward` has returned, and not after `cancel`. */
   ended(end: ForwardEnd, cause?: unknown): void
 }
 
@@ -130,7 +133,7 @@ export interface ForwardRequest {
 export type ForwardEnd = 'completed' | 'failed' | 'refused' | 'idle' | 'too-large'
 
 export interface Forwarded {
-  /** `false`: no byte has left, so the request was not applied. */
+  /** If `false`, no byte was sent, so the request was not applied. */
   readonly isSent: boolean
   /** Sends the client a response that has begun but is held back. @returns whether there was one. */
   commit(): boolean

@@ -1,6 +1,6 @@
 /**
- * Asynchronous context: a value that follows the work through promises, timers and callbacks. It involves neither time nor
- * chance, so the simulator uses the same one.
+ * An async context: a value that follows work through promises, timers and callbacks. It is deterministic, so the simulator
+ * uses the same implementation.
  */
 import {
   AsyncLocalStorage,
@@ -25,14 +25,14 @@ export function asyncContext<Value>(): AsyncContext<Value> {
 }
 
 /**
- * Does what that storage does, at less than half of its cost for a promise. The storage reads and writes a property of objects
- * of many shapes for each promise, which V8 cannot optimize.
+ * Does what `AsyncLocalStorage` does, at less than half the cost per promise. That class accesses a property on objects of
+ * many shapes for each promise, which V8 cannot optimize.
  */
 function hookedContext<Value>(): AsyncContext<Value> {
   const key = Symbol('context')
   type Resource = { [key]?: Value | undefined }
   let isEnabled = false
-  /** The callback whose value was read last. 0 is the id of many, so it means none. */
+  /** The async id whose value is cached. Many callbacks have the id 0, so it is never cached. */
   let cachedId = 0
   let cached: Value | undefined
 
@@ -47,7 +47,7 @@ function hookedContext<Value>(): AsyncContext<Value> {
 
   const hook = createHook({
     init(_id, type, _causeId, resource: Resource) {
-      // Twice the same on purpose: the first sees promises alone, and so stays monomorphic.
+      // The branches are the same on purpose: the first sees only promises, and so stays monomorphic.
       if (type === 'PROMISE') resource[key] = current()
       else resource[key] = current()
     },

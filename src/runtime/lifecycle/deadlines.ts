@@ -1,15 +1,15 @@
 /**
- * One timer for many deadlines: heartbeats, timeouts and pauses of all work in flight. Most of what has
- * a time limit ends long before, so adding one costs no timer, and only the earliest is waited for.
+ * One timer for many deadlines, such as the heartbeats and timeouts of all work in flight. Most work ends long before its
+ * deadline, so a timer is set only for the earliest one.
  */
 import type { Clock, Timer, Timers } from '../clock.ts'
 
 export interface Deadline {
-  /** Monotonic. May be moved to later at any time; to earlier by `add`. */
+  /** Monotonic time. It may be postponed at any time. After moving it earlier, call `add` again. */
   atMs: number
-  /** Called once it has passed, and again while it stays in the past: move or remove it. Must not throw. */
+  /** Called when the deadline has passed, and repeatedly until it is moved or removed. It must not throw. */
   reached(nowMs: number): void
-  /** Neighbours in the list of `Deadlines`; `undefined` while it is in none. */
+  /** The links in the list of `Deadlines`, or `undefined` while it is not in a list. */
   before: Deadline | undefined
   after: Deadline | undefined
 }
@@ -35,9 +35,12 @@ export function deadlineOf(atMs: number, reached: (nowMs: number) => void): Dead
   return { atMs, reached, before: undefined, after: undefined }
 }
 
-/** A deadline that nobody moved must not come back at once, for ever. */
+/** Keeps a deadline that stays in the past from firing in a tight loop. */
 const againMs = 1
-/** A list that has run empty so often keeps its timer while it is empty. One that serves a single call leaves none behind. */
+/**
+ * After a list has become empty this often, it keeps its timer while empty. A list that serves a single call leaves no timer
+ * behind.
+ */
 const keepsTimerAfter = 16
 
 export function deadlines(
@@ -45,7 +48,8 @@ export function deadlines(
   timers: Timers,
   { keepsAlive = false, areFixed = false }: DeadlinesOptions = {},
 ): Deadlines {
-  // A linked list, newest first: what was removed from a Set outlives the next collection of garbage, with all that it knows.
+  // A circular linked list, newest first. An entry removed from a Set would survive the next garbage collection, with
+  // everything that it references.
   const ring = deadlineOf(Number.NEGATIVE_INFINITY, () => {})
   ring.before = ring
   ring.after = ring
@@ -68,7 +72,7 @@ export function deadlines(
     timerAtMs = Number.POSITIVE_INFINITY
   }
 
-  /** Those that are not after `untilMs`: oldest first if they are fixed, else newest first. */
+  /** The deadlines up to `untilMs`: oldest first if they are fixed, otherwise newest first. */
   function due(untilMs: number): readonly Deadline[] {
     const found: Deadline[] = []
     for (let one = ring.before; one !== undefined && one !== ring; one = one.before) {
@@ -112,7 +116,7 @@ export function deadlines(
     emptied += 1
     if (emptied > keepsTimerAfter && timer?.setBackground) timer.setBackground(true)
     else if (!isReleasePlanned) {
-      // Not at once: the next deadline is often added in the same turn.
+      // Deferred, because the next deadline is often added in the same tick.
       isReleasePlanned = true
       timers.defer(releaseProcess)
     }

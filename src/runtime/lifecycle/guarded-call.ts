@@ -3,7 +3,7 @@
  * `void`, and an unhandled rejection would end their process.
  */
 
-/** Passes to `failed` what the callback throws, or what its promise rejects with. */
+/** Passes a thrown error or a rejection to `onError`. */
 export function guardedCall(callback: () => unknown, failed: (error: unknown) => void): void {
   try {
     catchRejection(callback(), failed)

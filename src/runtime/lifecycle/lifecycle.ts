@@ -15,7 +15,7 @@ export interface LifecycleSteps {
 }
 
 export interface Lifecycle {
-  /** Spread it into the part: `{ ...life.running, send, start }`. Its signal is `signal`. */
+  /** Spread it into the part: `{ ...lifecycle.running, send, start }`. Its signal is `signal`. */
   readonly running: Running
   /** Aborts when `stop` is called: take no new work. */
   readonly stopping: AbortSignal
@@ -43,7 +43,7 @@ export function createLifecycle(subject: string, steps: LifecycleSteps = {}): Li
 
   function end(reason: Error, drainMs = 0): Promise<void> {
     if (ended !== undefined) return ended
-    // Set first: a listener of the signals may call `stop` again.
+    // Set `ended` first, because an abort listener may call `stop` again.
     let follow = (_: Promise<void>): void => {}
     ended = new Promise((resolve) => {
       follow = resolve

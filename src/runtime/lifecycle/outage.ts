@@ -16,7 +16,7 @@ export interface OutageContext {
 }
 
 export interface OutageOptions {
-  /** What fails, for an operator: `consumer of queue "orders"`. */
+  /** Names the work for an operator, such as `consumer of queue "orders"`. */
   readonly task: string
   /** Added to both events. */
   readonly fields?: Fields
@@ -26,7 +26,7 @@ export interface OutageOptions {
   readonly recoveredEvent?: string
   /** A watched call counts as failing after this time without an answer. Default 5_000. */
   readonly answerWithinMs?: number
-  /** Nothing is reported after it has aborted: calls that a shutdown cuts off are no outage. */
+  /** Nothing is reported after it aborts, because calls interrupted by a shutdown are not an outage. */
   readonly signal?: AbortSignal
 }
 
@@ -52,7 +52,7 @@ export function outage({ runtime, observer }: OutageContext, options: OutageOpti
   let sinceMs = 0
   let reportedMs = 0
   let unanswered = 0
-  /** When a watched call last ended, or the first of the unanswered ones began. */
+  /** When a watched call last settled, or the first pending one began. */
   let progressMs = 0
   let isCheckPlanned = false
 

@@ -1,23 +1,23 @@
 /**
- * Keeps a participant's refusal durable although a refusal rolls its transaction back. The participant says which notes it
- * wrote, and the driver writes them again, alone, before the caller gets the refusal.
+ * Keeps a participant's refusal durable although a refusal rolls its transaction back. The participant reports the markers
+ * that it wrote, and the driver writes them again in a new transaction before the caller gets the refusal.
  */
 import { processWide } from '../modules/process-wide.ts'
 
 /** Each method returns a promise if `tx` is asynchronous. */
 export interface RefusalNote {
-  /** Writes the note in another transaction. Throws if a duplicate request was applied in between. */
+  /** Writes the marker in another transaction. Throws if a duplicate request was applied in between. */
   write(tx: object): unknown
-  /** Whether this transaction sees the note. Only reads. */
+  /** Whether this transaction sees the marker. It only reads. */
   isIn(tx: object): boolean | Promise<boolean>
 }
 
 export interface RefusalWatch {
-  /** The notes that were written in the transaction. */
+  /** The markers that were written in the transaction. */
   readonly notes: readonly RefusalNote[]
   /**
-   * Call it before the rollback. A participant may have got a wrapper of the transaction, such as a query builder, which
-   * nothing links to it. This adds the notes of unknown handles that the transaction sees. Never fails.
+   * Call this before the rollback. A participant may have been given a wrapper, such as a query builder, that cannot be traced
+   * to the transaction. This adds those markers of unknown handles that the transaction sees. It never fails.
    */
   claim(tx: object): Promise<void>
   /** As `claim`, for a synchronous transaction. */
@@ -27,7 +27,7 @@ export interface RefusalWatch {
 
 interface Watched {
   readonly notes: RefusalNote[]
-  /** Written meanwhile through handles that no driver watches. */
+  /** Markers written meanwhile through handles that no driver watches. */
   readonly candidates: RefusalNote[]
 }
 
@@ -42,7 +42,7 @@ const shared = processWide('refusalWatches', () => ({
 /** Whether Holdfast has opened this transaction, and its work is running. */
 export const isWatched = (tx: unknown): boolean => shared.byTransaction.has(tx as object)
 
-/** For participants: the note was written on the transaction of these handles. */
+/** For participants: reports a marker that was written in the transaction of these handles. */
 export function refusalNoted(handles: readonly object[], note: RefusalNote): void {
   const own = handles.map((handle) => shared.byTransaction.get(handle)).find(Boolean)
   if (own !== undefined) return void own.notes.push(note)
@@ -51,13 +51,13 @@ export function refusalNoted(handles: readonly object[], note: RefusalNote): voi
   }
 }
 
-/** For drivers: collects the notes that are written through any of the handles of one transaction, until `end`. */
+/** For drivers: collects the markers that are written through any of the handles of one transaction, until `end`. */
 export function watchRefusals(...handles: readonly object[]): RefusalWatch {
   const watched: Watched = { notes: [], candidates: [] }
   const { notes, candidates } = watched
   for (const handle of handles) shared.byTransaction.set(handle, watched)
   shared.open.add(watched)
-  // A failure means that this database has no such table, or that the transaction has failed and lost its notes anyway.
+  // A failure means that this database has no such table, or that the transaction has failed and lost its markers anyway.
   return {
     notes,
     async claim(tx) {

@@ -22,7 +22,7 @@ export interface RetryOptions {
   readonly pauseMinMs?: (() => number) | undefined
   /** The pauses alone do not keep the process alive. Default `false`. */
   readonly background?: boolean
-  /** An attempt may take any time, as one that runs the user's code does: watch its calls to the engine yourself. */
+  /** An attempt may take any time, for example because it runs user code. The caller must then watch its engine calls itself. */
   readonly isLongRunning?: boolean
 }
 

@@ -20,7 +20,7 @@ export function timeSliceOf({ clock, timers }: Pick<Runtime, 'clock' | 'timers'>
   if (known !== undefined) return known
   let endMs = Number.NEGATIVE_INFINITY
   let turn: Promise<void> | undefined
-  /** The first to ask in a slice always goes on, however late it is. */
+  /** The first caller in a new slice always proceeds, however late it is. */
   let isFresh = false
   const slice: TimeSlice = {
     isOver() {

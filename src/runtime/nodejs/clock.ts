@@ -18,9 +18,8 @@ export function monotonicMs(): number {
 let known: string | undefined
 
 /**
- * Names this boot. Linux and macOS have a name for it. Elsewhere it is made from the wall time of the
- * boot, to the minute: a step of the wall clock then looks like another boot, and what was counted
- * under the old id is treated as of unknown age.
+ * Identifies this boot. Linux and macOS provide an id. Elsewhere it is derived from the boot's wall time, to the minute. A
+ * clock step then looks like a reboot, and readings under the old id are treated as being of unknown age.
  */
 export function bootId(): string {
   known ??= readBootId()
@@ -38,7 +37,7 @@ function readBootId(): string {
       }).trim()
     }
   } catch {
-    // No /proc, no sysctl: a sandbox. The next best follows.
+    // A sandbox may have neither /proc nor sysctl. Use the fallback below.
   }
   return `${hostname()}-${Math.round((Date.now() - uptime() * 1_000) / 60_000)}`
 }

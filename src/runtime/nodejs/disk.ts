@@ -1,7 +1,6 @@
 /**
- * Files through `node:fs`. What is added to it is the answer to "did it happen?", and one rule: after
- * a failed sync the file stays failed, because the kernel may have dropped the pages and would call
- * the next sync a success.
+ * `Disk` on `node:fs`. Errors say whether the operation was applied. After a failed sync, every later sync of that file fails
+ * too, because the kernel may have dropped the pages and would report success.
  */
 import { constants } from 'node:fs'
 import { type FileHandle, mkdir, open, readdir, rename, stat, unlink } from 'node:fs/promises'
@@ -163,7 +162,7 @@ async function told<Value>(what: string, work: Promise<Value>): Promise<Value> {
   }
 }
 
-/** An I/O error may have come half-way; every other refusal comes before anything is done. */
+/** An I/O error can occur midway, so its outcome is unknown. Other errors occur before any change. */
 function failure(what: string, cause: unknown): UnavailableError | OutcomeUnknownError {
   const code = codeOf(cause)
   const message = `could not ${what}: ${code}`

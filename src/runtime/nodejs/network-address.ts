@@ -1,5 +1,5 @@
 /**
- * `host:port` in and out; an IPv6 host stands in brackets.
+ * Parses and formats `host:port`. An IPv6 host is in brackets.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 

@@ -17,7 +17,7 @@ export function byteStream(
   let receiver: StreamReceiver | undefined
   let failure: Error | undefined
   let paused = false
-  /** The last word to the receiver has been said, or must not be said any more. */
+  /** Set once the receiver has had its final callback, or must not get one. */
   let over = false
   let ended = false
 

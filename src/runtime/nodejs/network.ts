@@ -25,7 +25,7 @@ import { byteStream } from './network-stream.ts'
 
 const datagramBytesMax = 65_507
 
-/** Names are resolved by `runtime/dns`, over these. */
+/** It has no `resolve`, which `runtime/dns` builds on top of it. */
 export interface NodeNetwork extends Required<Omit<Network, 'resolve' | 'httpUpstream'>> {
   /** Closes every listener, stream and socket that is still open. */
   close(): Promise<void>
@@ -188,7 +188,7 @@ async function bind(
     socket.bind(port, host, resolve)
   })
   socket.removeAllListeners('error')
-  socket.on('error', () => {}) // datagrams may be lost; so may the news of it
+  socket.on('error', () => {}) // datagrams may be lost anyway
   socket.on('message', (bytes, { address: source, port: from }) => {
     receive({ bytes: new Uint8Array(bytes), source: formatAddress(source, from) })
   })
@@ -203,7 +203,7 @@ async function bind(
           `a datagram of ${bytes.byteLength} bytes; expected at most ${datagramBytesMax}`,
         )
       }
-      // A stranger can forge source port 0, and Node throws at an answer to it.
+      // An attacker can forge source port 0, and Node throws on a reply to it.
       if (!closing && to.port !== 0) socket.send(bytes, to.port, to.host, () => {})
     },
     close() {

@@ -1,5 +1,5 @@
 /**
- * The real world, behind the same door as the simulated one.
+ * The production `Runtime`. The simulator implements the same interface.
  */
 
 import { hostname } from 'node:os'
@@ -15,20 +15,19 @@ import { guardTurn, nodeTasks, type TaskFailed } from './tasks.ts'
 import { nodeTimers } from './timers.ts'
 
 export interface NodeRuntimeOptions {
-  /** This process's name, stable over restarts. Default: machine and pid, which is not. */
+  /** A name for this process that is stable across restarts. The default, the machine and pid, is not stable. */
   readonly process?: string
   /** This machine's name. Default: the host name. */
   readonly machine?: string
   /**
-   * Told of `taskFailed`, `sqlThreadDied` (see `SqlFile.run` for what its batches were told),
-   * `sqlHintsOff` (this process is not woken by others: polls remain) and `sqlSharingOff` (its SQLite
-   * can lose writes beside another process, so it lets none join). The part of an `Observer` that is
-   * needed.
+   * Receives the events `taskFailed`, `sqlThreadDied` (see `SqlFile.run` for the errors of its batches), `sqlHintsOff` (other
+   * processes cannot wake this one, so it only polls) and `sqlSharingOff` (this SQLite version can lose writes on a shared
+   * file, so the process locks the file exclusively).
    */
   readonly observer?: {
     event(name: string, fields?: Readonly<Record<string, unknown>>): void
   }
-  /** Instead of the default: the event, or without an observer a warning of the process. */
+  /** Handles failed background tasks. By default they cause an event or, without an observer, a process warning. */
   readonly onTaskFailed?: TaskFailed
   /**
    * Which SQLite to use: the first that processes can share a file with, or else the first that loads.
@@ -39,8 +38,8 @@ export interface NodeRuntimeOptions {
 
 export interface NodeRuntime extends Runtime, AsyncDisposable {
   /**
-   * Finishes the batches that were sent and closes files; drops timers, listeners and connections.
-   * Safe to repeat. Files opened through `disk` are closed by who opened them.
+   * Finishes the SQL batches that were sent, and closes their files and all timers, listeners and connections. Safe to repeat.
+   * Files opened through `disk` must be closed by their callers.
    */
   close(): Promise<void>
 }
@@ -71,7 +70,7 @@ export function nodeRuntime(options: NodeRuntimeOptions = {}): NodeRuntime {
   return {
     identity: {
       machine,
-      // In containers every process has the pid 1, and in a registry one name replaces its equal.
+      // The pid alone is 1 in every container, and processes with the same name replace each other in a registry.
       process: options.process ?? `${machine.slice(-56)}-${process.pid}`,
       incarnation: random.id('incarnation'),
     },
@@ -84,7 +83,7 @@ export function nodeRuntime(options: NodeRuntimeOptions = {}): NodeRuntime {
       connect: async (address, how) => (await network.load()).connect(address, how),
       bind: async (address, receive) => (await network.load()).bind(address, receive),
       async resolve(name, type, how) {
-        // The default export knows of `dns.setServers`; the function by its name does not.
+        // Only the default export reflects `dns.setServers`. The named export does not.
         const { default: dns } = await import('node:dns')
         const { resolveName } = await import('../dns/name-resolver.ts')
         return resolveName({ network: await network.load(), timers, random }, dns.getServers(), {
@@ -115,7 +114,7 @@ interface OnDemand<Loaded> {
   close(): Promise<void>
 }
 
-/** Loads the code when it is first used: whoever takes one lock in Redis needs no SQLite. */
+/** Loads code on first use, so that a program that only uses Redis does not load SQLite. */
 function onDemand<Loaded extends { close(): Promise<void> }>(
   make: () => Promise<Loaded>,
 ): OnDemand<Loaded> {

@@ -1,6 +1,5 @@
 /**
- * Chance from the system's cryptographic generator. The names of streams are for the simulator; here
- * they change nothing.
+ * Randomness from the system's cryptographic generator. Stream labels matter only to the simulator, and are ignored here.
  */
 import { randomFillSync } from 'node:crypto'
 import { InvalidArgumentError } from '../../errors.ts'
@@ -13,7 +12,7 @@ export function nodeRandom(): RandomSource {
   // One call to the system serves many fractions.
   const pool = new Uint32Array(512)
   let left = 0
-  // The same for ids: a lock takes one each time, and a call for each would be half of its cost.
+  // Ids are pooled too. Each lock needs one, and a system call would be half of the lock's cost.
   const ids = Buffer.alloc(256 * idBytes)
   let nextId = ids.length
 

@@ -1,12 +1,12 @@
 /**
- * Shuts a SQLite thread down safely. A thread must not be ended in the middle of a call into SQLite:
- * that can abort the whole process, and `process.exit()` ends every thread at once. So calls pass a gate, those
- * of one transaction together. Who wants to end the thread shuts the gate, waits until nobody is inside, and
- * ends it then; a transaction that was open is rolled back, as after any death.
+ * Shuts a SQLite thread down safely. Terminating a thread during a call into SQLite can abort the whole process, and
+ * `process.exit()` terminates every thread at once. So each call, or each whole transaction, runs inside a guard. The main
+ * thread blocks new calls and waits for the running one before it terminates the thread. An open transaction is rolled back,
+ * as after a crash.
  */
 import type { SyncDatabase } from '../sqlite/sqlite.ts'
 
-/** Two cells shared by the threads: is the gate shut, and is somebody inside? */
+/** Two flags that the threads share: whether shutdown has begun, and whether a call is running. */
 export type GateCells = Int32Array<SharedArrayBuffer>
 
 const shut = 0
@@ -19,13 +19,13 @@ export function gateCells(): GateCells {
   return new Int32Array(new SharedArrayBuffer(8))
 }
 
-/** From the other thread: blocks until no call is under way. */
+/** Called by the main thread. It blocks until no call is running. */
 export function shutGate(cells: GateCells): void {
   Atomics.store(cells, shut, 1)
   Atomics.wait(cells, inside, 1, waitMsMax)
 }
 
-/** In the file's own thread: runs a call, or stops there for ever. Calls within one that passed do so, too. */
+/** Runs a call in the SQLite thread, or blocks for ever if shutdown has begun. Nested calls always run. */
 export type Pass = <Value>(call: () => Value) => Value
 
 export function gatePass(cells: GateCells): Pass {
@@ -34,7 +34,7 @@ export function gatePass(cells: GateCells): Pass {
   function leave(): void {
     isInside = false
     Atomics.store(cells, inside, 0)
-    // Whoever shuts the gate after this look finds nobody inside, and does not wait.
+    // A shutdown that begins after this check sees no running call, and does not wait.
     if (Atomics.load(cells, shut) === 1) Atomics.notify(cells, inside)
   }
 

@@ -13,7 +13,7 @@ const chunkMs = 2 ** 31 - 1
 const delayMsMax = 100 * 366 * 86_400_000
 
 export interface NodeTimers extends Timers {
-  /** Cancels all: after it nothing fires. */
+  /** Cancels all timers. None fires afterwards. */
   close(): void
 }
 
@@ -60,7 +60,7 @@ export function nodeTimers(): NodeTimers {
   return {
     schedule,
     defer(callback) {
-      // Also after `close`: a call that waits for its batch must hear that its store is closed.
+      // This works after `close` too, because a batched call must learn that its store is closed.
       setImmediate(callback)
     },
     deferIsolated: (callback) => void origin.runInAsyncScope(setImmediate, undefined, callback),

@@ -3,7 +3,7 @@
  */
 
 export interface ChildProcesses {
-  /** Of this machine, or of its container where that has less memory. */
+  /** The resources of this machine, or of its container if that has less memory. */
   readonly resources: { readonly cpu: number; readonly memoryMb: number }
   /** Never throws: a program that cannot start has `exited` with the reason. */
   spawn(program: Program): Child
@@ -25,14 +25,14 @@ export interface Program {
 
 export interface Child {
   pid(): number | undefined
-  /** Of the process and its descendants. `undefined` where it cannot be measured: everywhere but on Linux. */
+  /** The usage of the process and its descendants. It is `undefined` except on Linux. */
   usage(): Usage | undefined
   /**
    * SIGTERM now, and SIGKILL after `drainMs`, which the whole group has even if its leader exits at once.
    * Of several calls the earliest deadline counts.
    */
   terminate(drainMs: number): void
-  /** With `exit 1`, the name of a signal, or why it could not start. */
+  /** Resolves with a text such as `exit 1`, the name of a signal, or the reason why it could not start. */
   readonly exited: Promise<string>
 }
 

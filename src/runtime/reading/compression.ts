@@ -18,7 +18,7 @@ export type Chunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 export interface Container {
   /** `gzip`, `zstd`, or words for a message: `a zip archive`. */
   readonly name: string
-  /** What the user can do. Absent for gzip and zstd, which `decompressed` reads. */
+  /** What the user can do. Absent for gzip and zstd, which `decompress` reads. */
   readonly advice?: string
 }
 

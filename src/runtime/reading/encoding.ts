@@ -6,7 +6,7 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 
-/** How many bytes `detectEncoding` and `containerOf` should see, if the file has that many. */
+/** How many bytes `detectEncoding` and `detectContainer` should see, if the file has that many. */
 export const headBytes: number = 2 ** 16
 
 /** The encoding of a file whose start does not tell these two apart. Each line is decided by itself. */
@@ -34,7 +34,7 @@ const notWestern =
   /[\x81\x8d\x8f\x90\x9d]|[\x80-\xff]{5}|[\xc0-\xff]{4}|[\xc2\xc3][\x80-\xbf]|\xe2[\x80-\xbf]{2}/
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-/** @param given the encoding that the user named. A byte order mark overrides it, as in a browser. */
+/** @param named the encoding that the user named. A byte order mark overrides it, as in a browser. */
 export function detectEncoding(head: Uint8Array, given?: string): DetectedEncoding {
   for (const [encoding, mark] of marks) {
     if (mark.every((byte, at) => head[at] === byte)) return { encoding, markBytes: mark.length }

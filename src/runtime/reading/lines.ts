@@ -30,7 +30,7 @@ export type Line = string | UnreadableLine
 export interface LineOptions {
   /** The file, for messages. */
   readonly name: string
-  /** From `detectEncoding` or `encodingNamed`. Without it, nothing is returned before 64 KiB or the end have been seen. */
+  /** From `detectEncoding` or `resolveEncoding`. Without it, nothing is returned before 64 KiB or the end have been seen. */
   readonly encoding?: string | undefined
   /** Counted in UTF-8 for UTF-16 and UTF-32. @defaultValue 8 MiB */
   readonly lineBytesMax?: number | undefined

@@ -1,12 +1,10 @@
 /**
- * One batch, run in full on one connection: that is all the transaction logic there is. The worker of
- * the Node runtime and the simulator both call this, so what a batch means does not depend on where it
- * runs.
+ * Runs one batch on one connection. The Node runtime and the simulator both use this code, so a batch behaves the same in
+ * both.
  *
- * A batch lives in a savepoint of a transaction that somebody else opened and will commit. Its refusal
- * or failure is undone here and leaves the neighbours in the same transaction alone. The one exception
- * is said aloud: some errors (disk full, an I/O error, RAISE(ROLLBACK)) make SQLite drop the whole
- * transaction, and then `transactionLost` is true and the caller must start again.
+ * A batch runs in a savepoint of a transaction that the caller opens and commits. A refused or failed batch is undone without
+ * affecting the others in that transaction. However, some errors (disk full, an I/O error, RAISE(ROLLBACK)) make SQLite roll
+ * back the whole transaction. Then `transactionLost` is true, and the caller must start again.
  */
 import { type HoldfastError, InvalidArgumentError } from '../../errors.ts'
 import type { SqlBatch, SqlOutcome, SqlResult, SqlRow, SqlStatement, SqlValue } from '../sql.ts'
@@ -36,7 +34,7 @@ export interface BatchRunner {
   runBare(batch: SqlBatch): BatchVerdict
 }
 
-/** Prepared statements kept per connection: at least the half of them that was used last. */
+/** The size of each connection's statement cache. The most recently used half is always kept. */
 export const statementsCachedMax: number = 500
 
 export function batchRunner(database: SyncDatabase): BatchRunner {
@@ -129,7 +127,7 @@ function statementCache(database: SyncDatabase): (sql: string) => Prepared {
   }
 }
 
-/** Whole numbers are bound as integers: a library left alone would store 1 as 1.0. */
+/** Binds whole numbers as integers. Otherwise the library would store 1 as 1.0. */
 function bound(value: SqlValue): SqlValue {
   return typeof value === 'number' && Number.isSafeInteger(value) ? BigInt(value) : value
 }

@@ -1,6 +1,5 @@
 /**
- * What an error of SQLite means for a batch that had not begun to commit: never "unknown". A failed
- * `COMMIT` is another question, and the one who commits answers it (`commitFailed`).
+ * Converts SQLite errors to Holdfast errors. Only a failed `COMMIT` can have an unknown outcome.
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import {
@@ -15,7 +14,7 @@ import {
 } from '../../errors.ts'
 import { SqliteFailure, sqliteCodes } from './sqlite.ts'
 
-/** The kind of a failure: its result code without the extension. 0 if it is not of SQLite. */
+/** The result code without its extension, or 0 if the error is not from SQLite. */
 export function failureKind(cause: unknown): number {
   return cause instanceof SqliteFailure ? cause.resultCode & 0xff : 0
 }
@@ -51,10 +50,9 @@ export function sqlFailure(cause: unknown): HoldfastError {
 }
 
 /**
- * A `COMMIT` that failed. Its batch is provably absent in three cases: a deferred constraint was
- * checked before anything was written; or a frame of the write-ahead log could not be written, and
- * the frame that would make the commit valid is the last one. After any other failure (a sync, the
- * shared index) the commit may be found by the next one who reads the log.
+ * A failed `COMMIT` is known not to have applied if the file was busy, if a deferred constraint failed before any write, or if
+ * a frame of the write-ahead log could not be written, since the commit frame comes last. After any other failure (a sync, the
+ * shared index), the next reader of the log may find the commit.
  */
 export function commitFailed(cause: unknown): HoldfastError {
   if (provablyAbsent(cause)) return sqlFailure(cause)
@@ -71,10 +69,9 @@ export function provablyAbsent(cause: unknown): boolean {
   )
 }
 
-/** An error while opening: here a wrong place is the user's set-up, not a passing failure. */
+/** When opening, an unusable path is a configuration error and not a transient one. */
 export function openFailed(path: string, cause: unknown): HoldfastError {
   const kind = failureKind(cause)
-  // Not of SQLite and not ours: the file system would not even let us look.
   const refused = kind === 0 && !isHoldfastError(cause)
   if (refused || kind === sqliteCodes.cannotOpen || kind === sqliteCodes.readOnly) {
     return new ConfigurationError(

@@ -1,7 +1,6 @@
 /**
- * The limits of a batch, checked before it is sent anywhere: a bad batch is refused at the door, at
- * the cost of no thread and no file. It also keeps values from a library that would abort the whole
- * process on them.
+ * Validates a batch before it is sent to the SQLite thread. Some invalid values would make the library abort the whole
+ * process.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import type { SqlBatch, SqlStatement, SqlValue } from '../sql.ts'
@@ -72,7 +71,7 @@ function sizeOf(value: SqlValue, position: number, statement: number): number {
   } else if (typeof value === 'bigint') {
     if (value <= int64Max && value >= int64Min) return 8
   } else if (typeof value === 'string') {
-    // SQLite would cut the text there without a word.
+    // SQLite would silently truncate the text there.
     if (value.includes('\0')) refuse(`${subjectOf(position, statement)} has a NUL character`)
     if (value.length <= valueBytesMax) return value.length
   } else if (value instanceof Uint8Array) {

@@ -1,10 +1,9 @@
 /**
- * The smallest synchronous SQLite we need: one connection, prepared statements, positional values.
- * SQLite's library is adapted to it once (`nodejs/sqlite-database.ts`), so that the worker of the Node
- * runtime and the simulator run batches by the very same code (`sql-batch.ts`).
+ * A minimal synchronous SQLite interface: one connection, prepared statements and positional values.
+ * `nodejs/sqlite/sqlite-database.ts` adapts the library to it, so the Node runtime and the simulator run batches with the same
+ * code (`sql-batch.ts`).
  *
- * Blocking is the point here: whoever holds a `SyncDatabase` owns a thread of its own or lives in
- * virtual time. Everyone else uses `SqlEngine`.
+ * Its calls block, so use it only in a dedicated thread or in virtual time. All other code uses `SqlEngine`.
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import type { SqlRow, SqlValue } from '../sql.ts'

@@ -8,7 +8,10 @@ export function globExpression(pattern: string): RegExp {
   return new RegExp(`^${literal.replace(/\*+/g, '[^/]*')}$`)
 }
 
-/** All that lies in the folders of the pattern. @param failed hears of a folder that cannot be listed. */
+/**
+ * Lists every entry of the folders that the pattern matches.
+ * @param onError is called for a folder that cannot be listed.
+ */
 export async function entriesBeside(
   disk: Disk,
   pattern: string,

@@ -1,11 +1,11 @@
 /**
- * Order of texts by their UTF-8 bytes, which is that of their code points. Texts are compared by UTF-16 units, where
- * what lies beyond U+FFFF comes before U+E000: so these units change places.
+ * Sorts text by UTF-8 bytes, which is code point order. JavaScript compares UTF-16 units, where characters above U+FFFF sort
+ * before U+E000, so the sort key swaps those two ranges.
  */
 const surrogates = 0xd800
 const afterSurrogates = 0xe000
 
-/** @returns a text that stands for `text` where units are compared. */
+/** @returns a key whose UTF-16 order is the UTF-8 order of `text`. */
 export function utf8Order(text: string): string {
   let isOrdered = true
   for (let at = 0; at < text.length && isOrdered; at += 1) {

@@ -8,7 +8,7 @@ import { ConfigurationError, InvalidArgumentError } from '../../errors.ts'
 export interface Tls {
   /** The authorities that may have signed the other side's certificate. No others are trusted. */
   readonly ca: string
-  /** The own certificate, followed by any intermediate ones, and its key. */
+  /** This side's certificate, followed by any intermediate ones, and its key. */
   readonly cert?: string
   readonly key?: string
 }
@@ -35,7 +35,7 @@ export interface PreSharedKeys {
 export interface PreSharedKey {
   /** What this side calls a peer that has the key. It is not sent. */
   readonly name: string
-  /** At least 16 random bytes. An eavesdropper can try guesses at leisure, so never a password. */
+  /** At least 16 random bytes. Never use a password, because an eavesdropper can guess it offline. */
   readonly secret: Uint8Array
 }
 
@@ -100,7 +100,7 @@ export async function loadTls(tls: ClientTls, kind: Authentication): Promise<Par
   }
 }
 
-/** Is `host:port` on the loopback interface? */
+/** Whether `host:port` is on the loopback interface. */
 export function isLoopback(address: string): boolean {
   const host = address.slice(0, Math.max(0, address.lastIndexOf(':'))).replace(/^\[|\]$/g, '')
   return host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){3}$/.test(host)

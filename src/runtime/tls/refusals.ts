@@ -15,7 +15,7 @@ function shown({ names: [name] }: CertificateFacts): string {
   return name === undefined ? 'a certificate' : `the certificate of "${name.slice(0, 200)}"`
 }
 
-/** @returns why the certificate does not hold now, or `undefined`. */
+/** @returns why the certificate is not valid now, or `undefined`. */
 export function validityProblem(facts: CertificateFacts, nowMs: number): string | undefined {
   const { validFromMs, validUntilMs } = facts
   if (!(nowMs < validFromMs || nowMs >= validUntilMs)) return undefined
@@ -25,7 +25,10 @@ export function validityProblem(facts: CertificateFacts, nowMs: number): string 
   return `${shown(facts)} ${found}; expected one that is valid now, at ${date(nowMs)}`
 }
 
-/** Names are compared exactly: a wildcard names nobody. @param wanted `undefined`: any name. */
+/**
+ * Names are compared exactly, so wildcards do not match.
+ * @param wanted if `undefined`, any name is accepted.
+ */
 export function nameProblem(facts: CertificateFacts, wanted?: string): string | undefined {
   if (wanted === undefined ? facts.names.length > 0 : facts.names.includes(wanted)) return undefined
   const names = JSON.stringify(facts.names).slice(0, 300)

@@ -15,9 +15,9 @@ interface Idle {
 /** Gunicorn closes after two seconds, Node after five. A request that meets a closing connection has an unknown outcome. */
 const idleMs = 1_500
 
-/** It has as many connections as requests were in flight a moment ago. */
+/** The pool has no fixed size. It grows with the number of concurrent requests. */
 export class ConnectionPool extends Agent {
-  /** By address, the youngest last. */
+  /** Idle connections by address, the most recently used last. */
   readonly #idle = new Map<string, Idle[]>()
   readonly #all = new Set<Socket>()
   #sweeping: NodeJS.Timeout | undefined

@@ -1,6 +1,6 @@
 /**
- * A forwarded request: one attempt at one endpoint, in any version of HTTP. The client sees nothing until the response is
- * known to be HTTP, and a short response is held until it is whole, so that a failure leaves room for another attempt.
+ * One attempt to forward a request to an endpoint, in any version of HTTP. The client sees nothing until the response is known
+ * to be valid. A short response is buffered until it is complete, so that a failure can still be retried.
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { Readable } from 'node:stream'
@@ -30,7 +30,7 @@ export interface Downstream {
 export interface ResponseHead {
   readonly status: number
   readonly headers: IncomingHttpHeaders
-  /** The head was all. gRPC sends errors in this way, and clients accept them in no other. */
+  /** The response has only headers. gRPC sends errors in this form, and its clients require it. */
   readonly isWhole?: boolean
 }
 
@@ -40,7 +40,7 @@ export abstract class ForwardedRequest implements Forwarded {
   protected isOver = false
   #head: ResponseHead | undefined
   #body: Readable | undefined
-  /** Of a short response, while it is held. */
+  /** The buffered chunks of a short response. */
   #held: Buffer[] | undefined
   #isResponding = false
   isSent = false
@@ -77,7 +77,7 @@ export abstract class ForwardedRequest implements Forwarded {
     this.asked.ended(end, cause)
   }
 
-  /** Names and values in turn, without the framing. */
+  /** Alternating names and values, without the framing headers. */
   protected requestHeaders(): string[] {
     const { request, host } = this.downstream
     const { headers: forwarding, trace } = this.asked
@@ -128,7 +128,7 @@ export abstract class ForwardedRequest implements Forwarded {
     else if (this.respond(this.#head) && !this.downstream.response.write(chunk)) this.#body?.pause()
   }
 
-  /** The first bytes of the body may be far off, and the client waits for the head. */
+  /** Sends the headers now, because the first bytes of the body may come much later. */
   #stream(): void {
     const { response } = this.downstream
     const isSilent = !this.#isResponding

@@ -45,7 +45,7 @@ interface Shared extends ExchangeLimits {
   isDraining: boolean
 }
 
-/** Requests that wait behind another one on a connection; with more, it is broken off. */
+/** The most pipelined requests that may wait on a connection. With more, the connection is destroyed. */
 const pipelinedMax = 32
 /** How long the rest of a request body is read and discarded after the response: in HTTP/2, and in HTTP/1.1. */
 const lingerMs = 5_000
@@ -62,7 +62,7 @@ export function httpExchanges(
   const shared: Shared = { bodyBytesMax, idleMs, upstream, tunnels: new Set(), isDraining: false }
   const pipelined = new WeakMap<Socket, number>()
 
-  /** Node never tells a waiting response that its client has left, so its work begins only with its turn. */
+  /** Node does not tell a pipelined response that its client has disconnected, so it is handled only once it has the socket. */
   function defer(request: IncomingMessage, response: ServerResponse): void {
     const { socket } = request
     const count = (pipelined.get(socket) ?? 0) + 1
@@ -78,7 +78,7 @@ export function httpExchanges(
     if (response.socket === null) defer(request, response)
     else if (!request.socket.destroyed && !lingering.has(request.socket)) {
       const exchange = new NodeExchange(request, response, shared)
-      // A connection that was reset has no address any more, and would pass the limit of its client.
+      // A connection that was reset has no address any more, and would bypass its client's limit.
       if (exchange.remote !== '' && isWellFormed(exchange)) accept(exchange)
       else exchange.refuse()
     }
@@ -103,7 +103,7 @@ export function httpExchanges(
   }
 }
 
-/** What the parsers let pass, but an endpoint might read differently or break off at. */
+/** Rejects requests that Node's parsers accept but an endpoint might parse differently or fail on. */
 function isWellFormed({ request, method, target, host, version }: NodeExchange): boolean {
   const { headers } = request
   if (version !== '1.1' && headers['transfer-encoding'] !== undefined) return false
@@ -113,12 +113,12 @@ function isWellFormed({ request, method, target, host, version }: NodeExchange):
   return methods.has(method) && /^\/[!"$-~]*$/.test(target) && /^[\w.:[\]-]*$/.test(host)
 }
 
-/** The request line of HTTP/1 may claim any version, so the version does not tell. */
+/** Detects HTTP/2 by its stream, because an HTTP/1 request line can claim any version. */
 function streamOf(request: IncomingMessage): Http2ServerRequest['stream'] | undefined {
   return (request as Partial<Pick<Http2ServerRequest, 'stream'>>).stream
 }
 
-/** A stream lasts until its request has ended too. A client that goes on sending would keep its place for ever. */
+/** A stream stays open until its request has ended too, so a client that keeps sending would occupy it for ever. */
 function dropRest(request: IncomingMessage, stream: Http2ServerRequest['stream']): void {
   request.resume()
   if (stream.endAfterHeaders || request.readableEnded) return
@@ -206,9 +206,9 @@ class NodeExchange implements HttpExchange, Downstream {
       socket.setTimeout(shared.idleMs)
       response.on('close', () => this.#close())
     } else {
-      // After a broken frame Node reads no more and tells nobody: then only this ends the stream.
+      // After a malformed frame Node silently stops reading, and only this timeout ends the stream.
       stream.setTimeout(shared.idleMs, () => stream.destroy(new Error('the stream is idle')))
-      // The response to a HEAD does not tell of a reset.
+      // The response to a HEAD request emits no event for a reset.
       stream.on('close', () => this.#close())
       stream.on('finish', () => dropRest(request, stream))
     }
@@ -259,7 +259,7 @@ class NodeExchange implements HttpExchange, Downstream {
     if (this.request.aborted) throw new CancelledError('the client disconnected')
   }
 
-  /** As Node's parser does: without a word, and without trust in what follows on the connection. */
+  /** Responds as Node's parser does: with an empty 400, and then it closes the connection. */
   refuse(): void {
     this.#isLast = true
     this.respond(400, {}, '')

@@ -10,10 +10,10 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { CancelledError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { HttpAnswer, HttpRequest } from '../../network.ts'
 
-/** Of a body that nobody reads: a server that sends more is cut off. */
+/** The most bytes to discard of an unwanted body. If the server sends more, the connection is closed. */
 const drainedBytesMax = 65_536
 
-/** @param opened is given each socket, so that it can be closed with the runtime. */
+/** @param onSocket gets each socket, so that it can be closed with the runtime. */
 export function httpRequest(
   request: HttpRequest,
   opened: (socket: Socket) => void,
@@ -71,20 +71,23 @@ export function httpRequest(
 
 function begin({ url, address, method, headers, body = '' }: HttpRequest): ClientRequest {
   const family = isIP(address)
-  // Node asks `lookup` for whatever is not an address, and so does not ask name servers a second time.
+  // This `lookup` returns the given address, so Node does not resolve the host again.
   const lookup: LookupFunction = (_name, options, answer) =>
     options.all ? answer(null, [{ address, family }]) : answer(null, address, family)
   const { request } = url.startsWith('https:') ? https : http
   return request(url, {
     method,
     ...(address !== new URL(url).hostname && { lookup }),
-    // No connection of before: it may lead to another address.
+    // A pooled connection might lead to another address.
     agent: false,
     headers: { ...headers, 'content-length': String(Buffer.byteLength(body)) },
   })
 }
 
-/** @returns whether anything can have been sent: over TLS only after the certificate was found valid. */
+/**
+ * @returns a function that tells whether anything can have been sent. With TLS, that is only after the certificate was
+ * verified.
+ */
 function connection(
   asked: ClientRequest,
   url: string,

@@ -93,7 +93,7 @@ export async function httpServer(
     drain,
     async close() {
       drain()
-      // The last frames of HTTP/2 leave in the next turn.
+      // The last HTTP/2 frames are sent in the next tick.
       await new Promise(setImmediate)
       const closings = [...sockets].map(
         (socket) => new Promise((closed) => socket.destroy().once('close', closed)),
@@ -107,8 +107,8 @@ export async function httpServer(
 }
 
 /**
- * Node hands over the raw connection for every upgrade. Only WebSocket may have it: a tunnel for `h2c` would lead past
- * all routes. Other offers are ignored, as RFC 9110 allows, and their requests are served as they are.
+ * Node hands over the raw connection for every upgrade. Only WebSocket may have it, because an `h2c` tunnel would bypass all
+ * routes. Other upgrades are ignored, as RFC 9110 allows, and served as ordinary requests.
  */
 class Request extends IncomingMessage {
   declare offersUpgrade: boolean

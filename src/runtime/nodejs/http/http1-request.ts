@@ -17,7 +17,7 @@ export class Http1Request extends ForwardedRequest {
     try {
       this.#begin(agent)
     } catch (cause) {
-      // The registry has an address that is none.
+      // The address from the registry is malformed.
       process.nextTick(() => this.end('failed', cause))
     }
   }
@@ -26,7 +26,7 @@ export class Http1Request extends ForwardedRequest {
     const upstream = this.#upstream
     if (upstream === undefined) return
     this.downstream.content?.detach(upstream)
-    // A connection serves again only if both messages have ended.
+    // A connection can be reused only if both the request and the response have ended.
     if (!upstream.writableEnded || !this.#answer?.readableEnded) upstream.destroy()
   }
 
@@ -40,7 +40,7 @@ export class Http1Request extends ForwardedRequest {
       host: this.asked.address,
       method: request.method,
       path: target,
-      // Node writes a list at once, and a table with the first byte of the body.
+      // Node commits an array of headers at once, but an object only with the first byte of the body.
       headers: mayBeEmpty ? tableOf(headers) : headers,
       insecureHTTPParser: false,
     })
@@ -72,7 +72,7 @@ export class Http1Request extends ForwardedRequest {
     )
   }
 
-  /** Only now does anything that the client sent after its request go on. */
+  /** Nothing that the client sends after its request is forwarded before this point. */
   #tunnel(answer: IncomingMessage, endpoint: Socket, early: Buffer): void {
     const { statusCode, headers } = answer
     const { downstream } = this

@@ -8,7 +8,7 @@ import { type Downstream, ForwardedRequest } from './forwarded-request.ts'
 import type { SessionLease, SessionPool } from './session-pool.ts'
 
 export class Http2Request extends ForwardedRequest {
-  /** Closing a stream in any other way would first end its body, which must not pass as a whole one. */
+  /** Any other way of closing a stream would first end its body, so a partial body would look complete. */
   readonly #abort = new AbortController()
   #lease: SessionLease | undefined
   #stream: ClientHttp2Stream | undefined

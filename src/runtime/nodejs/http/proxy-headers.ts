@@ -1,6 +1,6 @@
 /**
- * Proxy headers: which fields go on to the next hop (RFC 9110, section 7.6.1). The framing of a request is never copied
- * but stated anew, so that an endpoint cannot see its end elsewhere than we did.
+ * Selects the headers that are forwarded to the next hop (RFC 9110, section 7.6.1). The framing of a request is always
+ * regenerated, never copied, which prevents request smuggling.
  */
 import type { IncomingHttpHeaders } from 'node:http'
 import { overridesCacheControl, privateCacheControl } from '../../http/shared-caches.ts'
@@ -11,8 +11,8 @@ const hopByHop: ReadonlySet<string> = new Set([
 ])
 
 /**
- * Also with underscores, which CGI and its heirs read as hyphens. They read `proxy` as their own proxy's address. Some
- * frameworks take `x-original-url` for the path, which would lead past all routes.
+ * This includes spellings with underscores, which CGI-style servers read as hyphens. Those servers also take `proxy` for their
+ * own proxy's address. Some frameworks take `x-original-url` for the path, which would bypass all routes.
  */
 const statedAnew =
   /^(?::|x[-_]forwarded[-_]|(?:host|expect|forwarded|proxy|content[-_]length|transfer_encoding|x[-_]real[-_]ip|x[-_](?:original|rewrite)[-_]url)$)/
@@ -22,7 +22,7 @@ function namedByConnection({ connection }: IncomingHttpHeaders): ReadonlySet<str
   return new Set(connection.split(',').map((name) => name.trim().toLowerCase()))
 }
 
-/** Appends names and values in turn, which Node writes without building a table. */
+/** Appends alternating names and values, which Node writes without building an object. */
 export function appendRequestHeaders(target: string[], source: IncomingHttpHeaders): void {
   const named = namedByConnection(source)
   for (const name in source) {

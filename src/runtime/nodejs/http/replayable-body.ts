@@ -4,7 +4,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { Writable } from 'node:stream'
 
-/** Of each request and each response, so much is held in memory for the sake of another attempt. */
+/** How much of each request and each response is buffered to allow a retry. */
 export const keptBytesMax: number = 65_536
 
 export class ReplayableBody {
@@ -17,7 +17,6 @@ export class ReplayableBody {
   #tooLarge: (() => void) | undefined
   isComplete = false
 
-  /** @param wanted is called before the first byte is read. */
   constructor(source: IncomingMessage, bytesMax: number, wanted: () => void) {
     this.#wanted = wanted
     this.#source = source
@@ -63,7 +62,7 @@ export class ReplayableBody {
   }
 
   #end(): void {
-    // HTTP/2 ends the body of a stream that was reset, too. Half a body must not pass as a whole one.
+    // HTTP/2 also ends the body of a stream that was reset. A partial body must not look complete.
     if (this.#source.aborted) return
     this.isComplete = true
     this.#target?.end()

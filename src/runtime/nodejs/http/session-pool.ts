@@ -39,7 +39,7 @@ export class SessionPool {
     this.scheme = dialer.isSecure ? 'https' : 'http'
   }
 
-  /** @throws {InvalidArgumentError} the address is none. */
+  /** @throws {InvalidArgumentError} the address is malformed. */
   lease(address: string): SessionLease {
     const pooled =
       [...(this.#byAddress.get(address) ?? [])].find(hasCapacity) ?? this.#open(address)
@@ -50,7 +50,8 @@ export class SessionPool {
       session: pooled.ready,
       answered: () => void pooled.responses++,
       release: () => {
-        // Nothing has come while this request waited. A dead connection would take every later one until TCP gives up.
+        // No response has arrived while this request waited. A dead connection would otherwise get every later request until
+        // TCP times out.
         if (pooled.responses === responses) pooled.isRetired = true
         if (--pooled.streams > 0) return
         const end = (): void => pooled.session.destroy()

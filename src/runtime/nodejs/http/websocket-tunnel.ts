@@ -1,5 +1,5 @@
 /**
- * A WebSocket tunnel between a client and an endpoint, which can be closed in the way of the protocol.
+ * A WebSocket tunnel between a client and an endpoint, which can be closed with a proper closing handshake.
  */
 import type { Socket } from 'node:net'
 import { FrameBoundaries, goingAwayFrame } from '../../http/websocket-frames.ts'
@@ -8,8 +8,8 @@ import { FrameBoundaries, goingAwayFrame } from '../../http/websocket-frames.ts'
 const closingMs = 5_000
 
 /**
- * @param early what the endpoint has sent with its response.
- * @returns sends the client 1001 after the current frame. Its answering Close frame then tells the endpoint.
+ * @param early the bytes that the endpoint sent with its response.
+ * @returns a function that sends the client 1001 after the current frame. The client's Close frame then reaches the endpoint.
  */
 export function tunnel(client: Socket, endpoint: Socket, early: Buffer): () => void {
   const frames = new FrameBoundaries()

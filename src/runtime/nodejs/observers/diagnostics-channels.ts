@@ -1,7 +1,6 @@
 /**
- * Publishes events and spans on `node:diagnostics_channel`, where tools for monitoring listen without the program
- * knowing of them: `holdfast:messageFailed` for an event, a `TracingChannel` `holdfast:NAME` for a span. A channel
- * that nobody subscribed to costs one look.
+ * Publishes events and spans on `node:diagnostics_channel` for monitoring tools: a channel such as `holdfast:messageFailed`
+ * for an event, and a `TracingChannel` `holdfast:NAME` for a span. A channel without subscribers costs one check.
  */
 import { type Channel, channel } from 'node:diagnostics_channel'
 import {
@@ -12,7 +11,7 @@ import {
   type SpanOptions,
 } from '../../../observability/observer.ts'
 
-/** What subscribers of a span get, the same object at each of its points. */
+/** The message that subscribers of a span get. It is the same object on each of the span's channels. */
 export interface SpanMessage {
   readonly name: string
   readonly kind: NonNullable<SpanOptions['kind']>
@@ -24,7 +23,7 @@ export interface SpanMessage {
 
 type SpanChannels = Readonly<Record<'start' | 'end' | 'asyncStart' | 'asyncEnd' | 'error', Channel>>
 
-/** Names are for code. Should one hold data, memory stays bounded: Node itself forgets unused channels. */
+/** Bounds the cache in case a name contains data. Node itself collects unused channels. */
 const channelsMax = 2_000
 
 /** Creates an observer that publishes events and spans on `node:diagnostics_channel`, as `holdfast:NAME`. */
@@ -62,7 +61,7 @@ function spanChannels(name: string): SpanChannels {
   }
 }
 
-/** The order of `TracingChannel.tracePromise`. */
+/** Publishes in the same order as `TracingChannel.tracePromise`. */
 async function traced<Result>(
   channels: SpanChannels,
   name: string,

@@ -1,6 +1,5 @@
 /**
- * Log lines on standard error: warnings and errors of all nodes of this process, gathered when many are equal.
- * This is what a node does with its events as long as nobody says otherwise.
+ * The default observer of a node. It writes warnings and errors to standard error, and summarizes repeated ones.
  */
 import { Console } from 'node:console'
 import { eventLines, intervalMs } from '../../../observability/event-lines.ts'
@@ -19,7 +18,7 @@ export function standardErrorEvents(): EventWriter {
 
 export function eventWriter(stream: NodeJS.WritableStream): EventWriter {
   const lines = eventLines(Date.now)
-  // Unlike the stream itself, a console survives that its reader is gone.
+  // Unlike the raw stream, a console survives a closed pipe.
   const output = new Console({ stdout: stream, stderr: stream, ignoreErrors: true })
   let timer: NodeJS.Timeout | undefined
 

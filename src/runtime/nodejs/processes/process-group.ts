@@ -30,7 +30,7 @@ export function terminateGroup(leader: number | undefined): void {
   else for (const { pid } of targets ?? []) signal(pid, 'SIGTERM')
 }
 
-/** Resolves when no process of the group runs, or when `isOver` says so. */
+/** Resolves when no process of the group is running, or when `shouldStop` returns true. */
 export async function groupEnded(leader: number, isOver: () => boolean): Promise<void> {
   let known: readonly Member[] | undefined = []
   while (process.platform !== 'win32' && !isOver() && signal(-leader, 0)) {

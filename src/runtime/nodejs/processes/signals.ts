@@ -8,7 +8,7 @@ export async function terminate(
   drainMs: number,
 ): Promise<void> {
   child.kill('SIGTERM')
-  // A paused process cannot drain: SIGCONT lets it hear the SIGTERM.
+  // A stopped process needs SIGCONT to handle the SIGTERM.
   child.kill('SIGCONT')
   const deadline = setTimeout(() => child.kill('SIGKILL'), drainMs)
   await child.gone

@@ -1,7 +1,6 @@
 /**
- * SQLite's write-ahead log shares memory between processes and trusts file locks. On a file system
- * that reaches over a network neither holds, and the file is damaged sooner or later: so it is refused
- * before it is opened.
+ * Refuses a SQLite file on a network file system. The write-ahead log relies on shared memory and file locks. Neither works
+ * there, so the file would eventually be corrupted.
  */
 import { readFileSync, statfsSync } from 'node:fs'
 import { ConfigurationError } from '../../../errors.ts'

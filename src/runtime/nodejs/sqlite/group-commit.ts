@@ -1,14 +1,12 @@
 /**
- * The queue in front of the file. Whatever waits is taken together: one BEGIN IMMEDIATE, one COMMIT, one
- * sync, and then all answers at once. So a hundred callers pay for one sync, and nobody is told "done"
- * before it is durable.
+ * Group commit for one SQLite file. All queued batches run in one transaction with one sync, and are settled after the commit.
+ * Many callers thus share the cost of a sync, and none is told of success too early.
  *
- * Most batches apply, so savepoints, which make SQLite copy every page it changes, are for those that come after
- * one that did not: then the transaction is rolled back, and all of it runs again with a savepoint each.
+ * Savepoints make SQLite copy every page that it changes, and most batches succeed, so a group first runs without them. If a
+ * batch is refused or fails, the transaction is rolled back, and the group runs again with a savepoint for each batch.
  *
- * Reads keep their place: one that stands between two writes runs between them, inside the
- * transaction, and is answered after the commit like the rest. Only while another process holds the
- * write lock do reads overtake the writes that wait for it.
+ * Reads keep their order. A read between two writes runs inside the transaction, and is settled after the commit. Reads
+ * overtake writes only while another process holds the write lock.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import {
@@ -32,29 +30,32 @@ export interface Work {
   readonly busyMs: number
   done(outcome: SqlOutcome): void
   failed(error: unknown): void
-  /** When the write lock was first refused to it. */
+  /** When this batch first failed to get the write lock. */
   busySinceMs?: number
-  /** It must not share a commit: sharing one failed. */
+  /** Set after a shared transaction has failed, so that the batch is retried in its own. */
   alone?: boolean
 }
 
-/** So many transactions after a batch that had to be undone use savepoints from the start. */
+/** After a batch had to be undone, this many transactions use savepoints from the start. */
 const carefulTurns = 16
 
 export interface GroupCommitOptions {
   readonly path: string
   database: SyncDatabase
-  /** A fresh connection, after one whose state cannot be trusted. */
+  /** Opens a new connection, when the state of the old one cannot be trusted. */
   reopen(): SyncDatabase
-  /** Runs a whole turn: it must not be cut short between two calls. Default: plainly. */
+  /** Wraps each pass over the queue, so that a shutdown cannot interrupt it. Default: a direct call. */
   readonly pass?: Pass
   /** Runs inside the transaction, first. If it throws, the writes are refused with that error. */
   afterBegin?(database: SyncDatabase): void
-  /** Runs inside the transaction, last before the commit. @returns whom to hint, if `hinting`. */
+  /**
+   * Runs inside the transaction, just before the commit.
+   * @returns the addresses to notify, if `hasTopics`.
+   */
   beforeCommit(database: SyncDatabase, hinting: boolean): readonly string[]
-  /** After the commit. */
+  /** Notifies other processes after the commit. */
   hint(addresses: readonly string[], topics: ReadonlySet<string>): void
-  /** Something was committed: the log grew. */
+  /** Called after each commit, which has grown the write-ahead log. */
   committed(): void
 }
 
@@ -62,11 +63,11 @@ export interface GroupCommit {
   readonly database: SyncDatabase
   readonly idle: boolean
   push(work: Work): void
-  /** Resolves when nothing waits. */
+  /** Resolves when the queue is empty. */
   drained(): Promise<void>
 }
 
-/** What one transaction takes at most, so that other processes get their turn. */
+/** The limits of one transaction, so that other processes can get the write lock. */
 const groupMax = 512
 const groupMs = 20
 
@@ -167,7 +168,7 @@ export function groupCommit(options: GroupCommitOptions): GroupCommit {
     }
   }
 
-  /** @returns how many left the queue; those that must be tried alone stay in it. */
+  /** @returns how many batches were settled. Those that must be retried stay in the queue. */
   function runGroup(group: readonly Work[]): number {
     const isBare = careful === 0 || group.length === 1
     if (careful > 0) careful -= 1
@@ -188,7 +189,7 @@ export function groupCommit(options: GroupCommitOptions): GroupCommit {
     return ran.length
   }
 
-  /** No COMMIT was tried, so nothing happened. Who was alone has its answer, the others run again. */
+  /** No COMMIT was attempted, so nothing was applied. A single batch is settled, and a larger group runs again. */
   function startAgain(group: readonly Work[], verdict: BatchVerdict, isBare: boolean): number {
     rollback(database)
     if (verdict.kind === 'failed') noteDamage(verdict.error)
@@ -237,7 +238,7 @@ export function groupCommit(options: GroupCommitOptions): GroupCommit {
     if (error instanceof CorruptDataError) damaged ??= error
   }
 
-  /** A fresh connection; without one, everything that waits is told so. */
+  /** If the file cannot be reopened, all queued batches fail. */
   function revive(): void {
     try {
       database.close()
@@ -307,17 +308,17 @@ function tellPeers(
   try {
     return beforeCommit(database, hinting)
   } catch {
-    return [] // hints are hints; should the transaction itself be lost, COMMIT will say so
+    return [] // notifications are optional, and COMMIT reports a lost transaction
   }
 }
 
-/** Reads change nothing, so for them nothing is unknown: they only have no answer. */
+/** A read changes nothing, so its outcome is never unknown. */
 function forWork({ batch }: Work, error: HoldfastError): HoldfastError {
   const unanswered = batch.mode === 'read' && error.outcome === 'unknown'
   return unanswered ? new UnavailableError(errorMessage(error)) : error
 }
 
-/** @returns how many have left the queue: none. Each is tried again, on its own. */
+/** @returns 0, because every batch stays in the queue. */
 function apart(group: readonly Work[]): number {
   for (const work of group) work.alone = true
   return 0

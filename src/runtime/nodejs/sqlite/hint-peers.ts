@@ -1,6 +1,6 @@
 /**
- * The table that names who wants hints. It lives in the file itself, so that whoever can commit can
- * also find the others, and a file that is copied or restored carries at worst some dead addresses.
+ * The table of processes that want change notifications. It is in the SQLite file itself, so every writer can find them. A
+ * copied or restored file has at worst some stale addresses.
  */
 import type { SqlStatement } from '../../sql.ts'
 import type { SyncDatabase, SyncStatement } from '../../sqlite/sqlite.ts'
@@ -13,12 +13,12 @@ const OTHERS =
   'SELECT address FROM holdfast_peer WHERE boot = ?1 AND version = 1 ORDER BY address LIMIT ?2 + 0'
 
 export interface HintPeers {
-  /** The statements that enter this process and sweep what an earlier boot left. */
+  /** The statements that register this process and delete the rows of earlier boots. */
   registration(address: string): readonly SqlStatement[]
   removal(address: string): readonly SqlStatement[]
   /**
-   * Everyone's address, from inside a transaction. It also writes our own again, should somebody who
-   * could not reach us have removed it: without that we would be deaf until the next start.
+   * Reads all addresses, inside a transaction. It also registers this process again, in case a peer that could not reach it
+   * has removed it. Otherwise it would get no notifications until it restarts.
    */
   addresses(database: SyncDatabase, own: string | undefined, hinting: boolean): readonly string[]
 }

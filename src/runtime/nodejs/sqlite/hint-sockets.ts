@@ -1,11 +1,10 @@
 /**
- * Wake-ups between the processes of one file. Whoever waits for something opens a local socket and
- * writes its address into the file; whoever commits reads the addresses in the same transaction and
- * sends the topics, after the commit, to each. Nothing is polled here, and a process that waits for
- * nothing opens nothing.
+ * Change notifications between the processes that share a SQLite file. A listening process opens a local socket and stores its
+ * address in the file. A writer reads the addresses in its transaction, and sends the topics to each after the commit. A
+ * process without listeners opens no socket.
  *
- * A hint may be lost (a full socket, a dead peer, another user's socket), so a slow poll stands behind
- * it. On the wire: the line `holdfast-hint 1`, then one topic per line.
+ * A notification can be lost (a full socket, a dead peer, another user's socket), so listeners also poll slowly. The wire
+ * format is the line `holdfast-hint 1`, then one topic per line.
  */
 import { chmodSync, rmSync } from 'node:fs'
 import type { Server, Socket } from 'node:net'
@@ -15,14 +14,14 @@ import { requireAtRunTime } from '../package-files/location.ts'
 
 let netModule: typeof import('node:net') | undefined
 
-/** Loaded on first use, like `node:crypto` below: a short program sends no hint, and waits for this thread to start. */
+/** Loaded on first use, like `node:crypto` below. A short program sends no notifications, and waits for this thread to start. */
 function net(): typeof import('node:net') {
   netModule ??= requireAtRunTime('node:net') as typeof import('node:net')
   return netModule
 }
 
 const versionLine = 'holdfast-hint 1'
-/** Processes that are told; those beyond it poll. */
+/** The most processes that are notified. Any others rely on polling. */
 export const peersMax: number = 256
 /** Topics that wait for one slow peer; more are dropped. */
 const waitingMax = 1_024
@@ -32,7 +31,7 @@ const connectionsMax = 1_024
 const firstTopicWithinMs = 50
 
 export interface HintSockets {
-  /** Where this process is told; `undefined` until it listens. */
+  /** The socket of this process, or `undefined` until it listens. */
   readonly address: string | undefined
   /** Opens the socket. Safe to repeat. */
   listen(): Promise<string>
@@ -43,9 +42,9 @@ export interface HintSockets {
 
 export interface HintSocketsOptions {
   received(topics: readonly string[]): void
-  /** A peer has connected and named no topic: it stopped between its commit and its first hint. */
+  /** Called when a peer connects but sends no topic, because it stopped right after its commit. */
   missed?(): void
-  /** Nobody is behind this address any more. */
+  /** Called when no process listens at this address any more. */
   stale(address: string): void
 }
 
@@ -121,7 +120,7 @@ interface Outgoing {
   close(): void
 }
 
-/** One connection to one peer. While it is slow, topics wait as a set: a hint twice is a hint once. */
+/** While the peer is slow, topics are buffered in a set, which drops duplicates. */
 function outgoingTo(address: string, over: (gone: boolean) => void): Outgoing {
   const waiting = new Set<string>()
   let writable = false
@@ -151,7 +150,7 @@ function outgoingTo(address: string, over: (gone: boolean) => void): Outgoing {
     over(gone)
     if (!gone && !closed) probe(address, () => over(true))
   })
-  socket.resume() // the peer says nothing, but its end must be noticed
+  socket.resume() // the peer sends nothing, but reading detects its close
 
   return {
     send(topics) {
@@ -165,7 +164,7 @@ function outgoingTo(address: string, over: (gone: boolean) => void): Outgoing {
   }
 }
 
-/** A connection broke. Is anybody still there? Asked once, so that the dead leave the table. */
+/** Checks once whether the peer of a broken connection still listens, so that dead peers are removed from the table. */
 function probe(address: string, gone: () => void): void {
   const socket = net().connect(address).unref()
   socket.on('connect', () => socket.destroy())
@@ -192,7 +191,7 @@ function receiveLines(
     const lines = (rest + text).split('\n')
     rest = lines.pop() ?? ''
     if (!greeted && lines.length > 0) {
-      // A newer version may mean something else by its lines: not guessed, but polled.
+      // The lines of another version may mean something else, so fall back to polling.
       if (lines.shift() !== versionLine) return socket.destroy()
       greeted = true
     }

@@ -7,7 +7,7 @@
 import { readFileSync, statSync } from 'node:fs'
 
 const writeLockByte = 120
-/** Of the file itself: whoever has it for writing lets nobody else read. */
+/** A byte of the database file itself. A write lock on it excludes all readers. */
 const fileLockByte = 0x4000_0002
 
 export function writeLockHolder(path: string): number | undefined {

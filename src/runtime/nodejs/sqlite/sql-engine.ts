@@ -31,7 +31,7 @@ export interface NodeSqlEngine extends SqlEngine {
 interface Shared {
   readonly owner: SqliteThreadClient
   handles: number
-  /** Set when the last handle is gone: a new one must wait for the end. */
+  /** Set when the last handle has closed. A new handle must wait for it. */
   closing?: Promise<void>
 }
 
@@ -54,7 +54,7 @@ export function sqlEngine(options: SqlEngineOptions = {}): NodeSqlEngine {
       const shared = await lease(path, options)
       try {
         const opening = shared.owner.open(migrations, busyMs, request.hasExternalCheckpoints)
-        // Behind the microtask that starts the thread and sends the request.
+        // This runs after the microtask that starts the thread and sends the request.
         if (request.whileOpening) queueMicrotask(request.whileOpening)
         await opening
       } catch (error) {

@@ -1,6 +1,6 @@
 /**
- * A full look at a file, for operators and after a scare: it reads every page, which takes about a
- * second per gigabyte, so it is never done by itself.
+ * An integrity check for operators. It reads every page, which takes about a second per gigabyte, so it never runs
+ * automatically.
  */
 import { loadSqlite, type SqliteLibraryName } from './sqlite-library.ts'
 import { checkHeader } from './sqlite-open.ts'

@@ -72,7 +72,7 @@ export function syncDatabase(library: DatabaseLibrary, path: string): SyncDataba
 
 type StatementKind = 'read' | 'write' | 'returning' | 'other'
 
-/** Counting changes costs two more statements, so it is left to those whose verb says little. */
+/** Counting changes costs two more statements, so it is done only where the verb does not show the kind. */
 function kindOf(sql: string): StatementKind {
   const verb = verbOf(sql)
   if (verb === 'select' || verb === 'values' || verb === 'pragma') return 'read'
@@ -80,7 +80,7 @@ function kindOf(sql: string): StatementKind {
   return /\breturning\b/i.test(sql) ? 'returning' : 'write'
 }
 
-/** A connection that stays open behind `close()` must at least hold no lock. */
+/** A connection that stays open after `close()` must at least hold no lock. */
 function rollBack(database: Database): void {
   try {
     database.exec('ROLLBACK')
@@ -108,12 +108,12 @@ function translated<Value>(work: () => Value): Value {
   }
 }
 
-/** SQLite's own words for the codes that are told apart here (`sqlite3_errstr`). */
+/** The messages of `sqlite3_errstr` for the codes that Holdfast distinguishes. */
 const codes: Readonly<Record<string, number>> = {
   'database is locked': sqliteCodes.busy,
   'database table is locked': sqliteCodes.locked,
   'out of memory': sqliteCodes.noMemory,
-  // Extended: the plain one means that a read batch wrote.
+  // An extended code, because the primary one means that a read batch tried to write.
   'attempt to write a readonly database': sqliteCodes.readOnly | 0x100,
   'disk I/O error': sqliteCodes.ioError,
   'database disk image is malformed': sqliteCodes.corrupt,

@@ -1,6 +1,6 @@
 /**
- * The choice of an SQLite library: Node's own where its version keeps every write, elsewhere the
- * package that brings a newer one behind the same interface.
+ * Chooses a SQLite library: Node's own if its version is free of the WAL reset bug, and otherwise a package with a newer
+ * SQLite and the same interface.
  */
 
 import { errorMessage } from '../../../errors/describe-error.ts'
@@ -13,13 +13,13 @@ export type SqliteLibraryName = 'node:sqlite' | '@photostructure/sqlite'
 
 export interface SqliteLibrary {
   readonly name: SqliteLibraryName
-  /** Of SQLite itself, such as `3.53.0`. */
+  /** The version of SQLite itself, such as `3.53.0`. */
   readonly version: string
   /** `:memory:` gives a database that lives and dies with the connection. @throws {SqliteFailure} */
   open(path: string): SyncDatabase
 }
 
-/** In this order. */
+/** In order of preference. */
 export const sqliteLibraries: readonly SqliteLibraryName[] = [
   'node:sqlite',
   '@photostructure/sqlite',
@@ -56,12 +56,12 @@ export function loadSqlite(
   )
 }
 
-/** The last patch releases of SQLite 3 without the fix, by minor version, are one below these. */
+/** The first patch release of SQLite 3 that has the fix, by minor version. */
 const fixedPatches: Readonly<Record<number, number>> = { 44: 6, 50: 7, 51: 3 }
 
 /**
- * Can this SQLite drop a committed write or damage the file? It can where two connections write and
- * checkpoint at the same moment: https://sqlite.org/wal.html#walresetbug. An unknown version can.
+ * Whether this SQLite can lose a committed write or corrupt the file when two connections write and checkpoint at the same
+ * moment: https://sqlite.org/wal.html#walresetbug. An unknown version counts as affected.
  */
 export function hasWalResetBug(version: string): boolean {
   const [major = 0, minor = 0, patch = 0] = version.split('.').map(Number)

@@ -1,6 +1,6 @@
 /**
- * Opening the file: everything that can be wrong with it is found here, before the first batch, and
- * has a name of its own.
+ * Opens and migrates a SQLite file. Problems with the file are detected here, before the first batch, and each has its own
+ * error.
  */
 
 import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs'
@@ -20,26 +20,25 @@ import { refuseNetworkFileSystem } from './file-systems.ts'
 import { fileLockHolder, writeLockHolder } from './lock-holder.ts'
 import { hasWalResetBug, type SqliteLibrary, sqliteRemedy } from './sqlite-library.ts'
 
-/** Those who want to be woken by hints, see `hint-sockets.ts`. `version` is of the row's meaning. */
+/** The processes that want notifications (see `notification-sockets.ts`). `version` is the format of the row. */
 const PEER_TABLE = `CREATE TABLE IF NOT EXISTS holdfast_peer (
   address TEXT PRIMARY KEY, version INTEGER NOT NULL, pid INTEGER NOT NULL, boot TEXT NOT NULL
 ) WITHOUT ROWID`
 
-/** For every connection. Waiting for locks is done by the queue, in slices, never inside SQLite. */
+/** Applied to every connection. The group commit retries on a lock, so SQLite itself never waits. */
 const settings =
   'PRAGMA busy_timeout = 0; PRAGMA foreign_keys = ON; PRAGMA journal_size_limit = 67108864'
 
 /**
- * The settings of a new connection. An SQLite that loses writes only beside another connection may have
- * the file to itself: it takes the lock of the whole file and keeps it, so that nobody can join, with
- * whatever version or program.
+ * Configures a new connection. A SQLite with the WAL reset bug is safe only with one connection, so it keeps an exclusive lock
+ * that stops any other program from opening the file.
  */
 export function configure(database: SyncDatabase, version: string): void {
   if (hasWalResetBug(version)) database.exec('PRAGMA locking_mode = EXCLUSIVE')
   database.exec(settings)
 }
 
-/** @throws as `SqlEngine.open` says, but for migrations. */
+/** @throws the errors of `SqlEngine.open`, except those of migrations. */
 export async function openDatabase(
   library: SqliteLibrary,
   path: string,
@@ -90,8 +89,8 @@ function cannotShare(
 }
 
 /**
- * Which file is behind the path? Whoever still has a file that was replaced shares it with nobody: two
- * processes could hold one lock.
+ * Identifies the file at this path. A process that kept writing to a replaced file would be isolated from the others, so two
+ * processes could hold the same lock.
  */
 export function fileIdentity(path: string): string {
   const stat = statSync(path, { bigint: true, throwIfNoEntry: false })
@@ -131,7 +130,7 @@ export async function migrate(
     database.exec('PRAGMA synchronous = FULL')
     database.exec('BEGIN IMMEDIATE')
     try {
-      // Another process may have been faster: look again under the lock.
+      // Another process may have migrated meanwhile, so check again under the lock.
       const applied = readVersion(database, path, migrations.length)
       for (const script of migrations.slice(applied)) database.exec(script)
       database.exec(PEER_TABLE)
@@ -144,7 +143,7 @@ export async function migrate(
   })
 }
 
-/** Prepared once for each connection, because every commit asks. */
+/** Prepared once for each connection, because every write transaction runs it. */
 const versionQueries = new WeakMap<SyncDatabase, ReturnType<SyncDatabase['prepare']>>()
 
 /** How many migrations the file has. @throws {FormatTooNewError} more than `known`. */
@@ -199,9 +198,8 @@ export function storeBusy(path: string, busyMs: number): StoreBusyError {
 const MAGIC = 'SQLite format 3\0'
 
 /**
- * A look at the first 100 bytes (https://sqlite.org/fileformat2.html): is it SQLite at all, and is it
- * as long as it says? With a log beside it the length proves nothing, because a checkpoint may have
- * been cut short; the log completes it.
+ * Checks the 100-byte header (https://sqlite.org/fileformat2.html) for the SQLite magic and the file's length. The length is
+ * not checked if there is a write-ahead log, which may complete an interrupted checkpoint.
  */
 export function checkHeader(path: string): void {
   const walBytes = statSync(`${path}-wal`, { throwIfNoEntry: false })?.size ?? 0

@@ -1,21 +1,23 @@
 /**
- * Who in this process waits for which topic.
+ * The listeners of this process, by topic.
  */
 import { LimitExceededError } from '../../../errors.ts'
 import { topicSubscribers } from '../../notifier.ts'
 import { requireTopic } from '../../sqlite/sql-limits.ts'
 
-/** Topics listened to, of one file in one process. */
+/** The limit for one file in one process. */
 export const topicsMax: number = 10_000
 
 export interface TopicListeners {
   readonly topics: readonly string[]
-  /** @returns stops listening. @throws {LimitExceededError} too many topics. */
+  /**
+   * @returns a function that stops listening.
+   * @throws {LimitExceededError} too many topics.
+   */
   listen(topic: string, wake: () => void): () => void
   wake(topics: readonly string[]): void
 }
 
-/** `changed` is called when the set of topics is another. */
 export function topicListeners(changed: () => void): TopicListeners {
   const listeners = topicSubscribers(changed)
   return {

@@ -1,33 +1,31 @@
 /**
- * Checkpoints SQLite's write-ahead log, which keeps it short. SQLite copies it into the file every
- * 1,000 pages but never makes it smaller; here a log that has outgrown that size is cut back to
- * nothing. One of the usual size stays, because a commit that overwrites it syncs faster than one
- * that makes it grow. A failure loses nothing: the log stays, and the next look tries again.
- * A quiet file also gives its free pages back to the file system (incremental vacuum).
+ * Keeps SQLite's write-ahead log short. SQLite checkpoints it every 1,000 pages but does not shrink it, so an oversized log is
+ * truncated here. A log of the usual size is kept, because a commit that overwrites it syncs faster than one that extends it.
+ * A failed checkpoint loses nothing and is retried. An idle file also returns its free pages to the file system (incremental
+ * vacuum).
  */
 import { statSync } from 'node:fs'
 import type { SyncDatabase } from '../../sqlite/sqlite.ts'
 
 export interface WalCheckpointer {
-  /** A commit was made. */
   grew(): void
   cutBack(): void
-  /** Makes no more checkpoints, nor lets SQLite: a program that replicates the log, such as Litestream, does them. */
+  /** Also disables SQLite's own checkpoints, for a replicator such as Litestream that makes them itself. */
   leaveToOthers(): void
-  /** For a new connection. */
+  /** Applies that setting to a new connection. */
   configure(connection: SyncDatabase): void
   stop(): void
 }
 
-/** Cut back when the file has been quiet this long and the log is larger than this (twice its usual size) … */
+/** The log is truncated when the file has been idle for `quietMs` and the log exceeds `quietBytes`, twice its usual size. */
 const quietMs = 500
 const quietBytes = 8_388_608
-/** … tried again after twice the time, this often, while a reader elsewhere is in the way; */
+/** While a reader in another process prevents that, it is retried this often, with a doubling delay. */
 const triesMax = 8
-/** … and between two commits when it is larger than this, looked at every so many commits. */
+/** A log above this size is truncated even between two commits. */
 const largeBytes = 67_108_864
 const commitsBetweenLooks = 128
-/** So many free pages (8 MB) stay for the next writes. The rest goes in steps, between which others can write. */
+/** This many free pages (8 MB) are kept for later writes. The rest are freed in steps, so that others can write in between. */
 const sparePages = 2_048
 const stepPages = 1_024
 const stepPauseMs = 50
@@ -55,7 +53,7 @@ export function walCheckpointer(path: string, database: () => SyncDatabase): Wal
   const freePages = (): number =>
     Number(database().prepare('PRAGMA freelist_count').run([]).rows[0]?.freelist_count)
 
-  /** @returns whether pages were given back. */
+  /** @returns whether any pages were freed. */
   function shrink(): boolean {
     try {
       const before = freePages()

@@ -1,19 +1,18 @@
 /**
- * The backoff between attempts at SQLite's write lock. SQLite keeps no queue for it: whoever asks
- * at the right moment gets it. So those who wait ask often, with some chance in it so that they do
- * not march in step, and who has had it for long lets go for a moment.
+ * The backoff between attempts at SQLite's write lock. SQLite has no wait queue, so waiters retry often and with jitter, and a
+ * process that has been writing continuously yields for a moment.
  */
 import { monotonicMs } from '../clock.ts'
 
 export interface WriteLockBackoff {
   refused(): void
   granted(): void
-  /** Nothing waits: the next run of turns begins anew. */
+  /** Called when the queue is empty, which ends the burst. */
   rested(): void
   nextDelayMs(): number
 }
 
-/** Between two tries, at most. */
+/** The longest delay between two attempts, before jitter. */
 const stepMsMax = 8
 const hogMs = 40
 const breatheMs = 2

@@ -35,7 +35,7 @@ export function packValue(value: unknown): PackedValue {
   return { value: packed, specials }
 }
 
-/** What no thread can pass arrives as a placeholder of its type, so that storing it fails as it does in the main thread. */
+/** A value that cannot cross threads arrives as a stand-in of its type, so that storing it fails as it does in the main thread. */
 export function unpackValue({ value, specials }: PackedValue): unknown {
   if (specials.size === 0) return value
   return deepCopy(value, (member) => {
@@ -120,7 +120,7 @@ export interface PackedError {
   readonly fields: Readonly<Record<string, unknown>>
   /** A thrown object that is no error, if it has such fields. */
   readonly object?: PackedValue
-  /** Of a Holdfast error. */
+  /** Set only for a Holdfast error. */
   readonly outcome?: Outcome
   readonly details?: Readonly<Record<string, unknown>>
 }
@@ -151,7 +151,7 @@ export function unpackError(packed: PackedError): unknown {
   const { description, fields, object, outcome, details = {} } = packed
   const { name, message, code = '' } = description
   if (object !== undefined) return unpackValue(object)
-  // It was no error.
+  // The thrown value was not an `Error`.
   if (name === undefined) return restored(Object.create({ toString: () => message }), description)
   if (outcome === undefined) return Object.assign(restored(new Error(message), description), fields)
   const error = new HoldfastError(code, outcome, message, { details })

@@ -15,17 +15,17 @@ export interface TlsAcceptor {
 }
 
 const handshakeMs = 10_000
-/** Beyond it the oldest is dropped, so that silent strangers cannot keep everybody else out. */
+/** Above this, the oldest is dropped, so that idle connections cannot lock out real peers. */
 const handshakesMax = 1_024
 
-/** @throws {ConfigurationError} the own certificates are of no use. */
+/** @throws {ConfigurationError} the local certificates are invalid. */
 export async function tlsAcceptor(
   tls: NetworkTls,
   accepted: (secured: Secured) => void,
   refused: ListenOptions['refused'],
 ): Promise<TlsAcceptor> {
   await requireUsable(tls)
-  /** Each ends one handshake; the oldest first. */
+  /** A function to abort each handshake, oldest first. */
   const pending = new Set<(error?: Error) => void>()
 
   function accept(raw: Socket): void {
@@ -44,7 +44,7 @@ export async function tlsAcceptor(
     pending.add(drop)
     raw.setNoDelay(true)
     raw.on('error', () => {}) // the handshake reports them
-    // Half open, a socket that a port check has ended would stay until its time is up.
+    // Otherwise a socket that a port check has closed would stay half open until the timeout.
     raw.allowHalfOpen = false
     serverHandshake(raw, remote, tls).then((secured) => {
       secured.socket.allowHalfOpen = true

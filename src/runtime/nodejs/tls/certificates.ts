@@ -17,7 +17,10 @@ export function factsOf(encoded: string | Uint8Array): CertificateFacts {
   return { names, validFromMs: Date.parse(validFrom), validUntilMs: Date.parse(validTo) }
 }
 
-/** `undefined`: the other side has shown no readable certificate. Never throws: it runs in events, on a stranger's bytes. */
+/**
+ * Never throws, because it runs in event handlers on untrusted bytes.
+ * @returns `undefined` if the peer sent no readable certificate.
+ */
 export function peerFacts(socket: TLSSocket): CertificateFacts | undefined {
   try {
     const raw: Uint8Array | undefined = socket.getPeerCertificate()?.raw
@@ -28,8 +31,9 @@ export function peerFacts(socket: TLSSocket): CertificateFacts | undefined {
 }
 
 /**
- * Checks the own side before it connects: the other side would only hang up.
- * @returns until when the answer holds, by the wall clock. @throws {ConfigurationError}
+ * Checks the local certificates before connecting, because the peer would only close the connection.
+ * @returns the wall time until which they are valid.
+ * @throws {ConfigurationError}
  */
 export function requireValid({ ca, cert }: Partial<Tls>): number {
   if (ca !== undefined) read('ca', ca)
@@ -61,8 +65,8 @@ function read(field: string, pem: string): CertificateFacts {
 }
 
 /**
- * Keeps the certificate of a server, which is gone when its socket reports an error.
- * @returns says why that certificate was refused, if it was.
+ * Saves the server's certificate, which is gone by the time the socket reports an error.
+ * @returns a function that gives the reason if the certificate was rejected.
  */
 export function serverProblem(socket: TLSSocket): () => string | undefined {
   let facts: CertificateFacts | undefined

@@ -73,7 +73,10 @@ function derivedKeys({ scope, keys }: PreSharedKeys) {
   })
 }
 
-/** Loads the own certificates and gives them to OpenSSL. @throws {ConfigurationError} */
+/**
+ * Loads the local certificates and passes them to OpenSSL.
+ * @throws {ConfigurationError}
+ */
 async function withCertificates<Made>(tls: MutualTls, make: (own: Tls) => Made): Promise<Made> {
   const own = await loadTls(tls, 'mutual')
   requireValid(own)
@@ -141,8 +144,8 @@ export async function clientHandshake(
 }
 
 /**
- * Each connection has a TLS server of its own. So it has the certificates of the moment, and resumes no session
- * that older ones allowed. The caller limits the time, and destroys `raw` after a failure.
+ * Each connection gets its own TLS server, so it uses the current certificates and cannot resume a session from older ones.
+ * The caller applies the timeout, and destroys `raw` after a failure.
  */
 export async function serverHandshake(
   raw: Socket,
@@ -150,7 +153,7 @@ export async function serverHandshake(
   tls: NetworkTls,
 ): Promise<Secured> {
   let keyName: string | undefined
-  // Derived once: a stranger can offer thousands of identities in one message.
+  // Derived once, because an attacker can offer thousands of identities in one message.
   let keys: ReturnType<typeof derivedKeys> | undefined
   const server = isPreShared(tls)
     ? createServer({

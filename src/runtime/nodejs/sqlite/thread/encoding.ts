@@ -1,9 +1,9 @@
 /**
- * The encoding of messages between the caller's thread and the file's own. Copying objects from thread to
- * thread costs more than most statements, and a JSON text of flat lists a tenth of that. So batches and their
- * results travel as text, and a statement's SQL as a number once both sides know it.
+ * Encodes the messages between the caller's thread and the SQLite thread. A structured clone costs more than most statements,
+ * and JSON text of flat arrays a tenth of that. So batches and results are sent as JSON, and SQL text as a number once both
+ * threads have cached it.
  *
- * What JSON cannot hold (bytes, 64-bit integers) is copied, as any message can be.
+ * Messages with values that JSON cannot hold (bytes, 64-bit integers) are cloned instead.
  */
 import type {
   SqlBatch,
@@ -15,27 +15,27 @@ import type {
 } from '../../../sql.ts'
 import type { Reply, Request } from './messages.ts'
 
-/** Messages to copy; or lists as text; or these with long strings beside them. */
+/** Messages to clone, JSON text, or JSON text with its long strings kept apart. */
 export type Wire<One> = CopiedMessages<One> | string | ListsAndStrings
 interface CopiedMessages<One> {
   readonly copied: readonly One[]
 }
 interface ListsAndStrings {
   readonly lists: string
-  /** The strings that belong into the lists, one behind the other: these need no quotes. */
+  /** The long strings of the arrays, concatenated, so that they need no escaping. */
   readonly long: string
 }
 
-/** SQL texts that both threads know by number; of more than these the oldest are forgotten by both. */
+/** The number of SQL texts that both threads cache. Both evict the oldest first. */
 const knownMax = 500
 const knownLengthMax = 10_000
-/** A longer string stands beside the lists, and in them its length. */
+/** A longer string goes into `long`, and the array holds only its length. */
 const shortLengthMax = 60
 /** Results with more text than this are copied, which is then the cheaper way. */
 const resultLengthMax = 65_536
 /** So are results with a longer string, because escaping it costs many times as much as a copy. */
 const stringLengthMax = 8_192
-/** In one text, so that its length stays far below what a string can have. */
+/** The most messages in one JSON text, which keeps it far below the maximum string length. */
 const bundleMax = 256
 
 const relaxed = 1
@@ -49,7 +49,7 @@ type WrittenValue = null | number | string | readonly [length: number]
 /** `[id, refusedAt or -1, …results]`; a result is its number of changes, or that and its rows. */
 type WrittenOutcome = [number, number, ...(number | [number, ...SqlRow[]])[]]
 
-/** For one thread: it and the decoder in there learn the same texts in the same order. */
+/** Use one encoder per thread, because it and the decoder must cache the same SQL in the same order. */
 export function requestEncoder(): (requests: readonly Request[]) => readonly Wire<Request>[] {
   const numbers = new Map<string, number>()
   const texts: string[] = []
@@ -69,7 +69,7 @@ export function requestEncoder(): (requests: readonly Request[]) => readonly Wir
   }
 
   function writeValue(value: SqlValue): WrittenValue {
-    // What JSON cannot hold does not come here.
+    // `fitsInJson` has excluded all other values.
     if (typeof value !== 'string') return value === null ? value : Number(value)
     if (value.length <= shortLengthMax) return value
     long += value
@@ -184,7 +184,7 @@ function readOutcome([id, refusedAt, ...written]: WrittenOutcome): Reply {
   return { kind: 'done', id, outcome }
 }
 
-/** As few messages as there can be, in the same order. `write` gives nothing for what must be copied. */
+/** Packs the items into as few messages as possible, in order. `write` returns `undefined` for an item that must be cloned. */
 function bundled<One>(
   all: readonly One[],
   write: (one: One) => unknown,
@@ -223,7 +223,7 @@ function fitsParameter(value: SqlValue): boolean {
   return value === null || typeof value === 'string'
 }
 
-/** How long the rows are as text, roughly; endless with a value that must be copied. */
+/** The approximate length of the rows as JSON, or infinity if a value must be cloned. */
 function lengthOf(rows: readonly SqlRow[]): number {
   let length = 0
   for (const row of rows) {

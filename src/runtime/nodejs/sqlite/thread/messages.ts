@@ -1,7 +1,7 @@
 /**
- * What the caller's thread and the file's own thread say to each other. Both run the same build in
- * the same process, so this is the one wire in Holdfast without a version. Messages of one tick travel
- * together: a hop between threads costs more than most batches. How they are written: `encoding.ts`.
+ * The messages between the caller's thread and the SQLite thread. Both run the same build, so the protocol needs no version.
+ * The messages of one tick are sent together, because a hop between threads costs more than most batches. See `encoding.ts`
+ * for their encoding.
  */
 import { errorMessage } from '../../../../errors/describe-error.ts'
 import {
@@ -43,7 +43,7 @@ export type Request =
       readonly batch: SqlBatch
       readonly busyMs: number
     }
-  /** The topics somebody in this process waits for, all of them each time. */
+  /** The complete set of topics that this process listens to. */
   | { readonly kind: 'listen'; readonly topics: readonly string[] }
   | { readonly kind: 'close'; readonly id: number }
 
@@ -52,7 +52,7 @@ export type Reply =
   | { readonly kind: 'failed'; readonly id: number; readonly error: WireError }
   /** Another process committed under these topics. */
   | { readonly kind: 'hinted'; readonly topics: readonly string[] }
-  /** Something became weaker without an error to anyone: told to the observer. */
+  /** An event for the observer, about a degradation that no caller sees as an error. */
   | { readonly kind: 'noted'; readonly event: string; readonly reason: string }
 
 export interface WireError {
@@ -82,7 +82,7 @@ const classes: Readonly<
   'outcome-unknown': OutcomeUnknownError,
 }
 
-/** Errors lose their class between threads, so the code travels and the class is found again. */
+/** Errors lose their class between threads, so `decodeError` restores it from the code. */
 export function encodeError(error: unknown): WireError {
   if (isHoldfastError(error)) {
     return { code: error.code, message: error.message, details: error.details }

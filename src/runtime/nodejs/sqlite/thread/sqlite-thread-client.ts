@@ -1,9 +1,8 @@
 /**
- * The client of the SQLite thread: numbers requests, bounds what waits, and says the truth when the
- * thread dies. A write that was sent may then have been committed, so its outcome is unknown; what
- * is asked later starts a new thread.
+ * The client of the SQLite thread. It numbers requests and limits how many are pending. If the thread dies, a write that was
+ * sent may have been committed, so it fails with an unknown outcome. The next request starts a new thread.
  *
- * The thread does not keep the process alive; a batch that waits for its answer does.
+ * The thread keeps the process alive only while a request is pending.
  */
 
 import type { Worker } from 'node:worker_threads'
@@ -39,11 +38,11 @@ export interface SqliteThreadClient {
   close(): Promise<void>
 }
 
-/** Of one file in one process. */
+/** The limits for one file in one process. */
 export const waitingBatchesMax: number = 10_000
 export const waitingBytesMax: number = 67_108_864
 
-/** Nobody waits for the answer to a greeting. */
+/** The id of the request that reopens the file in a new thread. No caller awaits its reply. */
 const greetingId = 0
 
 interface Pending {
@@ -54,7 +53,7 @@ interface Pending {
   reject(error: HoldfastError): void
 }
 
-/** Told what nobody asked: the thread died, hints are off. */
+/** Reports events that belong to no request, such as the death of the thread. */
 export type Notice = (event: string, fields: Readonly<Record<string, unknown>>) => void
 
 export function sqliteThreadClient(
@@ -65,7 +64,7 @@ export function sqliteThreadClient(
   const pending = new Map<number, Pending>()
   const listeners = topicListeners(tellTopics)
   let thread: Worker | undefined
-  /** Of this thread: each learns the SQL texts anew. */
+  /** Replaced with each thread, because a new thread has cached no SQL. */
   let encode = requestEncoder()
   let outbox: Request[] = []
   let nextId = 1
@@ -95,7 +94,7 @@ export function sqliteThreadClient(
     try {
       worker.postMessage({ copied: requests } satisfies Wire<Request>)
     } catch (cause) {
-      // Something in one of them cannot be copied (a detached buffer, say): the others must not suffer.
+      // One request cannot be cloned, perhaps for a detached buffer. Send them separately so that only it fails.
       if (requests.length > 1) {
         for (const request of requests) postCopied(worker, [request])
         return
@@ -113,7 +112,7 @@ export function sqliteThreadClient(
     thread = started
     encode = requestEncoder()
     started.on('message', (wire: Wire<Reply>) => decodeReplies(wire).forEach(receive))
-    // An error that nobody caught ends the thread; `exit` follows and settles what was asked.
+    // An uncaught error ends the thread. `exit` follows, and rejects the pending requests.
     let why = 'it ended'
     started.on('error', (error) => {
       why = errorMessage(error)
@@ -124,7 +123,7 @@ export function sqliteThreadClient(
     return started
   }
 
-  /** For a second thread: what the first one knew. Its answer has no one waiting. */
+  /** Restores the open file and the topics in a replacement thread. */
   function greeting(how: NonNullable<typeof reopening>): readonly Request[] {
     const { topics } = listeners
     const open: Request = { kind: 'open', id: greetingId, ...how }
@@ -134,7 +133,7 @@ export function sqliteThreadClient(
   function died(worker: Worker, why: string): void {
     if (thread !== worker) return
     thread = undefined
-    // It was asked to end, and its answer came with its end.
+    // The thread has exited after a normal close.
     if (closing !== undefined && pending.size === 0) return
     const message = `the thread that owns "${settings.path}" died: ${why}`
     notice('sqlThreadDied', { path: settings.path, reason: why })
@@ -152,7 +151,7 @@ export function sqliteThreadClient(
     }
   }
 
-  /** A new thread could not open the file, so nothing was done by it: the next one tries again. */
+  /** A replacement thread could not open the file, so it has applied nothing. The next request tries again. */
   function abandon(error: WireError): void {
     const useless = thread
     thread = undefined
@@ -215,7 +214,7 @@ export function sqliteThreadClient(
     const exited = new Promise<void>((resolve) => worker.once('exit', () => resolve()))
     await ask((id) => ({ kind: 'close', id })).catch(() => {})
     thread = undefined
-    worker.ref() // its end is waited for now
+    worker.ref() // keep the process alive until the thread exits
     await exited
   }
 

@@ -1,6 +1,6 @@
 /**
- * The server side of the SQLite thread: it opens the file, feeds the queue, keeps the log short,
- * and listens for hints. It answers in bundles, one message per tick.
+ * The server side of the SQLite thread. It opens the file, feeds the group commit, checkpoints the log and listens for
+ * notifications. The replies of one tick are sent together.
  */
 import { errorMessage } from '../../../../errors/describe-error.ts'
 import { UnavailableError } from '../../../../errors.ts'
@@ -18,9 +18,9 @@ export interface SqliteThreadServer {
   receive(requests: readonly Request[]): void
 }
 
-/** Entering the table of peers may wait long, because nobody waits for it … */
+/** Registering as a peer can wait long for the lock, because no caller waits for it. */
 const enterBusyMs = 60_000
-/** … but leaving is part of `close`, and a row that stays is swept by the next one who sends. */
+/** Deregistering delays `close`, and the next sender removes a stale row anyway. */
 const leaveBusyMs = 100
 
 export function sqliteThreadServer(
@@ -32,7 +32,7 @@ export function sqliteThreadServer(
   let opening: Promise<GroupCommit> | undefined
   let queue: GroupCommit | undefined
   let topics: ReadonlySet<string> = new Set()
-  /** The most that any handle of this process brought. Another process may migrate past them at any time. */
+  /** The most migrations that any handle of this process knows. Another process may apply more at any time. */
   let migrationsKnown = 0
   const peers = hintPeers(bootId, process.pid)
   const wal = walCheckpointer(path, () => required(queue, path).database)
@@ -62,7 +62,7 @@ export function sqliteThreadServer(
     },
   })
 
-  /** A write of this layer's own, whose failure costs only hints. */
+  /** Writes to the peer table. A failure only loses notifications. */
   function internal(
     statements: readonly SqlStatement[],
     busyMs: number,
@@ -78,12 +78,12 @@ export function sqliteThreadServer(
     try {
       await opening
       const address = await sockets.listen()
-      // What was committed before the others could know of us was missed: wake everyone once.
+      // Commits before the registration sent no notification, so wake all listeners once.
       internal(peers.registration(address), enterBusyMs, () => {
         reply({ kind: 'hinted', topics: [...topics] })
       })
     } catch (error) {
-      // No socket, no hints: the slow poll behind them remains, and somebody should know.
+      // Without a socket, listeners rely on slow polling. Report that.
       reply({ kind: 'noted', event: 'sqlHintsOff', reason: errorMessage(error) })
     }
   }
@@ -119,7 +119,7 @@ export function sqliteThreadServer(
     migrationsKnown = Math.max(migrationsKnown, request.migrations.length)
     try {
       opening ??= start(request.busyMs).catch((error: unknown) => {
-        opening = undefined // so that the next one may try again
+        opening = undefined // so that the next open tries again
         throw error
       })
       const { database } = await opening

@@ -27,7 +27,7 @@ export function sqliteThread(settings: Omit<WorkerSettings, 'gate'>): Worker {
   return worker
 }
 
-/** Ends a thread that is of no use any more, between two calls into SQLite. */
+/** Terminates a thread between two calls into SQLite. */
 export function endThread(worker: Worker): void {
   const gate = gates.get(worker)
   if (gate) shutGate(gate)

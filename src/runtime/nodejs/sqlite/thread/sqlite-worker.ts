@@ -1,6 +1,5 @@
 /**
- * The entry of the file's own thread. One per process and file: a sync or a wait for a lock stops this
- * thread and no other.
+ * The entry point of the SQLite thread. Each file has its own thread, so a sync blocks nothing else.
  */
 import { parentPort, workerData } from 'node:worker_threads'
 import { encodeReplies, requestDecoder, type Wire } from './encoding.ts'
