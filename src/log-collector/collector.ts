@@ -6,7 +6,7 @@
  */
 import { errorFields } from '../errors/describe-error.ts'
 import type { HoldfastNode } from '../ports/node.ts'
-import { outage } from '../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../runtime/lifecycle/retry-loop.ts'
 import { type Batch, batchBytesMax, type ReadOptions, readBatch } from './batch-reader.ts'
 import { type FileCheckpoint, type FileCheckpoints, fileCheckpoints } from './checkpoints.ts'
@@ -160,7 +160,7 @@ export function collector(node: HoldfastNode, options: CollectorOptions): Collec
   const { clock, timers } = runtime
   const { name, machine, everyMs, signal } = options
   const patterns = filePatterns(runtime.disk, options.files, failed)
-  const sending = outage(node, {
+  const sending = trackOutage(node, {
     task: `collection of logs "${name}"`,
     fields: { name },
     failedEvent: 'logCollectionPaused',

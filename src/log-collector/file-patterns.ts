@@ -2,7 +2,7 @@
  * File discovery: the files that match a glob pattern, and what log rotation has made of them.
  */
 import type { Disk, FileStatus } from '../runtime/disk.ts'
-import { entriesBeside, globExpression } from '../runtime/text/glob.ts'
+import { globExpression, listGlobFolders } from '../runtime/text/glob.ts'
 
 export interface FoundFile extends FileStatus {
   readonly path: string
@@ -41,7 +41,7 @@ export function filePatterns(
   }
 
   async function find(): Promise<FoundFile[]> {
-    const entries = patterns.map((pattern) => entriesBeside(disk, pattern, failed))
+    const entries = patterns.map((pattern) => listGlobFolders(disk, pattern, failed))
     const paths = new Set((await Promise.all(entries)).flat())
     const files = [...paths].flatMap(described).sort((one, other) => other.age - one.age)
     if (files.length > filesMax) {

@@ -22,9 +22,9 @@ import {
 import type { HoldfastNode, Page, Part, Running, Waiting } from '../ports/node.ts'
 import { checkOptionNames, optionNames } from '../ports/options/option-names.ts'
 import { createLifecycle } from '../runtime/lifecycle/lifecycle.ts'
-import { outage } from '../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../runtime/lifecycle/outage.ts'
 import { settledWithin, sleep } from '../runtime/sleep.ts'
-import { type TimeZone, timeZoneOf } from '../runtime/text/time-zone.ts'
+import { loadTimeZone, type TimeZone } from '../runtime/text/time-zone.ts'
 import { clockSkewMaxMs } from './batch-reader.ts'
 import { dayMs, hourMs, isLineId, minuteMs, type StoredLine } from './chunk.ts'
 import { type ChunkStore, chunkStore, inTime } from './chunk-store.ts'
@@ -144,7 +144,7 @@ function zoneOf(subject: string, name: string | undefined): TimeZone | undefined
   if (name === undefined) return undefined
   try {
     // An abbreviation can select another zone than the one that is meant.
-    if (/\/|^UTC$/.test(name)) return timeZoneOf(name)
+    if (/\/|^UTC$/.test(name)) return loadTimeZone(name)
   } catch {
     // refused below
   }
@@ -197,7 +197,7 @@ async function expireLines(
   store: ChunkStore,
   signal: AbortSignal,
 ): Promise<void> {
-  const expiry = outage(
+  const expiry = trackOutage(
     { runtime, observer },
     {
       task: `retention of logs "${name}"`,

@@ -6,12 +6,12 @@ import { InvalidArgumentError } from '../errors.ts'
 import { shownValue } from '../ports/arguments.ts'
 import {
   type Dialect,
+  findCreatedObjects,
   ledger,
-  objectsOf,
   type SqlObject,
   type SqlSchema,
 } from '../runtime/migrations/sql-schema.ts'
-import { allStatementsOf } from '../runtime/migrations/sql-statements.ts'
+import { schemaStatements } from '../runtime/migrations/sql-statements.ts'
 import { inSchema } from '../runtime/text/sql-schema-names.ts'
 
 const readOnly = ['holdfast_format', ledger]
@@ -34,7 +34,7 @@ export function grantsOf(
       `grant is ${shownValue(role)}; expected the name of a role, or user@host on MySQL`,
     )
   }
-  const objects = objectsOf(schemas.flatMap((schema) => allStatementsOf(schema, dialect)))
+  const objects = findCreatedObjects(schemas.flatMap((schema) => schemaStatements(schema, dialect)))
   const named = (kind: SqlObject['kind']): string[] => [
     ...new Set(objects.filter((one) => one.kind === kind).map(({ name }) => name)),
   ]

@@ -2,7 +2,11 @@
  * Migrations as an SQL script, for `psql`, `mariadb`, `sqlite3` or a migration tool.
  */
 import type { Dialect, SqlSchema } from '../runtime/migrations/sql-schema.ts'
-import { mysqlSession, statementsIn, statementsOf } from '../runtime/migrations/sql-statements.ts'
+import {
+  migrationStatements,
+  mysqlSession,
+  qualifyStatements,
+} from '../runtime/migrations/sql-statements.ts'
 
 export interface ScriptSection {
   readonly title: string
@@ -15,7 +19,7 @@ export function sectionOf(
   name: string,
   within?: string,
 ): ScriptSection {
-  const statements = statementsIn(within, statementsOf(schema, dialect, name))
+  const statements = qualifyStatements(within, migrationStatements(schema, dialect, name))
   const isOnline = statements.some((text) => text.startsWith('CREATE INDEX CONCURRENTLY'))
   const note = isOnline ? ': run these statements one by one, outside a transaction' : ''
   return { title: `${schema.name}/${name}${note}`, statements }

@@ -8,7 +8,7 @@ import { requireInteger } from '../ports/arguments.ts'
 import { deferUnknownOptions } from '../ports/options/deferred-warnings.ts'
 import { optionNames } from '../ports/options/option-names.ts'
 import type { Clock } from '../runtime/clock.ts'
-import { type Deadline, type Deadlines, deadlines } from '../runtime/lifecycle/deadlines.ts'
+import { createDeadlines, type Deadline, type Deadlines } from '../runtime/lifecycle/deadlines.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { AttemptScope, isAborted } from './attempt-scope.ts'
 import type { ExecuteOptions, Executor, Rule, RuleContext } from './executor.ts'
@@ -48,7 +48,7 @@ export function timeoutExecutor(
   const { clock, timers } = runtime
   const { timeoutMs } = options
   requireInteger('timeoutMs', timeoutMs, 1, 86_400_000)
-  const pending = deadlines(clock, timers, { keepsAlive: true, areFixed: true })
+  const pending = createDeadlines(clock, timers, { keepsAlive: true, areFixed: true })
   return {
     execute(work, caller = {}) {
       if (isAborted(caller)) {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { type Backoff, backoffMs, grownMs, spreadMs } from './backoff.ts'
+import { type Backoff, backoffMs, exponentialMs, spreadMs } from './backoff.ts'
 
 const chance = (share: number) => ({
   fraction: () => share,
@@ -20,7 +20,7 @@ it('each kind of jitter has its range, and the cap holds', () => {
 })
 
 it('a million failures are no overflow', () => {
-  expect(grownMs({ baseMs: 10, capMs: 5_000 }, 1_000_000)).toBe(5_000)
+  expect(exponentialMs({ baseMs: 10, capMs: 5_000 }, 1_000_000)).toBe(5_000)
 })
 
 it('a spread delay lies around the regular one', () => {

@@ -32,20 +32,20 @@ export function backoffMs(
   random: RandomSource,
   stream: string,
   failures: number,
-  lastMs: number = failures > 1 ? grownMs(backoff, failures - 1) : 0,
+  lastMs: number = failures > 1 ? exponentialMs(backoff, failures - 1) : 0,
 ): number {
   const { baseMs, capMs, jitter = 'full' } = backoff
-  if (jitter === 'none') return grownMs(backoff, failures)
-  const share = random.fraction(stream)
+  if (jitter === 'none') return exponentialMs(backoff, failures)
+  const fraction = random.fraction(stream)
   if (jitter === 'decorrelated') {
-    return Math.min(capMs, baseMs + share * (3 * Math.max(baseMs, lastMs) - baseMs))
+    return Math.min(capMs, baseMs + fraction * (3 * Math.max(baseMs, lastMs) - baseMs))
   }
-  const longestMs = grownMs(backoff, failures)
-  return jitter === 'full' ? share * longestMs : longestMs * (0.5 + 0.5 * share)
+  const longestMs = exponentialMs(backoff, failures)
+  return jitter === 'full' ? fraction * longestMs : longestMs * (0.5 + 0.5 * fraction)
 }
 
 /** The delay without jitter. It doubles with each failure, up to the cap. */
-export function grownMs({ baseMs, capMs }: Backoff, failures: number): number {
+export function exponentialMs({ baseMs, capMs }: Backoff, failures: number): number {
   return Math.min(capMs, baseMs * 2 ** (failures - 1))
 }
 
@@ -55,9 +55,9 @@ export function grownMs({ baseMs, capMs }: Backoff, failures: number): number {
  */
 export function spreadMs(
   delayMs: number,
-  share: number,
+  fraction: number,
   random: RandomSource,
   stream: string,
 ): number {
-  return delayMs * (1 - share + 2 * share * random.fraction(stream))
+  return delayMs * (1 - fraction + 2 * fraction * random.fraction(stream))
 }

@@ -4,7 +4,7 @@
  */
 import { processWide } from './modules/process-wide.ts'
 
-const declared = processWide('lazy-module.declared', () => new Set<() => Promise<unknown>>())
+const loaders = processWide('lazy-module.declared', () => new Set<() => Promise<unknown>>())
 
 /** At the top of a file: `const hostCode = lazyModule(() => import('./host.ts'))`. */
 export function lazyModule<Module>(load: () => Promise<Module>): () => Promise<Module> {
@@ -13,11 +13,11 @@ export function lazyModule<Module>(load: () => Promise<Module>): () => Promise<M
     loaded ??= await load()
     return loaded
   }
-  declared.add(get)
+  loaders.add(get)
   return get
 }
 
 /** Also loads those that the loaded modules declare. */
 export async function loadLazyModules(): Promise<void> {
-  for (const get of declared) await get()
+  for (const get of loaders) await get()
 }

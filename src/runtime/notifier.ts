@@ -25,28 +25,28 @@ export interface NotifierWait {
 }
 
 export function notifier(timers: Timers): Notifier {
-  let kept = false
+  let isPending = false
   let wake: (() => void) | undefined
   return {
     notify() {
-      kept = true
+      isPending = true
       wake?.()
     },
     clear() {
-      kept = false
+      isPending = false
     },
     wait({ timeoutMs, signal, background = false } = {}) {
       return new Promise((resolve) => {
         let timer: Timer | undefined
         const done = (): void => {
-          kept = false
+          isPending = false
           wake = undefined
           timer?.cancel()
           signal?.removeEventListener('abort', done)
           resolve()
         }
-        if (kept || signal?.aborted) {
-          kept = false
+        if (isPending || signal?.aborted) {
+          isPending = false
           return resolve()
         }
         wake = done
@@ -75,9 +75,9 @@ export function subscribers<Value = void>(): Subscribers<Value> {
     },
     add(callback) {
       // A closure of its own, so that one callback given twice is two subscriptions.
-      const own = (value: Value): void => callback(value)
-      callbacks.add(own)
-      return () => void callbacks.delete(own)
+      const subscription = (value: Value): void => callback(value)
+      callbacks.add(subscription)
+      return () => void callbacks.delete(subscription)
     },
     notify(value) {
       for (const callback of [...callbacks]) callback(value)
@@ -99,7 +99,7 @@ export interface TopicSubscribers {
 }
 
 /** `onTopicsChanged` is called when a topic gets its first subscriber or loses its last. */
-export function topicSubscribers(changed: () => void = () => {}): TopicSubscribers {
+export function topicSubscribers(onTopicsChanged: () => void = () => {}): TopicSubscribers {
   const byTopic = new Map<string, Subscribers>()
   return {
     get topics() {
@@ -110,18 +110,18 @@ export function topicSubscribers(changed: () => void = () => {}): TopicSubscribe
     },
     has: (topic) => byTopic.has(topic),
     add(topic, callback) {
-      const found = byTopic.get(topic)
-      const group = found ?? subscribers()
+      const existing = byTopic.get(topic)
+      const group = existing ?? subscribers()
       const remove = group.add(callback)
-      if (found === undefined) {
+      if (existing === undefined) {
         byTopic.set(topic, group)
-        changed()
+        onTopicsChanged()
       }
       return () => {
         remove()
         if (group.size > 0 || byTopic.get(topic) !== group) return
         byTopic.delete(topic)
-        changed()
+        onTopicsChanged()
       }
     },
     notify: (topic) => byTopic.get(topic)?.notify(),

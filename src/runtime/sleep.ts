@@ -38,11 +38,11 @@ export async function settledWithin(
   durationMs: number,
   work: Promise<unknown>,
 ): Promise<void> {
-  const over = new AbortController()
-  const time = sleep(timers, durationMs, { signal: over.signal })
-  await Promise.allSettled([Promise.race([work, time])])
-  over.abort()
-  await Promise.allSettled([time])
+  const finished = new AbortController()
+  const timeout = sleep(timers, durationMs, { signal: finished.signal })
+  await Promise.allSettled([Promise.race([work, timeout])])
+  finished.abort()
+  await Promise.allSettled([timeout])
 }
 
 function cancelled(signal: AbortSignal | undefined): CancelledError {

@@ -14,7 +14,7 @@ import { holdfast } from '../../src/index.ts'
 import { emptyCounts } from '../../src/jobs/core/history/counts.ts'
 import type { JobStore } from '../../src/ports/jobs/job-store.ts'
 import { endStatuses } from '../../src/ports/jobs/stored-job.ts'
-import { allStatementsOf } from '../../src/runtime/migrations/sql-statements.ts'
+import { schemaStatements } from '../../src/runtime/migrations/sql-statements.ts'
 import { loadSqlite } from '../../src/runtime/nodejs/sqlite/sqlite-library.ts'
 import { inSchema } from '../../src/runtime/text/sql-schema-names.ts'
 import {
@@ -247,7 +247,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'stored counts on Po
   test('let a role with the privileges of 0.3 delete jobs, also in a schema of their own', async () => {
     const pool = new Pool({ connectionString: server.url })
     onTestFinished(() => pool.end())
-    const [baseline, ...migrations] = allStatementsOf(postgresJobSchema, 'postgres')
+    const [baseline, ...migrations] = schemaStatements(postgresJobSchema, 'postgres')
     const query = async (sql: string) => (await pool.query(inSchema(sql, 'own'))).rows
     await query(`create schema own; ${baseline}; create role old; grant usage on schema own to old;
       grant select, insert, update, delete on holdfast_job to old`)

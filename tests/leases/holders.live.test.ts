@@ -17,7 +17,7 @@ import { redisLeases } from '../../src/drivers/redis/leases.ts'
 import { leaseTables as sqliteTables } from '../../src/drivers/sqlite/leases/lease-tables.ts'
 import { sqliteLeases } from '../../src/drivers/sqlite/leases/leases.ts'
 import type { LeaseStore } from '../../src/ports/lease-store.ts'
-import { allStatementsOf } from '../../src/runtime/migrations/sql-statements.ts'
+import { schemaStatements } from '../../src/runtime/migrations/sql-statements.ts'
 import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
 
 const engineSuite = engineSuiteWith(describe)
@@ -73,7 +73,7 @@ const engines = {
     const server = await postgresServer()
     const pool = new Pool({ connectionString: server.url })
     const connection = postgresConnection(pool, runtime)
-    await connection.migrate(allStatementsOf(postgresStoreSchema, 'postgres').join(';'))
+    await connection.migrate(schemaStatements(postgresStoreSchema, 'postgres').join(';'))
     return {
       url: server.url,
       store: postgresLeases(connection, { namespace: 'test', runtime }),

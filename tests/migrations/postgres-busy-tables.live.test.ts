@@ -4,7 +4,10 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { postgres } from '../../src/drivers/postgres/index.ts'
 import { holdfast } from '../../src/index.ts'
 import { joinedSchemas, storeSchemas } from '../../src/migrations/catalogue.ts'
-import { allStatementsOf, statementsOf } from '../../src/runtime/migrations/sql-statements.ts'
+import {
+  migrationStatements,
+  schemaStatements,
+} from '../../src/runtime/migrations/sql-statements.ts'
 import { engineSuiteWith, postgresServer } from '../../src/testing/engines/index.ts'
 
 const schemas = [...storeSchemas.postgres, joinedSchemas.outbox]
@@ -54,14 +57,15 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'migrations of busy 
   ])('%s migrate at the first attempt during an autovacuum', async (name, table) => {
     const schema = schemas.find((one) => one.name === name)
     const released = ['baseline', ...(name === 'stores' ? ['queue-vacuum'] : [])]
-    for (const one of released) await sql.query(statementsOf(schema, 'postgres', one).join(';'))
+    for (const one of released)
+      await sql.query(migrationStatements(schema, 'postgres', one).join(';'))
     await sql.query(
       `alter table ${table} set (autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1); ${rows[table]}`,
     )
     const count = async (text) => (await sql.query(text)).rowCount
     const vacuums = `select from pg_locks where relation = '${table}'::regclass and mode = 'ShareUpdateExclusiveLock'`
     await expect.poll(() => count(vacuums), { timeout: 20_000 }).toBe(1)
-    for (const statement of allStatementsOf(schema, 'postgres')) await sql.query(statement)
+    for (const statement of schemaStatements(schema, 'postgres')) await sql.query(statement)
     const applied = await count(`select from holdfast_migration where schema_name = '${name}'`)
     expect(applied).toBe(schema.migrations.length)
     await sql.query(`alter table ${table} set (autovacuum_enabled = off)`)

@@ -10,8 +10,8 @@ import { postgresStoreSchema } from '../../src/drivers/postgres/server/schema.ts
 import { redisMigrations } from '../../src/drivers/redis/server/migrations.ts'
 import { migrations as sqliteFormats } from '../../src/drivers/sqlite/migrations.ts'
 import { joinedSchemas, storeSchemas } from '../../src/migrations/catalogue.ts'
-import { migrationNames, objectsOf } from '../../src/runtime/migrations/sql-schema.ts'
-import { allStatementsOf } from '../../src/runtime/migrations/sql-statements.ts'
+import { findCreatedObjects, migrationNames } from '../../src/runtime/migrations/sql-schema.ts'
+import { schemaStatements } from '../../src/runtime/migrations/sql-statements.ts'
 
 const dialects = ['postgres', 'mysql', 'sqlite'] as const
 const schemasOf = (dialect) => [...storeSchemas[dialect], ...Object.values(joinedSchemas)]
@@ -61,7 +61,7 @@ test('the format numbers and the digest stay those that 0.2 accepts', () => {
 
 test.each(dialects)('no migration on %s replaces a routine, drops or renames', (dialect) => {
   const routines = schemasOf(dialect)
-    .flatMap((schema) => objectsOf(allStatementsOf(schema, dialect)))
+    .flatMap((schema) => findCreatedObjects(schemaStatements(schema, dialect)))
     .filter(({ kind }) => kind === 'function' || kind === 'procedure')
     .map(({ name }) => name)
   expect(routines.filter((name, index) => routines.indexOf(name) !== index)).toEqual([])
@@ -79,8 +79,8 @@ test.each(dialects)('no migration on %s replaces a routine, drops or renames', (
 
 test.each(dialects)('every object on %s is of a kind that is detected and granted', (dialect) => {
   for (const schema of schemasOf(dialect)) {
-    const statements = allStatementsOf(schema, dialect)
+    const statements = schemaStatements(schema, dialect)
     const created = statements.join('\n').match(/^\s*create /gim) ?? []
-    expect(objectsOf(statements), schema.name).toHaveLength(created.length)
+    expect(findCreatedObjects(statements), schema.name).toHaveLength(created.length)
   }
 })

@@ -15,9 +15,14 @@ import {
   encodeMessages,
 } from '../../src/protocol-hosts/raft/transport/message-codec.ts'
 import * as raft from '../../src/protocol-hosts/raft/transport/wire-format.ts'
-import { framed, readMessage, unframer, writeMessage } from '../../src/runtime/dns/message.ts'
+import {
+  createMessageSplitter,
+  frameMessage,
+  readMessage,
+  writeMessage,
+} from '../../src/runtime/dns/message.ts'
 import { frameReader } from '../../src/runtime/framing/frame-reader.ts'
-import { absoluteTarget } from '../../src/runtime/http/request-target.ts'
+import { parseAbsoluteTarget } from '../../src/runtime/http/request-target.ts'
 import { pathOf } from '../../src/services/gateway/route-table.ts'
 import { claimedUser } from '../../src/services/http/caller.ts'
 import { forwardedAddress } from '../../src/services/http/client-address.ts'
@@ -60,7 +65,10 @@ const dnsAnswer = writeMessage({
 const parsers: Record<string, readonly [good: Uint8Array, parse: (bytes: Uint8Array) => unknown]> =
   {
     'a DNS message': [dnsAnswer, readMessage],
-    'DNS over TCP': [framed(dnsAnswer), (bytes) => unframer()(bytes).map(readMessage)],
+    'DNS over TCP': [
+      frameMessage(dnsAnswer),
+      (bytes) => createMessageSplitter()(bytes).map(readMessage),
+    ],
     'an RPC error': [
       bytesOf('{"code":"busy","outcome":"unknown","inner":"invalid","details":{"a":1}}'),
       (bytes) => ({ ...decodeError(bytes) }),
@@ -100,7 +108,7 @@ const parsers: Record<string, readonly [good: Uint8Array, parse: (bytes: Uint8Ar
     Cookie: textual('theme=dark; id=abc.def; b="c"', (text) => cookieValue(text, 'id')),
     Authorization: textual(`Bearer e30.${btoa('{"iss":"a","sub":"b"}')}.c2ln`, claimedUser),
     'a request target': textual('http://a:1/b/%2F.c/?d', (text) =>
-      pathOf(absoluteTarget(text)?.target ?? '/x'),
+      pathOf(parseAbsoluteTarget(text)?.target ?? '/x'),
     ),
     traceparent: textual(`00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`, readTraceparent),
     tracestate: textual('a=b, c@d=e', readTracestate),

@@ -9,7 +9,7 @@ import { openChannel } from '../../src/compute/spark/grpc-channel.ts'
 import { execute, type SparkClient } from '../../src/compute/spark/spark-execution.ts'
 import { parseSparkUrl } from '../../src/compute/spark/spark-url.ts'
 import { files } from '../../src/drivers/files/index.ts'
-import { joined, nested, text } from '../../src/runtime/framing/protobuf.ts'
+import { concatFields, nested, text } from '../../src/runtime/framing/protobuf.ts'
 import { certificateAuthority, cutter } from '../../src/testing/engines/index.ts'
 import { listed } from '../../src/testing/scenarios/jobs/fixture.sim.ts'
 import { startedNode } from '../jobs/fixture.ts'
@@ -53,7 +53,7 @@ export function connectionCases(url: () => string): void {
     const channel = await openChannel(client)
     onTestFinished(channel.close)
     await listed(
-      channel.call('ReleaseSession', joined([text(1, closed), nested(2, text(1, 'test'))])),
+      channel.call('ReleaseSession', concatFields([text(1, closed), nested(2, text(1, 'test'))])),
     )
     expect(await select()).toEqual([[{ n: 1 }]])
     expect(client.sessionId).not.toBe(closed)

@@ -7,7 +7,7 @@
 import { requireFunction, requireNode, requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { jsonReply, type Step, within } from './exchange.ts'
 
 export interface HealthOptions {
@@ -23,7 +23,7 @@ export function healthStep(node: HoldfastNode, options?: HealthOptions): Step {
   requireNode(node)
   requireOptions('options of health', options)
   checkOptionNames(node, 'health', options, names)
-  const check = outage(node, { task: 'readiness check', answerWithinMs: probeTimeoutMs })
+  const check = trackOutage(node, { task: 'readiness check', answerWithinMs: probeTimeoutMs })
   const { ready = () => true } = options ?? {}
   requireFunction('ready', ready)
   const part = node.part('health', 'probes', {}, () => ({

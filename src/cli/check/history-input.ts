@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { InvalidArgumentError } from '../../errors.ts'
 import { nodeDisk } from '../../runtime/nodejs/disk.ts'
-import { containerOf, decompressed } from '../../runtime/reading/compression.ts'
+import { decompress, detectContainer } from '../../runtime/reading/compression.ts'
 import { blockDecoder } from '../../runtime/reading/lines.ts'
 
 const chunkBytes = 1 << 18
@@ -27,11 +27,11 @@ export async function withHistory<Result>(
     return read(start, all)
   }
   const { start, all } = withStart(bytesOf(path))
-  if (start === undefined || containerOf(start) === undefined) return readText(all)
+  if (start === undefined || detectContainer(start) === undefined) return readText(all)
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-check-'))
   try {
     const plain = join(folder, 'history')
-    await writeFile(plain, decompressed(all, { name: path, disk: nodeDisk() }))
+    await writeFile(plain, decompress(all, { name: path, disk: nodeDisk() }))
     return readText(bytesOf(plain))
   } finally {
     rmSync(folder, { recursive: true })

@@ -11,7 +11,7 @@ import { consoleAccess, consoleOf } from '../../console/server/index.ts'
 import { storedWork } from '../../console/work/stored-work.ts'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { UnavailableError } from '../../errors.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { formatAddress } from '../../runtime/nodejs/network-address.ts'
 import { stopRequested } from '../stop-request.ts'
 import { openNode } from '../store/open-node.ts'
@@ -40,7 +40,7 @@ export async function serveConsole(request: ConsoleRequest): Promise<number> {
     : { name: node.namespace, processes: () => [], snapshots: async () => ({}) }
   const pages = consoleOf({
     ...{ ...views, access, idleMs, ask: part.ask, work: storedWork(node) },
-    outage: outage(node, { task: 'the console', signal: part.signal }),
+    outage: trackOutage(node, { task: 'the console', signal: part.signal }),
     role: isReadOnly ? 'view' : 'act',
   })
   const server = createServer((incoming, response) => {

@@ -11,7 +11,7 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { checkSqliteFile } from '../../runtime/nodejs/index.ts'
 import { hasWalResetBug, loadSqlite } from '../../runtime/nodejs/sqlite/sqlite-library.ts'
 import { checkHeader } from '../../runtime/nodejs/sqlite/sqlite-open.ts'
-import { failureKind } from '../../runtime/sqlite/sql-failure.ts'
+import { primaryCode } from '../../runtime/sqlite/sql-failure.ts'
 import { sqliteCodes } from '../../runtime/sqlite/sqlite.ts'
 import { type Finding, sizeText } from './finding.ts'
 import { userVersion } from './user-version.ts'
@@ -71,7 +71,7 @@ function pagesFinding(path: string, isShared: boolean): Finding | undefined {
   try {
     findings = checkSqliteFile(path)
   } catch (error) {
-    if (failureKind(error) !== sqliteCodes.busy) throw error
+    if (primaryCode(error) !== sqliteCodes.busy) throw error
     const text = `"${path}" was not read: a process keeps it to itself`
     return { verdict: 'doubtful', subject, text, remedy: 'stop the process that has it open' }
   }

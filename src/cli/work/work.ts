@@ -11,7 +11,7 @@ import { listLiveWorkers } from '../../jobs/core/worker/presence.ts'
 import { requireOneOf, shownValue } from '../../ports/arguments.ts'
 import type { JobTags } from '../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { instantOf } from '../../runtime/text/instant.ts'
+import { parseInstant } from '../../runtime/text/instant.ts'
 import { exitCodeOf } from '../command-line/exit-code.ts'
 import { openNode } from '../store/open-node.ts'
 import type { StoreValues } from '../store/store-options.ts'
@@ -67,7 +67,7 @@ function timeOf(flag: string, text: string | undefined, direction = -1): number 
   const [, count, unit] = /^(\d{1,4})([smhd])$/.exec(text) ?? []
   const atMs = count
     ? Date.now() + direction * Number(count) * unitsMs[unit as 's']
-    : instantOf(text)
+    : parseInstant(text)
   if (atMs !== undefined) return Math.max(0, atMs)
   throw new InvalidArgumentError(
     `${flag} is ${shownValue(text)}; expected a time with its zone, such as 2027-01-15T08:00Z, or 90m, 12h or 7d`,

@@ -7,7 +7,7 @@ import { requireInteger } from '../../ports/arguments.ts'
 import type * as current from '../../ports/lease-store.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { utf8Order } from '../../runtime/text/utf8-order.ts'
+import { utf8SortKey } from '../../runtime/text/utf8-order.ts'
 import { rethrow } from '../errors.ts'
 import type { Lease, LeaseStore } from '../restored/ports/lease-store.ts'
 
@@ -146,5 +146,5 @@ export function inspectionOf(store: AnyLeaseStore): Pick<LeaseStore, 'list' | 'e
 }
 
 export function compareUtf8(one: string, other: string): number {
-  return one === other ? 0 : utf8Order(one) < utf8Order(other) ? -1 : 1
+  return one === other ? 0 : utf8SortKey(one) < utf8SortKey(other) ? -1 : 1
 }

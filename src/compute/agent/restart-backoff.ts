@@ -4,7 +4,7 @@
  * that a broken build does not eat the machine. A kill that an operator asked for says nothing
  * about the program's health and never quarantines.
  */
-import { grownMs } from '../../runtime/backoff.ts'
+import { exponentialMs } from '../../runtime/backoff.ts'
 
 export interface RestartPause {
   readonly pauseMs: number
@@ -43,7 +43,7 @@ export function restartBackoff(): RestartBackoff {
         ownDeaths = []
         return { pauseMs: restartLimits.quarantineMs, quarantined: true }
       }
-      return { pauseMs: grownMs(restartLimits, quickDeaths), quarantined: false }
+      return { pauseMs: exponentialMs(restartLimits, quickDeaths), quarantined: false }
     },
   }
 }

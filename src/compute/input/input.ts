@@ -15,7 +15,7 @@ import {
 } from '../../ports/arguments.ts'
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
-import { encodingNamed } from '../../runtime/reading/encoding.ts'
+import { resolveEncoding } from '../../runtime/reading/encoding.ts'
 import type { CsvOptions, InputOptions, JsonLinesOptions, ParquetOptions } from './options.ts'
 
 /** Files that every worker can read, and that do not change while the job runs. An absent option is detected. */
@@ -88,7 +88,7 @@ const checks: Record<string, (subject: string, value: never) => unknown> = {
   },
   encoding(subject, value: string) {
     requireText(subject, value, 40)
-    return encodingNamed(subject, value)
+    return resolveEncoding(subject, value)
   },
   headerLine: (subject, value: number) => requireInteger(subject, value, 1, 1_000),
   decimal: oneOf('.', ','),

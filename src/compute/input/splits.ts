@@ -5,7 +5,7 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import type { FileSource, SourceFile } from '../../ports/data/object-store.ts'
 import type { Disk } from '../../runtime/disk.ts'
-import { entriesBeside, globExpression } from '../../runtime/text/glob.ts'
+import { globExpression, listGlobFolders } from '../../runtime/text/glob.ts'
 import { type Partition, partitionsOf } from './files.ts'
 import type { Input, StoredInput } from './input.ts'
 
@@ -73,7 +73,7 @@ export function diskSource(disk: Disk): FileSource {
   return {
     async *find(pattern) {
       const expression = globExpression(pattern)
-      const entries = await entriesBeside(disk, pattern, (_path, error) => {
+      const entries = await listGlobFolders(disk, pattern, (_path, error) => {
         throw error
       })
       for (const path of entries.filter((entry) => expression.test(entry))) {

@@ -4,7 +4,7 @@
  */
 import { SchemaMismatchError } from '../../errors.ts'
 import type { Disk } from '../../runtime/disk.ts'
-import { containerOf, decompressed, withHead } from '../../runtime/reading/compression.ts'
+import { decompress, detectContainer, peekHead } from '../../runtime/reading/compression.ts'
 import { detectEncoding, headBytes, isWide } from '../../runtime/reading/encoding.ts'
 import {
   blockBytes,
@@ -60,10 +60,10 @@ export async function openText(
     Math.min(position + length, sizeBytes) <= stored.length
       ? stored.subarray(position, position + length)
       : readStored(position, length)
-  const isPacked = containerOf(stored) !== undefined
+  const isPacked = detectContainer(stored) !== undefined
   if (isPacked && start > 0) return undefined
   const content = (pieceBytes: number) =>
-    decompressed(linesFrom(read, 0, sizeBytes, pieceBytes), { name: path, disk })
+    decompress(linesFrom(read, 0, sizeBytes, pieceBytes), { name: path, disk })
   const head = isPacked ? await headOf(content(headBytes)) : stored
   const detected = detectEncoding(head, input.encoding)
   const needsTranscoding = isWide(detected.encoding)
@@ -100,7 +100,7 @@ export async function openText(
 }
 
 async function headOf(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
-  const { head, all } = await withHead(chunks, headBytes)
+  const { head, all } = await peekHead(chunks, headBytes)
   await all.next()
   await all.return(undefined)
   return head

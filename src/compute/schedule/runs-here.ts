@@ -8,7 +8,7 @@ import { ClosedError, isHoldfastError, outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { HeldLease, LeaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { timeoutExecutor } from '../../resilience/timeout.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import type { ScheduleDefinition } from './contract.ts'
 import type { EndedRun, OpenRun, ScheduleRecord, ScheduleState } from './schedule-record.ts'
@@ -43,7 +43,7 @@ export function runsHere(
   const { record, leases } = context
   const running = new Map<number, RunHere>()
   const stopped = new AbortController()
-  const ending = outage(
+  const ending = trackOutage(
     { runtime, observer },
     {
       task: `end of a run of schedule "${name}"`,

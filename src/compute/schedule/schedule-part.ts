@@ -10,7 +10,7 @@ import { advancePosition, cursorOf } from '../../primitives/cron/clock-gaps.ts'
 import { type NextDue, nextDue } from '../../primitives/cron/next-due.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import type { ScheduleDefinition } from './contract.ts'
@@ -67,7 +67,7 @@ export function schedulePart(node: HoldfastNode, definition: ScheduleDefinition)
     },
   })
   const signal = lifecycle.stopping
-  const polls = outage(node, {
+  const polls = trackOutage(node, {
     task: `schedule "${name}"`,
     fields: { name },
     failedEvent: 'scheduleDelayed',

@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { CancelledError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
-import { grownMs } from '../../runtime/backoff.ts'
+import { exponentialMs } from '../../runtime/backoff.ts'
 import { effectsOf } from '../sql/effects.ts'
 import { notify } from '../sql/listeners.ts'
 import type { SqlQueryOptions, SqlRow, SqlStatement } from '../sql/sql-engine.ts'
@@ -164,7 +164,7 @@ async function* responses(
       if (performance.now() >= giveUpAtMs) throw error
       const message = `lost the connection to Spark at ${client.address}: ${error.message}`
       notify(reconnecting, new UnavailableError(message, { cause: error }))
-      await sleep(grownMs(backoff, failures), undefined, { signal })
+      await sleep(exponentialMs(backoff, failures), undefined, { signal })
     }
   }
 }

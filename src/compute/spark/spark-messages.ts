@@ -3,7 +3,14 @@
  * `relations.proto` and `expressions.proto` in Spark 4.
  */
 
-import { double, fieldsOf, integer, joined, nested, text } from '../../runtime/framing/protobuf.ts'
+import {
+  concatFields,
+  double,
+  integer,
+  nested,
+  parseFields,
+  text,
+} from '../../runtime/framing/protobuf.ts'
 import type { SqlParameter, SqlStatement } from '../sql/sql-engine.ts'
 import { classOf, elementType, type ScalarType, scalarType } from '../sql/statement.ts'
 
@@ -30,7 +37,7 @@ const widePrecision = 38
 
 /** Every request begins with these fields. */
 const session = ({ sessionId, userId }: Operation): Uint8Array =>
-  joined([text(1, sessionId), nested(2, text(1, userId))])
+  concatFields([text(1, sessionId), nested(2, text(1, userId))])
 
 export function configRequest(
   operation: Operation,
@@ -39,7 +46,11 @@ export function configRequest(
   const pairs = Object.entries(settings).map(([key, value]) =>
     nested(1, text(1, key), text(2, value)),
   )
-  return joined([session(operation), nested(3, nested(1, ...pairs)), text(4, operation.clientType)])
+  return concatFields([
+    session(operation),
+    nested(3, nested(1, ...pairs)),
+    text(4, operation.clientType),
+  ])
 }
 
 export function executeRequest(
@@ -51,26 +62,36 @@ export function executeRequest(
     : Object.entries(parameters).map(([name, value]) =>
         nested(4, text(1, name), nested(2, expression(value))),
       )
-  const plan = nested(3, nested(1, nested(10, text(1, sql), joined(values))))
+  const plan = nested(3, nested(1, nested(10, text(1, sql), concatFields(values))))
   const reattachable = nested(5, nested(1, integer(1, 1)))
   const { clientType, operationId } = operation
-  return joined([session(operation), plan, text(4, clientType), reattachable, text(6, operationId)])
+  return concatFields([
+    session(operation),
+    plan,
+    text(4, clientType),
+    reattachable,
+    text(6, operationId),
+  ])
 }
 
 export const reattachRequest = (operation: Operation, lastResponseId?: string): Uint8Array =>
-  joined([session(operation), text(3, operation.operationId), text(5, lastResponseId)])
+  concatFields([session(operation), text(3, operation.operationId), text(5, lastResponseId)])
 
 /** Without a response, it releases the whole operation. */
 export function releaseRequest(operation: Operation, untilResponseId?: string): Uint8Array {
   const release = untilResponseId === undefined ? nested(5) : nested(6, text(1, untilResponseId))
-  return joined([session(operation), text(3, operation.operationId), release])
+  return concatFields([session(operation), text(3, operation.operationId), release])
 }
 
 export const interruptRequest = (operation: Operation): Uint8Array =>
-  joined([session(operation), integer(4, interruptByOperationId), text(6, operation.operationId)])
+  concatFields([
+    session(operation),
+    integer(4, interruptByOperationId),
+    text(6, operation.operationId),
+  ])
 
 export function responseOf(message: Uint8Array): SparkResponse {
-  const fields = fieldsOf(message)
+  const fields = parseFields(message)
   const [batch] = fields.messages(2)
   const stages = fields.messages(18)[0]?.messages(1) ?? []
   const total = (field: number) => stages.reduce((sum, stage) => sum + stage.count(field), 0)
@@ -84,7 +105,7 @@ export function responseOf(message: Uint8Array): SparkResponse {
 
 /** The metadata of the `google.rpc.ErrorInfo` in a `google.rpc.Status`. */
 export function errorInfoOf(status: Uint8Array): Map<string, string> {
-  const entries = fieldsOf(status)
+  const entries = parseFields(status)
     .messages(3)
     .filter((detail) => detail.text(1)?.endsWith('google.rpc.ErrorInfo'))
     .flatMap((detail) => detail.messages(2)[0]?.messages(3) ?? [])
@@ -96,7 +117,7 @@ function expression(value: SqlParameter): Uint8Array {
   if (Array.isArray(value)) {
     const type = elementType(value)
     const elements = value.map((item) => nested(2, nested(1, literal(item, type))))
-    return nested(3, text(1, 'array'), joined(elements))
+    return nested(3, text(1, 'array'), concatFields(elements))
   }
   if (classOf(value) === 'Uint8Array') return nested(1, nested(2, value as Uint8Array))
   if (classOf(value) !== 'Date') return nested(1, literal(value, scalarType(value)))

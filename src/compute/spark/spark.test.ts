@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { fieldsOf, integer, nested, text } from '../../runtime/framing/protobuf.ts'
+import { integer, nested, parseFields, text } from '../../runtime/framing/protobuf.ts'
 import { messageCutter } from './grpc-channel.ts'
 import { spark } from './spark.ts'
 import { CallFailure, sparkError } from './spark-errors.ts'
@@ -45,8 +45,8 @@ it('encodes the examples of the protobuf specification, and refuses a cut messag
   const message = nested(3, integer(1, 150))
   expect(Buffer.from(message).toString('hex')).toBe('1a03089601')
   expect(Buffer.from(integer(1, -2)).toString('hex')).toBe('08feffffffffffffffff01')
-  expect(fieldsOf(message).messages(3)[0]?.count(1)).toBe(150)
-  expect(() => fieldsOf(message.subarray(0, 4))).toThrow('malformed')
+  expect(parseFields(message).messages(3)[0]?.count(1)).toBe(150)
+  expect(() => parseFields(message.subarray(0, 4))).toThrow('malformed')
 })
 
 it('finds gRPC messages in chunks of any size, and refuses a large one by its prefix', () => {

@@ -24,7 +24,7 @@ import type { Schema } from '../../ports/schema.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { runWithLease } from '../../primitives/lease/leased-loop.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { requireSynchronous } from '../input/synchronous.ts'
 import { aggregate } from './aggregator.ts'
@@ -217,7 +217,7 @@ function aggregationPart(definition: Definition): Part {
     },
   })
   const signal = lifecycle.signal
-  const health = outage(node, {
+  const health = trackOutage(node, {
     task,
     fields: { aggregation: name },
     failedEvent: 'aggregationFailed',

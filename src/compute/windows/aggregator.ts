@@ -2,7 +2,7 @@
  * The aggregator: the loop of the process that holds an aggregation's lease. It reads, closes windows, commits a snapshot
  * and then sends its outputs. The steps take turns, so a slow store slows the reading, and nothing piles up.
  */
-import { grownMs } from '../../runtime/backoff.ts'
+import { exponentialMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { backlogMin, intake } from './intake.ts'
 import { endsOf, sendOutputs, unsent } from './outputs.ts'
@@ -94,7 +94,7 @@ export async function aggregate(definition: Definition, tenure: Tenure): Promise
     // Some stores answer at once, and would hold up the event loop.
     if (count >= backlogMin) await new Promise<void>(timers.defer)
     else
-      await sleep(timers, grownMs(looks, emptyRounds + 1), {
+      await sleep(timers, exponentialMs(looks, emptyRounds + 1), {
         signal: tenure.over,
         background: true,
       }).catch(() => {})

@@ -7,7 +7,7 @@ import { FormatTooNewError, InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireLength, shownValue } from '../../ports/arguments.ts'
 import type { LogEntry, LogPage, LogStore, StoredEntry } from '../../ports/log-store.ts'
 import { checkJson } from '../../ports/values/serializer.ts'
-import { instantOf, looksLikeSeconds } from '../../runtime/text/instant.ts'
+import { looksLikeSeconds, parseInstant } from '../../runtime/text/instant.ts'
 import { sourcePartition } from './source-partition.ts'
 import type { Definition, State } from './state.ts'
 import {
@@ -33,7 +33,7 @@ function timeOf(at: unknown): number {
       `at is ${at}, which looks like seconds since 1970; multiply it by 1000, or return a Date if it is meant as milliseconds`,
     )
   }
-  const atMs = at instanceof Date ? at.getTime() : typeof at === 'string' ? instantOf(at) : at
+  const atMs = at instanceof Date ? at.getTime() : typeof at === 'string' ? parseInstant(at) : at
   if (typeof atMs === 'number' && Math.abs(atMs) < timeMaxMs) return Math.floor(atMs)
   throw new InvalidArgumentError(
     `at is ${shownValue(at)}; expected a valid Date, its milliseconds, or ISO 8601 text with a time zone`,

@@ -14,7 +14,7 @@ import {
 } from '../../primitives/lease/lease-holder.ts'
 import { runWithLease } from '../../primitives/lease/leased-loop.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type Space, type WorkloadRecords, workloadRecords } from './records.ts'
@@ -63,7 +63,7 @@ export function controller(node: HoldfastNode, options: ControllerOptions): Cont
     },
   })
   const signal = lifecycle.stopping
-  const health = outage(node, {
+  const health = trackOutage(node, {
     task: `${kind} "${name}"`,
     fields: { kind, name },
     failedEvent: 'controllerDelayed',

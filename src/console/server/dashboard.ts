@@ -6,7 +6,7 @@ import { errorFields } from '../../errors/describe-error.ts'
 import { requireFunction, requireNode, requireObject } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { isForged } from '../../services/access/cross-site.ts'
 import { inspectableOf } from '../peers/inspectable.ts'
 import { peerViews } from '../peers/peer-views.ts'
@@ -97,7 +97,7 @@ export function dashboard<Native = unknown>(
       return assetResponse(assetOf(file === null ? '/' : `/console/${file}`), '?file=')
     }
     if (views === undefined) {
-      const failures = outage(node, { task: 'the console', signal: part.signal })
+      const failures = trackOutage(node, { task: 'the console', signal: part.signal })
       views = liveViews({ ...peerViews(node, part), idleMs, outage: failures })
       part.signal.addEventListener('abort', views.close)
     }

@@ -20,7 +20,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { keyBelow } from '../ids/tool.ts'
 import { awaitRecord, changeRecord } from './meeting-record.ts'
 import { type BarrierRecord, brokenBy, joinedBy, leftBy, stateOf } from './rounds.ts'
@@ -80,7 +80,7 @@ function barrierPart(
   const part = createLifecycle(subject, {
     close: (reason) => holder?.close(reason as ClosedError),
   }).running
-  const polls = outage(node, { task: `the wait for ${subject}`, signal: part.signal })
+  const polls = trackOutage(node, { task: `the wait for ${subject}`, signal: part.signal })
   let holder: LeaseHolder | undefined
 
   async function open(): Promise<LeaseHolder> {

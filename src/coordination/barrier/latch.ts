@@ -13,7 +13,7 @@ import {
 import type { HoldfastNode, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkCallOptions, checkSignalOption } from '../../ports/options/signal-option.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { keyBelow } from '../ids/tool.ts'
 import { livingPart } from '../lock/lock.ts'
 import { awaitRecord, changeRecord } from './meeting-record.ts'
@@ -81,7 +81,7 @@ export function latch(node: HoldfastNode, name: string, options: LatchOptions): 
   }
   return node.part('latch', name, options, () => {
     const part = livingPart(`latch "${name}"`, [])
-    const polls = outage(node, {
+    const polls = trackOutage(node, {
       task: `the wait for ${subject}`,
       answerWithinMs: 3_000,
       signal: part.signal,

@@ -16,7 +16,7 @@ import {
 } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { keyBelow, tool } from '../ids/tool.ts'
 
@@ -96,7 +96,7 @@ function clockOf(
   /** Monotonic time before which nothing is issued. It is set when the stored bound is first read. */
   let readyAtMs: number | undefined
   const task = `the reservation of the hybrid clock "${name}"`
-  const reservations = outage(node, { task, signal: node.signal })
+  const reservations = trackOutage(node, { task, signal: node.signal })
   let reserving: Promise<void> | undefined
 
   function pass(ms: number, count: number): void {

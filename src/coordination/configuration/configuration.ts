@@ -29,7 +29,7 @@ import { backoffMs, spreadMs } from '../../runtime/backoff.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { notifier, subscribers } from '../../runtime/notifier.ts'
 import {
@@ -179,7 +179,7 @@ function configurationPart<Value>(
     const changes = notifier(runtime.timers)
     const unwatch = watchConfigurations(records, changes.notify)
     const { signal } = lifecycle
-    const reads = outage(node, {
+    const reads = trackOutage(node, {
       task: subject,
       fields: { name },
       failedEvent: 'configurationUnread',

@@ -7,7 +7,7 @@ import { requireInteger, requireNode, requireOptions, requireText } from '../../
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { keyBelow, lastingRecords, tool } from './tool.ts'
 
 const names = optionNames<SequenceOptions>({ step: true }, { cache: 'step', blockSize: 'step' })
@@ -68,7 +68,7 @@ export function sequence(
 function sequencePart(node: HoldfastNode, name: string, step: number): Sequence & Part {
   const title = `sequence "${name}"`
   const segments: { next: bigint; readonly last: bigint }[] = []
-  const prefetch = outage(node, { task: `the prefetch of the ${title}`, signal: node.signal })
+  const prefetch = trackOutage(node, { task: `the prefetch of the ${title}`, signal: node.signal })
   let taking: Promise<void> | undefined
   /** No number up to it may be issued. A store that has lost commits can be behind it. */
   let floor: bigint | undefined

@@ -10,7 +10,7 @@ import { UnavailableError } from '../../errors.ts'
 import { requireNode, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
-import { type Outage, outage } from '../../runtime/lifecycle/outage.ts'
+import { type Outage, trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { keyBelow, lastingRecords, tool } from './tool.ts'
 import { type WorkerTime, workerTimes } from './worker-time.ts'
@@ -57,7 +57,7 @@ function snowflakePart(node: HoldfastNode, name: string): Snowflake & Part {
     const records = await lastingRecords(node, title)
     ids ??= snowflakeIds(node.runtime, records, {
       name,
-      outage: outage(node, { task: `the reservation of the ${title}`, signal: node.signal }),
+      outage: trackOutage(node, { task: `the reservation of the ${title}`, signal: node.signal }),
     })
     return ids
   }

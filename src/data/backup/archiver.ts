@@ -5,7 +5,7 @@
  * A generation ships its log until the next one is complete, so no moment lies between the two.
  */
 import { CorruptDataError } from '../../errors.ts'
-import { grownMs } from '../../runtime/backoff.ts'
+import { exponentialMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { type Complete, isComplete, isLost, type Manifest, manifestName } from './archive.ts'
 import { uploadBase } from './base-upload.ts'
@@ -151,7 +151,7 @@ export async function runArchiver(backup: OpenBackup, over: AbortSignal): Promis
       const isVerified = hasBase && (await attempt('drill', drills))
       const isTidy = hasBase && (await attempt('retention', retention))
       failures = isVerified && isTidy ? 0 : failures + 1
-      const retryMs = failures > 0 ? grownMs(retry, failures) : everyMs
+      const retryMs = failures > 0 ? exponentialMs(retry, failures) : everyMs
       // Without a generation nothing is backed up, so that is tried again soon.
       await pause(Math.min(retryMs, hasBase ? dueInMs() : current ? everyMs : 30_000))
     }

@@ -4,7 +4,7 @@
 
 import { errorFields, errorMessage } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { BackupSettings } from './options.ts'
 
 export type Step = 'start' | 'log' | 'base' | 'drill' | 'retention'
@@ -37,7 +37,7 @@ export interface BackupStatus {
 export function backupStatus(node: HoldfastNode, settings: BackupSettings): BackupStatus {
   const { name, everyMs, logEveryMs, retainMs } = settings
   const failures = new Map<Step, unknown>()
-  const uploads = outage(node, { task: `log upload of backup "${name}"` })
+  const uploads = trackOutage(node, { task: `log upload of backup "${name}"` })
   const known: Progress = {}
   return {
     failures,

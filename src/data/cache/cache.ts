@@ -17,7 +17,7 @@ import type { SchemaOption } from '../../ports/schema.ts'
 import type { Joined, Transaction } from '../../ports/transaction.ts'
 import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { cancelled, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
+import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { storeOnMembers } from '../keyspace/cache-option.ts'
 import { type Counts, cacheContext } from './context.ts'
@@ -240,7 +240,7 @@ function cachePart<Value>(
     try {
       requireOptions('options of get', options)
       checkSignalOption(node, getSubject, options)
-      if (options?.signal?.aborted) throw cancelled(options.signal)
+      if (options?.signal?.aborted) throw abortedWaitError(options.signal)
       if (typeof key !== 'string' || key.length > 512) requireKey(key)
       return near?.get(key) ?? getShared(key, options?.signal)
     } catch (error) {

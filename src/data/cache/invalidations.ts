@@ -19,7 +19,7 @@ import {
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import type { CacheContext, Moment } from './context.ts'
@@ -51,7 +51,7 @@ export function invalidations(
   let opened: { readonly database: DatabaseStore; readonly identity: DatabaseIdentity } | undefined
   let refusal: unknown
   let hasWritten = false
-  const relaying = outage(node, {
+  const relaying = trackOutage(node, {
     task: `invalidations of cache "${name}"`,
     fields: { cache: name },
     failedEvent: 'cacheRelayFailed',

@@ -2,7 +2,7 @@
  * Request coalescing: callers of one key share one piece of work, which is aborted only when all of them have left.
  */
 import { LimitExceededError } from '../../errors.ts'
-import { cancelled, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
+import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 
 export interface SingleFlight<Result> {
   /** @throws {LimitExceededError} 10_000 other keys are in flight. */
@@ -48,14 +48,14 @@ export function singleFlight<Result>(over: AbortSignal): SingleFlight<Result> {
   return {
     async join(key, work, signal) {
       over.throwIfAborted()
-      if (signal?.aborted) throw cancelled(signal)
+      if (signal?.aborted) throw abortedWaitError(signal)
       const flight = joinable.get(key) ?? begin(key, work)
       flight.callers += 1
       try {
         return await untilAborted(flight.result, signal)
       } finally {
         flight.callers -= 1
-        if (flight.callers === 0 && signal?.aborted) flight.unwanted.abort(cancelled(signal))
+        if (flight.callers === 0 && signal?.aborted) flight.unwanted.abort(abortedWaitError(signal))
       }
     },
     detach: (key) => void joinable.delete(key),

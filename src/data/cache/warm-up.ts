@@ -3,7 +3,7 @@
  */
 import { requireInteger, requireOptions } from '../../ports/arguments.ts'
 import type { Waiting } from '../../ports/node.ts'
-import { cancelled, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
+import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 
@@ -39,7 +39,7 @@ export async function warmUp(
   for (let from = 0; from < keys.length; from += count) {
     const waitMs = nextMs - runtime.clock.monotonicMs()
     if (waitMs > 0) await sleep(runtime.timers, waitMs, { signal })
-    if (signal?.aborted) throw cancelled(signal)
+    if (signal?.aborted) throw abortedWaitError(signal)
     nextMs = runtime.clock.monotonicMs() + everyMs
     const left = keys.slice(from, from + count).reverse()
     const lanes = Array.from({ length: Math.min(concurrency, left.length) }, async () => {

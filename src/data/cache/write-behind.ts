@@ -15,9 +15,9 @@ import {
 import type { Part } from '../../ports/node.ts'
 import type { RecordStore, RecordWrite, StoredRecord } from '../../ports/record-store.ts'
 import type { StoredValue } from '../../ports/versioned.ts'
-import { backoffMs, grownMs } from '../../runtime/backoff.ts'
+import { backoffMs, exponentialMs } from '../../runtime/backoff.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
@@ -85,7 +85,7 @@ export function journal({ node, name, moment }: CacheContext, options: JournalOp
       saving && (isWriteBehind || hasValues) ? settledWithin(timers, drainMs, saving) : undefined,
   })
   const { signal } = lifecycle
-  const polls = outage(node, {
+  const polls = trackOutage(node, {
     task: `write-behind of cache "${name}"`,
     fields: { cache: name },
     ...(isWriteBehind && { failedEvent: 'cacheSaveFailed' }),
@@ -138,7 +138,7 @@ export function journal({ node, name, moment }: CacheContext, options: JournalOp
         const failures = (unsaved.failures ?? 0) + 1
         return {
           value: JSON.stringify({ ...unsaved, failures }),
-          dueInMs: Math.max(grownMs(afterFailure, failures), retryAfterMsOf(error)),
+          dueInMs: Math.max(exponentialMs(afterFailure, failures), retryAfterMsOf(error)),
         }
       },
     )

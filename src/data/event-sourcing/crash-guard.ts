@@ -3,7 +3,7 @@
  * removed when it has got somewhere, so marks that pile up count processes that died at the same place.
  */
 import type { HoldfastNode } from '../../ports/node.ts'
-import { grownMs } from '../../runtime/backoff.ts'
+import { exponentialMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/sleep.ts'
 
 export interface CrashMark {
@@ -42,7 +42,7 @@ export function crashGuard(
     const { crashes: marked = 0, suspect = '' } = (await marks.read()) ?? {}
     const crashes = marked === ownCrashes ? marked - 1 : marked
     if (crashes >= crashesMax) {
-      const pauseMs = grownMs(pauses, crashes - crashesMax + 1)
+      const pauseMs = exponentialMs(pauses, crashes - crashesMax + 1)
       observer.event('crashLoopPaused', { task, crashes, pauseMs, ...(suspect && { suspect }) })
       await sleep(runtime.timers, pauseMs, { signal, background: true })
     }

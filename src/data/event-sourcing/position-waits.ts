@@ -8,7 +8,7 @@ import {
   LimitExceededError,
   outcomeOf,
 } from '../../errors.ts'
-import { grownMs } from '../../runtime/backoff.ts'
+import { exponentialMs } from '../../runtime/backoff.ts'
 import { notifier, type Subscribers, subscribers } from '../../runtime/notifier.ts'
 import type { Projector } from './projector.ts'
 
@@ -54,7 +54,7 @@ export function positionWaits(
         // Any other failure ends in the caller's timeout, and the projector reports the outage.
         if (outcomeOf(error) === 'invalid') throw error
       }
-      await wakes.wait({ timeoutMs: grownMs(looks, round), signal: ended })
+      await wakes.wait({ timeoutMs: exponentialMs(looks, round), signal: ended })
     }
   }
 

@@ -23,7 +23,7 @@ import type { Database } from '../../ports/transaction.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { runWithLease } from '../../primitives/lease/leased-loop.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type Aggregate, storeOf } from './aggregate.ts'
@@ -167,7 +167,7 @@ function projectionPart<Tx, Event>(
   })
   const over = lifecycle.stopping
   const task = `projection "${name}"`
-  const health = outage(node, {
+  const health = trackOutage(node, {
     task,
     fields: { projection: name },
     failedEvent: 'projectionFailed',

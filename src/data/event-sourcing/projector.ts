@@ -4,7 +4,7 @@
 import { errorFields } from '../../errors/describe-error.ts'
 import { CancelledError, isHoldfastError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { grownMs } from '../../runtime/backoff.ts'
+import { exponentialMs } from '../../runtime/backoff.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
@@ -66,7 +66,11 @@ export async function follow(
       progressed()
       emptyLooks = commands.length > 0 ? 1 : emptyLooks + 1
       if (isLast && live !== undefined) {
-        await wakes.wait({ timeoutMs: grownMs(looks, emptyLooks), signal: over, background: true })
+        await wakes.wait({
+          timeoutMs: exponentialMs(looks, emptyLooks),
+          signal: over,
+          background: true,
+        })
       } else await sleep(timers, 0) // SQLite answers at once, and would hold up the event loop
     }
   } finally {
@@ -158,7 +162,7 @@ export async function rebuild(projector: Projector, signal: AbortSignal): Promis
 
   try {
     for (let failures = 0; ; ) {
-      await sleep(node.runtime.timers, failures && grownMs(retries, failures), { signal })
+      await sleep(node.runtime.timers, failures && exponentialMs(retries, failures), { signal })
       const end = await step().catch((error: unknown) => {
         if (outcomeOf(error) === 'unknown') doubt = error
         failures += 1

@@ -15,7 +15,7 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import type { Database, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
 import { runAlone } from '../../primitives/join/run-alone.ts'
-import { isolated } from '../../runtime/lifecycle/async-context.ts'
+import { runIsolated } from '../../runtime/lifecycle/async-context.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import {
@@ -228,7 +228,7 @@ function applied(apply: () => unknown): unknown {
     throw new UnavailableError(`the read model was not changed: ${errorText(cause)}`, { cause })
   }
   try {
-    const result = isolated(apply)
+    const result = runIsolated(apply)
     const isPending = typeof (result as PromiseLike<unknown> | undefined)?.then === 'function'
     return isPending
       ? Promise.resolve(result).then(throwIfRefusal, rolledBack)

@@ -24,7 +24,7 @@ import { requireVersioned, type VersionedOptions, versionedValues } from '../../
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { cancelled, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
+import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import type { HashTableMember } from './member.ts'
 
 const memberCode = lazyModule(() => import('./member.ts'))
@@ -134,7 +134,7 @@ function dhtPart<Value>(
       requireText('key', key, 200)
       requireOptions('options', waiting)
       checkSignalOption(node, subject, waiting)
-      if (waiting?.signal?.aborted) throw cancelled(waiting.signal)
+      if (waiting?.signal?.aborted) throw abortedWaitError(waiting.signal)
       return untilAborted(read(key), waiting?.signal)
     },
     async set(key, given) {

@@ -8,7 +8,7 @@ import { hostMachine } from '../../primitives/peers/machine-host.ts'
 import type { Answer, KeyspaceMachine, Request, Stored } from '../../protocols/keyspace/contract.ts'
 import { keyspaceMachine } from '../../protocols/keyspace/keyspace.ts'
 import type { Vector } from '../../protocols/keyspace/vector.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 import type { CopiesDefinition } from './copies-definition.ts'
@@ -88,7 +88,7 @@ async function hostOf(
   const { clock, timers } = node.runtime
   const calls = new Map<number, { answer(answer: Answer): void; cancel(): void }>()
   const hash = textHash(undefined)
-  const writes = outage(node, {
+  const writes = trackOutage(node, {
     task: `file of ${kind} "${name}"`,
     fields: { kind, name },
     failedEvent: 'copyNotWritten',

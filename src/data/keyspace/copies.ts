@@ -15,7 +15,7 @@ import { type Vector, zeroVector } from '../../protocols/keyspace/vector.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { cancelled, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
+import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import type { CopiesDefinition } from './copies-definition.ts'
 import type { CopiesHost } from './copies-host.ts'
@@ -78,7 +78,7 @@ export function copiesPart(node: HoldfastNode, definition: CopiesDefinition): Co
       return new LimitExceededError(`${subject} is full, or the key has too many siblings`)
     if (status === 'unknown')
       return new OutcomeUnknownError(`too few replicas of ${subject} have confirmed the write`)
-    if (signal?.aborted) return cancelled(signal)
+    if (signal?.aborted) return abortedWaitError(signal)
     const awaited = opened.current?.awaited().join(', ')
     const reason = awaited
       ? `; the replica in this process is new, and is waiting to synchronize with ${awaited}`
@@ -91,7 +91,7 @@ export function copiesPart(node: HoldfastNode, definition: CopiesDefinition): Co
 
   return {
     async call(request, { signal, atLeast, shard: given } = {}) {
-      if (signal?.aborted) throw cancelled(signal)
+      if (signal?.aborted) throw abortedWaitError(signal)
       const host = opened.current ?? (await untilAborted(open(), signal))
       stopping.throwIfAborted()
       if (inFlight.size >= callsMax)

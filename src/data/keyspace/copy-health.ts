@@ -6,7 +6,7 @@ import { UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Peer } from '../../primitives/peers/types.ts'
 import type { KeyspaceMachine } from '../../protocols/keyspace/contract.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { CopiesDefinition } from './copies-definition.ts'
 
@@ -40,7 +40,7 @@ export function copyHealth(
   const { clock, timers } = node.runtime
   const fields = { kind, name }
   const task = `the synchronization of the ${kind} "${name}"`
-  const filling = outage(node, { task, fields, failedEvent: 'copyNotReady' })
+  const filling = trackOutage(node, { task, fields, failedEvent: 'copyNotReady' })
   const awaited = () => [...new Set(machines.flatMap((machine) => machine.status().awaited))]
   const running = (members: readonly string[]): string[] =>
     members.filter((member) => registered().some(({ process }) => process === member))

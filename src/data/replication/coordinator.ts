@@ -7,7 +7,7 @@
 
 import type { Permit, Rights } from '../../coordination/lock/rights.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { elect } from './election.ts'
 import type { Survey } from './quorum.ts'
 import { rejoiner } from './rejoin.ts'
@@ -63,7 +63,7 @@ export function coordinator(
     changed()
   }
 
-  const steps = outage(node, {
+  const steps = trackOutage(node, {
     task: `failover of "${group.name}"`,
     fields: { name: group.name },
     failedEvent: 'failoverDelayed',

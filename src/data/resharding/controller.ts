@@ -7,8 +7,8 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { ConfigurationError, outcomeOf, StoreBusyError } from '../../errors.ts'
 import type { End } from '../../ports/durable.ts'
 import type { Ownership } from '../../primitives/decision/types.ts'
-import { grownMs } from '../../runtime/backoff.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { exponentialMs } from '../../runtime/backoff.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { setMembers } from '../sharding/broadcast/membership.ts'
 import { replicate } from '../sharding/broadcast/replication.ts'
@@ -69,7 +69,7 @@ export async function controlResharding(
   const lost = new AbortController()
   own.heed(() => own.stopped && lost.abort(own.stopped))
   const signal = AbortSignal.any([stopping, lost.signal])
-  const moves = outage(set.node, {
+  const moves = trackOutage(set.node, {
     task: `resharding of "${set.name}"`,
     fields: { name: set.name },
     failedEvent: 'reshardingInterrupted',
@@ -140,7 +140,7 @@ export async function controlResharding(
     } catch (error) {
       if (signal.aborted) break
       await failed(error)
-      await sleep(runtime.timers, grownMs(backoff, ++failures), { signal }).catch(() => {})
+      await sleep(runtime.timers, exponentialMs(backoff, ++failures), { signal }).catch(() => {})
     }
   }
   if (own.stopped === undefined) await own.giveUp({ state: own.state, dueInMs: 0 })

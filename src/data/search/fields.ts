@@ -18,7 +18,7 @@ import type {
   IndexedDocument,
   SearchConditions,
 } from '../../ports/search/search-store.ts'
-import { instantOf } from '../../runtime/text/instant.ts'
+import { parseInstant } from '../../runtime/text/instant.ts'
 import { indexedWords, type TextAnalysis } from './analysis.ts'
 import { wordConditions } from './query-text.ts'
 
@@ -61,7 +61,7 @@ function numberOf(subject: string, kind: FieldKind, value: unknown): number {
     requireNumber(subject, value as number, -numberMax, numberMax)
     return value as number
   }
-  const given = typeof value === 'string' ? instantOf(value) : value
+  const given = typeof value === 'string' ? parseInstant(value) : value
   const isDate = given instanceof Date || typeof given === 'number'
   const timeMs = isDate ? new Date(given).getTime() : Number.NaN
   if (!Number.isNaN(timeMs)) return timeMs

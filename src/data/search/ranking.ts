@@ -5,7 +5,7 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireText, shownValue } from '../../ports/arguments.ts'
 import type { Ranking, ShardHit, ShardStatistics } from '../../ports/search/search-store.ts'
-import { utf8Order } from '../../runtime/text/utf8-order.ts'
+import { utf8SortKey } from '../../runtime/text/utf8-order.ts'
 import { requireStorable } from './fields.ts'
 
 /** The usual values, as in Robertson and Zaragoza, "The Probabilistic Relevance Framework" (2009). */
@@ -25,7 +25,7 @@ export function rankingOf(words: readonly string[], shards: readonly ShardStatis
 }
 
 export const byRank = (one: ShardHit, other: ShardHit): number =>
-  other.score - one.score || (utf8Order(one.id) < utf8Order(other.id) ? -1 : 1)
+  other.score - one.score || (utf8SortKey(one.id) < utf8SortKey(other.id) ? -1 : 1)
 
 export interface Cursor {
   readonly ranking: Ranking

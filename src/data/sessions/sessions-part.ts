@@ -9,7 +9,7 @@ import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { type StoredValue, versionedValues } from '../../ports/versioned.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { Session, Sessions, SessionsOptions } from './contract.ts'
 import { ownerOf, ownerOfStored, ownerText } from './session-owner.ts'
 import { firstRevision, revised, type SessionRecord, used, withAlias } from './session-record.ts'
@@ -55,7 +55,7 @@ export function sessionsPart<Data>(
   const values = versionedValues(node, subject, options)
   const inTurn = writeQueue(runtime, subject)
   const lifecycle = createLifecycle(`the sessions "${name}"`)
-  const touches = outage(node, {
+  const touches = trackOutage(node, {
     task: `extension of sessions "${name}"`,
     signal: lifecycle.signal,
   })

@@ -4,7 +4,7 @@
  */
 import { DeadlineExceededError, isHoldfastError } from '../../errors.ts'
 import type { DatabaseTransactionOptions } from '../../ports/transaction.ts'
-import { grownMs } from '../../runtime/backoff.ts'
+import { exponentialMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { type Bucket, noteWrite, thaw } from './ownership.ts'
 import type { Router } from './router.ts'
@@ -71,7 +71,7 @@ export async function fencedTransaction<Result>(
 
   /** @param leftMs of the pause that is allowed. */
   async function wait(leftMs = polling.capMs): Promise<void> {
-    await sleep(timers, Math.min(leftMs, grownMs(polling, ++waits)), { signal })
+    await sleep(timers, Math.min(leftMs, exponentialMs(polling, ++waits)), { signal })
   }
 
   async function outwait(shard: Shard): Promise<void> {

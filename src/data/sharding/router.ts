@@ -3,7 +3,7 @@
  * has left names the next one, and the router follows.
  */
 import { UnavailableError } from '../../errors.ts'
-import { cancelled, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
+import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import {
   arriving,
   completeMove,
@@ -116,7 +116,7 @@ export function router(set: ShardSet, { map, version }: StoredMap): Router {
     async locate(buckets, signal) {
       let missing = buckets
       for (let hop = 0; hop < hopsMax; hop++) {
-        if (signal?.aborted) throw cancelled(signal)
+        if (signal?.aborted) throw abortedWaitError(signal)
         await untilAborted(
           Promise.all(namesOf(missing).map((name) => follow(name, missing))),
           signal,

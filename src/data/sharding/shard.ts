@@ -13,7 +13,7 @@ import {
 import type { Database, DatabaseSession } from '../../ports/transaction.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { inSchema } from '../../runtime/text/sql-schema-names.ts'
-import { numbered } from '../../runtime/text/sql-text.ts'
+import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
 import { type Answer, type Dialect, dialects, type Statement } from './dialects.ts'
 
 export type Steps<Result> = Generator<Statement, Result, Answer>
@@ -65,7 +65,7 @@ export function shardOf(
   const dialect = dialects[database.dialect]
   const sql: Shard['sql'] = (text, ...values) => ({
     text: inSchema(
-      dialect.name === 'postgres' && values.length > 0 ? numbered(text, '$') : text,
+      dialect.name === 'postgres' && values.length > 0 ? numberPlaceholders(text, '$') : text,
       database.schema,
     ),
     values,

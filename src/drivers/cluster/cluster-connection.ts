@@ -15,7 +15,7 @@ import {
   outcomeOf,
   UnavailableError,
 } from '../../errors.ts'
-import { grownMs, spreadMs } from '../../runtime/backoff.ts'
+import { exponentialMs, spreadMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { commandNumbers } from './command-session.ts'
@@ -74,7 +74,7 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
         if (!isHoldfastError(error) || !passes(error)) throw error
         failed(error)
         if (typeof error.details.to === 'string') hint = error.details.to
-        const restMs = grownMs(backoff, failures)
+        const restMs = exponentialMs(backoff, failures)
         if (clock.monotonicMs() + restMs >= untilMs) throw error
         await rest(restMs)
       }

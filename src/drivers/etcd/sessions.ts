@@ -93,7 +93,7 @@ async function open(
     return isAlive
   }
   const kept = keepSessionAlive(runtime, {
-    ...{ id: String(lease), incarnation: lease, ttlMs, askedMs, task: 'etcd-keep-alive' },
+    ...{ id: String(lease), incarnation: lease, ttlMs, sentMs: askedMs, task: 'etcd-keep-alive' },
     spread: () => 0.9 + 0.1 * runtime.random.fraction('etcd-keep-alive'),
     keepAlive,
     close: () => client.revoke(lease),

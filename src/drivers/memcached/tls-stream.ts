@@ -6,7 +6,7 @@ import { connect } from 'node:tls'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { UnavailableError } from '../../errors.ts'
 import type { Timers } from '../../runtime/clock.ts'
-import { requireValid, serverProblem } from '../../runtime/nodejs/tls/certificates.ts'
+import { requireValid, watchServerCertificate } from '../../runtime/nodejs/tls/certificates.ts'
 import { type ClientTls, loadTls } from '../../runtime/tls/credentials.ts'
 import type { Stream } from './session.ts'
 
@@ -43,7 +43,7 @@ export function tlsStream(
           ...(!isIP(host) && { servername: host }),
           ...certificates,
         })
-        const problem = serverProblem(socket)
+        const problem = watchServerCertificate(socket)
         abandon = () => void socket.destroy()
         socket.on('error', (cause) => fail(problem() ?? errorMessage(cause), cause))
         socket.once('secureConnect', () => {

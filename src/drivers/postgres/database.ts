@@ -6,7 +6,7 @@ import { CapabilityMissingError, InvalidArgumentError, UnavailableError } from '
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { Database, DatabaseSession } from '../../ports/transaction.ts'
 import type { Timers } from '../../runtime/clock.ts'
-import { numbered } from '../../runtime/text/sql-text.ts'
+import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
 import { subscribeWithRetry } from '../shared/subscribe-with-retry.ts'
 import { pooledDatabase } from '../shared/transactions/pooled-database.ts'
 import { beginInterruptible } from './branches/interrupt.ts'
@@ -25,7 +25,7 @@ export function postgresDatabase(
     schema,
     async run({ text, values }) {
       const rows = await connection.query<Record<string, unknown>>(
-        values.length === 0 ? text : numbered(text, '$'),
+        values.length === 0 ? text : numberPlaceholders(text, '$'),
         values,
       )
       return { rows, changed: rows.length }
@@ -115,7 +115,7 @@ export async function postgresSession(
   client.on('error', ignore)
   return {
     tx,
-    ask: async (text, ...values) => (await tx.query(numbered(text, '$'), values)).rows,
+    ask: async (text, ...values) => (await tx.query(numberPlaceholders(text, '$'), values)).rows,
     release(isClean) {
       if (isClean) tx.off('error', ignore)
       client.release(!isClean)

@@ -3,7 +3,7 @@ import { Pool } from 'pg'
 import postgres from 'postgres'
 import { afterAll, beforeAll, describe, it } from 'vitest'
 import type { LeaseStore } from '../../ports/lease-store.ts'
-import { allStatementsOf } from '../../runtime/migrations/sql-statements.ts'
+import { schemaStatements } from '../../runtime/migrations/sql-statements.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { titleOf } from '../../testing/conformance/conformance.ts'
@@ -49,7 +49,7 @@ for (const [name, clientFor] of Object.entries(clients)) {
     beforeAll(async () => {
       server = await postgresServer()
       network = await cutter(server.url)
-      await connect(server.url).migrate(allStatementsOf(postgresStoreSchema, 'postgres').join(';'))
+      await connect(server.url).migrate(schemaStatements(postgresStoreSchema, 'postgres').join(';'))
     })
     afterAll(async () => {
       await closeAll()

@@ -93,7 +93,7 @@ export function postgresLeases(
   const takeLock = createBatcher<LeaseRequest, string | undefined>({
     ...batch,
     keyOf: ({ name }) => name,
-    ask: isolateBlocked({ timers, isLockTimeout, keyOf: ({ name }) => name, send: takeLocks }),
+    send: isolateBlocked({ timers, isLockTimeout, keyOf: ({ name }) => name, send: takeLocks }),
   })
   async function takeLocks(all: readonly LeaseRequest[], lockTimeoutMs: number) {
     // Requests that waited for one locked row are retried together, and only the first can get it.
@@ -115,7 +115,7 @@ export function postgresLeases(
   const freeLock = createBatcher<Lease, boolean>({
     ...batch,
     keyOf: ({ name }) => name,
-    ask: splitOnRefusal(async (leases) => {
+    send: splitOnRefusal(async (leases) => {
       const values = [
         leases.map(({ name }) => keyOf(name)),
         leases.map(({ attemptId }) => attemptId),

@@ -4,7 +4,7 @@
 import { Pool } from 'pg'
 import postgres from 'postgres'
 import { afterAll, beforeAll, describe, test } from 'vitest'
-import { allStatementsOf } from '../../runtime/migrations/sql-statements.ts'
+import { schemaStatements } from '../../runtime/migrations/sql-statements.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { titleOf } from '../../testing/conformance/conformance.ts'
@@ -46,7 +46,7 @@ engineSuite('postgres', 'queues in Postgres', () => {
     server = await postgresServer()
     const { client, end } = (clients.pg as (url: string) => Opened)(server.url)
     const connection = postgresConnection(client, { timers: runtime.timers })
-    await connection.migrate(allStatementsOf(postgresStoreSchema, 'postgres').join(';'))
+    await connection.migrate(schemaStatements(postgresStoreSchema, 'postgres').join(';'))
     await end()
   })
   afterAll(async () => {

@@ -157,7 +157,7 @@ function togetherWithOthers(
     isLockTimeout,
     keyOf: ([space, key]) => `${space} ${key}`,
   })
-  const askTogether = createBatcher({ ...batch, ask })
+  const askTogether = createBatcher({ ...batch, send: ask })
   return async (asked) => {
     const isLarge = asked.some(
       (value) => typeof value === 'string' && value.length > batchedLengthMax,

@@ -96,7 +96,7 @@ export function redisLeases(
     sizeMax: connection.isCluster ? 1 : 24,
     inFlightMax: Number.POSITIVE_INFINITY,
     defer: (flush) => process.nextTick(flush),
-    ask(requests) {
+    send(requests) {
       const keys: string[] = []
       const values: (string | number)[] = []
       for (const { key, owner, ttlMs } of requests) {
@@ -105,7 +105,7 @@ export function redisLeases(
       }
       return connection.script(fastLockBatchScript, keys, values) as Promise<number[]>
     },
-    askAlone: ({ key, owner, ttlMs }) =>
+    sendAlone: ({ key, owner, ttlMs }) =>
       connection.script(fastLockScript, [key], [owner, ttlMs]) as Promise<number>,
   })
 

@@ -101,7 +101,7 @@ export function redisQueues(
       defer: timers.defer,
       sizeMax: batchMax,
       inFlightMax: 1, // keeps the order of the calls
-      async ask(messages) {
+      async send(messages) {
         const wallMs = clock.wallMs()
         const values: string[] = []
         for (const message of messages) {

@@ -15,7 +15,7 @@ function fixture(limits: { sizeMax: number; inFlightMax: number; keyed?: boolean
     ...limits,
     ...(limits.keyed ? { keyOf: (question: string) => question } : {}),
     defer: (flush) => ends.push(flush),
-    ask: (questions) =>
+    send: (questions) =>
       new Promise((resolve, reject) => {
         const answer = () => resolve(questions.map((question) => question.toUpperCase()))
         sent.push({ questions, answer, fail: () => reject(new Error('lost')) })
@@ -85,11 +85,11 @@ test('a caller who asks one question after another does not wait for the end of 
     sizeMax: 10,
     inFlightMax: 9,
     defer: setImmediate,
-    async ask(questions) {
+    async send(questions) {
       sent.push(`batch ${questions.join('')}`)
       return questions
     },
-    async askAlone(question) {
+    async sendAlone(question) {
       sent.push(`alone ${question}`)
       if (question === 'c') throw new Error('lost')
       return question

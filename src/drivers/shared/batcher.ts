@@ -16,12 +16,12 @@ export interface BatcherOptions<Request, Response> {
   /** Calls `flush` at the end of this event loop tick. */
   defer(flush: () => void): void
   /** Responds in the order of the requests. A response that is a promise settles by itself, and does not hold up the next batch. */
-  ask: SendBatch<Request, Response>
+  send: SendBatch<Request, Response>
   /**
    * A fast path for one sequential caller. If the previous request was alone and has completed, the next one is sent at once
    * through this function. It must reject, never throw.
    */
-  askAlone?(request: Request): Promise<Response>
+  sendAlone?(request: Request): Promise<Response>
 }
 
 export type SendBatch<Request, Response> = (
@@ -37,7 +37,7 @@ interface PendingRequest<Request, Response> {
 export function createBatcher<Request, Response>(
   options: BatcherOptions<Request, Response>,
 ): (request: Request) => Promise<Response> {
-  const { sizeMax, inFlightMax, keyOf, weight, defer, ask, askAlone } = options
+  const { sizeMax, inFlightMax, keyOf, weight, defer, send, sendAlone } = options
   let pending: PendingRequest<Request, Response>[] = []
   let inFlight = 0
   let isDeferred = false
@@ -72,7 +72,7 @@ export function createBatcher<Request, Response>(
 
   async function sendBatch(batch: readonly PendingRequest<Request, Response>[]): Promise<void> {
     try {
-      const responses = await ask(batch.map(({ request }) => request))
+      const responses = await send(batch.map(({ request }) => request))
       for (const [index, entry] of batch.entries()) entry.resolve(responses[index] as Response)
     } catch (error) {
       for (const entry of batch) entry.reject(error)
@@ -95,9 +95,9 @@ export function createBatcher<Request, Response>(
 
   return (request) => {
     const isIdle = inFlight === 0 && pending.length === 0
-    if (askAlone && isIdle && burst === 1) {
+    if (sendAlone && isIdle && burst === 1) {
       inFlight = 1
-      const response = askAlone(request)
+      const response = sendAlone(request)
       response.then(onSettled, onSettled)
       return response
     }

@@ -12,7 +12,7 @@ import { Pool } from 'pg'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { outcomeOf } from '../../errors.ts'
 import type { Delivery, QueueStore } from '../../ports/queue-store.ts'
-import { allStatementsOf } from '../../runtime/migrations/sql-statements.ts'
+import { schemaStatements } from '../../runtime/migrations/sql-statements.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import {
@@ -77,7 +77,7 @@ const engines: Readonly<Record<'redis' | 'postgres' | 'mariadb', Engine>> = {
       const pool = new Pool({ connectionString: url })
       pool.on('error', () => {}) // connections are cut on purpose
       const connection = postgresConnection(pool, { timers: runtime.timers })
-      await connection.migrate(allStatementsOf(postgresStoreSchema, 'postgres').join(';'))
+      await connection.migrate(schemaStatements(postgresStoreSchema, 'postgres').join(';'))
       const store = postgresQueues(connection, { runtime, namespace: 'test' })
       onTestFinished(async () => {
         await store.close()

@@ -6,7 +6,7 @@ import { Redis } from 'ioredis'
 import { Pool } from 'pg'
 import { describe, expect, test } from 'vitest'
 import type { QueueStore } from '../../ports/queue-store.ts'
-import { allStatementsOf } from '../../runtime/migrations/sql-statements.ts'
+import { schemaStatements } from '../../runtime/migrations/sql-statements.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { engineSuiteWith, postgresServer, redisServer } from '../../testing/engines/index.ts'
@@ -82,7 +82,7 @@ engineSuite('postgres', 'idle consumers of queues in Postgres', () => {
     await using server = await postgresServer()
     const pool = new Pool({ connectionString: server.url })
     const connection = postgresConnection(pool, { timers: runtime.timers })
-    await connection.migrate(allStatementsOf(postgresStoreSchema, 'postgres').join(';'))
+    await connection.migrate(schemaStatements(postgresStoreSchema, 'postgres').join(';'))
     let count = 0
     const counted: PostgresConnection = {
       ...connection,

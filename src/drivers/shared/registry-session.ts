@@ -26,7 +26,7 @@ export interface OpenedSession {
   readonly incarnation: bigint
   readonly ttlMs: number
   /** The monotonic time just before the session was requested. */
-  readonly askedMs: number
+  readonly sentMs: number
   readonly outage?: Outage | undefined
 }
 

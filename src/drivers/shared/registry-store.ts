@@ -47,13 +47,13 @@ export function createRegistry(
     async openSession(options) {
       requireSession(options, capabilities.ttlMinMs)
       const { ttlMs, owner } = options
-      const askedMs = runtime.clock.monotonicMs()
+      const sentMs = runtime.clock.monotonicMs()
       const incarnation = await engine.open(ttlMs, owner)
       const outage = outages('the heartbeat of the registry session')
       outage.recovered()
       return registrySession(
         runtime,
-        { incarnation, ttlMs, askedMs, outage },
+        { incarnation, ttlMs, sentMs, outage },
         {
           keepAlive: () => engine.keepAlive(incarnation, ttlMs),
           register: (key, value) => engine.register(incarnation, key, value),

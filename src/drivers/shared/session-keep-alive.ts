@@ -15,7 +15,7 @@ export interface KeepAliveOptions {
   readonly incarnation: bigint
   readonly ttlMs: number
   /** The monotonic time just before the session was requested. */
-  readonly askedMs: number
+  readonly sentMs: number
   /** Names the background task that renews. */
   readonly task: string
   /** A jitter factor for each delay, so that sessions opened together do not renew together. Default: 1. */
@@ -45,7 +45,7 @@ export function keepSessionAlive(runtime: Runtime, options: KeepAliveOptions): L
   const { clock, timers, tasks } = runtime
   const ended = new AbortController()
   const expiryFrom = (nowMs: number): number => nowMs + ttlMs * (1 - leaseDriftMargin)
-  let validUntilMs = expiryFrom(options.askedMs)
+  let validUntilMs = expiryFrom(options.sentMs)
   let renewal: Timer | undefined
   let deadline: Timer | undefined
 

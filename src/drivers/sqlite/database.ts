@@ -9,15 +9,20 @@ import type { Timers } from '../../runtime/clock.ts'
 import type { TopicSubscribers } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { SqlFile } from '../../runtime/sql.ts'
-import { isInTransaction, runSync, type SyncSqlite, whole } from '../../runtime/sqlite/sqlite.ts'
-import { numbered } from '../../runtime/text/sql-text.ts'
+import {
+  isInTransaction,
+  runSync,
+  type SyncSqlite,
+  toSqliteValue,
+} from '../../runtime/sqlite/sqlite.ts'
+import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
 
 export function databaseOfFile(file: SqlFile): DatabaseStore {
   return {
     dialect: 'sqlite',
     async run({ text, values }) {
       const { results } = await file.run({
-        statements: [{ sql: numbered(text, '?'), parameters: values.map(whole) }],
+        statements: [{ sql: numberPlaceholders(text, '?'), parameters: values.map(toSqliteValue) }],
       })
       const { rows = [], changes = 0 } = results[0] ?? {}
       return { rows, changed: changes }

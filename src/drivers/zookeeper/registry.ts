@@ -52,7 +52,7 @@ export function zookeeperRegistry(
       requireSession(options, capabilities.ttlMinMs)
       const { ttlMs, owner } = options
       const base = await sessions.base()
-      const askedMs = runtime.clock.monotonicMs()
+      const sentMs = runtime.clock.monotonicMs()
       const client = sessions.open(ttlMs)
       const place = { create: `${rootOf(namespace)}/sessions/`, value: owner }
       const creation = { ...place, kind: 'ephemeral-sequential' } as const
@@ -77,7 +77,7 @@ export function zookeeperRegistry(
 
       return registrySession(
         runtime,
-        { incarnation, ttlMs, askedMs },
+        { incarnation, ttlMs, sentMs },
         {
           keepAlive: () => client.exists(root).then(() => true, unlessOver(false)),
           register: (key, value) => register(key, value).catch(unlessOver('over' as const)),

@@ -53,7 +53,7 @@ export function createNameClient(
       inFlightMax: 2,
       sizeMax: 200,
       weight: { of: () => 1 / page.current, max: 1 },
-      async ask(ids) {
+      async send(ids) {
         const reading = (await open()).get(name, [...new Set(ids)], includesExpired)
         const byId = new Map((await page.read(reading, jobLengths)).map((job) => [job.id, job]))
         return ids.map((id) => byId.get(id))

@@ -5,7 +5,7 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import { endStatuses, type StoredJob, type StoredStatus } from '../../ports/jobs/stored-job.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
-import { cancelled } from '../../runtime/lifecycle/until-aborted.ts'
+import { abortedWaitError } from '../../runtime/lifecycle/until-aborted.ts'
 import type { JobClient } from './internal-types.ts'
 import { statusesByKind } from './job-client.ts'
 import { listMerged, toPageRequests } from './listing.ts'
@@ -57,7 +57,7 @@ export async function applyToAll(
   }
 
   async function applyBatch(jobs: readonly StoredJob[]): Promise<void> {
-    if (signal?.aborted) throw cancelled(signal)
+    if (signal?.aborted) throw abortedWaitError(signal)
     const results = await Promise.allSettled(jobs.map((job) => command.apply(job, status)))
     count += results.filter((result) => result.status === 'fulfilled' && result.value).length
     const errors = results.flatMap((result) =>

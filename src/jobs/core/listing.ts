@@ -12,7 +12,7 @@ import {
 } from '../../ports/jobs/stored-job.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { cancelled } from '../../runtime/lifecycle/until-aborted.ts'
+import { abortedWaitError } from '../../runtime/lifecycle/until-aborted.ts'
 import { copyTags, isInvalidId, requireKey, requireTagSupport, requireTags } from './options.ts'
 import { createPageSize, jobLengths } from './store/page-size.ts'
 import type { JobError, JobSummary, Listed, ListOptions, UnreadableValues } from './types.ts'
@@ -98,7 +98,7 @@ async function* listPages(
   requireTagSupport(store, name, first.tags)
   const size = createPageSize(first.limit)
   for (let page = first; ; ) {
-    if (signal?.aborted) throw cancelled(signal)
+    if (signal?.aborted) throw abortedWaitError(signal)
     const reading = store.list(name, { ...page, limit: size.current })
     const { jobs, next } = await size.read(reading, (listing) => jobLengths(listing.jobs))
     yield* jobs

@@ -14,7 +14,7 @@ import { messageAttributes } from '../../observability/tracing/conventions.ts'
 import { causedBy } from '../../observability/tracing/propagation.ts'
 import { parseMaybeAsync } from '../../ports/schema.ts'
 import { spreadMs } from '../../runtime/backoff.ts'
-import { deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
+import { createDeadline } from '../../runtime/lifecycle/deadlines.ts'
 import type { Claim, JobClient } from '../core/internal-types.ts'
 import { toStorableError } from '../core/store/refusal.ts'
 import type { StoredEnd } from '../core/values.ts'
@@ -163,15 +163,18 @@ function withTimeout(
 ): Promise<HandlerOutcome> {
   if (timeoutMs === undefined) return call
   return new Promise((resolve) => {
-    const deadline = deadlineOf(core.options.node.runtime.clock.monotonicMs() + timeoutMs, () => {
-      const error = new DeadlineExceededError(
-        'unknown',
-        `the attempt did not end within ${timeoutMs} ms`,
-      )
-      timeouts.remove(deadline)
-      resolve({ error })
-      AttemptContext.end(context, error)
-    })
+    const deadline = createDeadline(
+      core.options.node.runtime.clock.monotonicMs() + timeoutMs,
+      () => {
+        const error = new DeadlineExceededError(
+          'unknown',
+          `the attempt did not end within ${timeoutMs} ms`,
+        )
+        timeouts.remove(deadline)
+        resolve({ error })
+        AttemptContext.end(context, error)
+      },
+    )
     timeouts.add(deadline)
     void call.then((outcome) => {
       timeouts.remove(deadline)

@@ -7,7 +7,7 @@ import { requireHandler, requireInteger, requireOptions } from '../../ports/argu
 import type { Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { resolveUpgrades } from '../../ports/values/upgrades.ts'
-import { deadlines } from '../../runtime/lifecycle/deadlines.ts'
+import { createDeadlines } from '../../runtime/lifecycle/deadlines.ts'
 import type { JobClient } from '../core/internal-types.ts'
 import { attemptAliases, attemptNames, checkAttemptOptions } from '../core/options.ts'
 import { createWorker, type JobWorker } from '../core/worker/worker.ts'
@@ -62,7 +62,7 @@ export function createConsumer(
     ? createHandlerThreads(node, core.options.name, handlerOrUrl as URL)
     : undefined
   const handler = threads ?? (handlerOrUrl as JobHandler<unknown, unknown>)
-  const timeouts = deadlines(clock, timers, { areFixed: true })
+  const timeouts = createDeadlines(clock, timers, { areFixed: true })
   const upgrades = resolveUpgrades(core.options.node, `input of ${core.subject}`, definition)
   const config: ConsumerConfig = {
     core,

@@ -7,7 +7,7 @@
  */
 import { CancelledError, LeaseLostError } from '../../errors.ts'
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import type { Claim, JobClient } from '../core/internal-types.ts'
 import { AttemptContext } from './context.ts'
@@ -75,7 +75,7 @@ export class StopListener {
     const task = `the worker of ${this.#core.subject}`
     const { signal } = this.#context
     const backoff = { baseMs: 200, capMs: 5_000 }
-    const failures = outage(node, { task, fields: { kind, name, id: job.id }, signal })
+    const failures = trackOutage(node, { task, fields: { kind, name, id: job.id }, signal })
     const options = { outage: failures, signal, backoff, stream: 'job-stop', background: true }
     node.runtime.tasks.spawn(task, async () => {
       const foreignCount = this.#countForeignEntries()

@@ -4,7 +4,7 @@
 import { DeadlineExceededError } from '../../errors.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../runtime/lifecycle/retry-loop.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -30,8 +30,8 @@ export async function runSchedules(
   const wake = notifier(timers)
   const polls = pollTimer(node.runtime)
   const reported = { fields: { name }, signal }
-  const takes = outage(node, { task: `the runner of ${subject}`, ...reported })
-  const advances = outage(node, { task: `a due schedule of ${subject}`, ...reported })
+  const takes = trackOutage(node, { task: `the runner of ${subject}`, ...reported })
+  const advances = trackOutage(node, { task: `a due schedule of ${subject}`, ...reported })
   const inFlight = new Map<string, Promise<void>>()
   /** Records that were taken again while they were in flight. */
   const retaken = new Map<string, StoredRecord>()

@@ -19,7 +19,7 @@ import { describeAmbiguity } from '../../primitives/cron/cron-dialects.ts'
 import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { cancelled } from '../../runtime/lifecycle/until-aborted.ts'
+import { abortedWaitError } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { attemptAliases, attemptNames, durationMaxMs, requireKey } from '../core/options.ts'
 import { getTarget } from '../core/targets.ts'
@@ -178,7 +178,7 @@ function schedulesPart(plan: RunnerPlan): Schedules<unknown> & Part {
       const records = await open()
       for (let { after = '', limit: left = Number.POSITIVE_INFINITY } = page ?? {}; left > 0; ) {
         const limit = Math.min(left, 200)
-        if (page?.signal?.aborted) throw cancelled(page.signal)
+        if (page?.signal?.aborted) throw abortedWaitError(page.signal)
         const found = await records.list(space, { ...(after !== '' && { after }), limit })
         const readable = found.flatMap((record) => shownIfReadable(plan, record))
         yield* readable

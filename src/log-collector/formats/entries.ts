@@ -1,7 +1,7 @@
 /**
  * Entries: the lines that one call of a logger wrote, such as a message with its stack trace.
  */
-import { decoderOf, detectEncoding, isWide } from '../../runtime/reading/encoding.ts'
+import { createDecoder, detectEncoding, isWide } from '../../runtime/reading/encoding.ts'
 import { withoutColours } from './colours.ts'
 import { type Unwrapped, unwrapped } from './envelopes.ts'
 import { levelOfText } from './levels.ts'
@@ -41,7 +41,7 @@ export interface LineReader {
 }
 
 const utf8 = new TextDecoder()
-const windows1252 = decoderOf('windows-1252')
+const windows1252 = createDecoder('windows-1252')
 
 /** @param head the first bytes of the file. Where it is not UTF-16, each line is UTF-8 or else Windows-1252. */
 export function lineReader(head: Uint8Array): LineReader {

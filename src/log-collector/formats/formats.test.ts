@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest'
-import { timeZoneOf } from '../../runtime/text/time-zone.ts'
+import { loadTimeZone } from '../../runtime/text/time-zone.ts'
 import { parseLine } from '../line-parser.ts'
 import { entriesOf, heldFrom, lineReader } from './entries.ts'
 
 const json = JSON.stringify
 const stamp = '2025-07-01T10:00:01Z'
 const atMs = Date.parse(stamp)
-const berlin = { zone: timeZoneOf('Europe/Berlin'), nowMs: Date.parse('2026-01-05') }
+const berlin = { zone: loadTimeZone('Europe/Berlin'), nowMs: Date.parse('2026-01-05') }
 const docker = (log) => json({ log, stream: 'stdout', time: stamp })
 
 it.each([

@@ -1,7 +1,7 @@
 /**
  * The time that a log line states. One without a zone counts only if the collector was given a time zone.
  */
-import { instantOf } from '../../runtime/text/instant.ts'
+import { parseInstant } from '../../runtime/text/instant.ts'
 import type { TimeZone } from '../../runtime/text/time-zone.ts'
 
 export interface LocalTime {
@@ -61,11 +61,11 @@ function statedTime(text: string, local?: LocalTime): number | undefined {
   if (rest === undefined) return undefined
   const hours = half === undefined ? hour : (Number(hour) % 12) + (half === 'P' ? 12 : 0)
   const date = `${two(months.indexOf(month) + 1 || month)}-${two(day)}T${two(hours)}:${rest}`
-  if (zone !== undefined) return instantOf(`${year}-${date}${zone}`)
+  if (zone !== undefined) return parseInstant(`${year}-${date}${zone}`)
   if (local === undefined) return undefined
   const thisYear = new Date(local.nowMs + dayMs).getUTCFullYear()
   const localMs = (year === undefined ? [thisYear, thisYear - 1] : [year])
-    .map((one) => instantOf(`${one}-${date}Z`))
+    .map((one) => parseInstant(`${one}-${date}Z`))
     .find((atMs) => atMs !== undefined && (year !== undefined || atMs <= local.nowMs + dayMs))
   return localMs && localMs - local.zone.offsetMs(localMs - local.zone.offsetMs(localMs))
 }

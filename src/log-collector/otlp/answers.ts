@@ -1,7 +1,7 @@
 /**
  * What an OTLP receiver says, in JSON or protobuf: a partial success, the reason for a refusal, and when to retry.
  */
-import { fieldsOf } from '../../runtime/framing/protobuf.ts'
+import { parseFields } from '../../runtime/framing/protobuf.ts'
 import type { HttpAnswer } from '../../runtime/network.ts'
 
 export interface Verdict {
@@ -34,7 +34,7 @@ export function verdictOf({ status, headers, body = new Uint8Array() }: HttpAnsw
 
 /** `ExportLogsServiceResponse`, or the `Status` of a failure. */
 function inProtobuf(body: Uint8Array, isSuccess: boolean): readonly [unknown, unknown] {
-  const fields = isSuccess ? fieldsOf(body).messages(1).at(-1) : fieldsOf(body)
+  const fields = isSuccess ? parseFields(body).messages(1).at(-1) : parseFields(body)
   return [isSuccess && fields?.count(1), fields?.text(2)]
 }
 

@@ -11,7 +11,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { sqlite } from '../../drivers/sqlite/index.ts'
 import { holdfast } from '../../index.ts'
 import { logger } from '../../observability/index.ts'
-import { fieldsOf, integer, nested, text } from '../../runtime/framing/protobuf.ts'
+import { integer, nested, parseFields, text } from '../../runtime/framing/protobuf.ts'
 import { logs } from '../logs.ts'
 import { type OtlpTarget, otlpProtocols } from './target.ts'
 
@@ -96,7 +96,7 @@ it('protobuf carries text, time, severity and trace, compressed as the environme
   onTestFinished(() => void vi.unstubAllEnvs())
   const { app, requests } = await exporting('http/protobuf', (response) => response.end())
   await app.flush()
-  const [resourceLogs] = fieldsOf(gunzipSync(requests[0]?.body ?? '')).messages(1)
+  const [resourceLogs] = parseFields(gunzipSync(requests[0]?.body ?? '')).messages(1)
   const resource = resourceLogs?.messages(1)[0]?.messages(1)
   expect(resource?.map((pair) => [pair.text(1), pair.messages(2)[0]?.text(1)])).toContainEqual([
     'service.name',

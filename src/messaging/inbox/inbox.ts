@@ -22,7 +22,7 @@ import type {
 import { join } from '../../primitives/join/join.ts'
 import { spreadMs } from '../../runtime/backoff.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../runtime/lifecycle/retry-loop.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
@@ -121,7 +121,7 @@ function inboxPart(node: HoldfastNode, name: string, retainMs: number): Inbox & 
   async function forgetForever(database: DatabaseStore): Promise<void> {
     const everyMs = Math.min(retainMs / 4, 3_600_000)
     const task = `the cleanup of inbox "${name}"`
-    const failing = outage(node, {
+    const failing = trackOutage(node, {
       task,
       fields: { inbox: name },
       failedEvent: 'inboxNotForgotten',

@@ -6,10 +6,10 @@ import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { PartStatement } from '../../ports/transaction.ts'
 import { topicSubscribers } from '../../runtime/notifier.ts'
 import type { SqlStatement, SqlValue } from '../../runtime/sql.ts'
-import { numbered, onlyReads } from '../../runtime/text/sql-text.ts'
+import { numberPlaceholders, onlyReads } from '../../runtime/text/sql-text.ts'
 
 export function inBatch({ text, values }: PartStatement): SqlStatement {
-  return { sql: numbered(text, '?'), parameters: values as readonly SqlValue[] }
+  return { sql: numberPlaceholders(text, '?'), parameters: values as readonly SqlValue[] }
 }
 
 export function storeOfBatches(database: SqlDatabase): DatabaseStore {

@@ -7,8 +7,8 @@ import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { LeaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { runWithLease } from '../../primitives/lease/leased-loop.ts'
-import { grownMs } from '../../runtime/backoff.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { exponentialMs } from '../../runtime/backoff.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { answerWithinMs } from '../queue/consumer.ts'
@@ -39,7 +39,7 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
   const wakes = notifier(timers)
   const task = `the relay of outbox "${name}"`
   const reported = { task, fields: { outbox: name }, answerWithinMs, signal: over }
-  const relaying = outage(node, { ...reported, failedEvent: 'outboxRelayFailed' })
+  const relaying = trackOutage(node, { ...reported, failedEvent: 'outboxRelayFailed' })
   const run: DatabaseStore['run'] = (statement) => relaying.watch(database.run(statement))
   const relay = outboxRelay(node, name, path, { run }, over)
   const unlisten = database.listen(path, wakes.notify)
@@ -86,5 +86,5 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
 }
 
 function nextLookMs(relay: Relay, emptyLooks: number): number {
-  return Math.min(grownMs(looks, emptyLooks), relay.pausedMs() + 1)
+  return Math.min(exponentialMs(looks, emptyLooks), relay.pausedMs() + 1)
 }

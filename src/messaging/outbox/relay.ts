@@ -10,7 +10,7 @@ import { ConfigurationError, isHoldfastError, outcomeOf } from '../../errors.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
-import { type Outage, outage } from '../../runtime/lifecycle/outage.ts'
+import { type Outage, trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { SqlValue } from '../../runtime/sql.ts'
 import { reasonOf } from '../dispatch/failure-reason.ts'
 import { destinationOf } from './destination.ts'
@@ -68,7 +68,7 @@ export function outboxRelay(
   function outageOf(to: string): Outage {
     const task = `the relay of outbox "${name}" to ${to}`
     const options = { task, fields: { outbox: name, to }, failedEvent: 'outboxBlocked', signal }
-    const known = outages.get(to) ?? outage(node, options)
+    const known = outages.get(to) ?? trackOutage(node, options)
     outages.set(to, known)
     return known
   }

@@ -8,7 +8,7 @@
 import type { CommitStream } from '../../ports/data/commit-stream.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { batchMax, type Relay } from './relay.ts'
 
@@ -47,7 +47,12 @@ export function streamedRelay(options: StreamedRelayOptions): StreamedRelay {
   let walBytes = 0
   let failures = 0
   const task = `the commit stream of outbox "${name}"`
-  const following = outage(node, { task, fields: labels, failedEvent: 'outboxStreamLost', signal })
+  const following = trackOutage(node, {
+    task,
+    fields: labels,
+    failedEvent: 'outboxStreamLost',
+    signal,
+  })
   const withdraw = observer.snapshot(`outboxes/${name}`, () => ({
     reads: isComplete ? 'stream' : 'table',
     walBytes,

@@ -8,7 +8,7 @@ import { requireInteger } from '../../ports/arguments.ts'
 import type { Pausable } from '../../ports/node.ts'
 import type { Inflow, QueueStore } from '../../ports/queue-store.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { type Outage, outage } from '../../runtime/lifecycle/outage.ts'
+import { type Outage, trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type ConsumerPlan, type InFlight, inFlight } from './in-flight.ts'
@@ -29,13 +29,13 @@ export function consumer(plan: ConsumerPlan): Pausable {
   const lifecycle = createLifecycle(task, { drain })
   const { stopping } = lifecycle
   const reported = { task, fields: { queue: name }, answerWithinMs, signal: stopping }
-  const receiving = outage(node, { ...reported, failedEvent: 'claimFailed' })
+  const receiving = trackOutage(node, { ...reported, failedEvent: 'claimFailed' })
   const intake = intakeOf(plan, stopping, receiving)
   let withdraw = (): void => {}
 
   /** For a store that was busy when the node started. */
   async function receiveWhenOpen(): Promise<void> {
-    const opening = outage(node, { ...reported, failedEvent: 'consumerDelayed' })
+    const opening = trackOutage(node, { ...reported, failedEvent: 'consumerDelayed' })
     const failed: Outage['failed'] = (error, fields) =>
       opening.failed(error, { ...fields, outcome: outcomeOf(error) })
     const retry = { signal: stopping, backoff: openPause, stream: 'queue-open', background: true }

@@ -6,7 +6,7 @@ import { errorFields } from '../../errors/describe-error.ts'
 import { LeaseLostError } from '../../errors.ts'
 import type { Delivery, Inflow, Receiver, Settlement } from '../../ports/queue-store.ts'
 import { spreadMs } from '../../runtime/backoff.ts'
-import { deadlineOf, deadlines } from '../../runtime/lifecycle/deadlines.ts'
+import { createDeadline, createDeadlines } from '../../runtime/lifecycle/deadlines.ts'
 import { handlerTurnsOf } from '../dispatch/handler-turns.ts'
 import type { KnownOptions } from './consume-options.ts'
 import { afterFailure, endedWithoutAnswer, overdue } from './failure.ts'
@@ -62,7 +62,7 @@ export function inFlight(
   const labels = { queue: name }
   /** By receipt. Also those whose handler has not had its turn. */
   const calls = new Map<string, HandlerCall>()
-  const limits = deadlines(clock, runtime.timers)
+  const limits = createDeadlines(clock, runtime.timers)
   const inTurn = handlerTurnsOf(runtime)
   const waiting = intakeOf(plan, begin, (delivery) => settle(delivery, notStarted))
   const isPrefetching = !plan.isBatch && plan.inFlightMax > plan.callsMax
@@ -118,7 +118,7 @@ export function inFlight(
   }
 
   function start(call: HandlerCall): void {
-    call.deadline = deadlineOf(clock.monotonicMs() + holdMaxMs, () => {
+    call.deadline = createDeadline(clock.monotonicMs() + holdMaxMs, () => {
       const error = overdue(holdMaxMs)
       finish(call, { error })
       call.abort(error)

@@ -7,7 +7,7 @@
 import type { Partition, Position } from '../../ports/log-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Timers } from '../../runtime/clock.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 
 export interface CheckpointCommits {
@@ -51,7 +51,7 @@ export function checkpointCommits(
   const { lost: signal, number: partition } = part
   const task = `the checkpoint of partition ${partition} of group "${group}"`
   const fields = { name: group, partition }
-  const failing = outage(node, { task, fields, failedEvent: 'positionFlushFailed', signal })
+  const failing = trackOutage(node, { task, fields, failedEvent: 'positionFlushFailed', signal })
   const retry = { outage: failing, signal, backoff: retryPause, stream: 'topic-commit' }
   let wanted: Position | undefined
   let committing: Promise<void> | undefined

@@ -6,7 +6,7 @@ import { requireInteger } from '../../ports/arguments.ts'
 import type { LogStore, Membership } from '../../ports/log-store.ts'
 import type { Part, Running } from '../../ports/node.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import { answerWithinMs } from '../queue/consumer.ts'
@@ -32,8 +32,8 @@ export function groupConsumer<Payload>(
   const lifecycle = createLifecycle(task, { drain })
   const { stopping } = lifecycle
   const reported = { task, fields: { queue: label }, answerWithinMs, signal: stopping }
-  const attending = outage(log.node, reported)
-  const opening = outage(log.node, { ...reported, failedEvent: 'consumerDelayed' })
+  const attending = trackOutage(log.node, reported)
+  const opening = trackOutage(log.node, { ...reported, failedEvent: 'consumerDelayed' })
   const halted = new AbortController()
   let membership: Membership | undefined
   let isHandingOver = false

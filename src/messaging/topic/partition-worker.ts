@@ -4,7 +4,7 @@
  */
 
 import type { LogPage, LogStore, Partition, StoredEntry } from '../../ports/log-store.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { unknownEventOf } from '../queue/payloads.ts'
@@ -56,7 +56,12 @@ export function partitionWorker<Payload>(
     const notes = attemptNotes(() => node.port('records'), label, number)
     const task = `partition ${number} of group "${label}"`
     const fields = { group: label, partition: number }
-    const delayed = outage(node, { task, fields, failedEvent: 'partitionDelayed', signal: revoked })
+    const delayed = trackOutage(node, {
+      task,
+      fields,
+      failedEvent: 'partitionDelayed',
+      signal: revoked,
+    })
     const retry = {
       outage: delayed,
       signal: revoked,

@@ -21,7 +21,7 @@ import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Timer, Timers } from '../../runtime/clock.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type AlertState, nextState, type Thresholds } from './hysteresis.ts'
 import { type AlertNotification, type AlertReceiver, notifications } from './notifications.ts'
@@ -158,7 +158,10 @@ function alertPart(node: HoldfastNode, name: string, rule: Rule): Part {
       await settledWithin(timers, drainMs, Promise.resolve(shared?.settled()).then(outgoing.flush))
     },
   })
-  const readings = outage(node, { task: `reading of alert "${name}"`, signal: lifecycle.signal })
+  const readings = trackOutage(node, {
+    task: `reading of alert "${name}"`,
+    signal: lifecycle.signal,
+  })
   const read = reader(timers, rule.when)
   const outgoing = rule.notify && notifications(node, name, rule.notify)
   let state: AlertState = { isRaised: false }

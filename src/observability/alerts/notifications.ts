@@ -5,7 +5,7 @@
 import { errorFields } from '../../errors/describe-error.ts'
 import { outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 
 export interface AlertNotification {
   readonly name: string
@@ -43,7 +43,7 @@ export function notifications(
   { webhook, to }: AlertReceiver,
 ): Notifications {
   const waiting = new Map<string, AlertNotification>()
-  const sending = outage(
+  const sending = trackOutage(
     { runtime, observer },
     {
       task: `webhook of alert "${name}"`,

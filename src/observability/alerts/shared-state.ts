@@ -4,7 +4,7 @@
  */
 import { outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { AlertNotification, Notifications } from './notifications.ts'
 
 /** This is a format. */
@@ -55,7 +55,7 @@ export function sharedState(node: HoldfastNode, name: string, alert: SharedAlert
   const { clock, random, identity } = node.runtime
   const { own, outgoing, signal } = alert
   const claimMs = Math.max(60_000, 3 * alert.everyMs)
-  const storing = outage(node, { task: `state of alert "${name}"`, signal })
+  const storing = trackOutage(node, { task: `state of alert "${name}"`, signal })
   let isNew = true
   let isLocal = false
   /** Whether the record was raised when it was last read. */

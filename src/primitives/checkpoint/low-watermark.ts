@@ -23,7 +23,7 @@ import { type Observer, silentObserver } from '../../observability/observer.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Runtime, Timer } from '../../runtime/index.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { Checkpoint } from './checkpoint.ts'
 
 export interface LowWatermarkOptions {
@@ -89,7 +89,7 @@ export function lowWatermark(
   const { name, generation } = checkpoint
   const lost = new AbortController()
   const task = `storing position "${name}"`
-  const flushOutage = outage(
+  const flushOutage = trackOutage(
     { runtime, observer },
     { task, fields: { name }, failedEvent: 'positionFlushFailed' },
   )

@@ -7,7 +7,7 @@
 import { CronDate, CronPattern } from 'croner'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
-import { type TimeZone, timeZoneOf } from '../../runtime/text/time-zone.ts'
+import { loadTimeZone, type TimeZone } from '../../runtime/text/time-zone.ts'
 import { explainMisleadingZone, explainUnsupportedSyntax, toCronPattern } from './cron-dialects.ts'
 
 export interface DueTimes {
@@ -109,7 +109,7 @@ function parseCron(
   let first: number | undefined
   try {
     const local = parsePattern(pattern, alternativeWeekdays)
-    next = nextInZone(timeZoneOf(timeZone), local, isIntervalExpression(pattern))
+    next = nextInZone(loadTimeZone(timeZone), local, isIntervalExpression(pattern))
     first = next(nowMs)
   } catch (error) {
     const reason = errorMessage(error)

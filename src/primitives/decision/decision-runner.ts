@@ -7,8 +7,8 @@ import { errorFields } from '../../errors/describe-error.ts'
 import { CapabilityMissingError, ClosedError } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
-import { type Deadlines, deadlines } from '../../runtime/lifecycle/deadlines.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { createDeadlines, type Deadlines } from '../../runtime/lifecycle/deadlines.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import {
   type DecisionContext,
@@ -104,7 +104,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
   const { runtime, records, observer } = options
   const context: DecisionContext = { runtime, records }
   const { clock, timers, identity } = runtime
-  const timeouts = deadlines(clock, timers)
+  const timeouts = createDeadlines(clock, timers)
   const stopping = new AbortController()
   const { polls, heartbeats } = createOutages(options, stopping.signal)
   const index = createIndexWriter(options)
@@ -322,8 +322,8 @@ function createOutages(context: DecisionRunnerOptions, signal: AbortSignal) {
   const takeover = 'takeover of sagas, transactions, webhooks and other due work'
   const heartbeat = 'heartbeat of running sagas, transactions and webhooks'
   return {
-    polls: outage(context, { task: takeover, failedEvent: 'dueDecisionsNotFound', signal }),
-    heartbeats: outage(context, { task: heartbeat, signal }),
+    polls: trackOutage(context, { task: takeover, failedEvent: 'dueDecisionsNotFound', signal }),
+    heartbeats: trackOutage(context, { task: heartbeat, signal }),
   }
 }
 

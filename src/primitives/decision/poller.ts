@@ -6,7 +6,7 @@ import { errorFields } from '../../errors/describe-error.ts'
 import { outcomeOf } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import type { StoredRecord, Taken } from '../../ports/record-store.ts'
-import { type Deadline, type Deadlines, deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
+import { createDeadline, type Deadline, type Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { trackUnclaimable } from './unclaimable.ts'
@@ -79,7 +79,7 @@ export function createPoller(options: PollerOptions): Poller {
   let lastPollMs = Number.NEGATIVE_INFINITY
   let lastWakeMs = Number.NEGATIVE_INFINITY
   let gapMs = gapMinMs
-  const nextPoll = deadlineOf(Number.POSITIVE_INFINITY, startPoll)
+  const nextPoll = createDeadline(Number.POSITIVE_INFINITY, startPoll)
 
   function startPoll(): void {
     nextPoll.atMs = Number.POSITIVE_INFINITY
@@ -202,7 +202,7 @@ export function createPoller(options: PollerOptions): Poller {
     wakeIn(delayMs) {
       if (isStopped || unwatch === undefined || delayMs > dueTimeMaxMs) return
       if (dueTimes.size >= dueTimesMax) return
-      const due = deadlineOf(clock.monotonicMs() + delayMs, () => {
+      const due = createDeadline(clock.monotonicMs() + delayMs, () => {
         timeouts.remove(due)
         dueTimes.delete(due)
         wake()

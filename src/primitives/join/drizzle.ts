@@ -2,8 +2,8 @@
  * Statements in a transaction of Drizzle on Postgres, MySQL or SQLite.
  */
 import type { PartStatement } from '../../ports/transaction.ts'
-import { isInTransaction, returnsRows, whole } from '../../runtime/sqlite/sqlite.ts'
-import { numbered } from '../../runtime/text/sql-text.ts'
+import { isInTransaction, returnsRows, toSqliteValue } from '../../runtime/sqlite/sqlite.ts'
+import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
 import { isMysql2, mysql2Runner, toMysql2Result } from './mysql2.ts'
 import { withOpenCheck } from './open-check.ts'
 import { isOpenInPg } from './postgres-clients.ts'
@@ -43,7 +43,9 @@ export function drizzleRunner(tx: unknown, kinds: readonly string[]): StatementR
   const client = drizzle.session?.client
   if (kinds.includes('PgTransaction')) {
     const run: Run = async ({ text, values }) =>
-      toPostgresResult(await drizzle.execute(toQuery({ text: numbered(text, '$'), values })))
+      toPostgresResult(
+        await drizzle.execute(toQuery({ text: numberPlaceholders(text, '$'), values })),
+      )
     const dialect = 'postgres'
     if (isOpenInPg(client)) return { dialect, sync: false, run }
     const notOpen = () => endedTransactionError('Drizzle')
@@ -76,7 +78,7 @@ function toPostgresResult(result: unknown): { rows: ReturnType<typeof rowsOf>; c
 
 function sqliteRunner(drizzle: DrizzleTransaction): StatementRunner {
   const execute = ({ text, values }: PartStatement): unknown => {
-    const query = toQuery({ text, values: values.map(whole) })
+    const query = toQuery({ text, values: values.map(toSqliteValue) })
     return returnsRows(text) ? drizzle.all(query) : drizzle.run(query)
   }
   const toResult = (result: unknown) => {

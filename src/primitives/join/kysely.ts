@@ -4,8 +4,8 @@
 import { errorMessage } from '../../errors/describe-error.ts'
 import type { PartValue, SqlDialect } from '../../ports/transaction.ts'
 import { isWatched } from '../../runtime/lifecycle/refusal-notes.ts'
-import { whole } from '../../runtime/sqlite/sqlite.ts'
-import { numbered } from '../../runtime/text/sql-text.ts'
+import { toSqliteValue } from '../../runtime/sqlite/sqlite.ts'
+import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
 import { withOpenCheck } from './open-check.ts'
 import {
   type AsyncRunner,
@@ -45,8 +45,9 @@ export function kyselyRunner(kysely: KyselyTransaction, orm = 'Kysely'): AsyncRu
   const run: Run = async ({ text, values }) => {
     // In some versions the copy without plugins does not learn that the transaction has ended.
     if (kysely.isCommitted || kysely.isRolledBack) throw endedTransactionError(orm)
-    const sql = dialect === 'postgres' ? numbered(text, '$') : text
-    const parameters: readonly PartValue[] = dialect === 'sqlite' ? values.map(whole) : values
+    const sql = dialect === 'postgres' ? numberPlaceholders(text, '$') : text
+    const parameters: readonly PartValue[] =
+      dialect === 'sqlite' ? values.map(toSqliteValue) : values
     // A compiled query is a plain object; `RawNode` is what Kysely's own `sql` makes.
     const query = { kind: 'RawNode', sqlFragments: [sql], parameters: [] }
     const queryId = { queryId: 'holdfast' }

@@ -3,7 +3,7 @@
  */
 import type { PartValue } from '../../ports/transaction.ts'
 import { isWatched } from '../../runtime/lifecycle/refusal-notes.ts'
-import { numbered } from '../../runtime/text/sql-text.ts'
+import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
 import { withOpenCheck } from './open-check.ts'
 import { type AsyncRunner, hasMethods, noTransactionError, type Run, rowsOf } from './runner.ts'
 
@@ -21,7 +21,7 @@ export function isPg(tx: unknown): tx is PgClient {
 export function pgRunner(client: PgClient): AsyncRunner {
   if ('totalCount' in client) throw noTransactionError('a pool of pg')
   const run: Run = async ({ text, values }) => {
-    const { rows, rowCount } = await client.query(numbered(text, '$'), values)
+    const { rows, rowCount } = await client.query(numberPlaceholders(text, '$'), values)
     return { rows: rowsOf(rows), changed: rowCount ?? 0 }
   }
   const dialect = 'postgres'
@@ -72,7 +72,7 @@ export function postgresJsRunner(sql: PostgresJsTransaction): AsyncRunner {
   const run: Run = async ({ text, values }) => {
     // It takes a bigint only for columns whose type it was told.
     const parameters = values.map((value) => (typeof value === 'bigint' ? String(value) : value))
-    const result = await sql.unsafe(numbered(text, '$'), parameters, { prepare: true })
+    const result = await sql.unsafe(numberPlaceholders(text, '$'), parameters, { prepare: true })
     return { rows: rowsOf([...result]), changed: result.count ?? 0 }
   }
   const dialect = 'postgres'

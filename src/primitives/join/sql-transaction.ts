@@ -5,7 +5,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { requireFunction, requireObject, requireOneOf, shownValue } from '../../ports/arguments.ts'
 import type { PartAnswer, SqlDialect, SqlTransaction } from '../../ports/transaction.ts'
 import { returnsRows } from '../../runtime/sqlite/sqlite.ts'
-import { numbered } from '../../runtime/text/sql-text.ts'
+import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
 import { withOpenCheck } from './open-check.ts'
 import { type AsyncRunner, noTransactionError, type Run, withoutBigint } from './runner.ts'
 
@@ -49,7 +49,7 @@ export function sqlTransaction(options: SqlTransactionOptions): SqlTransaction {
     const parameters = values.map((value) =>
       dialect === 'sqlite' && typeof value === 'boolean' ? Number(value) : withoutBigint(value),
     )
-    const sql = dialect === 'postgres' ? numbered(text, '$') : text
+    const sql = dialect === 'postgres' ? numberPlaceholders(text, '$') : text
     const kind = { returnsRows: returnsRows(text) }
     return toResult(text, await options.query(sql, parameters as (string | number)[], kind))
   }

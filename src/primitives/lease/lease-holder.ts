@@ -20,7 +20,7 @@ import { type Observer, silentObserver } from '../../observability/observer.ts'
 import { requireInteger, requireLength, requireNumber, requireText } from '../../ports/arguments.ts'
 import type { LeaseStore } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/index.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { isTransient } from './lease-attempt.ts'
 import { getRenewals } from './lease-renewals.ts'
 import { LeaseWaiter } from './lease-waiter.ts'
@@ -240,7 +240,7 @@ function createContext(
     store,
     observer,
     renewals: getRenewals(runtime, store, observer),
-    outage: outage(
+    outage: trackOutage(
       { runtime, observer },
       { task: `the lease store${options.subject === undefined ? '' : ` of ${options.subject}`}` },
     ),

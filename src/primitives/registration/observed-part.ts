@@ -7,7 +7,7 @@ import type { HoldfastNode, Observed, Part } from '../../ports/node.ts'
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 
@@ -47,7 +47,7 @@ export function observedPart<State, Source extends StateSource<State>>(
   const lifecycle = createLifecycle(`the ${subject}`, {
     close: async () => (await opened.settled())?.close(),
   })
-  const openOutage = outage(node, { task: `opening the ${subject}`, signal: lifecycle.signal })
+  const openOutage = trackOutage(node, { task: `opening the ${subject}`, signal: lifecycle.signal })
 
   async function openSource(): Promise<Source> {
     const source = await open()

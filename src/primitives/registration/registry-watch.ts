@@ -7,7 +7,11 @@ import { ClosedError } from '../../errors.ts'
 import { silentObserver } from '../../observability/observer.ts'
 import type { Registry } from '../../ports/registry.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
-import { type OutageContext, type OutageOptions, outage } from '../../runtime/lifecycle/outage.ts'
+import {
+  type OutageContext,
+  type OutageOptions,
+  trackOutage,
+} from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { RegistryUpdate } from './membership-list.ts'
@@ -40,7 +44,10 @@ export function watchRegistry(
   const { clock, timers, random, tasks } = runtime
   const closing = new AbortController()
   const observer = report?.observer ?? silentObserver
-  const health = outage({ runtime, observer }, { task: prefix, ...report, signal: closing.signal })
+  const health = trackOutage(
+    { runtime, observer },
+    { task: prefix, ...report, signal: closing.signal },
+  )
   let onFirstResponse = (): void => {}
   void health.watch(
     new Promise<void>((resolve) => {

@@ -7,7 +7,7 @@ import { ClosedError, isHoldfastError, outcomeOf, UnavailableError } from '../..
 import type { Observer } from '../../observability/observer.ts'
 import type { Registry, Session } from '../../ports/registry.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sharedAbortController } from '../../runtime/lifecycle/shared-signal.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
@@ -80,15 +80,15 @@ export function sharedSession(runtime: Runtime, options: SharedSessionOptions): 
   const sessions = desiredState<Session | undefined>(undefined)
   const reporting = { fields: { owner }, signal: closing.signal }
   const outages = {
-    session: outage(
+    session: trackOutage(
       { runtime, observer },
       { ...reporting, task: 'the registry session', failedEvent: 'registrySessionLost' },
     ),
-    opening: outage(
+    opening: trackOutage(
       { runtime, observer },
       { ...reporting, task: 'opening a registry session', failedEvent: 'registrySessionFailed' },
     ),
-    writing: outage(
+    writing: trackOutage(
       { runtime, observer },
       { ...reporting, task: 'writing to the registry', failedEvent: 'registrationFailed' },
     ),

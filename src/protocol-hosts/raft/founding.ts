@@ -11,7 +11,7 @@ import type { MemberId } from '../../protocols/raft/log/entry.ts'
 import { lastIndexOf } from '../../protocols/raft/log/log.ts'
 import { quorumOf } from '../../protocols/raft/quorum.ts'
 import type { Timer } from '../../runtime/clock.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { MemberGround } from './member-api.ts'
 
 export interface Founding {
@@ -41,7 +41,7 @@ export function founding(ground: MemberGround, steps: FoundingSteps): Founding {
   const listenMs = directory ? 0 : Math.max(300, Math.min(2 * electionMs, 2_000))
   const [callers, accepted] = [new Set<MemberId>(), new Set<MemberId>()]
   const task = `the first election of Raft member "${self.id}"`
-  const report = outage(ground, { task, fields: { id: self.id } })
+  const report = trackOutage(ground, { task, fields: { id: self.id } })
   const beganMs = clock.monotonicMs()
   let timer: Timer | undefined
   let decide = (): void => {}

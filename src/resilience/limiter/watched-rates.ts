@@ -7,7 +7,7 @@ import { isHoldfastError, outcomeOf } from '../../errors.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { RateAnswer, RateAsk, RateStore } from '../../ports/rate-store.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { timeoutExecutor } from '../timeout.ts'
 import { pauseMs } from './outage.ts'
 
@@ -30,7 +30,7 @@ function ratesPart(node: HoldfastNode): WatchedRates {
   const { runtime } = node
   const { clock } = runtime
   const { running, signal } = createLifecycle('the rate store of the node')
-  const health = outage(node, {
+  const health = trackOutage(node, {
     task: 'the rate store',
     failedEvent: 'ratesLost',
     recoveredEvent: 'ratesFound',

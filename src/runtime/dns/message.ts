@@ -67,7 +67,7 @@ export const dnsCodes = {
 export type DnsCode = number
 
 const flagBits = { authoritative: 1 << 10, truncated: 1 << 9, recursion: 1 << 8 }
-const known: ReadonlySet<string> = new Set(['A', 'AAAA', 'CNAME', 'SRV', 'SOA'])
+const supportedTypes: ReadonlySet<string> = new Set(['A', 'AAAA', 'CNAME', 'SRV', 'SOA'])
 type PacketRecord = NonNullable<wire.Packet['answers']>[number]
 
 /**
@@ -93,16 +93,16 @@ export function readMessage(bytes: Uint8Array): DnsMessage | undefined {
     opcode: (flags >> 11) & 15,
     code: flags & 15,
     question: questions.length === 1 ? question : undefined,
-    answers: recordsIn(answers),
-    authorities: recordsIn(authorities),
-    additionals: recordsIn(additionals),
+    answers: toDnsRecords(answers),
+    authorities: toDnsRecords(authorities),
+    additionals: toDnsRecords(additionals),
     udpBytesMax: options?.type === 'OPT' ? options.udpPayloadSize : undefined,
   }
 }
 
-function recordsIn(records: readonly PacketRecord[] = []): readonly DnsRecord[] {
+function toDnsRecords(records: readonly PacketRecord[] = []): readonly DnsRecord[] {
   return records.flatMap((record) => {
-    if (!known.has(record.type)) return []
+    if (!supportedTypes.has(record.type)) return []
     const { name, type, ttl = 0, data } = record as { ttl?: number } & Omit<DnsRecord, 'ttlS'>
     return { name, type, ttlS: ttl, data } as DnsRecord
   })
@@ -114,7 +114,7 @@ export function writeMessage(message: DnsMessage): Uint8Array {
     (message.isAuthoritative ? flagBits.authoritative : 0) |
     (message.isTruncated ? flagBits.truncated : 0) |
     (message.wantsRecursion ? flagBits.recursion : 0)
-  const additionals = message.additionals.map(packetRecord)
+  const additionals = message.additionals.map(toPacketRecord)
   if (udpBytesMax !== undefined) {
     const options = { udpPayloadSize: udpBytesMax, extendedRcode: 0, ednsVersion: 0, flags: 0 }
     additionals.push({ type: 'OPT', name: '.', options: [], flag_do: false, ...options })
@@ -123,18 +123,18 @@ export function writeMessage(message: DnsMessage): Uint8Array {
     type: message.isResponse ? 'response' : 'query',
     ...{ id, flags: flags | (message.opcode << 11) | message.code },
     questions: question === undefined ? [] : [question as wire.Question],
-    answers: message.answers.map(packetRecord),
-    authorities: message.authorities.map(packetRecord),
+    answers: message.answers.map(toPacketRecord),
+    authorities: message.authorities.map(toPacketRecord),
     additionals,
   })
 }
 
-function packetRecord({ name, type, ttlS, data }: DnsRecord): PacketRecord {
+function toPacketRecord({ name, type, ttlS, data }: DnsRecord): PacketRecord {
   return { name, type, ttl: ttlS, data } as PacketRecord
 }
 
 /** Adds the two-byte length prefix that DNS over TCP uses. */
-export function framed(message: Uint8Array): Uint8Array {
+export function frameMessage(message: Uint8Array): Uint8Array {
   const frame = new Uint8Array(2 + message.length)
   frame[0] = message.length >> 8
   frame[1] = message.length & 255
@@ -146,21 +146,21 @@ export function framed(message: Uint8Array): Uint8Array {
  * Reassembles messages from a TCP stream.
  * @returns a function that takes a chunk and returns the complete messages.
  */
-export function unframer(): (piece: Uint8Array) => readonly Uint8Array[] {
-  let kept: Uint8Array = new Uint8Array(0)
-  return (piece) => {
-    const bytes = new Uint8Array(kept.length + piece.length)
-    bytes.set(kept)
-    bytes.set(piece, kept.length)
+export function createMessageSplitter(): (chunk: Uint8Array) => readonly Uint8Array[] {
+  let buffered: Uint8Array = new Uint8Array(0)
+  return (chunk) => {
+    const bytes = new Uint8Array(buffered.length + chunk.length)
+    bytes.set(buffered)
+    bytes.set(chunk, buffered.length)
     const messages: Uint8Array[] = []
-    let at = 0
+    let offset = 0
     for (;;) {
-      const end = at + 2 + (((bytes[at] ?? 0) << 8) | (bytes[at + 1] ?? 0))
-      if (at + 2 > bytes.length || end > bytes.length) break
-      messages.push(bytes.subarray(at + 2, end))
-      at = end
+      const end = offset + 2 + (((bytes[offset] ?? 0) << 8) | (bytes[offset + 1] ?? 0))
+      if (offset + 2 > bytes.length || end > bytes.length) break
+      messages.push(bytes.subarray(offset + 2, end))
+      offset = end
     }
-    kept = bytes.slice(at)
+    buffered = bytes.slice(offset)
     return messages
   }
 }

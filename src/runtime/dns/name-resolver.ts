@@ -6,11 +6,11 @@ import { CancelledError, InvalidArgumentError, UnavailableError } from '../../er
 import type { NameAnswer, Network, RecordsByType } from '../network.ts'
 import type { Runtime } from '../runtime.ts'
 import {
+  createMessageSplitter,
   type DnsMessage,
   dnsCodes,
-  framed,
+  frameMessage,
   readMessage,
-  unframer,
   writeMessage,
 } from './message.ts'
 
@@ -32,7 +32,7 @@ const udpBytesMax = 1_232
 /** A very long TTL would hide changes, and a TTL of zero would cause a query for every use. */
 const ttlRangeS = { min: 1, max: 3_600 }
 /** For negative responses without an SOA record. */
-const noneTtlS = 5
+const negativeTtlS = 5
 
 /**
  * @param servers `1.1.1.1`, `10.0.0.2:5353` or `[fd00::1]:53`.
@@ -45,39 +45,40 @@ export async function resolveName<Type extends keyof RecordsByType>(
   question: NameQuestion<Type>,
 ): Promise<NameAnswer<RecordsByType[Type]>> {
   const { name, type, timeoutMs, signal } = question
-  if (!isName(name))
+  if (!isDnsName(name))
     throw new InvalidArgumentError(`"${name.slice(0, 60)}" is not a valid host name`)
-  const turns = Array.from({ length: rounds }, () => servers).flat()
-  const eachMs = Math.max(1, Math.floor(timeoutMs / Math.max(1, turns.length)))
-  let why = 'this machine has no name servers'
-  for (const server of turns) {
+  const attempts = Array.from({ length: rounds }, () => servers).flat()
+  const attemptMs = Math.max(1, Math.floor(timeoutMs / Math.max(1, attempts.length)))
+  let reason = 'this machine has no name servers'
+  for (const server of attempts) {
     if (signal?.aborted) break
-    const answer = await ask(runtime, addressOf(server), question, eachMs)
-    const code = answer?.code
-    if (answer !== undefined && (code === dnsCodes.fine || code === dnsCodes.noSuchName)) {
-      return answerOf(answer, type)
+    const response = await queryServer(runtime, withDefaultPort(server), question, attemptMs)
+    const code = response?.code
+    if (response !== undefined && (code === dnsCodes.fine || code === dnsCodes.noSuchName)) {
+      return toNameAnswer(response, type)
     }
-    why = code === undefined ? `${server} did not answer` : `${server} answered with code ${code}`
+    reason =
+      code === undefined ? `${server} did not answer` : `${server} answered with code ${code}`
   }
   if (signal?.aborted) {
     throw new CancelledError(`the DNS lookup of "${name}" was cancelled`, { cause: signal.reason })
   }
-  throw new UnavailableError(`the DNS lookup of "${name}" failed: ${why}`)
+  throw new UnavailableError(`the DNS lookup of "${name}" failed: ${reason}`)
 }
 
 /** Letters, digits, hyphens and underscores, as in names of hosts and services. */
-export function isName(name: string): boolean {
+export function isDnsName(name: string): boolean {
   const label = /^[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?$/i
   const plain = name.replace(/\.$/, '')
   return plain.length <= 253 && plain.split('.').every((part) => label.test(part))
 }
 
-function addressOf(server: string): string {
+function withDefaultPort(server: string): string {
   if (/^\[.*\]:\d+$|^[^:]+:\d+$/.test(server)) return server
   return server.includes(':') ? `[${server.replace(/^\[|\]$/g, '')}]:53` : `${server}:53`
 }
 
-async function ask(
+async function queryServer(
   runtime: ResolverRuntime,
   server: string,
   { name, type, signal }: NameQuestion<keyof RecordsByType>,
@@ -91,61 +92,64 @@ async function ask(
     ...{ isResponse: false, isAuthoritative: false, isTruncated: false, wantsRecursion: true },
     ...{ answers: [], authorities: [], additionals: [] },
   }
-  const isOurs = ({ id: answered, isResponse, question }: DnsMessage): boolean =>
+  const matches = ({ id: responseId, isResponse, question }: DnsMessage): boolean =>
     isResponse &&
-    answered === id &&
+    responseId === id &&
     (question === undefined ||
       (question.type === type && question.name.toLowerCase() === plainName(name).toLowerCase()))
-  const asked = { server, bytes: writeMessage(query), isOurs, timeoutMs, signal }
-  const answer = await byDatagram(runtime, asked)
-  return answer?.isTruncated ? byStream(runtime, asked) : answer
+  const pending = { server, bytes: writeMessage(query), isOurs: matches, timeoutMs, signal }
+  const response = await queryOverUdp(runtime, pending)
+  return response?.isTruncated ? queryOverTcp(runtime, pending) : response
 }
 
 const plainName = (name: string): string => name.replace(/\.$/, '')
 
-interface Asked {
+interface PendingQuery {
   readonly server: string
   readonly bytes: Uint8Array
-  readonly isOurs: (message: DnsMessage) => boolean
+  readonly matches: (message: DnsMessage) => boolean
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
 }
 
 /** Resolves with the first matching response, or with `undefined` after the timeout. */
-function firstAnswer(
+function firstResponse(
   { timers }: ResolverRuntime,
-  { isOurs, timeoutMs, signal }: Asked,
-  begin: (heard: (bytes: Uint8Array) => void, giveUp: () => void) => void,
+  { matches, timeoutMs, signal }: PendingQuery,
+  begin: (onBytes: (bytes: Uint8Array) => void, giveUp: () => void) => void,
 ): Promise<DnsMessage | undefined> {
   return new Promise((resolve) => {
-    const end = (answer?: DnsMessage): void => {
+    const end = (response?: DnsMessage): void => {
       timer.cancel()
       signal?.removeEventListener('abort', giveUp)
-      resolve(answer)
+      resolve(response)
     }
     const giveUp = (): void => end()
     const timer = timers.schedule(timeoutMs, giveUp)
     signal?.addEventListener('abort', giveUp, { once: true })
     begin((bytes) => {
       const message = readMessage(bytes)
-      if (message !== undefined && isOurs(message)) end(message)
+      if (message !== undefined && matches(message)) end(message)
     }, giveUp)
   })
 }
 
-async function byDatagram(runtime: ResolverRuntime, asked: Asked): Promise<DnsMessage | undefined> {
-  const { server, bytes } = asked
-  const own = server.startsWith('[') ? '[::]:0' : '0.0.0.0:0'
-  let hear: (bytes: Uint8Array) => void = () => {}
+async function queryOverUdp(
+  runtime: ResolverRuntime,
+  pending: PendingQuery,
+): Promise<DnsMessage | undefined> {
+  const { server, bytes } = pending
+  const localAddress = server.startsWith('[') ? '[::]:0' : '0.0.0.0:0'
+  let handleBytes: (bytes: Uint8Array) => void = () => {}
   const socket = await runtime.network
-    .bind(own, (datagram) => {
-      if (datagram.source === server) hear(datagram.bytes)
+    .bind(localAddress, (datagram) => {
+      if (datagram.source === server) handleBytes(datagram.bytes)
     })
     .catch(() => undefined)
   if (socket === undefined) return undefined
   try {
-    return await firstAnswer(runtime, asked, (heard) => {
-      hear = heard
+    return await firstResponse(runtime, pending, (onBytes) => {
+      handleBytes = onBytes
       socket.send(server, bytes)
     })
   } finally {
@@ -153,19 +157,22 @@ async function byDatagram(runtime: ResolverRuntime, asked: Asked): Promise<DnsMe
   }
 }
 
-async function byStream(runtime: ResolverRuntime, asked: Asked): Promise<DnsMessage | undefined> {
-  const { server, bytes, timeoutMs } = asked
+async function queryOverTcp(
+  runtime: ResolverRuntime,
+  pending: PendingQuery,
+): Promise<DnsMessage | undefined> {
+  const { server, bytes, timeoutMs } = pending
   const stream = await runtime.network.connect(server, { timeoutMs }).catch(() => undefined)
   if (stream === undefined) return undefined
   try {
-    return await firstAnswer(runtime, asked, (heard, giveUp) => {
-      const messages = unframer()
+    return await firstResponse(runtime, pending, (onBytes, giveUp) => {
+      const messages = createMessageSplitter()
       stream.receive({
-        data: (piece) => messages(piece).forEach(heard),
+        data: (chunk) => messages(chunk).forEach(onBytes),
         ended: giveUp,
         failed: giveUp,
       })
-      stream.write(framed(bytes))
+      stream.write(frameMessage(bytes))
     })
   } finally {
     stream.destroy()
@@ -173,18 +180,19 @@ async function byStream(runtime: ResolverRuntime, asked: Asked): Promise<DnsMess
 }
 
 /** The name may be a CNAME, so every record of the requested type counts. */
-function answerOf<Type extends keyof RecordsByType>(
+function toNameAnswer<Type extends keyof RecordsByType>(
   { answers, authorities }: DnsMessage,
   type: Type,
 ): NameAnswer<RecordsByType[Type]> {
-  const found = answers.filter((record) => record.type === type)
-  const records = found.map(({ data }) => data as RecordsByType[Type])
-  if (records.length > 0) return { records, ttlMs: ttlMsOf(answers.map(({ ttlS }) => ttlS)) }
+  const matching = answers.filter((record) => record.type === type)
+  const records = matching.map(({ data }) => data as RecordsByType[Type])
+  if (records.length > 0) return { records, ttlMs: clampTtlMs(answers.map(({ ttlS }) => ttlS)) }
   const [authority] = authorities.filter((record) => record.type === 'SOA')
-  const noneS = authority?.type === 'SOA' ? [authority.ttlS, authority.data.minimum] : [noneTtlS]
-  return { records, ttlMs: ttlMsOf(noneS) }
+  const negativeS =
+    authority?.type === 'SOA' ? [authority.ttlS, authority.data.minimum] : [negativeTtlS]
+  return { records, ttlMs: clampTtlMs(negativeS) }
 }
 
-function ttlMsOf(seconds: readonly number[]): number {
+function clampTtlMs(seconds: readonly number[]): number {
   return 1_000 * Math.min(ttlRangeS.max, Math.max(ttlRangeS.min, Math.min(...seconds)))
 }

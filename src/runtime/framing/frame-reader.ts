@@ -26,7 +26,7 @@ export interface FrameReader {
 }
 
 /** The most that is allocated for a body before any of it has arrived. */
-const roomBytes = 1_048_576
+const initialBufferBytes = 1_048_576
 
 export function frameReader(options: FrameReaderOptions): FrameReader {
   const { lengthBytes, headBytes = lengthBytes } = options
@@ -37,10 +37,10 @@ export function frameReader(options: FrameReaderOptions): FrameReader {
   let bodyLength = 0
   let bodyFilled = 0
 
-  function lengthAt(bytes: Uint8Array, at: number): number {
+  function readLength(bytes: Uint8Array, offset: number): number {
     let length = 0
     for (let index = 0; index < lengthBytes; index++) {
-      length = length * 256 + (bytes[at + index] ?? 0)
+      length = length * 256 + (bytes[offset + index] ?? 0)
     }
     const max = options.bodyBytesMax()
     if (length > max) throw options.tooLong(length, max)
@@ -48,44 +48,44 @@ export function frameReader(options: FrameReaderOptions): FrameReader {
   }
 
   /** @returns the number of bytes consumed. */
-  function fillHead(bytes: Uint8Array, at: number): number {
-    const taken = Math.min(headBytes - headFilled, bytes.length - at)
-    head.set(bytes.subarray(at, at + taken), headFilled)
+  function fillHead(bytes: Uint8Array, offset: number): number {
+    const taken = Math.min(headBytes - headFilled, bytes.length - offset)
+    head.set(bytes.subarray(offset, offset + taken), headFilled)
     headFilled += taken
     if (headFilled === headBytes) {
-      bodyLength = lengthAt(head, 0)
-      body = new Uint8Array(Math.min(bodyLength, roomBytes))
+      bodyLength = readLength(head, 0)
+      body = new Uint8Array(Math.min(bodyLength, initialBufferBytes))
       bodyFilled = 0
     }
     return taken
   }
 
   /** @returns the number of bytes consumed. */
-  function fillBody(begun: Uint8Array, bytes: Uint8Array, at: number): number {
-    const taken = Math.min(bodyLength - bodyFilled, bytes.length - at)
-    const room = roomFor(begun, bodyFilled + taken, bodyLength)
-    room.set(bytes.subarray(at, at + taken), bodyFilled)
-    body = room
+  function fillBody(partial: Uint8Array, bytes: Uint8Array, offset: number): number {
+    const taken = Math.min(bodyLength - bodyFilled, bytes.length - offset)
+    const buffer = growBuffer(partial, bodyFilled + taken, bodyLength)
+    buffer.set(bytes.subarray(offset, offset + taken), bodyFilled)
+    body = buffer
     bodyFilled += taken
     return taken
   }
 
   return {
     push(bytes) {
-      let at = 0
-      while (at < bytes.length) {
-        if (headFilled === 0 && bytes.length - at >= headBytes) {
+      let offset = 0
+      while (offset < bytes.length) {
+        if (headFilled === 0 && bytes.length - offset >= headBytes) {
           // The common case: the whole frame is here, and no byte of it is copied.
-          const bodyAt = at + headBytes
-          const end = bodyAt + lengthAt(bytes, at)
+          const bodyAt = offset + headBytes
+          const end = bodyAt + readLength(bytes, offset)
           if (end <= bytes.length) {
-            const headAt = at
-            at = end
+            const headAt = offset
+            offset = end
             options.accept(bytes.subarray(bodyAt, end), bytes, headAt)
             continue
           }
         }
-        at += body === undefined ? fillHead(bytes, at) : fillBody(body, bytes, at)
+        offset += body === undefined ? fillHead(bytes, offset) : fillBody(body, bytes, offset)
         if (body !== undefined && bodyFilled === bodyLength) {
           const whole = body
           body = undefined
@@ -98,9 +98,9 @@ export function frameReader(options: FrameReaderOptions): FrameReader {
 }
 
 /** Doubles the buffer, up to the body's length, so that each byte is copied once or twice on average. */
-function roomFor(begun: Uint8Array, needed: number, bodyLength: number): Uint8Array {
-  if (needed <= begun.length) return begun
-  const larger = new Uint8Array(Math.min(bodyLength, Math.max(needed, 2 * begun.length)))
-  larger.set(begun)
+function growBuffer(partial: Uint8Array, needed: number, bodyLength: number): Uint8Array {
+  if (needed <= partial.length) return partial
+  const larger = new Uint8Array(Math.min(bodyLength, Math.max(needed, 2 * partial.length)))
+  larger.set(partial)
   return larger
 }

@@ -16,22 +16,22 @@ function varint(value: number | bigint): Uint8Array {
   return Uint8Array.of(...bytes, Number(rest))
 }
 
-export const joined = (parts: readonly Part[]): Uint8Array =>
+export const concatFields = (parts: readonly Part[]): Uint8Array =>
   Buffer.concat(parts.filter((part) => part !== undefined))
 
 export const integer = (field: number, value: number | bigint): Uint8Array =>
-  joined([varint(field * 8 + wire.varint), varint(value)])
+  concatFields([varint(field * 8 + wire.varint), varint(value)])
 
 export function double(field: number, value: number): Uint8Array {
   const bytes = Buffer.alloc(8)
   bytes.writeDoubleLE(value)
-  return joined([varint(field * 8 + wire.fixed64), bytes])
+  return concatFields([varint(field * 8 + wire.fixed64), bytes])
 }
 
 /** A field of bytes, or a message of these fields. */
 export function nested(field: number, ...parts: readonly Part[]): Uint8Array {
-  const body = joined(parts)
-  return joined([varint(field * 8 + wire.bytes), varint(body.length), body])
+  const body = concatFields(parts)
+  return concatFields([varint(field * 8 + wire.bytes), varint(body.length), body])
 }
 
 export const text = (field: number, value: string | undefined): Part =>
@@ -46,13 +46,13 @@ export interface Fields {
 }
 
 /** @throws {CorruptDataError} */
-export function fieldsOf(message: Uint8Array): Fields {
+export function parseFields(message: Uint8Array): Fields {
   const values = new Map<number, (Uint8Array | number)[]>()
-  let at = 0
+  let offset = 0
   const malformed = () => new CorruptDataError('the server sent a malformed message')
   function readVarint(): number {
     for (let value = 0, weight = 1; weight < 2 ** 70; weight *= 128) {
-      const byte = message[at++]
+      const byte = message[offset++]
       if (byte === undefined) break
       value += (byte & 127) * weight
       if (byte < 128) return value
@@ -60,9 +60,9 @@ export function fieldsOf(message: Uint8Array): Fields {
     throw malformed()
   }
   function readBytes(length: number): Uint8Array {
-    at += length
-    if (at > message.length) throw malformed()
-    return message.subarray(at - length, at)
+    offset += length
+    if (offset > message.length) throw malformed()
+    return message.subarray(offset - length, offset)
   }
   function readValue(type: number): Uint8Array | number {
     if (type === wire.varint) return readVarint()
@@ -71,20 +71,21 @@ export function fieldsOf(message: Uint8Array): Fields {
       return readBytes(type === wire.fixed64 ? 8 : 4)
     throw malformed()
   }
-  while (at < message.length) {
+  while (offset < message.length) {
     const tag = readVarint()
     const list = values.get(tag >>> 3) ?? []
     list.push(readValue(tag & 7))
     values.set(tag >>> 3, list)
   }
-  const all = (field: number) => values.get(field)?.filter((one) => typeof one !== 'number') ?? []
+  const byteValues = (field: number) =>
+    values.get(field)?.filter((value) => typeof value !== 'number') ?? []
   return {
-    bytes: (field) => all(field).at(-1),
+    bytes: (field) => byteValues(field).at(-1),
     text(field) {
-      const bytes = all(field).at(-1)
+      const bytes = byteValues(field).at(-1)
       return bytes && new TextDecoder().decode(bytes)
     },
-    count: (field) => values.get(field)?.findLast((one) => typeof one === 'number') ?? 0,
-    messages: (field) => all(field).map(fieldsOf),
+    count: (field) => values.get(field)?.findLast((value) => typeof value === 'number') ?? 0,
+    messages: (field) => byteValues(field).map(parseFields),
   }
 }

@@ -3,7 +3,7 @@
  */
 
 /** @returns `undefined` for another form, another scheme, or a URL with user information. */
-export function absoluteTarget(
+export function parseAbsoluteTarget(
   target: string,
 ): { readonly host: string; readonly target: string } | undefined {
   if (target.startsWith('/')) return undefined

@@ -10,7 +10,9 @@ export function overridesCacheControl(name: string): boolean {
 
 /** `Cache-Control` with `private`, and with the directives that are meant for the browser. */
 export function privateCacheControl(header = ''): string {
-  const directives = (header.match(/(?:[^,"]|"[^"]*")+/g) ?? []).map((one) => one.trim())
-  const kept = directives.filter((one) => !/^(public|private|s-maxage)\b/i.test(one))
+  const directives = (header.match(/(?:[^,"]|"[^"]*")+/g) ?? []).map((directive) =>
+    directive.trim(),
+  )
+  const kept = directives.filter((directive) => !/^(public|private|s-maxage)\b/i.test(directive))
   return ['private', ...kept].join(', ')
 }

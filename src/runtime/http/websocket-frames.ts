@@ -18,14 +18,14 @@ export class FrameBoundaries {
 
   /** @returns the number of bytes that it has read: all, or with `stopsAtBoundary` those of the current frame. */
   read(chunk: Uint8Array, stopsAtBoundary: boolean): number {
-    let at = 0
-    while (at < chunk.length && !(stopsAtBoundary && this.isBetweenFrames)) {
-      const skipped = Math.min(this.#payloadLeft, chunk.length - at)
-      if (skipped === 0) this.#readHeader(chunk[at++] ?? 0)
+    let offset = 0
+    while (offset < chunk.length && !(stopsAtBoundary && this.isBetweenFrames)) {
+      const skipped = Math.min(this.#payloadLeft, chunk.length - offset)
+      if (skipped === 0) this.#readHeader(chunk[offset++] ?? 0)
       else this.#payloadLeft -= skipped
-      at += skipped
+      offset += skipped
     }
-    return at
+    return offset
   }
 
   #readHeader(byte: number): void {
@@ -36,7 +36,7 @@ export class FrameBoundaries {
     const short = second & 0x7f
     const lengthBytes = short === 127 ? 8 : short === 126 ? 2 : 0
     if (header.length < 2 + lengthBytes + (second & 0x80 ? 4 : 0)) return
-    const long = header.slice(2, 2 + lengthBytes).reduce((sum, one) => sum * 256 + one, 0)
+    const long = header.slice(2, 2 + lengthBytes).reduce((sum, digit) => sum * 256 + digit, 0)
     this.#payloadLeft = lengthBytes === 0 ? short : long
     this.hasClosed ||= (first & 0x0f) === 8
     header.length = 0

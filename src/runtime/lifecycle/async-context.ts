@@ -12,7 +12,7 @@ import {
 
 export interface AsyncContext<Value> {
   getStore(): Value | undefined
-  run<Result>(value: Value, work: (given: Value) => Result, given: Value): Result
+  run<Result>(value: Value, work: (argument: Value) => Result, argument: Value): Result
   /** Before Node 24, every promise of the process pays for a context from its first `run` until this call. */
   disable(): void
 }
@@ -55,7 +55,7 @@ function hookedContext<Value>(): AsyncContext<Value> {
 
   return {
     getStore: () => (isEnabled ? current() : undefined),
-    run(value, work, given) {
+    run(value, work, argument) {
       if (!isEnabled) hook.enable()
       isEnabled = true
       const resource: Resource = executionAsyncResource()
@@ -64,7 +64,7 @@ function hookedContext<Value>(): AsyncContext<Value> {
       cachedId = executionAsyncId()
       cached = value
       try {
-        return work(given)
+        return work(argument)
       } finally {
         resource[key] = before
         cachedId = 0
@@ -78,6 +78,6 @@ function hookedContext<Value>(): AsyncContext<Value> {
 }
 
 /** Calls `work` so that a context which it enters with `enterWith` does not outlive the call. */
-export function isolated<Result>(work: () => Result): Result {
+export function runIsolated<Result>(work: () => Result): Result {
   return new AsyncResource('holdfast').runInAsyncScope(work)
 }

@@ -7,7 +7,7 @@ import type { Timers } from '../clock.ts'
 /** Runs `work` in a microtask, in the context in which the continuation was made. Call it once. `work` must not throw. */
 export type Continuation = (work: () => void) => void
 
-export function continuation(): Continuation {
+export function captureContinuation(): Continuation {
   let resume: Continuation = () => {}
   const resumed = new Promise<() => void>((resolve) => {
     resume = resolve

@@ -2,18 +2,18 @@ import { describe, expect, it } from 'vitest'
 import { inVirtualTime } from '../../testing/world.ts'
 import type { Timers } from '../clock.ts'
 import { sleep } from '../sleep.ts'
-import { deadlineOf, deadlines } from './deadlines.ts'
+import { createDeadline, createDeadlines } from './deadlines.ts'
 
 describe.each([false, true])('deadlines with areFixed: %s', (areFixed) => {
   it.each([[[10, 20, 30, 40]], [[40, 10, 30, 20]], [[10, 50, 20, 60, 70]]])(
     'reaches each of %j on time',
     (delays) =>
       inVirtualTime(async (_, { clock, timers }) => {
-        const pending = deadlines(clock, timers, { areFixed })
+        const pending = createDeadlines(clock, timers, { areFixed })
         const beganMs = clock.monotonicMs()
         const reached: number[] = []
         for (const delayMs of delays) {
-          const deadline = deadlineOf(beganMs + delayMs, (nowMs) => {
+          const deadline = createDeadline(beganMs + delayMs, (nowMs) => {
             pending.remove(deadline)
             reached.push(Math.round(nowMs - beganMs))
           })
@@ -33,8 +33,8 @@ it('keepsAlive holds a foreground timer only while a deadline is pending', () =>
       if (!options?.background) foreground.add(timer)
       return { cancel: () => void (foreground.delete(timer) && timer.cancel()) }
     }
-    const pending = deadlines(clock, { ...timers, schedule }, { keepsAlive: true })
-    const deadline = deadlineOf(clock.monotonicMs() + 9_000, () => {})
+    const pending = createDeadlines(clock, { ...timers, schedule }, { keepsAlive: true })
+    const deadline = createDeadline(clock.monotonicMs() + 9_000, () => {})
     for (const _round of [1, 2]) {
       pending.add(deadline)
       await sleep(timers, 10)

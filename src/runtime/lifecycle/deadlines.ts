@@ -31,35 +31,35 @@ export interface DeadlinesOptions {
   readonly areFixed?: boolean
 }
 
-export function deadlineOf(atMs: number, reached: (nowMs: number) => void): Deadline {
+export function createDeadline(atMs: number, reached: (nowMs: number) => void): Deadline {
   return { atMs, reached, before: undefined, after: undefined }
 }
 
 /** Keeps a deadline that stays in the past from firing in a tight loop. */
-const againMs = 1
+const refireMs = 1
 /**
  * After a list has become empty this often, it keeps its timer while empty. A list that serves a single call leaves no timer
  * behind.
  */
 const keepsTimerAfter = 16
 
-export function deadlines(
+export function createDeadlines(
   clock: Pick<Clock, 'monotonicMs'>,
   timers: Timers,
   { keepsAlive = false, areFixed = false }: DeadlinesOptions = {},
 ): Deadlines {
   // A circular linked list, newest first. An entry removed from a Set would survive the next garbage collection, with
   // everything that it references.
-  const ring = deadlineOf(Number.NEGATIVE_INFINITY, () => {})
-  ring.before = ring
-  ring.after = ring
+  const sentinel = createDeadline(Number.NEGATIVE_INFINITY, () => {})
+  sentinel.before = sentinel
+  sentinel.after = sentinel
   let timer: Timer | undefined
   let timerAtMs = Number.POSITIVE_INFINITY
   let isSorted = areFixed
-  let isReleasePlanned = false
-  let emptied = 0
+  let isReleaseScheduled = false
+  let timesEmptied = 0
 
-  function waitUntil(atMs: number, nowMs: number): void {
+  function armTimer(atMs: number, nowMs: number): void {
     if (atMs >= timerAtMs) return
     timer?.cancel()
     timerAtMs = atMs
@@ -73,22 +73,30 @@ export function deadlines(
   }
 
   /** The deadlines up to `untilMs`: oldest first if they are fixed, otherwise newest first. */
-  function due(untilMs: number): readonly Deadline[] {
-    const found: Deadline[] = []
-    for (let one = ring.before; one !== undefined && one !== ring; one = one.before) {
-      if (one.atMs <= untilMs) found.push(one)
+  function findDue(untilMs: number): readonly Deadline[] {
+    const entries: Deadline[] = []
+    for (
+      let entry = sentinel.before;
+      entry !== undefined && entry !== sentinel;
+      entry = entry.before
+    ) {
+      if (entry.atMs <= untilMs) entries.push(entry)
       else if (isSorted) break
     }
-    return areFixed ? found : found.reverse()
+    return areFixed ? entries : entries.reverse()
   }
 
   function earliestMs(): number {
-    if (isSorted && ring.before !== ring) return (ring.before as Deadline).atMs
+    if (isSorted && sentinel.before !== sentinel) return (sentinel.before as Deadline).atMs
     let atMs = Number.POSITIVE_INFINITY
     isSorted = areFixed
-    for (let one = ring.after; one !== undefined && one !== ring; one = one.after) {
-      if (one.atMs > atMs) isSorted = false
-      else atMs = one.atMs
+    for (
+      let entry = sentinel.after;
+      entry !== undefined && entry !== sentinel;
+      entry = entry.after
+    ) {
+      if (entry.atMs > atMs) isSorted = false
+      else atMs = entry.atMs
     }
     return atMs
   }
@@ -97,27 +105,27 @@ export function deadlines(
     timer = undefined
     timerAtMs = Number.POSITIVE_INFINITY
     const nowMs = clock.monotonicMs()
-    for (const one of due(nowMs)) {
-      if (one.atMs <= nowMs && one.before !== undefined) one.reached(nowMs)
+    for (const entry of findDue(nowMs)) {
+      if (entry.atMs <= nowMs && entry.before !== undefined) entry.reached(nowMs)
     }
     const nextMs = earliestMs()
     const isExact = areFixed && isSorted && nextMs > nowMs
-    waitUntil(isExact ? nextMs : Math.max(nextMs, nowMs + againMs), nowMs)
+    armTimer(isExact ? nextMs : Math.max(nextMs, nowMs + refireMs), nowMs)
   }
 
   function releaseProcess(): void {
-    isReleasePlanned = false
-    if (ring.after === ring) cancelTimer()
+    isReleaseScheduled = false
+    if (sentinel.after === sentinel) cancelTimer()
   }
 
   function removeAndRelease(deadline: Deadline): void {
     remove(deadline)
-    if (ring.after !== ring) return
-    emptied += 1
-    if (emptied > keepsTimerAfter && timer?.setBackground) timer.setBackground(true)
-    else if (!isReleasePlanned) {
+    if (sentinel.after !== sentinel) return
+    timesEmptied += 1
+    if (timesEmptied > keepsTimerAfter && timer?.setBackground) timer.setBackground(true)
+    else if (!isReleaseScheduled) {
       // Deferred, because the next deadline is often added in the same tick.
-      isReleasePlanned = true
+      isReleaseScheduled = true
       timers.defer(releaseProcess)
     }
   }
@@ -125,19 +133,19 @@ export function deadlines(
   return {
     add(deadline) {
       if (deadline.before === undefined) {
-        const next = ring.after as Deadline
-        if (keepsAlive && next === ring) timer?.setBackground?.(false)
+        const next = sentinel.after as Deadline
+        if (keepsAlive && next === sentinel) timer?.setBackground?.(false)
         if (deadline.atMs < next.atMs) isSorted = false
-        deadline.before = ring
+        deadline.before = sentinel
         deadline.after = next
         next.before = deadline
-        ring.after = deadline
+        sentinel.after = deadline
       }
-      if (deadline.atMs < timerAtMs) waitUntil(deadline.atMs, clock.monotonicMs())
+      if (deadline.atMs < timerAtMs) armTimer(deadline.atMs, clock.monotonicMs())
     },
     remove: keepsAlive ? removeAndRelease : remove,
     close() {
-      for (const one of due(Number.POSITIVE_INFINITY)) remove(one)
+      for (const entry of findDue(Number.POSITIVE_INFINITY)) remove(entry)
       cancelTimer()
     },
   }

@@ -4,17 +4,17 @@
  */
 
 /** Passes a thrown error or a rejection to `onError`. */
-export function guardedCall(callback: () => unknown, failed: (error: unknown) => void): void {
+export function guardedCall(callback: () => unknown, onError: (error: unknown) => void): void {
   try {
-    catchRejection(callback(), failed)
+    catchRejection(callback(), onError)
   } catch (error) {
-    failed(error)
+    onError(error)
   }
 }
 
 /** For a callback that must be synchronous. @returns whether `result` is a promise. */
-export function catchRejection(result: unknown, failed: (error: unknown) => void): boolean {
+export function catchRejection(result: unknown, onError: (error: unknown) => void): boolean {
   if (typeof (result as PromiseLike<unknown> | undefined)?.then !== 'function') return false
-  Promise.resolve(result).catch(failed)
+  Promise.resolve(result).catch(onError)
   return true
 }

@@ -27,8 +27,8 @@ export interface Lifecycle {
 
 /** @param subject for the `ClosedError` that is the reason of the signals: `queue "orders"`. */
 export function createLifecycle(subject: string, steps: LifecycleSteps = {}): Lifecycle {
-  const over = sharedAbortController()
-  const stopping = steps.drain === undefined ? over : sharedAbortController()
+  const stopped = sharedAbortController()
+  const stopping = steps.drain === undefined ? stopped : sharedAbortController()
   let ended: Promise<void> | undefined
 
   async function shutDown(reason: Error, drainMs: number): Promise<void> {
@@ -36,7 +36,7 @@ export function createLifecycle(subject: string, steps: LifecycleSteps = {}): Li
     try {
       if (steps.drain !== undefined) await steps.drain(drainMs, reason)
     } finally {
-      over.abort(reason)
+      stopped.abort(reason)
       await steps.close?.(reason, drainMs)
     }
   }
@@ -44,11 +44,11 @@ export function createLifecycle(subject: string, steps: LifecycleSteps = {}): Li
   function end(reason: Error, drainMs = 0): Promise<void> {
     if (ended !== undefined) return ended
     // Set `ended` first, because an abort listener may call `stop` again.
-    let follow = (_: Promise<void>): void => {}
+    let resolveEnded = (_: Promise<void>): void => {}
     ended = new Promise((resolve) => {
-      follow = resolve
+      resolveEnded = resolve
     })
-    follow(shutDown(reason, drainMs))
+    resolveEnded(shutDown(reason, drainMs))
     return ended
   }
 
@@ -57,9 +57,9 @@ export function createLifecycle(subject: string, steps: LifecycleSteps = {}): Li
     await (ended ?? end(new ClosedError(`${subject} was stopped`), drainMs))
   }
   return {
-    running: { signal: over.signal, stop, [Symbol.asyncDispose]: () => stop() },
+    running: { signal: stopped.signal, stop, [Symbol.asyncDispose]: () => stop() },
     stopping: stopping.signal,
-    signal: over.signal,
+    signal: stopped.signal,
     end,
   }
 }

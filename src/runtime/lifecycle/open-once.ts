@@ -16,7 +16,7 @@ export interface OpenOnce<Resource> {
 }
 
 export function openOnce<Resource>(open: () => Promise<Resource>): OpenOnce<Resource> {
-  function begin(): Promise<Resource> {
+  function startAttempt(): Promise<Resource> {
     const attempt: Promise<Resource> = open().then(
       (resource) => {
         if (opened.attempt === attempt) opened.current = resource
@@ -31,7 +31,7 @@ export function openOnce<Resource>(open: () => Promise<Resource>): OpenOnce<Reso
     return attempt
   }
 
-  const opened = Object.assign((): Promise<Resource> => opened.attempt ?? begin(), {
+  const opened = Object.assign((): Promise<Resource> => opened.attempt ?? startAttempt(), {
     attempt: undefined as Promise<Resource> | undefined,
     current: undefined as Resource | undefined,
     // The caller that began the attempt gets its failure.

@@ -44,17 +44,17 @@ export interface Outage {
 
 const remindMs = 30_000
 
-export function outage({ runtime, observer }: OutageContext, options: OutageOptions): Outage {
+export function trackOutage({ runtime, observer }: OutageContext, options: OutageOptions): Outage {
   const { clock, timers } = runtime
   const { task, signal, answerWithinMs = 5_000 } = options
   const { failedEvent = 'backgroundFailed', recoveredEvent = 'backgroundRecovered' } = options
   let failures = 0
   let sinceMs = 0
   let reportedMs = 0
-  let unanswered = 0
+  let pendingCalls = 0
   /** When a watched call last settled, or the first pending one began. */
   let progressMs = 0
-  let isCheckPlanned = false
+  let isCheckScheduled = false
 
   function failed(error: unknown, fields?: Fields): void {
     if (signal?.aborted) return
@@ -79,32 +79,32 @@ export function outage({ runtime, observer }: OutageContext, options: OutageOpti
   }
 
   function check(): void {
-    isCheckPlanned = false
-    if (unanswered === 0 || signal?.aborted) return
+    isCheckScheduled = false
+    if (pendingCalls === 0 || signal?.aborted) return
     const silentMs = clock.monotonicMs() - progressMs
     if (silentMs >= answerWithinMs) {
       const message = `the engine has not answered for ${Math.round(silentMs / 1_000)} s`
       failed(new DeadlineExceededError('unknown', message))
     }
     const leftMs = silentMs < answerWithinMs ? answerWithinMs - silentMs : answerWithinMs
-    planCheck(Math.max(1, leftMs))
+    scheduleCheck(Math.max(1, leftMs))
   }
 
-  function planCheck(delayMs: number): void {
-    isCheckPlanned = true
+  function scheduleCheck(delayMs: number): void {
+    isCheckScheduled = true
     timers.schedule(delayMs, check, { background: true })
   }
 
-  function answered(): void {
-    unanswered -= 1
-    if (unanswered > 0) progressMs = clock.monotonicMs()
+  function onSettled(): void {
+    pendingCalls -= 1
+    if (pendingCalls > 0) progressMs = clock.monotonicMs()
   }
 
   function watch<Result>(call: Promise<Result>): Promise<Result> {
-    if (unanswered === 0) progressMs = clock.monotonicMs()
-    unanswered += 1
-    if (!isCheckPlanned) planCheck(answerWithinMs)
-    call.then(answered, answered)
+    if (pendingCalls === 0) progressMs = clock.monotonicMs()
+    pendingCalls += 1
+    if (!isCheckScheduled) scheduleCheck(answerWithinMs)
+    call.then(onSettled, onSettled)
     return call
   }
 

@@ -3,14 +3,14 @@ import { inVirtualTime } from '../../testing/index.ts'
 import { listening } from '../../testing/listening.ts'
 import { notifier } from '../notifier.ts'
 import { sleep } from '../sleep.ts'
-import { outage } from './outage.ts'
+import { trackOutage } from './outage.ts'
 import { repeatUntilStopped, retryUntilDone } from './retry-loop.ts'
 
 function fixture(runtime) {
   const { events, observer } = listening()
   const stop = new AbortController()
   const options = {
-    outage: outage({ runtime, observer }, { task: 'the relay', signal: stop.signal }),
+    outage: trackOutage({ runtime, observer }, { task: 'the relay', signal: stop.signal }),
     signal: stop.signal,
     backoff: { baseMs: 100, capMs: 1_000, jitter: 'equal' },
     stream: 'test',

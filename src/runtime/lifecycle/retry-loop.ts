@@ -60,7 +60,7 @@ export async function retryUntilDone<Result>(
         options.pauseMinMs?.() ?? 0,
       )
       outage.failed(error, { retryMs: Math.round(retryMs) })
-      await sleep(timers, retryMs, { signal, background }).catch(aborted)
+      await sleep(timers, retryMs, { signal, background }).catch(ignoreAbort)
     }
   }
   throw new CancelledError('stopped before an attempt succeeded', { cause: cause ?? signal.reason })
@@ -87,7 +87,7 @@ export async function repeatUntilStopped(
     }
     if (pauseMs <= 0) continue
     if (wake === undefined) {
-      await sleep(runtime.timers, pauseMs, { signal, background }).catch(aborted)
+      await sleep(runtime.timers, pauseMs, { signal, background }).catch(ignoreAbort)
     } else {
       const limit = Number.isFinite(pauseMs) ? { timeoutMs: pauseMs } : {}
       await wake.wait({ ...limit, signal, background })
@@ -96,4 +96,4 @@ export async function repeatUntilStopped(
 }
 
 /** A pause fails only when its signal aborts, and the loop checks that. */
-function aborted(): void {}
+function ignoreAbort(): void {}

@@ -15,11 +15,11 @@ const sliceMs = 20
 const slices = new WeakMap<Timers, TimeSlice>()
 
 /** One for each runtime, so that many streams or services together take no more than one of them would. */
-export function timeSliceOf({ clock, timers }: Pick<Runtime, 'clock' | 'timers'>): TimeSlice {
-  const known = slices.get(timers)
-  if (known !== undefined) return known
+export function getTimeSlice({ clock, timers }: Pick<Runtime, 'clock' | 'timers'>): TimeSlice {
+  const existing = slices.get(timers)
+  if (existing !== undefined) return existing
   let endMs = Number.NEGATIVE_INFINITY
-  let turn: Promise<void> | undefined
+  let nextTick: Promise<void> | undefined
   /** The first caller in a new slice always proceeds, however late it is. */
   let isFresh = false
   const slice: TimeSlice = {
@@ -30,14 +30,14 @@ export function timeSliceOf({ clock, timers }: Pick<Runtime, 'clock' | 'timers'>
       return false
     },
     next() {
-      turn ??= new Promise((resolve) => {
+      nextTick ??= new Promise((resolve) => {
         timers.defer(() => {
-          turn = undefined
+          nextTick = undefined
           isFresh = true
           resolve()
         })
       })
-      return turn
+      return nextTick
     },
   }
   slices.set(timers, slice)

@@ -10,12 +10,12 @@ export function untilAborted<Result>(
 ): Promise<Result> {
   if (signal === undefined) return work
   return new Promise((resolve, reject) => {
-    const abort = (): void => reject(cancelled(signal))
+    const abort = (): void => reject(abortedWaitError(signal))
     signal.addEventListener('abort', abort, { once: true })
     work.finally(() => signal.removeEventListener('abort', abort)).then(resolve, reject)
   })
 }
 
-export function cancelled(signal: AbortSignal): CancelledError {
+export function abortedWaitError(signal: AbortSignal): CancelledError {
   return new CancelledError('the wait was aborted', { cause: signal.reason })
 }

@@ -47,20 +47,20 @@ export interface OnlineIndex {
 
 export const ledger = 'holdfast_migration'
 
-export const createLedger = (dialect: Dialect): string => `CREATE TABLE IF NOT EXISTS ${ledger} (
+export const createLedgerSql = (dialect: Dialect): string => `CREATE TABLE IF NOT EXISTS ${ledger} (
   schema_name VARCHAR(64) NOT NULL,
   name VARCHAR(100) NOT NULL,
   applied_at TIMESTAMP${dialect === 'postgres' ? 'TZ' : ''} NOT NULL DEFAULT CURRENT_TIMESTAMP,
   PRIMARY KEY (schema_name, name)
 )${dialect === 'mysql' ? ' ENGINE=InnoDB' : ''}`
 
-export const recordMigration = (dialect: Dialect, schema: SqlSchema, name: string): string =>
+export const recordMigrationSql = (dialect: Dialect, schema: SqlSchema, name: string): string =>
   `INSERT INTO ${ledger} (schema_name, name) VALUES ('${schema.name}', '${name}') ${
     dialect === 'mysql' ? 'ON DUPLICATE KEY UPDATE name = name' : 'ON CONFLICT DO NOTHING'
   }`
 
 /** Tables that were dropped and are created again need their later migrations again. */
-export const forgetMigrations = (schema: SqlSchema): string =>
+export const resetMigrationsSql = (schema: SqlSchema): string =>
   `DELETE FROM ${ledger} WHERE schema_name = '${schema.name}'`
 
 export const laterMigrations = (schema: SqlSchema, dialect: Dialect): readonly SqlMigration[] =>
@@ -77,12 +77,12 @@ export interface SqlObject {
   readonly name: string
 }
 
-const creation =
+const createPattern =
   /^\s*create (?:or replace |unique |unlogged )?(table|sequence|index|function|procedure|trigger) (?:concurrently )?(?:if not exists )?(holdfast_\w+)/gim
 
 /** The objects that the statements create. */
-export function objectsOf(statements: readonly string[] = []): readonly SqlObject[] {
-  return [...statements.join('\n').matchAll(creation)].map(([, kind = '', name = '']) => ({
+export function findCreatedObjects(statements: readonly string[] = []): readonly SqlObject[] {
+  return [...statements.join('\n').matchAll(createPattern)].map(([, kind = '', name = '']) => ({
     kind: kind.toLowerCase() as SqlObject['kind'],
     name,
   }))
@@ -92,11 +92,11 @@ export function objectsOf(statements: readonly string[] = []): readonly SqlObjec
  * A condition that is true if all objects exist. It reads the catalog, so it never fails, takes no lock on the tables
  * and needs no DDL rights. On a server, indexes are not compared: a team's own tool may have named them differently.
  */
-export function allExist(dialect: Dialect, objects: readonly SqlObject[]): string {
+export function allExistSql(dialect: Dialect, objects: readonly SqlObject[]): string {
   const count = (kind: SqlObject['kind'], query: (names: string) => string): string[] => {
     // Both catalogs list sequences among the tables.
     const names = objects
-      .filter((one) => (one.kind === 'sequence' ? 'table' : one.kind) === kind)
+      .filter((object) => (object.kind === 'sequence' ? 'table' : object.kind) === kind)
       .map(({ name }) => `'${name}'`)
     return names.length === 0 ? [] : [`(${query(names.join(', '))}) = ${new Set(names).size}`]
   }
@@ -136,5 +136,5 @@ export function allExist(dialect: Dialect, objects: readonly SqlObject[]): strin
   return conditions.join('\n    AND ') || '1 = 1'
 }
 
-export const ledgerExists = (dialect: Dialect): string =>
-  allExist(dialect, [{ kind: 'table', name: ledger }])
+export const ledgerExistsSql = (dialect: Dialect): string =>
+  allExistSql(dialect, [{ kind: 'table', name: ledger }])

@@ -4,17 +4,17 @@
 import { inSchema } from '../text/sql-schema-names.ts'
 import { baseline } from './migrator.ts'
 import {
-  allExist,
-  createLedger,
+  allExistSql,
+  createLedgerSql,
   type Dialect,
-  forgetMigrations,
+  findCreatedObjects,
   laterMigrations,
   ledger,
-  ledgerExists,
+  ledgerExistsSql,
   migrationNames,
   type OnlineIndex,
-  objectsOf,
-  recordMigration,
+  recordMigrationSql,
+  resetMigrationsSql,
   type SqlSchema,
 } from './sql-schema.ts'
 
@@ -31,31 +31,35 @@ export const mysqlSession =
   "SET SESSION lock_wait_timeout = 1, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION'"
 
 /** Each statement is safe to repeat, and the last one completes the migration. */
-export function statementsOf(schema: SqlSchema, dialect: Dialect, name: string): readonly string[] {
+export function migrationStatements(
+  schema: SqlSchema,
+  dialect: Dialect,
+  name: string,
+): readonly string[] {
   if (dialect === 'postgres') {
     return name === baseline ? [postgresBaseline(schema)] : postgresMigration(schema, name)
   }
-  const own =
+  const source =
     name === baseline
       ? schema.baseline[dialect]
       : schema.migrations.find((migration) => migration.name === name)?.[dialect]
-  const statements = (own ?? []).map((statement) => statement.trim())
+  const statements = (source ?? []).map((statement) => statement.trim())
   if (name !== baseline) {
-    return [createLedger(dialect), ...statements, recordMigration(dialect, schema, name)]
+    return [createLedgerSql(dialect), ...statements, recordMigrationSql(dialect, schema, name)]
   }
   if (laterMigrations(schema, dialect).length === 0) return statements
-  return [createLedger(dialect), forgetMigrations(schema), ...statements]
+  return [createLedgerSql(dialect), resetMigrationsSql(schema), ...statements]
 }
 
 /** Creates the schema in a database that lacks it. */
-export const allStatementsOf = (schema: SqlSchema, dialect: Dialect): readonly string[] =>
-  migrationNames(schema, dialect).flatMap((name) => statementsOf(schema, dialect, name))
+export const schemaStatements = (schema: SqlSchema, dialect: Dialect): readonly string[] =>
+  migrationNames(schema, dialect).flatMap((name) => migrationStatements(schema, dialect, name))
 
-const script = (statements: readonly string[]): string =>
+const joinStatements = (statements: readonly string[]): string =>
   statements.map((statement) => `${statement.trim().replace(/;$/, '')};`).join('\n')
 
 /** One statement, so it is atomic with any client and behind any pooler. Processes run it one at a time. */
-const block = (body: string): string => `DO $holdfast$ BEGIN
+const lockedBlock = (body: string): string => `DO $holdfast$ BEGIN
 SET LOCAL client_min_messages = warning;
 SET LOCAL lock_timeout = '4s';
 PERFORM pg_advisory_xact_lock(${postgresMigrationLock});
@@ -64,14 +68,14 @@ ${body}
 END $holdfast$`
 
 /** Qualifies the statements of a migration, and first creates their Postgres schema. */
-export function statementsIn(
+export function qualifyStatements(
   schema: string | undefined,
   statements: readonly string[],
 ): readonly string[] {
   if (schema === undefined) return statements
   // `IF NOT EXISTS` would need the privilege to create schemas even if this one exists.
   const create = `IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = '${schema}') THEN CREATE SCHEMA "${schema}"; END IF;`
-  return [block(create), ...statements.map((statement) => inSchema(statement, schema))]
+  return [lockedBlock(create), ...statements.map((statement) => inSchema(statement, schema))]
 }
 
 function postgresBaseline(schema: SqlSchema): string {
@@ -79,9 +83,9 @@ function postgresBaseline(schema: SqlSchema): string {
   const forget =
     laterMigrations(schema, 'postgres').length === 0
       ? ''
-      : `IF ${ledgerExists('postgres')} THEN ${forgetMigrations(schema)}; END IF;\n`
-  return block(`IF ${allExist('postgres', objectsOf(statements))} THEN RETURN; END IF;
-${forget}${script(statements)}`)
+      : `IF ${ledgerExistsSql('postgres')} THEN ${resetMigrationsSql(schema)}; END IF;\n`
+  return lockedBlock(`IF ${allExistSql('postgres', findCreatedObjects(statements))} THEN RETURN; END IF;
+${forget}${joinStatements(statements)}`)
 }
 
 /**
@@ -94,19 +98,19 @@ SET LOCAL lock_timeout = '${postgresLockTimeout}';
 `
 
 function postgresMigration(schema: SqlSchema, name: string): readonly string[] {
-  const migration = schema.migrations.find((one) => one.name === name)
+  const migration = schema.migrations.find((other) => other.name === name)
   const change = migration?.postgres ?? []
   const lock = migration?.altersTable ? cancelAutovacuum(migration.altersTable) : ''
-  const recorded = (body: string): string =>
-    block(`${createLedger('postgres')};
+  const runOnce = (body: string): string =>
+    lockedBlock(`${createLedgerSql('postgres')};
 IF EXISTS (SELECT FROM ${ledger} WHERE schema_name = '${schema.name}' AND name = '${name}') THEN RETURN; END IF;
 ${body}
-${recordMigration('postgres', schema, name)};`)
-  if (!('index' in change)) return [recorded(lock + script(change))]
+${recordMigrationSql('postgres', schema, name)};`)
+  if (!('index' in change)) return [runOnce(lock + joinStatements(change))]
   return [
-    block(dropIfInvalid(change)),
+    lockedBlock(dropIfInvalid(change)),
     `CREATE INDEX CONCURRENTLY IF NOT EXISTS ${change.index} ON ${change.table} ${change.definition}`,
-    recorded(`IF NOT ${hasIndex(change, 'indisvalid')} THEN
+    runOnce(`IF NOT ${hasIndex(change, 'indisvalid')} THEN
   RAISE 'index ${change.index} is not built yet' USING errcode = 'lock_not_available';
 END IF;`),
   ]

@@ -23,17 +23,17 @@ import {
   runMigrations,
 } from './migrator.ts'
 import {
-  allExist,
+  allExistSql,
   type Dialect,
+  findCreatedObjects,
   ledger,
-  ledgerExists,
+  ledgerExistsSql,
   migrationNames,
-  objectsOf,
   type Rows,
   type RunSql,
   type SqlSchema,
 } from './sql-schema.ts'
-import { mysqlSession, statementsIn, statementsOf } from './sql-statements.ts'
+import { migrationStatements, mysqlSession, qualifyStatements } from './sql-statements.ts'
 
 /** The part of a `DatabaseStore` that migrations use. */
 export interface MigratedDatabase {
@@ -66,7 +66,7 @@ export function ensureSchema(
 
 /** Reads the catalog, for a caller that must not create the table. */
 export async function hasTable(database: MigratedDatabase, name: string): Promise<boolean> {
-  const exists = allExist(database.dialect, [{ kind: 'table', name }])
+  const exists = allExistSql(database.dialect, [{ kind: 'table', name }])
   const text = inSchema(
     `SELECT 1 AS yes FROM (SELECT 1 AS one) AS one WHERE ${exists}`,
     database.schema,
@@ -82,28 +82,31 @@ export function sqlTarget(
   const { dialect } = database
   const run: RunSql = async (text) =>
     (await database.run({ text: inSchema(text, database.schema), values: [] })).rows
-  async function runAll(on: RunSql, name: string): Promise<void> {
-    for (const statement of statementsIn(database.schema, statementsOf(schema, dialect, name))) {
-      await on(statement).catch((error: unknown) => {
-        if (!isAlreadyThere(error)) throw error
+  async function runAll(runSql: RunSql, name: string): Promise<void> {
+    for (const statement of qualifyStatements(
+      database.schema,
+      migrationStatements(schema, dialect, name),
+    )) {
+      await runSql(statement).catch((error: unknown) => {
+        if (!isDuplicateError(error)) throw error
       })
     }
   }
   return {
     schema: schema.name,
     command: `npx holdfast migrate ${dialect === 'sqlite' ? 'sqlite:FILE' : 'URL'}${database.schema ? ` --schema ${database.schema}` : ''}`,
-    pending: () => pendingOf(run, dialect, schema),
+    pending: () => findPending(run, dialect, schema),
     apply(name) {
       if (dialect !== 'mysql' || database.session === undefined) return runAll(run, name)
       return withMysqlLock(context, database.session(), async (locked) => {
-        if ((await pendingOf(locked, dialect, schema)).includes(name)) await runAll(locked, name)
+        if ((await findPending(locked, dialect, schema)).includes(name)) await runAll(locked, name)
       })
     },
     isContention,
   }
 }
 
-async function pendingOf(
+async function findPending(
   run: RunSql,
   dialect: Dialect,
   schema: SqlSchema,
@@ -112,10 +115,10 @@ async function pendingOf(
   const holds = async (condition: string): Promise<boolean> =>
     (await run(`SELECT 1 AS yes FROM (SELECT 1 AS one) AS one WHERE ${condition}`)).length > 0
   const names = migrationNames(schema, dialect)
-  const objects = objectsOf(schema.baseline[dialect])
-  if (objects.length > 0 && !(await holds(allExist(dialect, objects)))) return names
+  const objects = findCreatedObjects(schema.baseline[dialect])
+  if (objects.length > 0 && !(await holds(allExistSql(dialect, objects)))) return names
   const later = names.filter((name) => name !== baseline)
-  if (later.length === 0 || !(await holds(ledgerExists(dialect)))) return later
+  if (later.length === 0 || !(await holds(ledgerExistsSql(dialect)))) return later
   const applied = await run(`SELECT name FROM ${ledger} WHERE schema_name = '${schema.name}'`)
   return later.filter((name) => !applied.some((row) => row.name === name))
 }
@@ -140,12 +143,12 @@ async function withMysqlLock(
     .finally(() => {
       isSettled = true
     })
-  const answerWithinMs = Math.max(waitMs, defaultWaitMs)
-  await settledWithin(runtime.timers, answerWithinMs, working)
+  const timeoutMs = Math.max(waitMs, defaultWaitMs)
+  await settledWithin(runtime.timers, timeoutMs, working)
   // Closed, so that the pool does not hand out a connection with our lock or our timeout.
   const released = connecting.then((session) => session.release(false))
   released.catch(() => {}) // `working` has the same error
-  if (!isSettled) throw new OutcomeUnknownError(`no answer within ${answerWithinMs} ms`)
+  if (!isSettled) throw new OutcomeUnknownError(`no answer within ${timeoutMs} ms`)
   await working.catch((cause: unknown) => {
     throw mysqlError(cause)
   })
@@ -170,7 +173,7 @@ function mysqlError(cause: unknown): unknown {
 }
 
 /** MySQL and SQLite have no `ADD COLUMN IF NOT EXISTS`, and MySQL has none for an index. */
-function isAlreadyThere(error: unknown): boolean {
+function isDuplicateError(error: unknown): boolean {
   const { errno } = clientErrorOf(error)
   if (errno === 1060 || errno === 1061) return true
   return error instanceof Error && error.message.includes('duplicate column name')
@@ -182,6 +185,6 @@ function isContention(error: unknown): boolean {
   const { code, errno, message = '' } = clientErrorOf(error)
   if (code === '23505') return message.includes('"pg_')
   if (code === 'XX000') return /^tuple concurrently (updated|deleted)/.test(message)
-  const isOnPostgres = ['55P03', '40P01', '40001'].some((known) => known === code)
+  const isOnPostgres = ['55P03', '40P01', '40001'].some((state) => state === code)
   return isOnPostgres || errno === 1205 || errno === 1213 || message.includes('database is locked')
 }

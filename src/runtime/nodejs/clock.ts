@@ -15,15 +15,15 @@ export function monotonicMs(): number {
   return Number(process.hrtime.bigint()) / 1e6
 }
 
-let known: string | undefined
+let cachedBootId: string | undefined
 
 /**
  * Identifies this boot. Linux and macOS provide an id. Elsewhere it is derived from the boot's wall time, to the minute. A
  * clock step then looks like a reboot, and readings under the old id are treated as being of unknown age.
  */
 export function bootId(): string {
-  known ??= readBootId()
-  return known
+  cachedBootId ??= readBootId()
+  return cachedBootId
 }
 
 function readBootId(): string {

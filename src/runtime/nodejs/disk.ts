@@ -18,15 +18,15 @@ const flags: Readonly<Record<OpenMode, number>> = {
 export function nodeDisk(): Disk {
   return {
     open: async (path, mode) =>
-      diskFile(path, await told(`open ${path}`, open(path, flags[mode], 0o644))),
-    rename: (source, target) => told(`rename ${source}`, rename(source, target)),
+      diskFile(path, await withDiskErrors(`open ${path}`, open(path, flags[mode], 0o644))),
+    rename: (source, target) => withDiskErrors(`rename ${source}`, rename(source, target)),
     async remove(path) {
       try {
         await unlink(path)
         return true
       } catch (cause) {
         if (codeOf(cause) === 'ENOENT') return false
-        throw failure(`remove ${path}`, cause)
+        throw toDiskError(`remove ${path}`, cause)
       }
     },
     async list(path) {
@@ -34,28 +34,28 @@ export function nodeDisk(): Disk {
         return (await readdir(path)).sort()
       } catch (cause) {
         if (codeOf(cause) === 'ENOENT') return []
-        throw failure(`list ${path}`, cause)
+        throw toDiskError(`list ${path}`, cause)
       }
     },
     async stat(path) {
       try {
-        const found = await stat(path, { bigint: true })
-        if (!found.isFile()) return undefined
-        const { dev, ino, size, mtimeNs } = found
+        const status = await stat(path, { bigint: true })
+        if (!status.isFile()) return undefined
+        const { dev, ino, size, mtimeNs } = status
         return { id: `${dev}:${ino}`, sizeBytes: Number(size), revision: `${size}@${mtimeNs}` }
       } catch (cause) {
         if (codeOf(cause) === 'ENOENT') return undefined
-        throw failure(`stat ${path}`, cause)
+        throw toDiskError(`stat ${path}`, cause)
       }
     },
     gunzip,
     async makeDirectory(path) {
-      await told(`make ${path}`, mkdir(path, { recursive: true }))
+      await withDiskErrors(`make ${path}`, mkdir(path, { recursive: true }))
     },
     async syncDirectory(path) {
       // Windows cannot open a folder; its file systems write names in order by themselves.
       if (process.platform === 'win32') return
-      const handle = await told(`open ${path}`, open(path, constants.O_RDONLY))
+      const handle = await withDiskErrors(`open ${path}`, open(path, constants.O_RDONLY))
       try {
         await handle.sync().catch((cause: unknown) => {
           throw new OutcomeUnknownError(`the sync of ${path} failed`, { cause })
@@ -96,7 +96,7 @@ function diskFile(path: string, handle: FileHandle): DiskFile {
     const bytes = new Uint8Array(length)
     let done = 0
     while (done < length) {
-      const { bytesRead } = await told(
+      const { bytesRead } = await withDiskErrors(
         `read ${path}`,
         handle.read(bytes, done, length - done, position + done),
       )
@@ -119,7 +119,7 @@ function diskFile(path: string, handle: FileHandle): DiskFile {
         )
         done += bytesWritten
       } catch (cause) {
-        if (done === 0) throw failure(`write ${path}`, cause)
+        if (done === 0) throw toDiskError(`write ${path}`, cause)
         throw new OutcomeUnknownError(
           `the write of ${path} stopped after ${done} of ${bytes.length} bytes`,
           { cause },
@@ -142,10 +142,10 @@ function diskFile(path: string, handle: FileHandle): DiskFile {
     },
     async truncate(sizeBytes) {
       requireRange('sizeBytes', sizeBytes, Number.MAX_SAFE_INTEGER)
-      await told(`truncate ${path}`, handle.truncate(sizeBytes))
+      await withDiskErrors(`truncate ${path}`, handle.truncate(sizeBytes))
     },
     async sizeBytes() {
-      return (await told(`stat ${path}`, handle.stat())).size
+      return (await withDiskErrors(`stat ${path}`, handle.stat())).size
     },
     close() {
       closing ??= handle.close()
@@ -154,18 +154,18 @@ function diskFile(path: string, handle: FileHandle): DiskFile {
   }
 }
 
-async function told<Value>(what: string, work: Promise<Value>): Promise<Value> {
+async function withDiskErrors<Value>(action: string, work: Promise<Value>): Promise<Value> {
   try {
     return await work
   } catch (cause) {
-    throw failure(what, cause)
+    throw toDiskError(action, cause)
   }
 }
 
 /** An I/O error can occur midway, so its outcome is unknown. Other errors occur before any change. */
-function failure(what: string, cause: unknown): UnavailableError | OutcomeUnknownError {
+function toDiskError(action: string, cause: unknown): UnavailableError | OutcomeUnknownError {
   const code = codeOf(cause)
-  const message = `could not ${what}: ${code}`
+  const message = `could not ${action}: ${code}`
   return code === 'EIO'
     ? new OutcomeUnknownError(message, { cause })
     : new UnavailableError(message, { cause, details: { system: code } })

@@ -18,7 +18,7 @@ export function byteStream(
   let failure: Error | undefined
   let paused = false
   /** Set once the receiver has had its final callback, or must not get one. */
-  let over = false
+  let isFinished = false
   let ended = false
 
   socket.setNoDelay(true)
@@ -29,8 +29,8 @@ export function byteStream(
   })
   socket.on('close', () => {
     failure ??= new UnavailableError(`the connection to ${remote} was closed`)
-    if (over || !receiver) return
-    over = true
+    if (isFinished || !receiver) return
+    isFinished = true
     receiver.failed(failure)
   })
 
@@ -38,27 +38,28 @@ export function byteStream(
     remote,
     peerNames: peer.peerNames,
     peerValidUntilMs: peer.peerValidUntilMs,
-    receive(given) {
+    receive(target) {
       if (receiver) throw new Error('a receiver is already installed')
-      receiver = given
-      if (over) return
+      receiver = target
+      if (isFinished) return
       if (socket.readableEnded) {
-        queueMicrotask(() => given.ended())
-        over = true
+        queueMicrotask(() => target.ended())
+        isFinished = true
         return
       }
       if (socket.destroyed) {
-        over = true
-        queueMicrotask(() => given.failed(failure ?? new UnavailableError('the connection broke')))
+        isFinished = true
+        queueMicrotask(() => target.failed(failure ?? new UnavailableError('the connection broke')))
         return
       }
       socket.on('data', (bytes: Buffer) => {
-        if (!over) given.data(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength))
+        if (!isFinished)
+          target.data(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength))
       })
       socket.on('end', () => {
-        if (over) return
-        over = true
-        given.ended()
+        if (isFinished) return
+        isFinished = true
+        target.ended()
       })
       if (paused) socket.pause()
       else socket.resume()
@@ -82,10 +83,10 @@ export function byteStream(
         socket.on('close', done)
       })
     },
-    pause(wanted) {
-      paused = wanted
+    pause(isPaused) {
+      paused = isPaused
       if (!receiver || socket.destroyed) return
-      if (wanted) socket.pause()
+      if (isPaused) socket.pause()
       else socket.resume()
     },
     end() {
@@ -94,7 +95,7 @@ export function byteStream(
       socket.end()
     },
     destroy() {
-      over = true
+      isFinished = true
       ended = true
       socket.destroy()
     },

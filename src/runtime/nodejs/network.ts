@@ -31,7 +31,7 @@ export interface NodeNetwork extends Required<Omit<Network, 'resolve' | 'httpUps
   close(): Promise<void>
 }
 
-interface Connected extends Pick<ByteStream, 'peerNames' | 'peerValidUntilMs'> {
+interface Connection extends Pick<ByteStream, 'peerNames' | 'peerValidUntilMs'> {
   readonly socket: Socket
 }
 
@@ -44,32 +44,32 @@ export function nodeNetwork(): NodeNetwork {
     if (closed) throw new ClosedError('the runtime is closed')
   }
 
-  function stream({ socket, ...peer }: Connected): ByteStream {
+  function stream({ socket, ...peer }: Connection): ByteStream {
     sockets.add(socket)
     socket.once('close', () => sockets.delete(socket))
     return byteStream(socket, peer)
   }
 
-  function opened<Resource extends { close(): Promise<void> }>(resource: Resource): Resource {
+  function track<Resource extends { close(): Promise<void> }>(resource: Resource): Resource {
     const close = resource.close
-    const once = (): Promise<void> => {
-      closers.delete(once)
+    const closeOnce = (): Promise<void> => {
+      closers.delete(closeOnce)
       return close()
     }
-    closers.add(once)
-    return { ...resource, close: once }
+    closers.add(closeOnce)
+    return { ...resource, close: closeOnce }
   }
 
   return {
     async listen(address, accept, { tls, refused } = {}) {
       requireOpen()
       if (tls === undefined)
-        return opened(await listen(address, (socket) => accept(stream({ socket }))))
+        return track(await listen(address, (socket) => accept(stream({ socket }))))
       const { tlsAcceptor } = await import('./tls/acceptor.ts')
       const acceptor = await tlsAcceptor(tls, (secured) => accept(stream(secured)), refused)
       requireOpen()
       const listener = await listen(address, acceptor.accept)
-      return opened({
+      return track({
         address: listener.address,
         close() {
           acceptor.close()
@@ -87,7 +87,7 @@ export function nodeNetwork(): NodeNetwork {
     },
     async bind(address, receive) {
       requireOpen()
-      return opened(await bind(address, receive))
+      return track(await bind(address, receive))
     },
     async request(request) {
       requireOpen()
@@ -100,7 +100,7 @@ export function nodeNetwork(): NodeNetwork {
     async serveHttp(options) {
       const { httpServer } = await import('./http/http-server.ts')
       requireOpen()
-      return opened(await httpServer(options))
+      return track(await httpServer(options))
     },
     async close() {
       closed = true
@@ -114,15 +114,16 @@ async function listen(address: string, accept: (socket: Socket) => void): Promis
   const { host, port } = parseAddress(address)
   const server: Server = createServer({ allowHalfOpen: true, pauseOnConnect: true }, accept)
   await new Promise<void>((resolve, reject) => {
-    server.once('error', (cause) => reject(taken(address, cause)))
+    server.once('error', (cause) => reject(listenError(address, cause)))
     server.listen(port, host, resolve)
   })
   // An error while accepting (no file descriptors left) costs that connection, not the process.
   server.on('error', () => {})
-  const at = server.address()
+  const local = server.address()
   let closing: Promise<void> | undefined
   return {
-    address: typeof at === 'object' && at ? formatAddress(at.address, at.port) : address,
+    address:
+      typeof local === 'object' && local ? formatAddress(local.address, local.port) : address,
     close() {
       // `close` of the server also waits for accepted streams, which live on: do not wait for it.
       closing ??= new Promise((resolve) => {
@@ -134,14 +135,14 @@ async function listen(address: string, accept: (socket: Socket) => void): Promis
   }
 }
 
-function connect(address: string, options: StreamOptions): Promise<Connected> {
+function connect(address: string, options: StreamOptions): Promise<Connection> {
   const { host, port } = parseAddress(address)
   const { timeoutMs, signal, tls, serverName = host } = options
   if (!(timeoutMs >= 1 && timeoutMs <= 600_000)) {
     throw new InvalidArgumentError(`timeoutMs is ${timeoutMs}; expected 1 to 600000`)
   }
   return new Promise((resolve, reject) => {
-    if (signal?.aborted) return reject(cancelled(address, signal))
+    if (signal?.aborted) return reject(cancelledError(address, signal))
     const socket = dial({ host, port, allowHalfOpen: true })
     const settle = (): void => {
       clearTimeout(timer)
@@ -156,14 +157,14 @@ function connect(address: string, options: StreamOptions): Promise<Connected> {
     }
     const fail = (cause: Error): void =>
       giveUp(new UnavailableError(`no connection to ${address}: ${errorMessage(cause)}`, { cause }))
-    const abort = (): void => giveUp(cancelled(address, signal))
+    const abort = (): void => giveUp(cancelledError(address, signal))
     const timer = setTimeout(
       () => giveUp(new UnavailableError(`no answer from ${address} in ${timeoutMs} ms`)),
       timeoutMs,
     )
     signal?.addEventListener('abort', abort, { once: true })
     socket.once('error', fail)
-    const succeed = (connected: Connected): void => {
+    const succeed = (connected: Connection): void => {
       settle()
       resolve(connected)
     }
@@ -184,7 +185,7 @@ async function bind(
   const { host, port } = parseAddress(address)
   const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4')
   await new Promise<void>((resolve, reject) => {
-    socket.once('error', (cause) => reject(taken(address, cause)))
+    socket.once('error', (cause) => reject(listenError(address, cause)))
     socket.bind(port, host, resolve)
   })
   socket.removeAllListeners('error')
@@ -192,10 +193,10 @@ async function bind(
   socket.on('message', (bytes, { address: source, port: from }) => {
     receive({ bytes: new Uint8Array(bytes), source: formatAddress(source, from) })
   })
-  const at = socket.address()
+  const local = socket.address()
   let closing: Promise<void> | undefined
   return {
-    address: formatAddress(at.address, at.port),
+    address: formatAddress(local.address, local.port),
     send(target, bytes) {
       const to = parseAddress(target)
       if (bytes.byteLength > datagramBytesMax) {
@@ -213,10 +214,10 @@ async function bind(
   }
 }
 
-function taken(address: string, cause: Error): ConfigurationError {
+function listenError(address: string, cause: Error): ConfigurationError {
   return new ConfigurationError(`cannot listen on ${address}: ${errorMessage(cause)}`, { cause })
 }
 
-function cancelled(address: string, signal: AbortSignal | undefined): CancelledError {
+function cancelledError(address: string, signal: AbortSignal | undefined): CancelledError {
   return new CancelledError(`the connection to ${address} was cancelled`, { cause: signal?.reason })
 }

@@ -79,20 +79,22 @@ export function nodeRuntime(options: NodeRuntimeOptions = {}): NodeRuntime {
     random,
     cryptography: nodeCryptography,
     network: {
-      listen: async (address, accept, how) => (await network.load()).listen(address, accept, how),
-      connect: async (address, how) => (await network.load()).connect(address, how),
+      listen: async (address, accept, settings) =>
+        (await network.load()).listen(address, accept, settings),
+      connect: async (address, settings) => (await network.load()).connect(address, settings),
       bind: async (address, receive) => (await network.load()).bind(address, receive),
-      async resolve(name, type, how) {
+      async resolve(name, type, settings) {
         // Only the default export reflects `dns.setServers`. The named export does not.
         const { default: dns } = await import('node:dns')
         const { resolveName } = await import('../dns/name-resolver.ts')
         return resolveName({ network: await network.load(), timers, random }, dns.getServers(), {
-          ...{ name, type, ...how },
+          ...{ name, type, ...settings },
         })
       },
       request: async (request) => (await network.load()).request(request),
-      serveHttp: async (how) => (await network.load()).serveHttp(how),
-      httpUpstream: async (how) => new (await import('./http/upstream.ts')).NodeUpstream(how),
+      serveHttp: async (settings) => (await network.load()).serveHttp(settings),
+      httpUpstream: async (settings) =>
+        new (await import('./http/upstream.ts')).NodeUpstream(settings),
     },
     childProcesses: async () =>
       (await import('./processes/child-processes.ts')).nodeChildProcesses(),
@@ -116,14 +118,14 @@ interface OnDemand<Loaded> {
 
 /** Loads code on first use, so that a program that only uses Redis does not load SQLite. */
 function onDemand<Loaded extends { close(): Promise<void> }>(
-  make: () => Promise<Loaded>,
+  create: () => Promise<Loaded>,
 ): OnDemand<Loaded> {
   let loading: Promise<Loaded> | undefined
   let closed = false
   return {
     async load() {
       if (closed) throw new ClosedError('the runtime is closed')
-      loading ??= make()
+      loading ??= create()
       return loading
     },
     async close() {

@@ -7,44 +7,44 @@
 import type { SyncDatabase } from '../sqlite/sqlite.ts'
 
 /** Two flags that the threads share: whether shutdown has begun, and whether a call is running. */
-export type GateCells = Int32Array<SharedArrayBuffer>
+export type ShutdownFlags = Int32Array<SharedArrayBuffer>
 
-const shut = 0
-const inside = 1
+const stopping = 0
+const inCall = 1
 
 /** Longer than any commit on a disk that still works. */
 const waitMsMax = 5_000
 
-export function gateCells(): GateCells {
+export function createShutdownFlags(): ShutdownFlags {
   return new Int32Array(new SharedArrayBuffer(8))
 }
 
 /** Called by the main thread. It blocks until no call is running. */
-export function shutGate(cells: GateCells): void {
-  Atomics.store(cells, shut, 1)
-  Atomics.wait(cells, inside, 1, waitMsMax)
+export function blockSqliteCalls(flags: ShutdownFlags): void {
+  Atomics.store(flags, stopping, 1)
+  Atomics.wait(flags, inCall, 1, waitMsMax)
 }
 
 /** Runs a call in the SQLite thread, or blocks for ever if shutdown has begun. Nested calls always run. */
-export type Pass = <Value>(call: () => Value) => Value
+export type CallGuard = <Value>(call: () => Value) => Value
 
-export function gatePass(cells: GateCells): Pass {
+export function createCallGuard(flags: ShutdownFlags): CallGuard {
   let isInside = false
 
   function leave(): void {
     isInside = false
-    Atomics.store(cells, inside, 0)
+    Atomics.store(flags, inCall, 0)
     // A shutdown that begins after this check sees no running call, and does not wait.
-    if (Atomics.load(cells, shut) === 1) Atomics.notify(cells, inside)
+    if (Atomics.load(flags, stopping) === 1) Atomics.notify(flags, inCall)
   }
 
   return (call) => {
     if (isInside) return call()
     isInside = true
-    Atomics.store(cells, inside, 1)
-    if (Atomics.load(cells, shut) === 1) {
+    Atomics.store(flags, inCall, 1)
+    if (Atomics.load(flags, stopping) === 1) {
       leave()
-      Atomics.wait(cells, shut, 1) // until the thread is ended
+      Atomics.wait(flags, stopping, 1) // until the thread is ended
     }
     try {
       return call()
@@ -54,13 +54,13 @@ export function gatePass(cells: GateCells): Pass {
   }
 }
 
-export function gated(database: SyncDatabase, pass: Pass): SyncDatabase {
+export function guardDatabase(database: SyncDatabase, guard: CallGuard): SyncDatabase {
   return {
-    exec: (sql) => pass(() => database.exec(sql)),
+    exec: (sql) => guard(() => database.exec(sql)),
     prepare(sql) {
-      const statement = pass(() => database.prepare(sql))
-      return { run: (parameters) => pass(() => statement.run(parameters)) }
+      const statement = guard(() => database.prepare(sql))
+      return { run: (parameters) => guard(() => statement.run(parameters)) }
     },
-    close: () => pass(() => database.close()),
+    close: () => guard(() => database.close()),
   }
 }

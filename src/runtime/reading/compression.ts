@@ -11,7 +11,7 @@ import {
 } from '../../errors.ts'
 import type { Disk } from '../disk.ts'
 import { latin1 } from './encoding.ts'
-import { joinedBytes } from './lines.ts'
+import { concatBytes } from './lines.ts'
 
 export type Chunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 
@@ -58,7 +58,7 @@ const magicBytes = 512
 const layersMax = 3
 
 /** @param head at least the first 512 bytes, if the file has that many. @returns `undefined` for anything else, such as text. */
-export function containerOf(head: Uint8Array): Container | undefined {
+export function detectContainer(head: Uint8Array): Container | undefined {
   const start = head.subarray(0, magicBytes)
   const hex = Array.from(start, (byte) => byte.toString(16).padStart(2, '0')).join('')
   const [, name, advice] = containers.find(([magic]) => magic.test(hex)) ?? []
@@ -72,7 +72,7 @@ export function containerOf(head: Uint8Array): Container | undefined {
 }
 
 /** @returns the first `length` bytes or more, and all chunks from the start. Read `all`, or the source stays open. */
-export async function withHead(
+export async function peekHead(
   chunks: Chunks,
   length: number,
 ): Promise<{ readonly head: Uint8Array; readonly all: AsyncGenerator<Uint8Array> }> {
@@ -86,7 +86,7 @@ export async function withHead(
     pieces.push(next.value)
     seen += next.value.length
   }
-  const head = joinedBytes(pieces)
+  const head = concatBytes(pieces)
   async function* all(): AsyncGenerator<Uint8Array> {
     try {
       if (head.length > 0) yield head
@@ -102,23 +102,23 @@ export async function withHead(
  * The content of a stream that may be compressed. The source must not reuse the memory of its chunks.
  * @throws {InvalidArgumentError} it is a container that is not read. {CorruptDataError} it is damaged or cut off.
  */
-export async function* decompressed(
+export async function* decompress(
   chunks: Chunks,
   options: DecompressOptions,
   layers = 0,
 ): AsyncGenerator<Uint8Array> {
-  const { head, all } = await withHead(chunks, magicBytes)
-  const container = containerOf(head)
+  const { head, all } = await peekHead(chunks, magicBytes)
+  const container = detectContainer(head)
   if (container === undefined) return yield* all
   const { name, advice } = container
   if (advice !== undefined || layers === layersMax) {
     await all.next()
     await all.return(undefined)
-    const what = advice ? `${name}; ${advice}` : `compressed more than ${layersMax} times`
-    throw new InvalidArgumentError(`${options.name} is ${what}`)
+    const problem = advice ? `${name}; ${advice}` : `compressed more than ${layersMax} times`
+    throw new InvalidArgumentError(`${options.name} is ${problem}`)
   }
   try {
-    yield* decompressed((name === 'gzip' ? gunzip : unzstd)(all, options), options, layers + 1)
+    yield* decompress((name === 'gzip' ? gunzip : unzstd)(all, options), options, layers + 1)
   } catch (cause) {
     if (isHoldfastError(cause)) throw cause
     const message = `${options.name} cannot be read: ${errorText(cause)} (${name})`

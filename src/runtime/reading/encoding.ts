@@ -35,13 +35,13 @@ const notWestern =
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 /** @param named the encoding that the user named. A byte order mark overrides it, as in a browser. */
-export function detectEncoding(head: Uint8Array, given?: string): DetectedEncoding {
+export function detectEncoding(head: Uint8Array, named?: string): DetectedEncoding {
   for (const [encoding, mark] of marks) {
     if (mark.every((byte, at) => head[at] === byte)) return { encoding, markBytes: mark.length }
   }
   const sample = head.subarray(0, headBytes)
   const encoding =
-    given ?? utf16Of(sample) ?? (hasUtf8Character(sample) ? 'utf-8' : utf8OrWindows1252)
+    named ?? detectUtf16(sample) ?? (hasUtf8Character(sample) ? 'utf-8' : utf8OrWindows1252)
   return { encoding, markBytes: 0 }
 }
 
@@ -49,7 +49,7 @@ export function detectEncoding(head: Uint8Array, given?: string): DetectedEncodi
 export const isWide = (encoding: string): boolean => /^utf-(16|32)/.test(encoding)
 
 /** @returns the standard name for a label such as `latin1` or `UTF8`. @throws {InvalidArgumentError} */
-export function encodingNamed(subject: string, label: string): string {
+export function resolveEncoding(subject: string, label: string): string {
   try {
     return new TextDecoder(label).encoding
   } catch (cause) {
@@ -61,7 +61,7 @@ export function encodingNamed(subject: string, label: string): string {
 }
 
 /** ASCII characters have a zero byte in UTF-16, always on the same side. */
-function utf16Of(head: Uint8Array): string | undefined {
+function detectUtf16(head: Uint8Array): string | undefined {
   const units = Math.min(head.length, 4_096) >> 1
   let little = 0
   let big = 0
@@ -75,10 +75,10 @@ function utf16Of(head: Uint8Array): string | undefined {
 }
 
 function hasUtf8Character(head: Uint8Array): boolean {
-  if (strictly(utf8, head)?.length === head.length) return false
+  if (tryDecode(utf8, head)?.length === head.length) return false
   return latin1(head)
     .split(/[\r\n]/)
-    .some((line) => /[\x80-\xff]/.test(line) && strictly(utf8, bytesOfLatin1(line)) !== undefined)
+    .some((line) => /[\x80-\xff]/.test(line) && tryDecode(utf8, bytesOfLatin1(line)) !== undefined)
 }
 
 const bytesOfLatin1 = (text: string): Uint8Array =>
@@ -86,7 +86,7 @@ const bytesOfLatin1 = (text: string): Uint8Array =>
 
 /** One character for each byte, so that positions in the text are positions in the bytes. */
 export function latin1(bytes: Uint8Array): string {
-  const ascii = strictly(utf8, bytes)
+  const ascii = tryDecode(utf8, bytes)
   if (ascii?.length === bytes.length) return ascii
   let text = ''
   for (let at = 0; at < bytes.length; at += 8_192) {
@@ -98,7 +98,7 @@ export function latin1(bytes: Uint8Array): string {
 const fromWindows1252 = (text: string): string =>
   text.replace(/[\x80-\x9f]/g, (character) => windows1252.charAt(character.charCodeAt(0) - 0x80))
 
-function strictly(decoder: { decode(bytes: Uint8Array): string }, bytes: Uint8Array) {
+function tryDecode(decoder: { decode(bytes: Uint8Array): string }, bytes: Uint8Array) {
   try {
     return decoder.decode(bytes)
   } catch {
@@ -122,15 +122,15 @@ function fromUtf32(bytes: Uint8Array, isLittle: boolean): string | undefined {
 export type Decode = (bytes: Uint8Array) => string | undefined
 
 /** With `utf8OrWindows1252`, give it one line at a time. */
-export function decoderOf(encoding: string): Decode {
+export function createDecoder(encoding: string): Decode {
   if (encoding === 'windows-1252') return (bytes) => fromWindows1252(latin1(bytes))
   if (encoding.startsWith('utf-32')) return (bytes) => fromUtf32(bytes, encoding === 'utf-32le')
   if (encoding !== utf8OrWindows1252) {
     const decoder = new TextDecoder(encoding, { fatal: true, ignoreBOM: true })
-    return (bytes) => strictly(decoder, bytes)
+    return (bytes) => tryDecode(decoder, bytes)
   }
   return (bytes) => {
-    const text = strictly(utf8, bytes)
+    const text = tryDecode(utf8, bytes)
     if (text !== undefined) return text
     const raw = latin1(bytes)
     return notWestern.test(raw) ? undefined : fromWindows1252(raw)
@@ -138,7 +138,7 @@ export function decoderOf(encoding: string): Decode {
 }
 
 /** For messages: "the line is not …". */
-export const encodingInWords = (encoding: string): string =>
+export const describeEncoding = (encoding: string): string =>
   encoding === utf8OrWindows1252
     ? 'UTF-8 or Windows-1252'
     : encoding.replace(/^utf.*/, (name) => name.toUpperCase())

@@ -28,7 +28,7 @@ export function parseJson(text: string, options: JsonOptions = {}): unknown {
   if (bigIntegers === 'number' || !longNumber.test(text)) return JSON.parse(text)
   // A string holds NUL only as this escape, so no string of the text starts with a longer run of it.
   let run = 1
-  for (const [found] of text.matchAll(/(?:\\u0000)+/g)) run = Math.max(run, found.length / 6 + 1)
+  for (const [match] of text.matchAll(/(?:\\u0000)+/g)) run = Math.max(run, match.length / 6 + 1)
   const quoted = withQuotedIntegers(text, bigIntegers === 'bigint' ? '\\u0000'.repeat(run) : '')
   let value: unknown
   try {
@@ -36,7 +36,9 @@ export function parseJson(text: string, options: JsonOptions = {}): unknown {
   } catch {
     return JSON.parse(text) // throws with the positions of the original
   }
-  return bigIntegers === 'bigint' && quoted !== text ? revived(value, '\0'.repeat(run)) : value
+  return bigIntegers === 'bigint' && quoted !== text
+    ? reviveBigIntegers(value, '\0'.repeat(run))
+    : value
 }
 
 /** The position of the quote that closes the string which opens at `from`, or the length of the text. */
@@ -67,24 +69,24 @@ function withQuotedIntegers(text: string, marker: string): string {
   const tokens = /"|-?\d[\d.eE+-]*(?:\s*:)?/g
   let result = ''
   let copied = 0
-  for (let found = tokens.exec(text); found !== null; found = tokens.exec(text)) {
-    const [token] = found
-    if (token === '"') tokens.lastIndex = stringEnd(text, found.index) + 1
+  for (let match = tokens.exec(text); match !== null; match = tokens.exec(text)) {
+    const [token] = match
+    if (token === '"') tokens.lastIndex = stringEnd(text, match.index) + 1
     if (token.length < 16 || !/^-?[1-9]\d*$/.test(token) || Number.isSafeInteger(Number(token)))
       continue
     if (token.length > digitsMax)
       throw new InvalidArgumentError(`a number has more than ${digitsMax} digits; expected fewer`)
-    result += `${text.slice(copied, found.index)}"${marker}${token}"`
+    result += `${text.slice(copied, match.index)}"${marker}${token}"`
     copied = tokens.lastIndex
   }
   return result + text.slice(copied)
 }
 
-function revived(value: unknown, marker: string): unknown {
+function reviveBigIntegers(value: unknown, marker: string): unknown {
   if (typeof value === 'string')
     return value.startsWith(marker) ? BigInt(value.slice(marker.length)) : value
   if (typeof value !== 'object' || value === null) return value
   const members = value as Record<string, unknown>
-  for (const name of Object.keys(members)) members[name] = revived(members[name], marker)
+  for (const name of Object.keys(members)) members[name] = reviveBigIntegers(members[name], marker)
   return value
 }

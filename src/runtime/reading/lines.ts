@@ -4,9 +4,9 @@
  */
 import { CorruptDataError } from '../../errors.ts'
 import {
-  decoderOf,
+  createDecoder,
+  describeEncoding,
   detectEncoding,
-  encodingInWords,
   headBytes,
   isWide,
   utf8OrWindows1252,
@@ -48,7 +48,7 @@ export const blockBytes: number = 2 ** 15
 const lineFeed = 10
 const carriageReturn = 13
 
-export function joinedBytes(pieces: readonly Uint8Array[]): Uint8Array {
+export function concatBytes(pieces: readonly Uint8Array[]): Uint8Array {
   const bytes = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, 0))
   let at = 0
   for (const piece of pieces) {
@@ -68,8 +68,8 @@ export function splitLines(text: string): string[] {
 /** Gives one entry for each line, empty lines included. */
 export function lineDecoder(options: LineOptions): LineDecoder {
   const blocks = blockDecoder(options)
-  const lines = (found: Line[]): Line[] =>
-    found.flatMap((block): Line[] => (typeof block === 'string' ? splitLines(block) : [block]))
+  const lines = (output: Line[]): Line[] =>
+    output.flatMap((block): Line[] => (typeof block === 'string' ? splitLines(block) : [block]))
   return { push: (bytes) => lines(blocks.push(bytes)), end: () => lines(blocks.end()) }
 }
 
@@ -81,14 +81,14 @@ export function blockDecoder(options: LineOptions): LineDecoder {
     const { encoding, markBytes } = detectEncoding(head, options.encoding)
     const bytesMax = options.lineBytesMax ?? lineBytesMax
     decoder = isWide(encoding)
-      ? transcoded(options.name, encoding, narrowBlocks('utf-8', bytesMax))
+      ? withTranscoding(options.name, encoding, narrowBlocks('utf-8', bytesMax))
       : narrowBlocks(encoding, bytesMax)
     return decoder.push(head.subarray(markBytes))
   }
   return {
     push(bytes) {
       if (decoder) return decoder.push(bytes)
-      head = joinedBytes([head, bytes])
+      head = concatBytes([head, bytes])
       return head.length < (options.encoding ? 4 : headBytes) ? [] : begin()
     },
     end: () => (decoder ? [] : begin()).concat(decoder?.end() ?? []),
@@ -120,83 +120,83 @@ export function nextLineStart(bytes: Uint8Array, from = 0): number {
 function narrowBlocks(encoding: string, bytesMax: number): LineDecoder {
   const decode = blockDecode(encoding)
   const step = Math.min(blockBytes, bytesMax)
-  let open: Uint8Array[] = []
-  let openBytes = 0
+  let partial: Uint8Array[] = []
+  let partialBytes = 0
   /** A carriage return at the end of the bytes waits for its line feed. */
   let waiting: Uint8Array | undefined
 
-  function extend(length: number, found: Line[]): boolean {
-    if (openBytes <= bytesMax && openBytes + length > bytesMax) {
+  function extend(length: number, output: Line[]): boolean {
+    if (partialBytes <= bytesMax && partialBytes + length > bytesMax) {
       const reason = `the line has more than ${bytesMax} bytes; expected at most that many`
-      found.push(new UnreadableLine('length', reason))
-      open = []
+      output.push(new UnreadableLine('length', reason))
+      partial = []
     }
-    openBytes += length
-    return openBytes <= bytesMax
+    partialBytes += length
+    return partialBytes <= bytesMax
   }
 
-  function cut(bytes: Uint8Array, found: Line[]): void {
+  function cut(bytes: Uint8Array, output: Line[]): void {
     const end = bytes.lastIndexOf(lineFeed) + 1
     const last = end + bytes.subarray(end).lastIndexOf(carriageReturn) + 1
     if (last > 0) {
       const second = nextLineStart(bytes)
       const isPair = bytes[second - 1] === lineFeed && bytes[second - 2] === carriageReturn
-      const from = extend(second - (isPair ? 2 : 1), found) ? 0 : second
-      decode(joinedBytes([...open, bytes.subarray(from, last)]), found)
-      open = []
-      openBytes = 0
+      const from = extend(second - (isPair ? 2 : 1), output) ? 0 : second
+      decode(concatBytes([...partial, bytes.subarray(from, last)]), output)
+      partial = []
+      partialBytes = 0
     }
-    if (extend(bytes.length - last, found)) open.push(new Uint8Array(bytes.subarray(last)))
+    if (extend(bytes.length - last, output)) partial.push(new Uint8Array(bytes.subarray(last)))
   }
 
   return {
-    push(given) {
-      const found: Line[] = []
-      let bytes = waiting ? joinedBytes([waiting, given]) : given
+    push(chunk) {
+      const output: Line[] = []
+      let bytes = waiting ? concatBytes([waiting, chunk]) : chunk
       waiting = bytes.at(-1) === carriageReturn ? Uint8Array.of(carriageReturn) : undefined
       if (waiting) bytes = bytes.subarray(0, -1)
       for (let at = 0, to = 0; at < bytes.length; at = to) {
         to = at + step
         if (bytes[to - 1] === carriageReturn && bytes[to] === lineFeed) to += 1
-        cut(bytes.subarray(at, to), found)
+        cut(bytes.subarray(at, to), output)
       }
-      return found
+      return output
     },
     end() {
-      const found: Line[] = []
-      if (waiting) cut(waiting, found)
-      const rest = joinedBytes(open)
+      const output: Line[] = []
+      if (waiting) cut(waiting, output)
+      const rest = concatBytes(partial)
       // Ctrl-Z, which `copy /a` of Windows appends.
-      decode(rest.at(-1) === 0x1a ? rest.subarray(0, -1) : rest, found)
-      return found
+      decode(rest.at(-1) === 0x1a ? rest.subarray(0, -1) : rest, output)
+      return output
     },
   }
 }
 
-function blockDecode(encoding: string): (bytes: Uint8Array, found: Line[]) => void {
-  const decodeAll = decoderOf(encoding === utf8OrWindows1252 ? 'utf-8' : encoding)
-  const decodeLine = decoderOf(encoding)
-  const unreadable = new UnreadableLine('encoding', `the line is not ${encodingInWords(encoding)}`)
+function blockDecode(encoding: string): (bytes: Uint8Array, output: Line[]) => void {
+  const decodeAll = createDecoder(encoding === utf8OrWindows1252 ? 'utf-8' : encoding)
+  const decodeLine = createDecoder(encoding)
+  const unreadable = new UnreadableLine('encoding', `the line is not ${describeEncoding(encoding)}`)
   // Concatenated files have a byte order mark at the start of each part.
-  const unmarked = (text: string) =>
+  const stripMarks = (text: string) =>
     text.includes('\uFEFF') ? text.replace(/(?<=^|[\r\n])\uFEFF/g, '') : text
-  return (bytes, found) => {
+  return (bytes, output) => {
     if (bytes.length === 0) return
     const all = decodeAll(bytes)
-    if (all !== undefined) return void found.push(unmarked(all))
+    if (all !== undefined) return void output.push(stripMarks(all))
     let text = ''
     for (let from = 0, to = 0; from < bytes.length; from = to) {
       to = nextLineStart(bytes, from)
       if (to < 0) to = bytes.length
       const line = decodeLine(bytes.subarray(from, to))
-      if (line === undefined) found.push(...(text ? [text] : []), unreadable)
-      text = line === undefined ? '' : text + unmarked(line)
+      if (line === undefined) output.push(...(text ? [text] : []), unreadable)
+      text = line === undefined ? '' : text + stripMarks(line)
     }
-    if (text) found.push(text)
+    if (text) output.push(text)
   }
 }
 
-function transcoded(name: string, encoding: string, inner: LineDecoder): LineDecoder {
+function withTranscoding(name: string, encoding: string, inner: LineDecoder): LineDecoder {
   const { push, end } = utf8Transcoder(name, encoding)
   return {
     push: (bytes) => inner.push(push(bytes)),
@@ -209,24 +209,24 @@ export function utf8Transcoder(
   name: string,
   encoding: string,
 ): { push(bytes: Uint8Array): Uint8Array; end(): Uint8Array } {
-  const decode = decoderOf(encoding)
+  const decode = createDecoder(encoding)
   const encoder = new TextEncoder()
   const unitBytes = encoding.startsWith('utf-32') ? 4 : 2
   let rest: Uint8Array = new Uint8Array()
-  function inUtf8(bytes: Uint8Array): Uint8Array {
+  function toUtf8(bytes: Uint8Array): Uint8Array {
     const text = decode(bytes)
     if (text !== undefined) return encoder.encode(text)
-    throw new CorruptDataError(`${name} is not valid ${encodingInWords(encoding)}; is it cut off?`)
+    throw new CorruptDataError(`${name} is not valid ${describeEncoding(encoding)}; is it cut off?`)
   }
   return {
-    push(given) {
-      const bytes = joinedBytes([rest, given])
+    push(chunk) {
+      const bytes = concatBytes([rest, chunk])
       let end = bytes.length - (bytes.length % unitBytes)
       const highByte = bytes[encoding === 'utf-16le' ? end - 1 : end - 2] ?? 0
       if (unitBytes === 2 && highByte >> 2 === 0xd8 >> 2) end -= 2 // half a surrogate pair
       rest = bytes.subarray(end)
-      return inUtf8(bytes.subarray(0, end))
+      return toUtf8(bytes.subarray(0, end))
     },
-    end: () => inUtf8(rest),
+    end: () => toUtf8(rest),
   }
 }

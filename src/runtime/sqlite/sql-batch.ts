@@ -9,10 +9,10 @@
 import { type HoldfastError, InvalidArgumentError } from '../../errors.ts'
 import type { SqlBatch, SqlOutcome, SqlResult, SqlRow, SqlStatement, SqlValue } from '../sql.ts'
 import { onlyReads, parameterCount } from '../text/sql-text.ts'
-import { sqlFailure } from './sql-failure.ts'
+import { toBatchError } from './sql-failure.ts'
 import { SqliteFailure, type SyncDatabase, type SyncStatement, sqliteCodes } from './sqlite.ts'
 
-export type BatchVerdict =
+export type BatchResult =
   /** Took effect, in the open transaction. */
   | { readonly kind: 'applied'; readonly outcome: SqlOutcome }
   /** An expectation was not met, and the batch was undone. */
@@ -29,34 +29,34 @@ export interface BatchRunner {
    * Runs a batch that `requireBatch` has accepted. The caller has opened a transaction (`BEGIN
    * IMMEDIATE` for a write); a read may also run in the middle of a write transaction.
    */
-  run(batch: SqlBatch): BatchVerdict
+  run(batch: SqlBatch): BatchResult
   /** The same without a savepoint: unless it applied, the caller rolls back the whole transaction. */
-  runBare(batch: SqlBatch): BatchVerdict
+  runBare(batch: SqlBatch): BatchResult
 }
 
 /** The size of each connection's statement cache. The most recently used half is always kept. */
 export const statementsCachedMax: number = 500
 
 export function batchRunner(database: SyncDatabase): BatchRunner {
-  const prepared = statementCache(database)
+  const prepare = statementCache(database)
 
   function runStatements(batch: SqlBatch): SqlOutcome {
     const results: SqlResult[] = []
     let index = -1
     for (const statement of batch.statements) {
       index += 1
-      const { entry, sync, writes } = prepared(statement.sql)
+      const { arity, sync, writes } = prepare(statement.sql)
       const parameters = statement.parameters ?? []
-      if (parameters.length !== entry) throw wrongCount(index, parameters.length, entry)
+      if (parameters.length !== arity) throw parameterCountError(index, parameters.length, arity)
       // Not `PRAGMA query_only`: each switch of it makes SQLite prepare all statements again.
       if (writes && batch.mode === 'read') {
         throw new SqliteFailure(sqliteCodes.readOnly, `statement ${index} writes`)
       }
-      const { rows, changes } = sync.run(parameters.map(bound))
-      const result = { rows: convert(rows, statement), changes }
+      const { rows, changes } = sync.run(parameters.map(toBindValue))
+      const result = { rows: convertRows(rows, statement), changes }
       results.push(result)
-      const met = rows.length > 0 ? rows.length : changes
-      if (statement.expect !== undefined && met !== statement.expect) {
+      const rowCount = rows.length > 0 ? rows.length : changes
+      if (statement.expect !== undefined && rowCount !== statement.expect) {
         return { results, refusedAt: index }
       }
     }
@@ -73,7 +73,7 @@ export function batchRunner(database: SyncDatabase): BatchRunner {
     }
   }
 
-  function write(batch: SqlBatch): BatchVerdict {
+  function write(batch: SqlBatch): BatchResult {
     try {
       database.exec('SAVEPOINT holdfast_batch')
       const outcome = runStatements(batch)
@@ -84,37 +84,37 @@ export function batchRunner(database: SyncDatabase): BatchRunner {
       if (undo()) return { kind: 'refused', outcome }
       throw new InvalidArgumentError('the batch ended the transaction around it')
     } catch (cause) {
-      return { kind: 'failed', error: sqlFailure(cause), transactionLost: !undo() }
+      return { kind: 'failed', error: toBatchError(cause), transactionLost: !undo() }
     }
   }
 
-  function runBare(batch: SqlBatch): BatchVerdict {
+  function runBare(batch: SqlBatch): BatchResult {
     try {
       const outcome = runStatements(batch)
       return { kind: outcome.refusedAt === undefined ? 'applied' : 'refused', outcome }
     } catch (cause) {
-      return { kind: 'failed', error: sqlFailure(cause), transactionLost: false }
+      return { kind: 'failed', error: toBatchError(cause), transactionLost: false }
     }
   }
 
   return { run: (batch) => (batch.mode === 'read' ? runBare(batch) : write(batch)), runBare }
 }
 
-interface Prepared {
-  readonly entry: number
+interface CachedStatement {
+  readonly arity: number
   readonly sync: SyncStatement
   readonly writes: boolean
 }
 
 /** A cached statement stays prepared over schema changes: SQLite prepares it again by itself. */
-function statementCache(database: SyncDatabase): (sql: string) => Prepared {
-  let recent = new Map<string, Prepared>()
-  let earlier: ReadonlyMap<string, Prepared> = new Map()
+function statementCache(database: SyncDatabase): (sql: string) => CachedStatement {
+  let recent = new Map<string, CachedStatement>()
+  let earlier: ReadonlyMap<string, CachedStatement> = new Map()
   return (sql) => {
-    const known = recent.get(sql)
-    if (known) return known
-    const made = earlier.get(sql) ?? {
-      entry: parameterCount(sql),
+    const cached = recent.get(sql)
+    if (cached) return cached
+    const statement = earlier.get(sql) ?? {
+      arity: parameterCount(sql),
       sync: database.prepare(sql),
       writes: !onlyReads(sql),
     }
@@ -122,20 +122,20 @@ function statementCache(database: SyncDatabase): (sql: string) => Prepared {
       earlier = recent
       recent = new Map()
     }
-    recent.set(sql, made)
-    return made
+    recent.set(sql, statement)
+    return statement
   }
 }
 
 /** Binds whole numbers as integers. Otherwise the library would store 1 as 1.0. */
-function bound(value: SqlValue): SqlValue {
+function toBindValue(value: SqlValue): SqlValue {
   return typeof value === 'number' && Number.isSafeInteger(value) ? BigInt(value) : value
 }
 
-const none: readonly SqlRow[] = []
+const noRows: readonly SqlRow[] = []
 
-function convert(rows: readonly SqlRow[], { integers }: SqlStatement): readonly SqlRow[] {
-  if (rows.length === 0) return none
+function convertRows(rows: readonly SqlRow[], { integers }: SqlStatement): readonly SqlRow[] {
+  if (rows.length === 0) return noRows
   return rows.map((row) => {
     const converted: Record<string, SqlValue> = {}
     for (const column of Object.keys(row)) {
@@ -158,7 +158,7 @@ function toNumber(column: string, value: bigint): number {
   )
 }
 
-function wrongCount(index: number, got: number, expected: number): InvalidArgumentError {
+function parameterCountError(index: number, got: number, expected: number): InvalidArgumentError {
   return new InvalidArgumentError(
     `statement ${index} has ${expected} parameters, ${got} were given`,
     { details: { statement: index, expected, got } },

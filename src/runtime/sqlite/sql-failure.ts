@@ -15,17 +15,17 @@ import {
 import { SqliteFailure, sqliteCodes } from './sqlite.ts'
 
 /** The result code without its extension, or 0 if the error is not from SQLite. */
-export function failureKind(cause: unknown): number {
+export function primaryCode(cause: unknown): number {
   return cause instanceof SqliteFailure ? cause.resultCode & 0xff : 0
 }
 
-export function sqlFailure(cause: unknown): HoldfastError {
+export function toBatchError(cause: unknown): HoldfastError {
   if (isHoldfastError(cause)) return cause
   if (!(cause instanceof SqliteFailure)) {
     return new InvalidArgumentError(`SQLite refused the batch: ${errorMessage(cause)}`, { cause })
   }
   const options = { cause, details: { sqlite: cause.resultCode } }
-  switch (failureKind(cause)) {
+  switch (primaryCode(cause)) {
     case sqliteCodes.busy:
     case sqliteCodes.locked:
     case sqliteCodes.protocol:
@@ -54,13 +54,13 @@ export function sqlFailure(cause: unknown): HoldfastError {
  * a frame of the write-ahead log could not be written, since the commit frame comes last. After any other failure (a sync, the
  * shared index), the next reader of the log may find the commit.
  */
-export function commitFailed(cause: unknown): HoldfastError {
-  if (provablyAbsent(cause)) return sqlFailure(cause)
+export function toCommitError(cause: unknown): HoldfastError {
+  if (provesNotCommitted(cause)) return toBatchError(cause)
   return new OutcomeUnknownError(`the commit failed: ${errorMessage(cause)}`, { cause })
 }
 
-export function provablyAbsent(cause: unknown): boolean {
-  const kind = failureKind(cause)
+export function provesNotCommitted(cause: unknown): boolean {
+  const kind = primaryCode(cause)
   return (
     kind === sqliteCodes.constraint ||
     kind === sqliteCodes.full ||
@@ -70,10 +70,10 @@ export function provablyAbsent(cause: unknown): boolean {
 }
 
 /** When opening, an unusable path is a configuration error and not a transient one. */
-export function openFailed(path: string, cause: unknown): HoldfastError {
-  const kind = failureKind(cause)
-  const refused = kind === 0 && !isHoldfastError(cause)
-  if (refused || kind === sqliteCodes.cannotOpen || kind === sqliteCodes.readOnly) {
+export function toOpenError(path: string, cause: unknown): HoldfastError {
+  const kind = primaryCode(cause)
+  const isFileSystemError = kind === 0 && !isHoldfastError(cause)
+  if (isFileSystemError || kind === sqliteCodes.cannotOpen || kind === sqliteCodes.readOnly) {
     return new ConfigurationError(
       `"${path}" cannot be opened for writing: ${errorMessage(cause)}`,
       {
@@ -82,5 +82,5 @@ export function openFailed(path: string, cause: unknown): HoldfastError {
       },
     )
   }
-  return sqlFailure(cause)
+  return toBatchError(cause)
 }

@@ -103,7 +103,7 @@ export function runSync(
   { text, values }: { readonly text: string; readonly values: readonly (SqlValue | boolean)[] },
 ): { readonly rows: Readonly<Record<string, unknown>>[]; readonly changed: number } {
   const statement = database.prepare(text)
-  const bound = values.map(whole)
+  const bound = values.map(toSqliteValue)
   if (returnsRows(text)) {
     const rows = statement.all(...bound)
     return { rows, changed: rows.length }
@@ -116,7 +116,7 @@ export const returnsRows = (text: string): boolean =>
   /^\s*select|\sreturning\s/i.test(text) || (/^\s*(?:with|values)\b/i.test(text) && onlyReads(text))
 
 /** better-sqlite3 stores the number 1 as 1.0 where a column has no type, and knows no booleans. */
-export const whole = (value: SqlValue | boolean): SqlValue => {
+export const toSqliteValue = (value: SqlValue | boolean): SqlValue => {
   if (typeof value === 'boolean') return value ? 1n : 0n
   return typeof value === 'number' && Number.isSafeInteger(value) ? BigInt(value) : value
 }

@@ -3,7 +3,7 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 
-export function notSynchronous(): InvalidArgumentError {
+export function notSynchronousError(): InvalidArgumentError {
   return new InvalidArgumentError(
     'the work returned a promise; expected synchronous work on SQLite, without async and await',
   )
@@ -11,5 +11,5 @@ export function notSynchronous(): InvalidArgumentError {
 
 /** Refuses an async function before any of it runs. @throws {InvalidArgumentError} */
 export function requireSynchronous(work: object): void {
-  if (Reflect.get(work, Symbol.toStringTag) === 'AsyncFunction') throw notSynchronous()
+  if (Reflect.get(work, Symbol.toStringTag) === 'AsyncFunction') throw notSynchronousError()
 }

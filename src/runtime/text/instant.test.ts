@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { instantOf } from './instant.ts'
+import { parseInstant } from './instant.ts'
 
 it.each([
   '2025-03-01T12:00:10.5Z',
@@ -9,7 +9,7 @@ it.each([
   '2025-03-01 13:00:10.5 +0100 CET',
   '2025-03-01T08:30:10.5-03:30',
   ' 2025-03-01 12:00:10.500 UTC\n',
-])('reads %j', (text) => expect(instantOf(text)).toBe(Date.UTC(2025, 2, 1, 12, 0, 10, 500)))
+])('reads %j', (text) => expect(parseInstant(text)).toBe(Date.UTC(2025, 2, 1, 12, 0, 10, 500)))
 
 it.each([
   '2025-02-30T12:00:10Z',
@@ -20,4 +20,4 @@ it.each([
   '2025-03-01 12:00:10 BST',
   '01/03/2025',
   'order 1',
-])('refuses %j', (text) => expect(instantOf(text)).toBeUndefined())
+])('refuses %j', (text) => expect(parseInstant(text)).toBeUndefined())

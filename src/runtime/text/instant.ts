@@ -8,11 +8,11 @@ const pattern =
   /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d)(?::(\d\d)(?:[.,](\d+))?)? ?(?:Z|UTC|GMT|([+-]\d\d)(?::?(\d\d))?(?: [A-Z]{3,5})?))?$/i
 
 /** @returns milliseconds since 1970, or `undefined` unless it is a date (at midnight UTC) or a time with a zone. */
-export function instantOf(text: string): number | undefined {
-  const found = text.length <= 100 ? pattern.exec(text.trim()) : null
-  if (found === null) return undefined
+export function parseInstant(text: string): number | undefined {
+  const match = text.length <= 100 ? pattern.exec(text.trim()) : null
+  if (match === null) return undefined
   const [, day = '', time = '00:00', second = '00', fraction = '', hours = '+00', minutes = '00'] =
-    found
+    match
   const dayMs = Date.parse(day)
   if (Number.isNaN(dayMs) || new Date(dayMs).getUTCDate() !== Number(day.slice(8))) return undefined
   const milliseconds = fraction.padEnd(3, '0').slice(0, 3)

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { sqlCode, sqlTokens } from './sql-lexer.ts'
-import { numbered } from './sql-text.ts'
+import { numberPlaceholders } from './sql-text.ts'
 
 it.each([
   ['postgres', "a /* /* x */ it's */ b -- '\rc", 'a b c'],
@@ -35,5 +35,7 @@ it('loses no character of any text', () => {
 })
 
 it('numbers only the question marks that are code', () => {
-  expect(numbered("SELECT ?, 'why?', a[?] -- ?", '$')).toBe("SELECT $1, 'why?', a[$2] -- ?")
+  expect(numberPlaceholders("SELECT ?, 'why?', a[?] -- ?", '$')).toBe(
+    "SELECT $1, 'why?', a[$2] -- ?",
+  )
 })

@@ -19,15 +19,15 @@ const takesName = /\b(?:nextval|setval|to_regclass|to_regproc|pg_get_serial_sequ
 export function inSchema(text: string, schema: string | undefined): string {
   if (schema === undefined) return text
   const before = (at: number): string => text.slice(Math.max(0, at - 60), at)
-  function qualified(found: string, at: number): string {
-    if (found.startsWith('holdfast_'))
-      return unqualified.test(before(at)) ? found : `"${schema}".${found}`
-    const column = found.startsWith('pg_table') ? 'relnamespace' : 'pronamespace'
+  function qualify(match: string, at: number): string {
+    if (match.startsWith('holdfast_'))
+      return unqualified.test(before(at)) ? match : `"${schema}".${match}`
+    const column = match.startsWith('pg_table') ? 'relnamespace' : 'pronamespace'
     return `${column} = (SELECT oid FROM pg_namespace WHERE nspname = '${schema}')`
   }
   const parts = sqlTokens(text, 'postgres').map(({ kind, text: part, start }) => {
     if (kind === 'code')
-      return part.replaceAll(reference, (found, at: number) => qualified(found, start + at))
+      return part.replaceAll(reference, (match, at: number) => qualify(match, start + at))
     const [, tag, body] = /^(\$[^$]*\$)(.*)\1$/s.exec(part) ?? []
     if (body !== undefined) return `${tag}${inSchema(body, schema)}${tag}`
     const isName =

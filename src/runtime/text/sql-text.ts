@@ -11,7 +11,7 @@ const FORBIDDEN =
   /^(begin|commit|end|rollback|savepoint|release|pragma|attach|detach|vacuum|explain)\b/i
 
 /** Statements for any database have `?` for each value; Postgres says `$1`, and batches of SQLite say `?1`. */
-export function numbered(text: string, sign: '$' | '?'): string {
+export function numberPlaceholders(text: string, sign: '$' | '?'): string {
   let count = 0
   return mapSqlCode(text, sign === '$' ? 'postgres' : 'sqlite', (code) =>
     code.replaceAll('?', () => `${sign}${++count}`),

@@ -13,13 +13,13 @@ export interface TimeZone {
 }
 
 /** @throws {RangeError} there is no such zone. */
-export function timeZoneOf(timeZone: string): TimeZone {
+export function loadTimeZone(timeZone: string): TimeZone {
   const format = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' })
 
   function offsetMs(atMs: number): number {
-    const found = /GMT([-+−])(\d+):(\d+)(?::(\d+))?/.exec(format.format(atMs))
-    if (found === null) return 0
-    const [, sign, hours, minutes, seconds = 0] = found
+    const match = /GMT([-+−])(\d+):(\d+)(?::(\d+))?/.exec(format.format(atMs))
+    if (match === null) return 0
+    const [, sign, hours, minutes, seconds = 0] = match
     const totalSeconds = Number(hours) * 3_600 + Number(minutes) * 60 + Number(seconds)
     return (sign === '+' ? 1_000 : -1_000) * totalSeconds
   }

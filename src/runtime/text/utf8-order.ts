@@ -6,7 +6,7 @@ const surrogates = 0xd800
 const afterSurrogates = 0xe000
 
 /** @returns a key whose UTF-16 order is the UTF-8 order of `text`. */
-export function utf8Order(text: string): string {
+export function utf8SortKey(text: string): string {
   let isOrdered = true
   for (let at = 0; at < text.length && isOrdered; at += 1) {
     isOrdered = text.charCodeAt(at) < surrogates

@@ -52,7 +52,7 @@ const pemLengthMax = 1_000_000
 
 /** @param subject `tls of etcd()`. @throws {InvalidArgumentError} */
 export function requireTls(subject: string, tls: ClientTls, kind: Authentication): void {
-  if (typeof tls !== 'function') checkedPems(subject, tls, kind)
+  if (typeof tls !== 'function') validatePems(subject, tls, kind)
 }
 
 /** A promise or the bytes of a file have no `ca` either, and must not pass for "the system's authorities". */
@@ -60,7 +60,7 @@ const hasFields = (value: unknown): value is object =>
   typeof value === 'object' && value !== null && !(Symbol.iterator in value || 'then' in value)
 
 /** Other fields are dropped, so that none can turn verification off. */
-function checkedPems(
+function validatePems(
   subject: string,
   tls: true | Partial<Tls>,
   kind: Authentication,
@@ -74,15 +74,15 @@ function checkedPems(
   const pem = (field: keyof Tls): string => {
     const text = tls[field]
     if (typeof text === 'string' && text.length > 0 && text.length <= pemLengthMax) return text
-    const found = typeof text === 'string' ? `has ${text.length} characters` : 'is not a string'
+    const problem = typeof text === 'string' ? `has ${text.length} characters` : 'is not a string'
     throw new InvalidArgumentError(
-      `${field} in ${subject} ${found}; expected PEM of 1 to ${pemLengthMax} characters`,
+      `${field} in ${subject} ${problem}; expected PEM of 1 to ${pemLengthMax} characters`,
     )
   }
-  const hasOwn = isMutual || tls.cert !== undefined || tls.key !== undefined
+  const hasCertificate = isMutual || tls.cert !== undefined || tls.key !== undefined
   return {
     ...((isMutual || tls.ca !== undefined) && { ca: pem('ca') }),
-    ...(hasOwn && { cert: pem('cert'), key: pem('key') }),
+    ...(hasCertificate && { cert: pem('cert'), key: pem('key') }),
   }
 }
 
@@ -94,7 +94,7 @@ export function loadTls(tls: Reloadable<Tls>, kind: 'mutual'): Promise<Tls>
 export function loadTls(tls: ClientTls, kind: 'server'): Promise<Partial<Tls>>
 export async function loadTls(tls: ClientTls, kind: Authentication): Promise<Partial<Tls>> {
   try {
-    return checkedPems('tls', typeof tls === 'function' ? await tls() : tls, kind)
+    return validatePems('tls', typeof tls === 'function' ? await tls() : tls, kind)
   } catch (cause) {
     throw new ConfigurationError(`tls gave no certificates: ${errorMessage(cause)}`, { cause })
   }

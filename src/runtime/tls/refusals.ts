@@ -3,7 +3,7 @@
  */
 import { ConfigurationError, UnavailableError } from '../../errors.ts'
 
-export interface CertificateFacts {
+export interface CertificateInfo {
   /** Its subject alternative names of the kinds DNS and URI, in their order. */
   readonly names: readonly string[]
   /** By the wall clock. */
@@ -11,44 +11,40 @@ export interface CertificateFacts {
   readonly validUntilMs: number
 }
 
-function shown({ names: [name] }: CertificateFacts): string {
+function describeCertificate({ names: [name] }: CertificateInfo): string {
   return name === undefined ? 'a certificate' : `the certificate of "${name.slice(0, 200)}"`
 }
 
 /** @returns why the certificate is not valid now, or `undefined`. */
-export function validityProblem(facts: CertificateFacts, nowMs: number): string | undefined {
-  const { validFromMs, validUntilMs } = facts
+export function validityProblem(info: CertificateInfo, nowMs: number): string | undefined {
+  const { validFromMs, validUntilMs } = info
   if (!(nowMs < validFromMs || nowMs >= validUntilMs)) return undefined
   const date = (ms: number): string => new Date(ms).toISOString()
-  const found =
+  const problem =
     nowMs < validFromMs ? `is valid from ${date(validFromMs)}` : `expired at ${date(validUntilMs)}`
-  return `${shown(facts)} ${found}; expected one that is valid now, at ${date(nowMs)}`
+  return `${describeCertificate(info)} ${problem}; expected one that is valid now, at ${date(nowMs)}`
 }
 
 /**
  * Names are compared exactly, so wildcards do not match.
  * @param wanted if `undefined`, any name is accepted.
  */
-export function nameProblem(facts: CertificateFacts, wanted?: string): string | undefined {
-  if (wanted === undefined ? facts.names.length > 0 : facts.names.includes(wanted)) return undefined
-  const names = JSON.stringify(facts.names).slice(0, 300)
+export function nameProblem(info: CertificateInfo, wanted?: string): string | undefined {
+  if (wanted === undefined ? info.names.length > 0 : info.names.includes(wanted)) return undefined
+  const names = JSON.stringify(info.names).slice(0, 300)
   return `the certificate has the names ${names}; expected the subjectAltName DNS:${wanted ?? '<name>'}`
 }
 
-export function authorityProblem(facts: CertificateFacts, reason: string): string {
-  return `${shown(facts)} is not trusted (${reason}); expected one signed by tls.ca`
+export function authorityProblem(info: CertificateInfo, reason: string): string {
+  return `${describeCertificate(info)} is not trusted (${reason}); expected one signed by tls.ca`
 }
 
-export function keyRefused(address: string, cause?: unknown): ConfigurationError {
+export function keyRefusedError(address: string, cause?: unknown): ConfigurationError {
   const expected = 'expected a pre-shared key that both sides have'
   return new ConfigurationError(`"${address}" rejected our credentials; ${expected}`, { cause })
 }
 
-export function handshakeFailed(
-  remote: string,
-  problem: string,
-  cause?: unknown,
-): UnavailableError {
+export function handshakeError(remote: string, problem: string, cause?: unknown): UnavailableError {
   return new UnavailableError(`no TLS connection with ${remote}: ${problem}`, { cause })
 }
 

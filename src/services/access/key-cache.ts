@@ -4,7 +4,7 @@
  */
 import type { JWTVerifyGetKey } from 'jose'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { type Outage, outage } from '../../runtime/lifecycle/outage.ts'
+import { type Outage, trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { codeOf, keyFinder } from './verify-jwt.ts'
 
 export interface KeyCacheOptions {
@@ -32,7 +32,7 @@ export function keyCache(options: KeyCacheOptions): KeyCache {
 
   function outageOf(node: HoldfastNode): Outage {
     const task = `the download of the keys of the issuer "${issuer}"`
-    const known = outages.get(node) ?? outage(node, { task, signal: node.signal })
+    const known = outages.get(node) ?? trackOutage(node, { task, signal: node.signal })
     outages.set(node, known)
     return known
   }

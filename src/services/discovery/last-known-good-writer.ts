@@ -5,7 +5,7 @@
 
 import type { Observer } from '../../observability/observer.ts'
 import type { RegistryEntry } from '../../ports/registry.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { type KnownGood, lastKnownGood } from './last-known-good.ts'
@@ -29,7 +29,7 @@ export function lastKnownGoodWriter(
 ): LastKnownGoodWriter {
   const file = lastKnownGood(runtime, path, service, namespace)
   const hurry = new AbortController()
-  const saves = outage(
+  const saves = trackOutage(
     { runtime, observer },
     {
       task: `saving the endpoints of "${service}"`,

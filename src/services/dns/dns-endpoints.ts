@@ -7,8 +7,8 @@ import { ClosedError, InvalidArgumentError } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { backoffMs, spreadMs } from '../../runtime/backoff.ts'
-import { isName } from '../../runtime/dns/name-resolver.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { isDnsName } from '../../runtime/dns/name-resolver.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { Network, ServiceRecord } from '../../runtime/network.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
@@ -34,7 +34,7 @@ export function dns(name: string): EndpointsFrom {
   requireText('name for dns()', name, 260)
   const [, host = '', digits] = /^([^:]+)(?::(\d{1,5}))?$/.exec(name) ?? []
   const port = digits === undefined ? undefined : Number(digits)
-  if (!isName(host) || port === 0 || (port ?? 0) > 65_535) {
+  if (!isDnsName(host) || port === 0 || (port ?? 0) > 65_535) {
     throw new InvalidArgumentError(
       `name for dns() is ${JSON.stringify(name.slice(0, 60))}; expected a host name with an optional port`,
     )
@@ -60,7 +60,7 @@ function followed(node: HoldfastNode, service: string, name: DnsName): FollowedE
   const { runtime, observer } = node
   const { timers, random, tasks } = runtime
   const closing = new AbortController()
-  const lookups = outage(node, {
+  const lookups = trackOutage(node, {
     task: `the lookup of ${name.host}`,
     fields: { service, name: name.host },
     failedEvent: 'nameUnresolved',

@@ -9,8 +9,8 @@ import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { desiredState } from '../../primitives/registration/desired-state.ts'
 import { watchRegistry } from '../../primitives/registration/registry-watch.ts'
-import { framed, readMessage, unframer } from '../../runtime/dns/message.ts'
-import { isName } from '../../runtime/dns/name-resolver.ts'
+import { createMessageSplitter, frameMessage, readMessage } from '../../runtime/dns/message.ts'
+import { isDnsName } from '../../runtime/dns/name-resolver.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import type { ByteStream } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -60,7 +60,7 @@ const questionBytesMax = 4_096
 export function dnsServer(node: HoldfastNode, zone: string, options: DnsServerOptions): DnsServer {
   requireNode(node)
   requireText('zone of the DNS server', zone, 200)
-  if (!isName(zone)) {
+  if (!isDnsName(zone)) {
     throw new InvalidArgumentError(`zone of the DNS server is "${zone}"; expected shop.internal`)
   }
   requireObject(`options of the DNS server of "${zone}"`, options)
@@ -150,7 +150,7 @@ function streamAnswers({ timers }: Runtime, zone: Zone): StreamAnswers {
       return
     }
     open.add(stream)
-    const messages = unframer()
+    const messages = createMessageSplitter()
     let kept = 0
     let idle = timers.schedule(idleMs, end, { background: true })
     function end(): void {
@@ -167,7 +167,7 @@ function streamAnswers({ timers }: Runtime, zone: Zone): StreamAnswers {
         for (const bytes of questions) {
           const query = readMessage(bytes)
           const answer = query && answerTo(zone, query, 'stream')
-          if (answer === undefined || !stream.write(framed(answer))) return end()
+          if (answer === undefined || !stream.write(frameMessage(answer))) return end()
         }
         if (questions.length === 0) return
         idle.cancel()

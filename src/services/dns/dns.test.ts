@@ -2,7 +2,7 @@ import dnsPacket from 'dns-packet'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { framed, unframer } from '../../runtime/dns/message.ts'
+import { createMessageSplitter, frameMessage } from '../../runtime/dns/message.ts'
 import { resolveName } from '../../runtime/dns/name-resolver.ts'
 import type { NameAnswer, RecordsByType } from '../../runtime/network.ts'
 import { sleep } from '../../runtime/sleep.ts'
@@ -169,7 +169,7 @@ describe('DNS server', () => {
       for (const bytes of fc.sample(garbage, { numRuns: 300, seed: 6 })) {
         const stream = await network.connect(server, { timeoutMs: 1_000 })
         stream.write(bytes)
-        stream.write(framed(good))
+        stream.write(frameMessage(good))
         stream.end()
       }
       await sleep(timers, 1_000)
@@ -192,14 +192,14 @@ describe('DNS server', () => {
       const end = (): void => {
         isOver = true
       }
-      const messages = unframer()
+      const messages = createMessageSplitter()
       stream.receive({
         data: (piece) => ids.push(...messages(piece).map((bytes) => decoded(bytes).id ?? -1)),
         ended: end,
         failed: end,
       })
       for (let id = 1; id <= 20; id++) {
-        stream.write(framed(question('inventory.shop.internal', { id })))
+        stream.write(frameMessage(question('inventory.shop.internal', { id })))
       }
       await sleep(timers, 9_000)
       expect(ids).toEqual(Array.from({ length: 20 }, (_, index) => index + 1))

@@ -13,7 +13,11 @@ import type {
   HttpExchange,
   HttpUpstream,
 } from '../../runtime/http/exchange.ts'
-import { type Deadline, type Deadlines, deadlines } from '../../runtime/lifecycle/deadlines.ts'
+import {
+  createDeadlines,
+  type Deadline,
+  type Deadlines,
+} from '../../runtime/lifecycle/deadlines.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { CallResult, Choice } from '../balancing/picker.ts'
 import { type Problem, problem } from '../http/problem.ts'
@@ -77,7 +81,7 @@ export function reverseProxy(
   const { runtime } = options
   const shared: Shared = {
     ...options,
-    deadlines: deadlines(runtime.clock, runtime.timers, { keepsAlive: true, areFixed: true }),
+    deadlines: createDeadlines(runtime.clock, runtime.timers, { keepsAlive: true, areFixed: true }),
     // An endpoint that dies fails all that it has at once, so the burst is large.
     budget: retryBudget(runtime, { ratio: 0.5, minPerSecond: 10, burstMax: 4_096 }),
   }

@@ -5,7 +5,7 @@
 
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { emptySamples, type Samples, storeSamples } from './call-samples.ts'
 import { readSplit, type Split, splitSpace } from './traffic-split.ts'
@@ -34,7 +34,7 @@ export async function followSplit(
   let known: Split | undefined
   let samples = emptySamples()
   let reported = { counts: 0, atMs: Number.NEGATIVE_INFINITY }
-  const polls = outage(node, {
+  const polls = trackOutage(node, {
     task: `the traffic split of "${service}"`,
     fields: { service },
     failedEvent: 'splitUnknown',

@@ -14,9 +14,9 @@ import {
 } from '../../errors.ts'
 import { type Observer, silentObserver } from '../../observability/observer.ts'
 import { requireInteger } from '../../ports/arguments.ts'
-import { continuation } from '../../runtime/lifecycle/continuation.ts'
-import { deadlines } from '../../runtime/lifecycle/deadlines.ts'
-import { timeSliceOf } from '../../runtime/lifecycle/time-slice.ts'
+import { captureContinuation } from '../../runtime/lifecycle/continuation.ts'
+import { createDeadlines } from '../../runtime/lifecycle/deadlines.ts'
+import { getTimeSlice } from '../../runtime/lifecycle/time-slice.ts'
 import type { ByteStream } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { NetworkTls } from '../../runtime/tls/credentials.ts'
@@ -122,14 +122,14 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
   const limits = checkedLimits(options.limits)
   const keepalive = { intervalMs: 15_000, timeoutMs: 10_000, ...options.keepalive }
   const nowMs = (): number => clock.monotonicMs()
-  const context = { observer, idempotency, nowMs, liftDeadline, slice: timeSliceOf(runtime) }
+  const context = { observer, idempotency, nowMs, liftDeadline, slice: getTimeSlice(runtime) }
   const served = new Map<string, Served>()
   const sessions = new Set<ServerSession>()
   const authorized = callAuthorizer(nowMs, (call) => arrived(call, true))
   let currentDrain: Drain | undefined
   let draining = false
 
-  const expiring = deadlines(clock, runtime.timers, { areFixed: true })
+  const expiring = createDeadlines(clock, runtime.timers, { areFixed: true })
 
   function expired(this: ServerCall): void {
     expiring.remove(this)
@@ -178,7 +178,7 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     // Waiting, it must not keep alive the large buffer that it came in.
     call.payload = call.payload.slice()
     // The call that makes room for it must not pass on its async context.
-    call.resume = continuation()
+    call.resume = captureContinuation()
   }
 
   function refuse(call: ServerCall, group: ServedGroup, error: HoldfastError): void {

@@ -45,7 +45,7 @@ export function remoteQueues(
       defer: runtime.timers.defer,
       sizeMax: batchMax,
       inFlightMax: 1, // keeps the order of the calls
-      ask: (messages) => link.call('queues.publish', queue, messages),
+      send: (messages) => link.call('queues.publish', queue, messages),
     })
     senders.set(queue, sender)
     return sender
@@ -151,7 +151,7 @@ function remoteConsumer(
       sweepAtMs = askedMs + (reply.lookInMs ?? Number.POSITIVE_INFINITY)
       return {
         isAlive: true,
-        lookInMs: reply.lookInMs,
+        pollInMs: reply.lookInMs,
         deliveries: reply.claimed.map(({ number, delivery }) => {
           held.add(number)
           deliveries += 1

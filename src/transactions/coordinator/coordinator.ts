@@ -13,8 +13,8 @@ import {
 import type { DecisionKind, DecisionRunner } from '../../primitives/decision/decision-runner.ts'
 import { type ParkedWatch, parkedWatch } from '../../primitives/decision/parked-watch.ts'
 import type { Decisions } from '../../primitives/decision/types.ts'
-import { deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
-import { type Outage, outage } from '../../runtime/lifecycle/outage.ts'
+import { createDeadline } from '../../runtime/lifecycle/deadlines.ts'
+import { type Outage, trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { isSameInput } from '../saga/inputs.ts'
 import { checkInput, type InputCheck } from '../steps/checked-input.ts'
@@ -93,7 +93,7 @@ export class Coordinator {
     this.#runner.add(this.#kindOf(this.newest(name)))
     if (plan.protocol.recover === undefined) return
     const task = `recovery of ${plan.way} "${name}"`
-    const failing = outage(this.#node, {
+    const failing = trackOutage(this.#node, {
       task,
       fields: { name },
       failedEvent: 'branchRecoveryFailed',
@@ -251,7 +251,7 @@ export class Coordinator {
   #recoverLater(plan: CommitPlan, failing: Outage, delayMs: number): void {
     const { runtime } = this.#node
     const { deadlines, isDraining } = this.#runner
-    const due = deadlineOf(runtime.clock.monotonicMs() + delayMs, () => {
+    const due = createDeadline(runtime.clock.monotonicMs() + delayMs, () => {
       deadlines.remove(due)
       runtime.tasks.spawn('commit-recovery', async () => {
         const scan = plan.protocol.recover?.(this.#log) ?? Promise.resolve()

@@ -12,7 +12,7 @@ import type { Serializer } from '../../ports/values/serializer.ts'
 import { isMissingTable } from '../../primitives/join/join.ts'
 import { spreadMs } from '../../runtime/backoff.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../runtime/lifecycle/retry-loop.ts'
 import type { KeptAnswers } from './conclusion.ts'
 import type { KeyAttempt } from './key-attempt.ts'
@@ -69,7 +69,7 @@ export function answerKeeper(options: AnswerKeeperOptions): AnswerKeeper {
     const everyMs = Math.min(keepMs / 4, forgetEveryMsMax)
     const task = `cleanup of the answers of idempotency "${name}"`
     const loop = {
-      outage: outage(node, {
+      outage: trackOutage(node, {
         task,
         fields: { name },
         failedEvent: 'answersNotForgotten',

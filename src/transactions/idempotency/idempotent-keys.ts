@@ -12,8 +12,8 @@ import { CancelledError, isHoldfastError, type Refusal } from '../../errors.ts'
 import { type Observer, silentObserver } from '../../observability/observer.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import { createSerializer, type Serializer } from '../../ports/values/serializer.ts'
-import { grownMs, spreadMs } from '../../runtime/backoff.ts'
-import { outage } from '../../runtime/lifecycle/outage.ts'
+import { exponentialMs, spreadMs } from '../../runtime/backoff.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier, topicSubscribers } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { type Conclusion, type KeptAnswers, perform, superseded } from './conclusion.ts'
@@ -109,7 +109,10 @@ export function idempotentKeys(
   const { clock, timers, random } = runtime
   const { name, observer = silentObserver, holdMs, retainMs } = options
   const { values = createSerializer({ observer }, `a value of idempotency "${name}"`) } = options
-  const heartbeats = outage({ runtime, observer }, { task: `heartbeat of idempotency "${name}"` })
+  const heartbeats = trackOutage(
+    { runtime, observer },
+    { task: `heartbeat of idempotency "${name}"` },
+  )
   const settings: KeySettings = {
     runtime,
     records,
@@ -243,7 +246,7 @@ export function idempotentKeys(
       } else {
         const leftMs = untilMs - clock.monotonicMs()
         if (leftMs <= 0) return undefined
-        const pauseMs = spreadMs(grownMs(poll, looks), 0.25, random, 'idempotency-poll')
+        const pauseMs = spreadMs(exponentialMs(poll, looks), 0.25, random, 'idempotency-poll')
         await change(key, Math.min(leftMs, pauseMs), signal)
       }
       stored = await records.get(space, key)

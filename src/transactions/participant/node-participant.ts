@@ -37,8 +37,8 @@ import type { StatementRunner } from '../../primitives/join/runner.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { refusalNoted } from '../../runtime/lifecycle/refusal-notes.ts'
-import { allStatementsOf } from '../../runtime/migrations/sql-statements.ts'
+import { trackRefusalMarker } from '../../runtime/lifecycle/refusal-notes.ts'
+import { schemaStatements } from '../../runtime/migrations/sql-statements.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { type DatabaseParticipant, databaseParticipant } from './database-participant.ts'
 import {
@@ -206,7 +206,7 @@ function participantPart(
       return text
     }
     const refused = (refusal: Refusal): void =>
-      refusalNoted([tx, handle], {
+      trackRefusalMarker([tx, handle], {
         write: (other) => noteAgain(other as Transaction, id, refusal),
         isIn: (other) => join(other as Transaction, () => isRefusedIn({ scope, id }), schema),
       })
@@ -329,7 +329,7 @@ function withTable<Result>(tx: SyncTransaction, work: () => Result): Result {
   } catch (error) {
     if (!errorText(error).includes('no such table: holdfast_effects')) throw error
     join(tx, function* () {
-      for (const text of allStatementsOf(participantSchema, 'sqlite')) yield { text, values: [] }
+      for (const text of schemaStatements(participantSchema, 'sqlite')) yield { text, values: [] }
     })
     return work()
   }

@@ -8,7 +8,7 @@ import { isHoldfastError, isRefusal, outcomeOf } from '../../errors.ts'
 import type { Observer, Span } from '../../observability/observer.ts'
 import { parseWith } from '../../ports/schema.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
-import { type Deadlines, deadlineOf } from '../../runtime/lifecycle/deadlines.ts'
+import { createDeadline, type Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { type CheckedInput, checkedOutput, checkInput } from '../steps/checked-input.ts'
 import { CallContext } from '../steps/step-context.ts'
@@ -265,7 +265,7 @@ export function pause(
       own.heed(undefined)
       resolve()
     }
-    const end = deadlineOf(runtime.clock.monotonicMs() + pauseMs, over)
+    const end = createDeadline(runtime.clock.monotonicMs() + pauseMs, over)
     own.heed(over)
     deadlines.add(end)
   })

@@ -4,9 +4,9 @@
  * fails the job, because the number of records that it hides is unknown.
  */
 import { SchemaMismatchError } from '../../../errors.ts'
-import { decoderOf, encodingInWords } from '../../../runtime/reading/encoding.ts'
+import { createDecoder, describeEncoding } from '../../../runtime/reading/encoding.ts'
 import { jsonDepthMax } from '../../../runtime/reading/json.ts'
-import { blockBytes, joinedBytes, lineBytesMax } from '../../../runtime/reading/lines.ts'
+import { blockBytes, concatBytes, lineBytesMax } from '../../../runtime/reading/lines.ts'
 import { BadRecord } from '../bad-record.ts'
 import type { TextFile } from '../text-file.ts'
 
@@ -25,9 +25,9 @@ export async function* valueTexts(file: TextFile): AsyncGenerator<Texts> {
 }
 
 function valueCutter({ path, encoding }: TextFile) {
-  const decode = decoderOf(encoding)
+  const decode = createDecoder(encoding)
   const unreadable = new BadRecord(
-    `the value is not ${encodingInWords(encoding)}; set the option encoding`,
+    `the value is not ${describeEncoding(encoding)}; set the option encoding`,
   )
   let line = 1
   let isInArray = false
@@ -45,7 +45,7 @@ function valueCutter({ path, encoding }: TextFile) {
     })
 
   function take(last: Uint8Array): Texts[number] {
-    const bytes = pieces.length === 0 ? last : joinedBytes([...pieces, last])
+    const bytes = pieces.length === 0 ? last : concatBytes([...pieces, last])
     pieces = []
     length = 0
     valueLine = 0

@@ -5,7 +5,7 @@
  * values. A real date is a number, so the two cannot be confused.
  */
 import type { FileMetaData, SchemaElement } from 'hyparquet'
-import { decoderOf } from '../../../runtime/reading/encoding.ts'
+import { createDecoder } from '../../../runtime/reading/encoding.ts'
 import { parseJson } from '../../../runtime/reading/json.ts'
 import type { ParquetOptions } from '../options.ts'
 import { interned } from '../row-builder.ts'
@@ -13,7 +13,7 @@ import { interned } from '../row-builder.ts'
 /** What the relabelled values of a top-level column are: decimals of this scale, or intervals. */
 export type RawKind = number | 'interval' | undefined
 
-const utf8 = decoderOf('utf-8')
+const utf8 = createDecoder('utf-8')
 /** The first strings of a row group are usually its dictionary, whose entries many rows share. */
 const dictionaryMax = 2_048
 

@@ -4,7 +4,7 @@
  */
 import type { AsyncBuffer, Compressors, FileMetaData, ParquetReadOptions } from 'hyparquet'
 import { ConfigurationError, CorruptDataError, SchemaMismatchError } from '../../../errors.ts'
-import { containerOf } from '../../../runtime/reading/compression.ts'
+import { detectContainer } from '../../../runtime/reading/compression.ts'
 import { latin1 } from '../../../runtime/reading/encoding.ts'
 import { type Batch, damagedFile } from '../bad-record.ts'
 import { missingColumn } from '../column-names.ts'
@@ -96,7 +96,7 @@ async function metadataOf(
     if (magic === 'PAR1') throw cause
     if (magic === 'PARE')
       throw new SchemaMismatchError(`${path} is encrypted; expected plain Parquet`, { cause })
-    const name = containerOf(head)?.name
+    const name = detectContainer(head)?.name
     const what = name === 'gzip' || name === 'zstd' ? `compressed as a whole with ${name}` : name
     throw new CorruptDataError(
       `${path} is ${what ?? 'of another format'}; expected a Parquet file`,

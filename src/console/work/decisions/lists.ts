@@ -15,7 +15,7 @@ import {
   seriesOf,
 } from '../../../primitives/decision/status-index/format.ts'
 import type { Decision } from '../../../primitives/decision/types.ts'
-import { outage } from '../../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import type { WorkName, WorkQuery, WorkStatus } from '../contract.ts'
 import { type Family, inOrder, merged, nameAndId, type Pointer } from './entries.ts'
 import { readable, type Scan, scanOf } from './scan.ts'
@@ -44,7 +44,7 @@ export function decisionLists(
   records: RecordStore,
   families: readonly Family[],
 ): DecisionLists {
-  const failures = outage(node, { task: "the console's scan of transactions and webhooks" })
+  const failures = trackOutage(node, { task: "the console's scan of transactions and webhooks" })
   const scans = families.map((family) =>
     scanOf({ runtime: node.runtime, records, family, outage: failures }),
   )

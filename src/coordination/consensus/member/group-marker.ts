@@ -5,7 +5,7 @@
  * Not promised: that the marker exists while the store is down. The group does not depend on the store to make progress.
  */
 import type { RecordStore } from '../../../ports/record-store.ts'
-import { outage } from '../../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../../runtime/lifecycle/retry-loop.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
@@ -82,7 +82,7 @@ export function groupMarker(options: LogOptions): GroupMarker {
       const task = `the record that ${subject} exists`
       const retries = {
         ...{ signal, wake, background: true, stream: 'raft-group-marker' },
-        outage: outage(node, { task, signal }),
+        outage: trackOutage(node, { task, signal }),
         backoff: { baseMs: 100, capMs: 5_000 },
       }
       void repeatUntilStopped(node.runtime, retries, () => step(hasLog))

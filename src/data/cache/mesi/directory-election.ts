@@ -12,7 +12,7 @@ import { runWithLease } from '../../../primitives/lease/leased-loop.ts'
 import type { MachineHost } from '../../../primitives/peers/machine-host.ts'
 import type { Peers } from '../../../primitives/peers/types.ts'
 import { MesiDirectory } from '../../../protocols/mesi/directory.ts'
-import { outage } from '../../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { handover, type Inheritance } from './handover.ts'
@@ -52,7 +52,7 @@ export async function standForDirectory<Value>(
     store.capabilities.ttlScope === 'lease'
       ? handover(runtime, { peers, others, ttlMs, over, inherit: lease.inherit })
       : undefined
-  const elections = outage(
+  const elections = trackOutage(
     { runtime, observer },
     {
       task: `directory election of cache "${name}"`,

@@ -3,7 +3,7 @@
  */
 import { ConfigurationError } from '../../../errors.ts'
 import { textOf } from '../../../primitives/join/runner.ts'
-import { allExist } from '../../../runtime/migrations/sql-schema.ts'
+import { allExistSql } from '../../../runtime/migrations/sql-schema.ts'
 import type { Shard, Steps } from '../../sharding/shard.ts'
 import type { Field } from '../rows/row-sql.ts'
 import { ask } from '../schema/contract.ts'
@@ -27,7 +27,7 @@ export const tableIn = (shard: Shard, table: OwnTable): string => shard.sql(tabl
 export async function presentTables(shard: Shard): Promise<OwnTable[]> {
   const flags = ownTables.map(
     (name, at) =>
-      `CASE WHEN ${allExist(shard.dialect.name, [{ kind: 'table', name }])} THEN 1 ELSE 0 END AS has_${at}`,
+      `CASE WHEN ${allExistSql(shard.dialect.name, [{ kind: 'table', name }])} THEN 1 ELSE 0 END AS has_${at}`,
   )
   const [row = {}] = (await shard.run(shard.sql(`SELECT ${flags}`))).rows
   return ownTables.filter((_, at) => Number(row[`has_${at}`]) === 1)

@@ -6,7 +6,7 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { isRefusal, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Part } from '../../../ports/node.ts'
 import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
-import { outage } from '../../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../../runtime/lifecycle/retry-loop.ts'
 import { ask } from '../../resharding/schema/contract.ts'
 import { notAShard } from '../ownership.ts'
@@ -52,7 +52,7 @@ export function broadcastPart(set: ShardSet, open: () => Promise<unknown>): Broa
   let loop: Promise<void> | undefined
   const { running, signal } = createLifecycle(`the ${task}`, { close: () => loop })
   const retries = {
-    outage: outage(node, { task: `copy of the ${task}`, signal }),
+    outage: trackOutage(node, { task: `copy of the ${task}`, signal }),
     backoff: { baseMs: 100, capMs: pollMs },
     ...{ signal, stream: 'broadcast', background: true },
   }

@@ -11,7 +11,7 @@ import type {
   Taken,
   TakeOptions,
 } from '../../../ports/record-store.ts'
-import { utf8Order } from '../../../runtime/text/utf8-order.ts'
+import { utf8SortKey } from '../../../runtime/text/utf8-order.ts'
 import { type TimeIndex, timeIndex } from './expiry-index.ts'
 import { clusterLimits } from './limits.ts'
 import { type OrderedMap, orderedMap } from './ordered-map.ts'
@@ -94,20 +94,20 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
   function keep(space: string, row: RecordRow): void {
     const { rows, due } = spaceOf(space)
     const before = rows.size
-    rows.set(utf8Order(row.key), row)
+    rows.set(utf8SortKey(row.key), row)
     size += rows.size - before
     due.put(row.key, row.dueMs)
     ends.put(`${space}\0${row.key}`, row.endsMs)
   }
   function remove(space: string, key: string): void {
     const { rows, due, additions } = spaceOf(space)
-    if (rows.delete(utf8Order(key))) size -= 1
+    if (rows.delete(utf8SortKey(key))) size -= 1
     due.put(key, undefined)
     ends.put(`${space}\0${key}`, undefined)
     if (rows.size + additions.size === 0) spaces.delete(space)
   }
   const rowOf = (space: string, key: string): RecordRow | undefined =>
-    spaces.get(space)?.rows.get(utf8Order(key))
+    spaces.get(space)?.rows.get(utf8SortKey(key))
 
   function remember(space: string, row: AdditionRow): void {
     const { additions, forgets } = spaceOf(space)
@@ -175,7 +175,7 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
       const records: StoredRecord[] = []
       let length = 0
       for (const key of [...first(due?.until(nowMs) ?? [], limit)]) {
-        const row = rows?.get(utf8Order(key))
+        const row = rows?.get(utf8SortKey(key))
         if (!row) continue
         length += row.value.length
         if (records.length > 0 && length > takenLengthMax) break
@@ -189,7 +189,7 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
     list(space, { after, limit }) {
       requireInteger('limit', limit, 1, 1_000)
       const found: StoredRecord[] = []
-      const from = after === undefined ? '' : utf8Order(after)
+      const from = after === undefined ? '' : utf8SortKey(after)
       for (const [place, row] of spaces.get(space)?.rows.from(from) ?? []) {
         if (after === undefined || place > from) found.push(shown(row))
         if (found.length === limit) break

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { outage } from '../../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { withNode } from '../../../testing/with-node.ts'
 import { failover } from './failover.ts'
@@ -21,7 +21,7 @@ it.each([
     }
     const asking = failover(runtime.timers, 0, gateway, [new URL('http://etcd')], {
       ...{ user: 'app', password: 'secret' },
-      outage: outage({ runtime, observer }, { task: 'etcd' }),
+      outage: trackOutage({ runtime, observer }, { task: 'etcd' }),
     })
     const read = () => asking.ask({ method: 'kv/range', body: {} })
     asking.streaming(() => {})

@@ -4,7 +4,7 @@
 import { once } from 'node:events'
 import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders } from 'node:http2'
 import type { TLSSocket } from 'node:tls'
-import { serverProblem } from '../../../runtime/nodejs/tls/certificates.ts'
+import { watchServerCertificate } from '../../../runtime/nodejs/tls/certificates.ts'
 import type { Tls } from '../../shared/credentials.ts'
 import { grpcMethods } from './grpc-messages.ts'
 import { frameOf, messagesIn } from './protobuf.ts'
@@ -33,7 +33,8 @@ export function grpcTransport(): Transport {
     session.on('error', () => {}) // each of its requests fails with the error
     session.on('close', () => sessions.delete(session))
     sessions.add(session)
-    const problem = protocol === 'https:' ? serverProblem(session.socket as TLSSocket) : undefined
+    const problem =
+      protocol === 'https:' ? watchServerCertificate(session.socket as TLSSocket) : undefined
     const channel = { session, tls, problem, requests: 0 }
     current.set(origin, channel)
     return channel

@@ -4,7 +4,7 @@
 import { Agent as HttpAgent, type IncomingMessage, request } from 'node:http'
 import { Agent as HttpsAgent, request as secureRequest } from 'node:https'
 import type { TLSSocket } from 'node:tls'
-import { serverProblem } from '../../../runtime/nodejs/tls/certificates.ts'
+import { watchServerCertificate } from '../../../runtime/nodejs/tls/certificates.ts'
 import { linesOf, replyOf, textOf } from './json-replies.ts'
 import { type Attempt, type Question, requireReplySize, type Transport } from './transport.ts'
 
@@ -38,7 +38,8 @@ export function jsonTransport(): Transport {
       : request(url, { ...options, agent: plain[kind] })
     sent.on('socket', (socket) => {
       socket.setKeepAlive(true, 10_000)
-      if (isSecure && socket.connecting) attempt.problem = serverProblem(socket as TLSSocket)
+      if (isSecure && socket.connecting)
+        attempt.problem = watchServerCertificate(socket as TLSSocket)
       if (!socket.connecting) attempt.hasLeft = true
       else socket.once(isSecure ? 'secureConnect' : 'connect', () => (attempt.hasLeft = true))
     })

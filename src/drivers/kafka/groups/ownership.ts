@@ -5,7 +5,7 @@
 import { ClosedError, LeaseLostError, UnavailableError } from '../../../errors.ts'
 import { leaseDriftMargin } from '../../../ports/lease-store.ts'
 import type { Timer } from '../../../runtime/clock.ts'
-import { outage } from '../../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
 import { untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
 import { sleep } from '../../../runtime/sleep.ts'
@@ -76,7 +76,7 @@ export function ownership(options: OwnershipOptions, assignment: Assignment): Ow
   }
   const commit = createBatcher<Progress, boolean>({
     ...{ defer: timers.defer, sizeMax: 1_000, inFlightMax: 1 },
-    async ask(all) {
+    async send(all) {
       const offsets = new Map(all.map(({ number, handled }) => [number, handled]))
       const isStored = await store(offsets)
       if (isStored) for (const one of all) one.committed = offsets.get(one.number) ?? one.committed
@@ -122,7 +122,7 @@ export function ownership(options: OwnershipOptions, assignment: Assignment): Ow
     const { signal } = revoked
     const group = `${plan.log}.${plan.group}`
     const task = `the start of group "${group}"`
-    const delayed = outage(context, {
+    const delayed = trackOutage(context, {
       task,
       fields: { group },
       failedEvent: 'groupDelayed',

@@ -29,7 +29,7 @@ export function idleConsumers(connection: MariadbConnection, runtime: Runtime): 
     poll: createBatcher<number, boolean>({
       ...batching,
       sizeMax: 1_000,
-      async ask(queueIds) {
+      async send(queueIds) {
         const distinct = [...new Set(queueIds)]
         if (distinct.length === 1) {
           const values = Array<number>(4).fill(distinct[0] as number)
@@ -44,7 +44,7 @@ export function idleConsumers(connection: MariadbConnection, runtime: Runtime): 
     heartbeat: createBatcher<string, boolean>({
       ...batching,
       sizeMax: rowsPerStatement,
-      async ask(consumers) {
+      async send(consumers) {
         const { query } = connection.urgent
         const rows = await query<{ id: string }>(emptyConsumersStatement, paddedIds(consumers))
         const empty = rows.map(({ id }) => id)

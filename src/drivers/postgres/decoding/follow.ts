@@ -6,7 +6,7 @@
  */
 import { LimitExceededError, UnavailableError } from '../../../errors.ts'
 import type { CommitListener } from '../../../ports/data/commit-stream.ts'
-import { grownMs } from '../../../runtime/backoff.ts'
+import { exponentialMs } from '../../../runtime/backoff.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { sleep } from '../../../runtime/sleep.ts'
@@ -57,7 +57,7 @@ export async function follow(options: FollowOptions, listener: CommitListener): 
     const newest = await one('pg_current_xact_id()')
     const haveEnded = () => one('pg_snapshot_xmin(pg_current_snapshot()) > $1::xid8', newest)
     for (let round = 1; (await haveEnded()) !== 'true'; round += 1) {
-      await sleep(timers, grownMs(looks, round), waiting)
+      await sleep(timers, exponentialMs(looks, round), waiting)
     }
     if (!ended.signal.aborted) listener.ready()
     for (let round = 1; !ended.signal.aborted; round += 1) {
@@ -66,7 +66,7 @@ export async function follow(options: FollowOptions, listener: CommitListener): 
       ended.signal.throwIfAborted()
       const isVisible = visibleIn(await one('pg_current_snapshot()'))
       const count = held.findIndex((row) => !isVisible(row.xid))
-      if (count === 0) await sleep(timers, grownMs(looks, round), waiting)
+      if (count === 0) await sleep(timers, exponentialMs(looks, round), waiting)
       else if (!ended.signal.aborted) {
         round = 0
         listener.committed(held.splice(0, count < 0 ? held.length : count).map(({ seq }) => seq))

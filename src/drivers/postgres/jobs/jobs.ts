@@ -173,7 +173,7 @@ export function postgresJobs(
     sizeMax: 1_000,
     inFlightMax: 2,
     keyOf: (name) => name,
-    ask: splitOnRefusal(async (names) => {
+    send: splitOnRefusal(async (names) => {
       const rows = await query(DECLARE, [namespace, names.map(getScope), names, names.map(kindOf)])
       if (rows[0]?.is_behind === true) await advanceSequence()
       const stored = new Map(rows.map(({ name, kind }) => [name, kind as JobKind]))

@@ -46,7 +46,7 @@ export function postgresConsumer(options: PostgresConsumerOptions): SqlConsumerE
         rows: rows.filter((row) => row.row_id !== null),
         // Capacity that stays unused although there is more: the queue is paused.
         hasMore: state.has_more === true && (request.take === 0 || rows.length > 1),
-        lookInMs: state.look_in_ms ?? undefined,
+        pollInMs: state.look_in_ms ?? undefined,
       }
     },
     waitForWork: (maxMs, signal) => wait(woken, maxMs, signal),

@@ -2,7 +2,7 @@
 import { Client } from 'pg'
 import { describe, expect, it } from 'vitest'
 import { migrate } from '../../../migrations/index.ts'
-import { allStatementsOf } from '../../../runtime/migrations/sql-statements.ts'
+import { schemaStatements } from '../../../runtime/migrations/sql-statements.ts'
 import { engineSuiteWith, postgresServer } from '../../../testing/engines/index.ts'
 import { postgres } from '../index.ts'
 import { postgresStoreSchema } from '../server/schema.ts'
@@ -14,7 +14,7 @@ const rowsRead = `select (seq_tup_read + idx_tup_fetch)::int as rows from pg_sta
 async function withQueueTables(url) {
   const client = new Client(url)
   await client.connect()
-  await client.query(allStatementsOf(postgresStoreSchema, 'postgres').join(';'))
+  await client.query(schemaStatements(postgresStoreSchema, 'postgres').join(';'))
   return client
 }
 

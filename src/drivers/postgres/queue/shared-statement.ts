@@ -84,7 +84,7 @@ export function sharedStatement<Request extends QueueRequest, Response>(
   const batch = createBatcher<Request, Response>({
     ...options,
     ...{ sizeMax, inFlightMax, defer: timers.defer },
-    ask: (requests) =>
+    send: (requests) =>
       new Promise((resolve) => {
         const responses = send(requests)
         const timer = timers.schedule(slowMs, () => resolve(responses))

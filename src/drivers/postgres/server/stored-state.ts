@@ -3,9 +3,9 @@
  * statement fails if it names a missing table, so the preflight check has first asked the catalog which ones exist.
  */
 import {
+  findCreatedObjects,
   laterMigrations,
   ledger,
-  objectsOf,
   type SqlSchema,
 } from '../../../runtime/migrations/sql-schema.ts'
 import { scopeOf } from '../../shared/names.ts'
@@ -64,7 +64,7 @@ export async function storedState(
     moveMark: row?.move ?? undefined,
     wasUpToDate: (schema) =>
       (schema !== postgresStoreSchema || row?.format === format) &&
-      objectsOf(schema.baseline.postgres).every(
+      findCreatedObjects(schema.baseline.postgres).every(
         ({ kind, name }) =>
           kind === 'index' ||
           kind === 'trigger' ||

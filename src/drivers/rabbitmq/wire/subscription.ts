@@ -132,7 +132,7 @@ export function subscription(
     defer: timers.defer,
     sizeMax: 1_000,
     inFlightMax: 4,
-    async ask(questions) {
+    async send(questions) {
       const hasHeard = await answered(timers, channel.prefetch(1)).then(() => true, fail)
       return questions.map(() => hasHeard === true)
     },

@@ -135,7 +135,7 @@ export function redisCache(
       const texts = (await withClockSync(request, sentMs)) as readonly (string | null)[]
       return texts.map((text) => parseReply(sentMs, text))
     },
-    lookAlone(key) {
+    readOne(key) {
       if (isCluster) return readInCluster(key)
       const sentMs = clock.monotonicMs()
       const request = connection.command('get', keyPrefix + valueKey(key))

@@ -7,7 +7,7 @@
  * `scannedMax` jobs.
  */
 import type { JobListing, JobPage, JobPosition } from '../../../ports/jobs/job-store.ts'
-import { utf8Order } from '../../../runtime/text/utf8-order.ts'
+import { utf8SortKey } from '../../../runtime/text/utf8-order.ts'
 import { pageStart } from '../../shared/jobs/job-rows.ts'
 import { type JobReply, parseVisibleJobs } from './encoding.ts'
 import { prelude } from './prelude.ts'
@@ -169,7 +169,7 @@ interface TagScan {
 
 function comparePositions(a: JobPosition, b: JobPosition): number {
   if (a.changedAtMs !== b.changedAtMs) return a.changedAtMs - b.changedAtMs
-  return a.id === b.id ? 0 : utf8Order(a.id) < utf8Order(b.id) ? -1 : 1
+  return a.id === b.id ? 0 : utf8SortKey(a.id) < utf8SortKey(b.id) ? -1 : 1
 }
 
 async function scanTag(runScript: RunScript, page: JobPage, scan: TagScan): Promise<JobListing> {

@@ -49,7 +49,7 @@ export function redisLogEntries(
       senders.get(stream) ??
       createBatcher<PlacedEntry, Position>({
         ...{ defer: timers.defer, sizeMax: partitionBatchMax, inFlightMax: 1 },
-        ask: (entries) => append(log, entries),
+        send: (entries) => append(log, entries),
       })
     senders.set(stream, sender)
     return sender(entry)

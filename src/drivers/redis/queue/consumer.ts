@@ -69,7 +69,7 @@ export function redisConsumer(options: RedisConsumerOptions): InflowSource {
       return {
         isAlive: true,
         deliveries: stored.map((text, index) => toDelivery(text, attempts[index] ?? 1)),
-        lookInMs: lookInMs < 0 ? undefined : lookInMs,
+        pollInMs: lookInMs < 0 ? undefined : lookInMs,
       }
     },
     async waitForWork(maxMs, signal) {
@@ -93,17 +93,17 @@ export function redisConsumer(options: RedisConsumerOptions): InflowSource {
 function encodeSettlements(settlements: readonly SettledDelivery[]): (string | number)[] {
   const done: string[] = []
   const others: (string | number)[] = []
-  for (const { delivery, how } of settlements) {
+  for (const { delivery, settlement } of settlements) {
     const number = delivery.receipt.slice(delivery.receipt.indexOf(':') + 1)
-    if (how.outcome === 'done' && delivery.message.key === undefined) {
+    if (settlement.outcome === 'done' && delivery.message.key === undefined) {
       done.push(number)
       continue
     }
-    const delayMs = how.outcome === 'retry' ? how.delayMs : 0
-    const counts = how.outcome === 'retry' && how.counts === false ? 0 : 1
-    const reason = how.outcome === 'dead' ? how.reason : ''
-    const parks = how.outcome === 'dead' && how.parksKey ? 1 : 0
-    others.push(number, how.outcome, delayMs, counts, reason, parks)
+    const delayMs = settlement.outcome === 'retry' ? settlement.delayMs : 0
+    const counts = settlement.outcome === 'retry' && settlement.counts === false ? 0 : 1
+    const reason = settlement.outcome === 'dead' ? settlement.reason : ''
+    const parks = settlement.outcome === 'dead' && settlement.parksKey ? 1 : 0
+    others.push(number, settlement.outcome, delayMs, counts, reason, parks)
   }
   return [done.length, ...done, ...others]
 }

@@ -29,7 +29,7 @@ export function withReplicaAcks(
     sizeMax: 10_000,
     inFlightMax: 1,
     defer: (flush) => process.nextTick(flush),
-    async ask(leases) {
+    async send(leases) {
       const wait = () => connection.command('WAIT', confirmedBy, confirmWithinMs)
       const marked = connection.command('SET', connection.keyPrefix + marker, '', 'PX', 60_000)
       const [, replicas] = await Promise.all([marked, wait()]).catch(async (error: unknown) => {

@@ -26,7 +26,7 @@ export interface CacheEngine extends Omit<CacheStore, 'read' | 'watch'>, ChangeL
   /** Returns the results in the order of the keys. */
   readMany(keys: readonly CacheKey[]): Promise<readonly CacheAnswer[]>
   /** For an engine on which reading a single key is cheaper. It must reject, never throw. */
-  lookAlone?(key: CacheKey): Promise<CacheAnswer>
+  readOne?(key: CacheKey): Promise<CacheAnswer>
   claim(key: CacheKey, claim: CacheClaim): Promise<CacheAnswer>
 }
 
@@ -44,8 +44,8 @@ export function cacheStore(
     defer: timers.defer,
     sizeMax: 32,
     inFlightMax: 64,
-    ask: splitOnRefusal(engine.readMany),
-    ...(engine.lookAlone && { askAlone: engine.lookAlone }),
+    send: splitOnRefusal(engine.readMany),
+    ...(engine.readOne && { sendAlone: engine.readOne }),
   })
   return {
     capabilities,

@@ -1,7 +1,7 @@
 /**
  * Outage reporting for the background work of an open driver.
  */
-import { type Outage, type OutageContext, outage } from '../../../runtime/lifecycle/outage.ts'
+import { type Outage, type OutageContext, trackOutage } from '../../../runtime/lifecycle/outage.ts'
 
 /**
  * Returns the outage tracker of a task, such as `the sweep of expired records in Postgres`. Each name has one tracker. After
@@ -21,7 +21,7 @@ export function driverOutages(context: OutageContext): DriverOutages {
   return {
     outages(task) {
       if (closed.signal.aborted) return ignored
-      const tracker = trackers.get(task) ?? outage(context, { task, signal: closed.signal })
+      const tracker = trackers.get(task) ?? trackOutage(context, { task, signal: closed.signal })
       trackers.set(task, tracker)
       return tracker
     },

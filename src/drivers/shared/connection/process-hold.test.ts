@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { deadlineOf, deadlines } from '../../../runtime/lifecycle/deadlines.ts'
+import { createDeadline, createDeadlines } from '../../../runtime/lifecycle/deadlines.ts'
 import { nodeClock } from '../../../runtime/nodejs/clock.ts'
 import { nodeTimers } from '../../../runtime/nodejs/timers.ts'
 import { processHold } from './process-hold.ts'
@@ -30,9 +30,9 @@ test('calls share one timer, which keeps the process alive only while one is pen
 test('so do the deadlines of a busy list', () => {
   const { timers, references } = watchedTimers()
   const clock = nodeClock()
-  const pending = deadlines(clock, timers, { keepsAlive: true, areFixed: true })
+  const pending = createDeadlines(clock, timers, { keepsAlive: true, areFixed: true })
   for (let round = 0; round < 20; round += 1) {
-    const deadline = deadlineOf(clock.monotonicMs() + 60_000, () => {})
+    const deadline = createDeadline(clock.monotonicMs() + 60_000, () => {})
     pending.add(deadline)
     expect(references()).toEqual([true])
     pending.remove(deadline)

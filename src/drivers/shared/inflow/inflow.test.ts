@@ -37,8 +37,8 @@ function consuming(
   const source = {
     async exchange(request: ExchangeRequest) {
       const atMs = Math.round(runtime.clock.monotonicMs() - startedMs)
-      const settled = request.settlements.map(({ delivery: { receipt }, how }) => {
-        return `${receipt} ${how.outcome}`
+      const settled = request.settlements.map(({ delivery: { receipt }, settlement }) => {
+        return `${receipt} ${settlement.outcome}`
       })
       asked.push({ atMs, take: request.take, settled })
       return answer(request)

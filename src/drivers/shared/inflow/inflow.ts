@@ -33,7 +33,7 @@ export interface ExchangeRequest {
 
 export interface SettledDelivery {
   readonly delivery: Delivery
-  readonly how: Settlement
+  readonly settlement: Settlement
 }
 
 export interface ExchangeResponse {
@@ -41,7 +41,7 @@ export interface ExchangeResponse {
   readonly isAlive: boolean
   readonly deliveries: readonly Delivery[]
   /** When to poll again, because a delayed message becomes due or another consumer may expire. */
-  readonly lookInMs?: number | undefined
+  readonly pollInMs?: number | undefined
   /** Settlements that were left out, because another transaction holds their rows. They are sent again later. */
   readonly postponed?: readonly SettledDelivery[]
   /** Settlements that the engine will never accept, with its errors. */
@@ -150,10 +150,10 @@ export function createInflow(source: InflowSource, options: InflowOptions): Infl
       inFlight.set(delivery.receipt, { delivery, state: 'held', isSettling: isLate })
       if (!isLate) continue
       // No handler has started, so the attempt does not count.
-      const how = { outcome: 'retry', delayMs: 0, counts: false } as const
+      const settlement = { outcome: 'retry', delayMs: 0, counts: false } as const
       pending.push({
         delivery,
-        how,
+        settlement,
         resolve: (result) => void Promise.resolve(result).catch(() => {}),
       })
     }
@@ -185,7 +185,7 @@ export function createInflow(source: InflowSource, options: InflowOptions): Infl
       else finish(entry, 'settled')
     }
     validUntilMs = sentMs + ttlMs * (1 - leaseMargin)
-    if (result.lookInMs !== undefined) pollAtMs = clock.monotonicMs() + result.lookInMs
+    if (result.pollInMs !== undefined) pollAtMs = clock.monotonicMs() + result.pollInMs
     accept(result.deliveries)
     const isFull = inFlight.size >= inFlightMax
     return pending.length > 0 || (take > 0 && result.deliveries.length >= take && !isFull)
@@ -274,8 +274,8 @@ export function createInflow(source: InflowSource, options: InflowOptions): Infl
 
   const ended = new Promise<void>((resolve) => defer(() => void run().then(resolve)))
   return {
-    async settle(receipt, how) {
-      requireSettlement(how, options.capabilities)
+    async settle(receipt, settlement) {
+      requireSettlement(settlement, options.capabilities)
       const entry = inFlight.get(receipt)
       if (entry === undefined || entry.isSettling) return 'lost'
       entry.isSettling = true
@@ -286,7 +286,11 @@ export function createInflow(source: InflowSource, options: InflowOptions): Infl
       }
       return new Promise((resolve) => {
         const { delivery } = entry
-        pending.push({ delivery, how: others.settlementFor(delivery.message.id, how), resolve })
+        pending.push({
+          delivery,
+          settlement: others.settlementFor(delivery.message.id, settlement),
+          resolve,
+        })
         changed.notify()
       })
     },

@@ -30,7 +30,7 @@ export function batchCommits(
   return createBatcher<PartitionClaim & { readonly position: Position }, boolean>({
     ...{ defer: timers.defer, sizeMax: 1_000, inFlightMax: 1 },
     keyOf: ({ number }) => String(number),
-    ask: (checkpoints) => engine.commit(log, group, checkpoints),
+    send: (checkpoints) => engine.commit(log, group, checkpoints),
   })
 }
 

@@ -57,7 +57,7 @@ function createAssignment(options: GroupOptions, member: string): Assignment {
   const partitions = { engine, log, begin, read, commit, lose: held.lose }
   const release = createBatcher<PartitionClaim, void>({
     ...{ defer: timers.defer, sizeMax: 1_000, inFlightMax: 1 },
-    async ask(claims) {
+    async send(claims) {
       await engine.release(log, group, claims)
       return []
     },

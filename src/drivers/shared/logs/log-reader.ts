@@ -44,7 +44,7 @@ export function createLogReader(options: {
     defer: timers.defer,
     sizeMax: 64,
     inFlightMax: 8,
-    ask: (requests) => engine.read(log, requests).then(withoutMoveHeaders, throwNotApplied),
+    send: (requests) => engine.read(log, requests).then(withoutMoveHeaders, throwNotApplied),
   })
 
   /** All waiting readers share one timer, so that they poll in one round trip. */

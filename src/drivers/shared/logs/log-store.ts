@@ -221,7 +221,7 @@ function openLog(engine: LogEngine, runtime: Runtime, name: string): OpenLog {
     defer: timers.defer,
     sizeMax: batchMax,
     inFlightMax: engine.appendsInFlight,
-    async ask(entries) {
+    async send(entries) {
       const { partitions } = await shape()
       const placed = entries.map((entry) => ({
         entry,

@@ -30,7 +30,7 @@ export function rateStore(engine: RateEngine, timers: Timers): RateStore {
     defer: timers.defer,
     sizeMax: batchMax,
     inFlightMax: 4,
-    async ask(requests) {
+    async send(requests) {
       const results = await engine.take(requests)
       return requests.map((rules, index) => {
         const result = results[index]

@@ -143,7 +143,7 @@ export function batchedApply(
     weight: { of: ({ body }) => body.length, max: batchLengthMax },
     keyOf: ({ id }) => id,
     defer: timers.defer,
-    async ask(documents) {
+    async send(documents) {
       const newer = await write(documents)
       return documents.map(({ id }) => newer.get(id))
     },

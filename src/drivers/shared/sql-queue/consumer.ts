@@ -112,7 +112,7 @@ export function sqlConsumer(
       abandon()
       return { isAlive: false, deliveries: [] }
     }
-    return { isAlive: true, deliveries: result.rows.map(deliver), lookInMs: result.lookInMs }
+    return { isAlive: true, deliveries: result.rows.map(deliver), pollInMs: result.pollInMs }
   }
 
   /** Leaves out the settlements whose rows another transaction holds. */
@@ -187,13 +187,13 @@ function encodeSettlements(
 ): Pick<SqlExchange, 'done' | 'others'> {
   const done: string[] = []
   const others: object[] = []
-  for (const { delivery, how } of settlements) {
+  for (const { delivery, settlement } of settlements) {
     const i = rowIdOf(delivery.receipt)
-    if (how.outcome === 'done' && delivery.message.key === undefined) done.push(i)
-    else if (how.outcome === 'done') others.push({ i, o: 'done' })
-    else if (how.outcome === 'dead') {
-      others.push({ i, o: 'dead', r: how.reason, p: flag(how.parksKey ?? false) })
-    } else others.push({ i, o: 'retry', d: how.delayMs, c: flag(how.counts ?? true) })
+    if (settlement.outcome === 'done' && delivery.message.key === undefined) done.push(i)
+    else if (settlement.outcome === 'done') others.push({ i, o: 'done' })
+    else if (settlement.outcome === 'dead') {
+      others.push({ i, o: 'dead', r: settlement.reason, p: flag(settlement.parksKey ?? false) })
+    } else others.push({ i, o: 'retry', d: settlement.delayMs, c: flag(settlement.counts ?? true) })
   }
   return { done, others: others.length === 0 ? null : JSON.stringify(others) }
 }

@@ -123,7 +123,7 @@ export interface SqlExchangeResult {
   readonly rows: readonly TakenRow[]
   /** There may be work for another consumer. */
   readonly hasMore: boolean
-  readonly lookInMs?: number | undefined
+  readonly pollInMs?: number | undefined
 }
 
 export interface SqlConsumerEngine {

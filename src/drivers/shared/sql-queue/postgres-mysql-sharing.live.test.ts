@@ -3,7 +3,7 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import type { Delivery, QueueStore } from '../../../ports/queue-store.ts'
-import { allStatementsOf } from '../../../runtime/migrations/sql-statements.ts'
+import { schemaStatements } from '../../../runtime/migrations/sql-statements.ts'
 import { nodeRuntime } from '../../../runtime/nodejs/index.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import {
@@ -43,7 +43,7 @@ async function open(url: string, { createsTables = false } = {}) {
     const pool = new pg.Pool({ connectionString: url })
     const connection = postgresConnection(pool, { timers: runtime.timers })
     if (createsTables)
-      await connection.migrate(allStatementsOf(postgresStoreSchema, 'postgres').join(';'))
+      await connection.migrate(schemaStatements(postgresStoreSchema, 'postgres').join(';'))
     const store = postgresQueues(recording(connection, sent), options)
     const close = () =>
       store

@@ -82,7 +82,7 @@ export function sqlPublisher(
     defer: timers.defer,
     sizeMax: batchMax,
     inFlightMax: 1, // keeps the order of the calls
-    async ask(messages) {
+    async send(messages) {
       await withQueue(checkLength)
       if (isFull) return messages.map(() => 'full')
       if (engine.split === undefined) return send(messages)

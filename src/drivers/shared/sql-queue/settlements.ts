@@ -30,12 +30,12 @@ export async function settleSeparately(
     )
 
   async function deadLetter(entry: SettledDelivery, error: unknown): Promise<void> {
-    const { delivery, how } = entry
-    const requested = how.outcome === 'dead' ? how : undefined
-    const refused = `the store refused to settle it as "${how.outcome}": ${errorMessage(error)}`
+    const { delivery, settlement } = entry
+    const requested = settlement.outcome === 'dead' ? settlement : undefined
+    const refused = `the store refused to settle it as "${settlement.outcome}": ${errorMessage(error)}`
     for (const reason of requested ? [requested.reason, refused] : [refused]) {
       const dead = { ...requested, outcome: 'dead', reason: toAscii(reason) } as const
-      if ((await trySend([{ delivery, how: dead }])) !== undefined) continue
+      if ((await trySend([{ delivery, settlement: dead }])) !== undefined) continue
       if (requested === undefined) refusals.set(entry, error)
       return
     }

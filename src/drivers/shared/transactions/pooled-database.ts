@@ -108,16 +108,16 @@ async function transact<Tx extends object, Result>(
     // If the server cannot be reached, it rolls back when the statement ends.
     if (signal?.aborted && !isReused) interrupt?.().catch(() => {})
     if (isGone || guard.hasEnded()) throw endedByWorkError(cause)
-    if (isRefusal(cause)) await keepNotes()
+    if (isRefusal(cause)) await restoreMarkers()
   }
   const refusals = watchRefusals(tx)
-  const claimNotes = (): Promise<void> => unlessAborted(signal, () => refusals.claim(session.tx))
-  async function keepNotes(): Promise<void> {
-    if (refusals.notes.length === 0) return
-    const writeNotes = async (noteTx: Tx): Promise<void> => {
-      for (const note of refusals.notes) await note.write(noteTx)
+  const claimMarkers = (): Promise<void> => unlessAborted(signal, () => refusals.claim(session.tx))
+  async function restoreMarkers(): Promise<void> {
+    if (refusals.markers.length === 0) return
+    const writeMarkers = async (markerTx: Tx): Promise<void> => {
+      for (const marker of refusals.markers) await marker.write(markerTx)
     }
-    await transact(engine, writeNotes, { isolation: 'read committed', ...(signal && { signal }) })
+    await transact(engine, writeMarkers, { isolation: 'read committed', ...(signal && { signal }) })
   }
   let result: Result
   let isRefused: boolean
@@ -129,12 +129,12 @@ async function transact<Tx extends object, Result>(
     guard.watch()
     result = await unlessAborted(signal, async () => work(tx)).finally(revoke)
     isRefused = isRefusal(result)
-    if (isRefused) await claimNotes()
+    if (isRefused) await claimMarkers()
     else requireCommittable()
     if (!readOnly && !isRefused)
       checkCommit = await engine.beforeCommit(query).catch(throwNotApplied)
   } catch (error) {
-    if (isRefusal(error)) await claimNotes().catch(() => {}) // after an abort, `keepNotes` fails too
+    if (isRefusal(error)) await claimMarkers().catch(() => {}) // after an abort, `restoreMarkers` fails too
     await rollBack(error)
     throw error
   } finally {

@@ -15,7 +15,7 @@ import {
   sqliteRemedy,
 } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
 import { fileIdentity } from '../../../runtime/nodejs/sqlite/sqlite-open.ts'
-import { openFailed } from '../../../runtime/sqlite/sql-failure.ts'
+import { toOpenError } from '../../../runtime/sqlite/sql-failure.ts'
 import type { SyncDatabase } from '../../../runtime/sqlite/sqlite.ts'
 import { spool } from './spool.ts'
 import { type TableDigests, tableDigests } from './table-digests.ts'
@@ -167,7 +167,7 @@ function orEnd(work: () => void): void {
     work()
   } catch (cause) {
     hasFailed = true
-    const { code, outcome, message } = isHoldfastError(cause) ? cause : openFailed(path, cause)
+    const { code, outcome, message } = isHoldfastError(cause) ? cause : toOpenError(path, cause)
     process.send?.({ error: { code, outcome, message } }, () => process.exit(1))
   }
 }

@@ -6,7 +6,7 @@
  * reached its end. On a database that is never quiet, that takes the write lock for the time of one checkpoint.
  */
 import { StoreBusyError } from '../../../errors.ts'
-import { failureKind } from '../../../runtime/sqlite/sql-failure.ts'
+import { primaryCode } from '../../../runtime/sqlite/sql-failure.ts'
 import { type SyncDatabase, sqliteCodes } from '../../../runtime/sqlite/sqlite.ts'
 import type { PageRecord } from './page-log.ts'
 import { type WalIndex, walFiles } from './wal-files.ts'
@@ -129,7 +129,7 @@ function unlessBusy(attempt: () => void): boolean {
     attempt()
     return true
   } catch (cause) {
-    if (failureKind(cause) === sqliteCodes.busy) return false
+    if (primaryCode(cause) === sqliteCodes.busy) return false
     throw cause
   }
 }

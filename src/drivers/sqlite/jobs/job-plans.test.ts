@@ -1,6 +1,6 @@
 /** What a job costs does not grow with the number of jobs: SQLite's plan for each statement reads no whole table or name. */
 import { afterAll, expect, it } from 'vitest'
-import { allStatementsOf } from '../../../runtime/migrations/sql-statements.ts'
+import { schemaStatements } from '../../../runtime/migrations/sql-statements.ts'
 import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
 import { counterTable } from '../counter.ts'
 import { jobsSql, partsAfterSql, partsSql } from '../transfer/jobs.ts'
@@ -13,7 +13,7 @@ import { maintaining, surveying, taking } from './take.ts'
 import { writing } from './write.ts'
 
 const database = loadSqlite().open(':memory:')
-database.exec([counterTable, ...allStatementsOf(sqliteJobSchema, 'sqlite')].join(';'))
+database.exec([counterTable, ...schemaStatements(sqliteJobSchema, 'sqlite')].join(';'))
 afterAll(() => database.close())
 
 const unbounded =

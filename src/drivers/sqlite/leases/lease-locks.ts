@@ -92,7 +92,7 @@ export function lockBatch({ file, clock, tokens, keyOf, wake }: LockBatchOptions
     inFlightMax: 2,
     // Answers arrive together, and who was answered asks again a few microtasks later.
     defer: (flush) => queueMicrotask(() => queueMicrotask(flush)),
-    ask: splitOnRefusal(ask),
+    send: splitOnRefusal(ask),
   })
   return {
     take: (request) => answer({ take: request }),

@@ -129,13 +129,13 @@ export function sqliteConsumer(options: SqliteConsumerOptions): InflowSource {
     compares = false
     for (const { delivery } of settlements) held.delete(numberOf(delivery.receipt))
     const got = take > early.length ? deliver(results[at.claim]) : []
-    const lookInMs = sweepInMs(results.at(-1))
-    sweepAtMs = now.monotonicMs + lookInMs
+    const pollInMs = sweepInMs(results.at(-1))
+    sweepAtMs = now.monotonicMs + pollInMs
     waitFor(room - got.length, queue)
     return {
       isAlive: true,
       deliveries: [...early, ...got],
-      ...(lookInMs < Number.POSITIVE_INFINITY ? { lookInMs } : {}),
+      ...(pollInMs < Number.POSITIVE_INFINITY ? { pollInMs } : {}),
     }
   }
 

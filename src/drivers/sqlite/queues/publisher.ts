@@ -139,7 +139,7 @@ export function sqlitePublisher(
     defer: turn.publish,
     sizeMax: batchMax,
     inFlightMax: 2, // the file keeps their order
-    async ask(messages) {
+    async send(messages) {
       const queue = known() ?? (await queueId())
       if (clock.monotonicMs() >= lookAtMs) {
         const looked = look(queue)

@@ -90,13 +90,13 @@ export function settleBatch(
   const retried: unknown[] = []
   const dead: unknown[] = []
   const parking: unknown[] = []
-  for (const { delivery, how } of settlements) {
+  for (const { delivery, settlement } of settlements) {
     const number = numberOf(delivery.receipt)
     const hasKey = delivery.message.key !== undefined
-    if (how.outcome === 'done') (hasKey ? keyed : done).push([number])
-    else if (how.outcome === 'retry') {
-      retried.push([number, how.delayMs, how.counts === false ? 0 : 1])
-    } else (hasKey && how.parksKey ? parking : dead).push([number, how.reason])
+    if (settlement.outcome === 'done') (hasKey ? keyed : done).push([number])
+    else if (settlement.outcome === 'retry') {
+      retried.push([number, settlement.delayMs, settlement.counts === false ? 0 : 1])
+    } else (hasKey && settlement.parksKey ? parking : dead).push([number, settlement.reason])
   }
   const each = (rows: readonly unknown[], queries: readonly string[]): readonly SqlStatement[] => {
     if (rows.length === 0) return []

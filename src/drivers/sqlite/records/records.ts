@@ -98,7 +98,7 @@ export function sqliteRecords(file: SqlFile, options: SqliteRecordsOptions): Rec
     defer: runtime.timers.defer,
     sizeMax: batchMax,
     inFlightMax: 4,
-    ask: splitOnRefusal(ask),
+    send: splitOnRefusal(ask),
   })
 
   async function write(one: Asked): Promise<bigint | undefined> {

@@ -8,7 +8,10 @@ import type { Database } from '../../../ports/transaction.ts'
 import { catchRejection } from '../../../runtime/lifecycle/guarded-call.ts'
 import { watchRefusals } from '../../../runtime/lifecycle/refusal-notes.ts'
 import { isInTransaction, runSync, type SyncSqlite } from '../../../runtime/sqlite/sqlite.ts'
-import { notSynchronous, requireSynchronous } from '../../../runtime/sqlite/synchronous-work.ts'
+import {
+  notSynchronousError,
+  requireSynchronous,
+} from '../../../runtime/sqlite/synchronous-work.ts'
 import { guardedConnection } from './guarded-connection.ts'
 
 export function sqliteTransactions(connection: SyncSqlite): Database<SyncSqlite> {
@@ -22,16 +25,16 @@ export function sqliteTransactions(connection: SyncSqlite): Database<SyncSqlite>
     const { tx, ...guard } = guardedConnection(connection)
     const refusals = watchRefusals(tx, connection)
     function keepNotes(): void {
-      if (refusals.notes.length === 0) return
+      if (refusals.markers.length === 0) return
       transact((own) => {
-        for (const note of refusals.notes) note.write(own)
+        for (const note of refusals.markers) note.write(own)
       })
     }
     let result: Result
     try {
       const answer = work(tx)
       // Its next statement is refused, and the caller gets this error instead.
-      if (catchRejection(answer, () => {})) throw notSynchronous()
+      if (catchRejection(answer, () => {})) throw notSynchronousError()
       result = answer as Result
       if (!isRefusal(result)) {
         guard.requireCommittable()

@@ -9,7 +9,7 @@ import { checkHeader } from '../../../runtime/nodejs/sqlite/sqlite-open.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile } from '../../../runtime/sql.ts'
 import { batchRunner } from '../../../runtime/sqlite/sql-batch.ts'
-import { failureKind, openFailed } from '../../../runtime/sqlite/sql-failure.ts'
+import { primaryCode, toOpenError } from '../../../runtime/sqlite/sql-failure.ts'
 import { type SyncDatabase, sqliteCodes } from '../../../runtime/sqlite/sqlite.ts'
 import { migrations, openFile } from '../migrations.ts'
 
@@ -78,7 +78,7 @@ export async function guardedFile(runtime: Runtime, path: string): Promise<Guard
       database.exec('PRAGMA query_only = ON')
     } catch (cause) {
       await close()
-      throw openFailed(path, cause)
+      throw toOpenError(path, cause)
     }
     const batches = batchRunner(database)
     return {
@@ -132,8 +132,8 @@ function isLocked(path: string): boolean {
     database.exec('PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE; ROLLBACK')
     return false
   } catch (cause) {
-    if (failureKind(cause) === sqliteCodes.busy) return true
-    throw openFailed(path, cause)
+    if (primaryCode(cause) === sqliteCodes.busy) return true
+    throw toOpenError(path, cause)
   } finally {
     database.close()
   }

@@ -2,8 +2,8 @@
  * What the transfers of queues and logs share on SQLite.
  */
 import type { SqlStatement, SqlValue } from '../../../runtime/sql.ts'
-import { whole } from '../../../runtime/sqlite/sqlite.ts'
-import { numbered } from '../../../runtime/text/sql-text.ts'
+import { toSqliteValue } from '../../../runtime/sqlite/sqlite.ts'
+import { numberPlaceholders } from '../../../runtime/text/sql-text.ts'
 import type { MessageTables } from '../../shared/transfer/message-tables.ts'
 import type { SqliteTransferContext } from './context.ts'
 
@@ -12,7 +12,9 @@ export function messageTables({ file, database, namespace }: SqliteTransferConte
     database,
     namespace,
     async query(text, values) {
-      const statements = [{ sql: numbered(text, '?'), parameters: values.map(whole) }]
+      const statements = [
+        { sql: numberPlaceholders(text, '?'), parameters: values.map(toSqliteValue) },
+      ]
       return (await file.run({ statements, mode: 'read' })).results[0]?.rows ?? []
     },
   }

@@ -4,7 +4,7 @@
 import type { Collection } from '../../../ports/transfer/collection.ts'
 import type { RecordItem } from '../../../ports/transfer/transfer.ts'
 import type { SqlValue } from '../../../runtime/sql.ts'
-import { numbered } from '../../../runtime/text/sql-text.ts'
+import { numberPlaceholders } from '../../../runtime/text/sql-text.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { sqlRecordReader } from '../../shared/transfer/sql-records.ts'
 import { type SqlStore, sqlStore, type Value } from '../../shared/transfer/sql-store.ts'
@@ -32,7 +32,7 @@ export function sqliteStore({ file, database, namespace }: SqliteTransferContext
   async function run(mode: 'read' | 'write', text: string, parameters: readonly Value[] = []) {
     const { results } = await file.run({
       mode,
-      statements: [{ sql: numbered(text, '?'), parameters }],
+      statements: [{ sql: numberPlaceholders(text, '?'), parameters }],
     })
     return results[0] ?? { rows: [], changes: 0 }
   }

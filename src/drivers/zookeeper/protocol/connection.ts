@@ -7,7 +7,7 @@ import { connect as connectSecurely, TLSSocket } from 'node:tls'
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
-import { requireValid, serverProblem } from '../../../runtime/nodejs/tls/certificates.ts'
+import { requireValid, watchServerCertificate } from '../../../runtime/nodejs/tls/certificates.ts'
 import type { Tls } from '../../shared/credentials.ts'
 import { frameSplitter } from './frames.ts'
 
@@ -45,7 +45,7 @@ export function openConnection(
     const socket: Socket = tls
       ? connectSecurely({ host, port, ...(isIP(host) ? {} : { servername: host }), ...tls })
       : connect({ host, port })
-    const problem = socket instanceof TLSSocket ? serverProblem(socket) : undefined
+    const problem = socket instanceof TLSSocket ? watchServerCertificate(socket) : undefined
     socket.setNoDelay(true)
     let failure: Error | undefined
     let isOpen = false

@@ -98,7 +98,7 @@ export function createIsolatedBatch<Item, Result extends { readonly outcome: str
     sizeMax: options.sizeMax,
     weight: { of: options.lengthOf, max: requestLengthMax },
     ...(options.areKeysUnique && { keyOf }),
-    async ask(items) {
+    async send(items) {
       const isBlocked = waiting.size === 0 ? [] : items.map((item) => waiting.has(keyOf(item)))
       const queued = items.map((item, index) =>
         isBlocked[index] ? markHandled(sendLocked(item)) : undefined,
@@ -149,7 +149,7 @@ function createLockRetrier<Item, Result>(
       of: (items: readonly Item[]) => items.reduce((sum, item) => sum + weightOf(item), 0),
       max: 0.99,
     },
-    async ask(groups) {
+    async send(groups) {
       const results = [...(await sendNow(groups.flat() as Item[]))]
       return groups.map(({ length }) => results.splice(0, length))
     },

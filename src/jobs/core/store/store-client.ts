@@ -119,7 +119,7 @@ function createStoreClient(node: HoldfastNode, batch: JobBatchStore): StoreClien
       defer: node.runtime.timers.defer,
       sizeMax: writesMax,
       inFlightMax: 1,
-      ask: splitOnRefusal((writes) => sendWrites(batch, writes, { isHeartbeat: true })),
+      send: splitOnRefusal((writes) => sendWrites(batch, writes, { isHeartbeat: true })),
     }),
   }
 }

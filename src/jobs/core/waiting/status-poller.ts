@@ -7,7 +7,7 @@ import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
-import { outage } from '../../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { sleep } from '../../../runtime/sleep.ts'
@@ -59,7 +59,7 @@ export function createStatusPoller(
   /** The read in flight may return older states for these ids, so its results for them are ignored. */
   let publishedDuringRead: Set<string> | undefined
   const wake = notifier(timers)
-  const health = outage(node, { task: `waiting for ${subject}`, signal })
+  const health = trackOutage(node, { task: `waiting for ${subject}`, signal })
   const size = createPageSize(500)
   let isLooping = false
   let isWatching = false

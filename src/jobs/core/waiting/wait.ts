@@ -13,7 +13,7 @@ import type { JobStore, NewJob } from '../../../ports/jobs/job-store.ts'
 import { hasEnded, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { Waiting } from '../../../ports/node.ts'
 import type { Timers } from '../../../runtime/clock.ts'
-import { cancelled } from '../../../runtime/lifecycle/until-aborted.ts'
+import { abortedWaitError } from '../../../runtime/lifecycle/until-aborted.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { JobClient } from '../internal-types.ts'
 import type { JobEnd, JobUpdate } from '../types.ts'
@@ -108,7 +108,7 @@ function subscribe(
     async next() {
       for (;;) {
         const job = latest
-        if (signal?.aborted) throw cancelled(signal)
+        if (signal?.aborted) throw abortedWaitError(signal)
         if (job !== undefined) {
           if (!hasEnded(job.status)) latest = undefined
           return job
@@ -152,7 +152,7 @@ async function subscribeAndRead(
   get = context.get,
 ): Promise<Subscription> {
   requireOptions('options', options)
-  if (options?.signal?.aborted) throw cancelled(options.signal)
+  if (options?.signal?.aborted) throw abortedWaitError(options.signal)
   const subscription = subscribe(context, await context.open(), id, options?.signal)
   try {
     const stored = await get(id)
@@ -184,7 +184,7 @@ export async function run(
   job: NewJob,
   options?: Waiting,
 ): Promise<JobEnd<unknown>> {
-  if (options?.signal?.aborted) throw cancelled(options.signal)
+  if (options?.signal?.aborted) throw abortedWaitError(options.signal)
   // Subscribe first, because a local worker may finish the job before `add` resolves.
   const subscription = subscribe(context, await context.open(), job.id, options?.signal)
   try {

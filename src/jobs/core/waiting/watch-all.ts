@@ -7,7 +7,7 @@ import type { JobLease } from '../../../ports/jobs/job-admin.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { endStatuses, neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
-import { outage } from '../../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { JobClient } from '../internal-types.ts'
 import { listMerged, toListedJob } from '../listing.ts'
@@ -41,7 +41,7 @@ async function* streamChanges(
   const { closed, retention } = core.internals
   const store = await core.open()
   const admin = requireAdmin(store, `watchAll() of ${core.subject}`)
-  const health = outage(node, { task: `watching ${core.subject}`, signal: closed })
+  const health = trackOutage(node, { task: `watching ${core.subject}`, signal: closed })
   const [wake, cooldown] = [notifier(timers), notifier(timers)]
   const subscriptions = [retention.keepExpired(store), store.watch(name, 'changed', wake.notify)]
   const interrupt = (): void => void [wake.notify(), cooldown.notify()]

@@ -11,7 +11,11 @@
 import { splitOnRefusal } from '../../../drivers/shared/batcher.ts'
 import type { Exchange } from '../../../ports/jobs/job-exchange.ts'
 import type { BatchExchangeResult, NamedExchange } from '../../../ports/jobs/job-store.ts'
-import { type Deadline, deadlineOf, deadlines } from '../../../runtime/lifecycle/deadlines.ts'
+import {
+  createDeadline,
+  createDeadlines,
+  type Deadline,
+} from '../../../runtime/lifecycle/deadlines.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { requestLengthMax } from '../store/isolated-batch.ts'
 import { type StoreClient, writeLength } from '../store/store-client.ts'
@@ -64,7 +68,7 @@ function createDispatcher({ clock, timers }: Runtime, { batch }: StoreClient): D
   // With two, client and server work at the same time, and one slow round trip does not stop the other names.
   const inFlightMax = batch.isSerial ? 1 : 2
   const defer = timers.deferIsolated ?? timers.defer
-  const timeouts = deadlines(clock, timers, { keepsAlive: true })
+  const timeouts = createDeadlines(clock, timers, { keepsAlive: true })
   const exchange = splitOnRefusal<NamedExchange, BatchExchangeResult | Error>((requests) =>
     batch.exchange(requests),
   )
@@ -171,7 +175,7 @@ function createDispatcher({ clock, timers }: Runtime, { batch }: StoreClient): D
   }
 
   return (worker) => {
-    const deadline = deadlineOf(0, (nowMs) => {
+    const deadline = createDeadline(0, (nowMs) => {
       deadline.atMs = nowMs + sleepMaxMs
       wake(member)
     })

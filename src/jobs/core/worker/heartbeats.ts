@@ -6,12 +6,12 @@ import type { JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import type { JobStore, Locked } from '../../../ports/jobs/job-store.ts'
 import { leaseDriftMargin } from '../../../ports/lease-store.ts'
 import {
+  createDeadline,
+  createDeadlines,
   type Deadline,
   type Deadlines,
-  deadlineOf,
-  deadlines,
 } from '../../../runtime/lifecycle/deadlines.ts'
-import { type Outage, outage } from '../../../runtime/lifecycle/outage.ts'
+import { type Outage, trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import type { JobClient } from '../internal-types.ts'
 import { isLocked } from '../store/isolated-batch.ts'
 import type { StoreClient } from '../store/store-client.ts'
@@ -47,7 +47,7 @@ export class Heartbeats {
   readonly #leases = new Map<LeasedJob, Lease>()
   readonly #deadlines: Deadlines
   readonly #outage: Outage
-  readonly #nextProbe = deadlineOf(Number.POSITIVE_INFINITY, (nowMs) => this.#probeAll(nowMs))
+  readonly #nextProbe = createDeadline(Number.POSITIVE_INFINITY, (nowMs) => this.#probeAll(nowMs))
   #probedAtMs = Number.NEGATIVE_INFINITY
   #areRenewalsFailing = false
   #notifiedAtMs = Number.NEGATIVE_INFINITY
@@ -58,13 +58,18 @@ export class Heartbeats {
     const task = `the heartbeat of ${core.subject}`
     this.#core = core
     this.#options = options
-    this.#deadlines = deadlines(node.runtime.clock, node.runtime.timers)
-    this.#outage = outage(node, { task, fields: { kind, name }, answerWithinMs: 3_500, signal })
+    this.#deadlines = createDeadlines(node.runtime.clock, node.runtime.timers)
+    this.#outage = trackOutage(node, {
+      task,
+      fields: { kind, name },
+      answerWithinMs: 3_500,
+      signal,
+    })
   }
 
   /** @param sentAtMs when the take was sent. */
   add(job: LeasedJob, sentAtMs: number): void {
-    const deadline = deadlineOf(0, (nowMs) => this.#onDue(job, lease, nowMs))
+    const deadline = createDeadline(0, (nowMs) => this.#onDue(job, lease, nowMs))
     const lease: Lease = { deadline, validUntilMs: 0, probe: 'none', lockedCount: 0 }
     this.#leases.set(job, lease)
     this.#extend(lease, sentAtMs)

@@ -13,7 +13,7 @@ import type { Part, Running } from '../../../ports/node.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
 import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
 import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
-import { outage } from '../../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
 import type { JobClient, WorkerOptions } from '../internal-types.ts'
 import { getStoreClient } from '../store/store-client.ts'
@@ -142,7 +142,7 @@ function runWorker(
   const { runtime } = node
   const { ttlMs } = options
   const client = getStoreClient(node, store, name)
-  const health = outage(node, { task, fields: { kind, name }, answerWithinMs: 3_500, signal })
+  const health = trackOutage(node, { task, fields: { kind, name }, answerWithinMs: 3_500, signal })
   const backoff = { baseMs: 50, capMs: retryMaxMs(ttlMs), jitter: 'equal' } as const
   const planner = createFetchPlanner(core.options, options, store, worker.id)
   const executor = new JobExecutor(core, options, {

@@ -6,9 +6,9 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { HoldfastError, isHoldfastError, outcomeOf } from '../../../errors.ts'
 import { hasEnded, type JournalEntry, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
-import { outage } from '../../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
-import { cancelled } from '../../../runtime/lifecycle/until-aborted.ts'
+import { abortedWaitError } from '../../../runtime/lifecycle/until-aborted.ts'
 import { type Notifier, notifier } from '../../../runtime/notifier.ts'
 import type { JobClient } from '../../core/internal-types.ts'
 import { type ReplyEntry, replyKeyOf } from '../replay/entries.ts'
@@ -55,7 +55,7 @@ export function requester(core: JobClient): Ask {
   }
 
   return async (id, request, requestId, signal) => {
-    if (signal?.aborted) throw cancelled(signal)
+    if (signal?.aborted) throw abortedWaitError(signal)
     const key = request.key as string
     const details = { id, requestId }
     const unknown = (cause: unknown): never => {
@@ -138,7 +138,7 @@ class ReplyReader {
       this.#mayHaveStopped = true
       this.#changed.notify()
       abort = () => {
-        reject(cancelled(signal as AbortSignal))
+        reject(abortedWaitError(signal as AbortSignal))
         if (all.delete(waiter) && all.size === 0) this.#waiters.delete(key)
         if (this.#waiters.size === 0) this.#close()
       }
@@ -160,7 +160,10 @@ class ReplyReader {
   async #readReplies(): Promise<void> {
     const { node } = this.#core.options
     const { signal } = this.#closed
-    const reading = outage(node, { task: `waiting for a reply of ${this.#core.subject}`, signal })
+    const reading = trackOutage(node, {
+      task: `waiting for a reply of ${this.#core.subject}`,
+      signal,
+    })
     const isFinal = (error: unknown): boolean => outcomeOf(error) === 'invalid'
     const retry = { outage: reading, signal, backoff, stream: 'workflow-replies', isFinal }
     const fromMs = node.runtime.clock.monotonicMs()

@@ -11,7 +11,7 @@ import {
 } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { isolations } from '../../../ports/transaction.ts'
-import { continuation } from '../../../runtime/lifecycle/continuation.ts'
+import { captureContinuation } from '../../../runtime/lifecycle/continuation.ts'
 import { checkBeginOptions } from '../../core/options.ts'
 import { decodeValue, encodeValue } from '../../core/values.ts'
 import type { ChildOptions, Flow, SignalWaitOptions, WaitForAnyOptions } from '../flow-contract.ts'
@@ -169,7 +169,7 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
         if (matcher.isCleanup)
           throw new InvalidArgumentError('flow.onCancel() was called inside an onCancel handler')
         replay.value('onCancel', name, () => true)
-        const inContext = continuation()
+        const inContext = captureContinuation()
         const entered = (): Promise<unknown> =>
           new Promise((resolve) => inContext(() => resolve((async () => handler(flow))())))
         replay.cancelHandlers.push(entered)

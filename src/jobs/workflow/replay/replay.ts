@@ -11,7 +11,7 @@ import {
   isRefusal,
   LimitExceededError,
 } from '../../../errors.ts'
-import { continuation } from '../../../runtime/lifecycle/continuation.ts'
+import { captureContinuation } from '../../../runtime/lifecycle/continuation.ts'
 import type { Runtime, TurnListener } from '../../../runtime/runtime.ts'
 import { toJobError } from '../../core/values.ts'
 import { type Call, type CallPlan, type FunctionEnd, resolveCall } from './call.ts'
@@ -237,7 +237,7 @@ export class Replay {
         name,
         plan,
         state: 'pending',
-        inContext: runsCode ? continuation() : undefined,
+        inContext: runsCode ? captureContinuation() : undefined,
         resolve,
         reject,
         unlisten: undefined,

@@ -17,7 +17,7 @@ import { statementRunner } from '../../../primitives/join/statement-runner.ts'
 import { catchRejection } from '../../../runtime/lifecycle/guarded-call.ts'
 import { type OpenOnce, openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
-import { notSynchronous } from '../../../runtime/sqlite/synchronous-work.ts'
+import { notSynchronousError } from '../../../runtime/sqlite/synchronous-work.ts'
 import { retryConflicts } from '../../../transactions/isolation/conflict-retry.ts'
 import { isSqlConflict } from '../../../transactions/isolation/transaction.ts'
 import { runAsync, runSync, type Steps } from '../../../transactions/participant/savepoints.ts'
@@ -111,7 +111,7 @@ export function transactionSteps(core: JobClient): TransactionSteps {
       )
     }
     const answer = planOf(call).work(tx, context)
-    if (statementRunner(tx).sync && catchRejection(answer, () => {})) throw notSynchronous()
+    if (statementRunner(tx).sync && catchRejection(answer, () => {})) throw notSynchronousError()
     const result = throwIfRefusal(yield answer)
     const text = encodeValue(`result of step "${call.name}"`, result)
     const committed = { ...note, result: encryption.encrypt(text, placeOf(key)) }

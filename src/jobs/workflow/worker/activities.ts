@@ -2,7 +2,7 @@
  * What a worker has in flight for one run: attempts, and calls of the store for children. The run is suspended, parked or ended
  * only when there is none.
  */
-import { deadlineOf } from '../../../runtime/lifecycle/deadlines.ts'
+import { createDeadline } from '../../../runtime/lifecycle/deadlines.ts'
 import type { Call } from '../replay/call.ts'
 import type { Attempt } from './attempt.ts'
 import type { Journal } from './journal.ts'
@@ -25,7 +25,7 @@ export class Activities {
     | undefined
   #isWoken = false
   #resume: (() => void) | undefined
-  readonly #deadline = deadlineOf(0, () => this.wake())
+  readonly #deadline = createDeadline(0, () => this.wake())
 
   constructor(context: RunContext, journal: Journal) {
     this.#context = context

@@ -13,7 +13,7 @@ import {
 } from '../../../errors.ts'
 import type { Span } from '../../../observability/observer.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
-import { continuation } from '../../../runtime/lifecycle/continuation.ts'
+import { captureContinuation } from '../../../runtime/lifecycle/continuation.ts'
 import { toJobError } from '../../core/values.ts'
 import type { WorkflowStepContext } from '../flow-contract.ts'
 import type { Call } from '../replay/call.ts'
@@ -153,7 +153,7 @@ export class Attempt {
     if (inContext === undefined) return run()
     return new Promise((resolve, reject) =>
       inContext(() => {
-        call.inContext = continuation() // for a retry or the compensation
+        call.inContext = captureContinuation() // for a retry or the compensation
         run().then(resolve, reject)
       }),
     )

@@ -6,7 +6,7 @@
 import { errorFields, errorText } from '../../../errors/describe-error.ts'
 import { SchemaMismatchError } from '../../../errors.ts'
 import { causedBy } from '../../../observability/tracing/propagation.ts'
-import { deadlines as deadlinesOf } from '../../../runtime/lifecycle/deadlines.ts'
+import { createDeadlines as deadlinesOf } from '../../../runtime/lifecycle/deadlines.ts'
 import type { Claim, JobClient } from '../../core/internal-types.ts'
 import { toJobError, versionOf } from '../../core/values.ts'
 import { isolationMsAfter } from '../../core/worker/crash-isolation.ts'

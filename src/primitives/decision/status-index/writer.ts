@@ -5,7 +5,7 @@
 import type { Observer } from '../../../observability/observer.ts'
 import type { RecordStore } from '../../../ports/record-store.ts'
 import type { Timer } from '../../../runtime/clock.ts'
-import { outage } from '../../../runtime/lifecycle/outage.ts'
+import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
 import { retainMsDefault } from '../decision.ts'
@@ -57,7 +57,7 @@ const stuckRetainMs = 400 * 86_400_000
 export function createIndexWriter(options: IndexWriterOptions): IndexWriter {
   const { runtime, records, retainMs = retainMsDefault } = options
   const closed = new AbortController()
-  const writeOutage = outage(options, {
+  const writeOutage = trackOutage(options, {
     task: 'the status index of transactions and webhooks',
     signal: closed.signal,
   })

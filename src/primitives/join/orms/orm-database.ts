@@ -25,7 +25,7 @@ import {
   type PartStatement,
 } from '../../../ports/transaction.ts'
 import { type CommitWatch, watchCommits } from '../../../runtime/lifecycle/commit-watch.ts'
-import { type RefusalNote, watchRefusals } from '../../../runtime/lifecycle/refusal-notes.ts'
+import { type RefusalMarker, watchRefusals } from '../../../runtime/lifecycle/refusal-notes.ts'
 import { topicSubscribers } from '../../../runtime/notifier.ts'
 import { requireSchemaName } from '../../../runtime/text/sql-schema-names.ts'
 import { isAutocommitError } from '../mysql2.ts'
@@ -143,7 +143,7 @@ interface Progress<Result> {
   phase: 'begin' | 'work' | 'commit'
   /** Set once the work has ended. The ORM may replace the error by that of a failed rollback. */
   end?: { readonly result: Result } | { readonly error: unknown }
-  notes: readonly RefusalNote[]
+  notes: readonly RefusalMarker[]
   commits?: CommitWatch
 }
 
@@ -221,7 +221,7 @@ async function runWork<Result>(
     if (isGone || progress.commits?.hasEnded()) progress.end = { error: endedByWorkError(failure) }
     else if (isRefusal(failure)) {
       await refusals.claim(tx)
-      progress.notes = refusals.notes
+      progress.notes = refusals.markers
     }
     throw new RollBack()
   } finally {

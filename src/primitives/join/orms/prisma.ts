@@ -8,7 +8,7 @@ import { CapabilityMissingError, DeadlineExceededError } from '../../../errors.t
 import type { SqlDialect } from '../../../ports/transaction.ts'
 import { processWide } from '../../../runtime/modules/process-wide.ts'
 import { returnsRows } from '../../../runtime/sqlite/sqlite.ts'
-import { numbered } from '../../../runtime/text/sql-text.ts'
+import { numberPlaceholders } from '../../../runtime/text/sql-text.ts'
 import {
   type AsyncRunner,
   endedTransactionError,
@@ -48,7 +48,7 @@ export function prismaRunner(tx: PrismaClient): AsyncRunner {
   }
   const dialect = prismaDialect(tx)
   const run: Run = async ({ text, values }) => {
-    const sql = dialect === 'postgres' ? numbered(text, '$') : text
+    const sql = dialect === 'postgres' ? numberPlaceholders(text, '$') : text
     try {
       if (!returnsRows(text))
         return { rows: [], changed: await tx.$executeRawUnsafe(sql, ...values) }

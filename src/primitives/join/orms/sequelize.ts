@@ -2,7 +2,7 @@
  * Statements in a transaction of Sequelize 6.
  */
 import { returnsRows } from '../../../runtime/sqlite/sqlite.ts'
-import { numbered } from '../../../runtime/text/sql-text.ts'
+import { numberPlaceholders } from '../../../runtime/text/sql-text.ts'
 import {
   type AsyncRunner,
   endedTransactionError,
@@ -58,7 +58,7 @@ export function sequelizeRunner(transaction: SequelizeTransaction | Sequelize): 
       if (hasEnded(transaction)) throw endedTransactionError('Sequelize')
       const hasRows = returnsRows(text)
       // Sequelize treats a text that begins with INSERT or UPDATE as its own, whatever the type.
-      const result = await sequelize.query(`/* holdfast */ ${numbered(text, '$')}`, {
+      const result = await sequelize.query(`/* holdfast */ ${numberPlaceholders(text, '$')}`, {
         ...plainRows,
         transaction,
         type: hasRows ? 'SELECT' : 'BULKUPDATE',

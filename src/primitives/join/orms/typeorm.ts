@@ -3,8 +3,8 @@
  */
 import type { PartValue } from '../../../ports/transaction.ts'
 import { isWatched } from '../../../runtime/lifecycle/refusal-notes.ts'
-import { returnsRows, whole } from '../../../runtime/sqlite/sqlite.ts'
-import { numbered } from '../../../runtime/text/sql-text.ts'
+import { returnsRows, toSqliteValue } from '../../../runtime/sqlite/sqlite.ts'
+import { numberPlaceholders } from '../../../runtime/text/sql-text.ts'
 import { toMysql2Result } from '../mysql2.ts'
 import { withOpenCheck } from '../open-check.ts'
 import {
@@ -63,10 +63,10 @@ export function typeormRunner(tx: object): AsyncRunner {
   const type = typeormType(runner)
   const dialect = parseDialect('TypeORM', type)
   const convert =
-    type === 'better-sqlite3' ? whole : dialect === 'mysql' ? undefined : withoutBigint
+    type === 'better-sqlite3' ? toSqliteValue : dialect === 'mysql' ? undefined : withoutBigint
   const run: Run = async ({ text, values }) => {
     requireOpen(runner)
-    const sql = dialect === 'postgres' ? numbered(text, '$') : text
+    const sql = dialect === 'postgres' ? numberPlaceholders(text, '$') : text
     // On sqlite3, TypeORM drops the rows of a statement that begins with INSERT, UPDATE or DELETE.
     const prefixed = dialect === 'sqlite' && returnsRows(text) ? `/* holdfast */ ${sql}` : sql
     const result = await runner.query(prefixed, convert ? values.map(convert) : values, true)

@@ -7,7 +7,7 @@
 import { errorFields } from '../../../errors/describe-error.ts'
 import type { Configuration, MemberId } from '../../../protocols/raft/log/entry.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
-import { type OutageContext, outage } from '../../../runtime/lifecycle/outage.ts'
+import { type OutageContext, trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Channel } from './channel.ts'
 import type { KnownAddresses } from './known-addresses.ts'
@@ -113,7 +113,7 @@ export async function transport(runtime: Runtime, options: TransportOptions): Pr
     const known = links.get(peer)
     if (known !== undefined) return known
     const task = `the connection from Raft member "${self.id}" to "${peer}"`
-    const link = outage(
+    const link = trackOutage(
       { runtime, observer: options.observer },
       { task, fields: { id: self.id, peer } },
     )

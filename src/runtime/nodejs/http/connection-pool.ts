@@ -6,7 +6,7 @@ import { Agent, type ClientRequest } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Dialer } from './dialer.ts'
 
-interface Idle {
+interface IdleConnection {
   readonly socket: Socket
   readonly bytesRead: number
   readonly untilMs: number
@@ -18,7 +18,7 @@ const idleMs = 1_500
 /** The pool has no fixed size. It grows with the number of concurrent requests. */
 export class ConnectionPool extends Agent {
   /** Idle connections by address, the most recently used last. */
-  readonly #idle = new Map<string, Idle[]>()
+  readonly #idle = new Map<string, IdleConnection[]>()
   readonly #all = new Set<Socket>()
   #sweeping: NodeJS.Timeout | undefined
   readonly #dialer: Dialer
@@ -35,10 +35,10 @@ export class ConnectionPool extends Agent {
   /** Node calls it for each request. @param options its `host` is the whole address, `host:port`. */
   addRequest(request: ClientRequest, { host: address }: { readonly host: string }): void {
     const idle = this.#idle.get(address) ?? []
-    let found = idle.pop()
-    for (; found !== undefined && !isUsable(found); found = idle.pop()) found.socket.destroy()
-    request.reusedSocket = found !== undefined
-    request.onSocket(found?.socket ?? this.#connect(address))
+    let entry = idle.pop()
+    for (; entry !== undefined && !isUsable(entry); entry = idle.pop()) entry.socket.destroy()
+    request.reusedSocket = entry !== undefined
+    request.onSocket(entry?.socket ?? this.#connect(address))
   }
 
   /** Closes each connection when its request has ended. */
@@ -77,7 +77,7 @@ export class ConnectionPool extends Agent {
   }
 }
 
-function isUsable({ socket, bytesRead, untilMs }: Idle): boolean {
+function isUsable({ socket, bytesRead, untilMs }: IdleConnection): boolean {
   return (
     socket.readyState === 'open' && socket.bytesRead === bytesRead && performance.now() < untilMs
   )

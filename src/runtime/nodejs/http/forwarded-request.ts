@@ -5,8 +5,8 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { Readable } from 'node:stream'
 import type { ForwardEnd, Forwarded, ForwardRequest } from '../../http/exchange.ts'
-import { appendRequestHeaders, hasForeignCoding, responseHeaders } from './proxy-headers.ts'
-import { keptBytesMax, type ReplayableBody } from './replayable-body.ts'
+import { appendRequestHeaders, hasUnsupportedCoding, responseHeaders } from './proxy-headers.ts'
+import { bufferedBytesMax, type ReplayableBody } from './replayable-body.ts'
 
 export interface Downstream {
   readonly request: IncomingMessage
@@ -24,7 +24,7 @@ export interface Downstream {
   /** Sends the head without waiting for the body. */
   flushHead(): void
   /** @param goAway closes the tunnel when the server drains. */
-  tunnelled(goAway: () => void): void
+  registerTunnel(goAway: () => void): void
 }
 
 export interface ResponseHead {
@@ -36,7 +36,7 @@ export interface ResponseHead {
 
 export abstract class ForwardedRequest implements Forwarded {
   protected readonly downstream: Downstream
-  protected readonly asked: ForwardRequest
+  protected readonly attempt: ForwardRequest
   protected isOver = false
   #head: ResponseHead | undefined
   #body: Readable | undefined
@@ -45,9 +45,9 @@ export abstract class ForwardedRequest implements Forwarded {
   #isResponding = false
   isSent = false
 
-  constructor(downstream: Downstream, asked: ForwardRequest) {
+  constructor(downstream: Downstream, attempt: ForwardRequest) {
     this.downstream = downstream
-    this.asked = asked
+    this.attempt = attempt
   }
 
   /** Frees the connection or the stream. */
@@ -64,7 +64,7 @@ export abstract class ForwardedRequest implements Forwarded {
     if (held === undefined || this.isOver) return false
     this.#held = undefined
     this.#stream()
-    for (const chunk of held) this.#pass(chunk)
+    for (const chunk of held) this.#forwardChunk(chunk)
     return true
   }
 
@@ -74,13 +74,13 @@ export abstract class ForwardedRequest implements Forwarded {
     if (this.#isResponding && end !== 'completed') {
       this.downstream.response.destroy(new Error('the response is incomplete'))
     }
-    this.asked.ended(end, cause)
+    this.attempt.ended(end, cause)
   }
 
   /** Alternating names and values, without the framing headers. */
   protected requestHeaders(): string[] {
     const { request, host } = this.downstream
-    const { headers: forwarding, trace } = this.asked
+    const { headers: forwarding, trace } = this.attempt
     const headers = ['host', host, ...forwarding]
     if (trace === undefined) appendRequestHeaders(headers, request.headers)
     else {
@@ -93,18 +93,18 @@ export abstract class ForwardedRequest implements Forwarded {
   /** The caller calls `complete` when the body has ended. */
   protected receive(head: ResponseHead, body: Readable): void {
     const { status, headers } = head
-    if (status < 200 || status > 599 || hasForeignCoding(headers)) {
-      const fault = hasForeignCoding(headers)
+    if (status < 200 || status > 599 || hasUnsupportedCoding(headers)) {
+      const fault = hasUnsupportedCoding(headers)
         ? 'an unsupported Transfer-Encoding'
         : `the status ${status}`
       this.end('failed', new Error(`the response has ${fault}`))
       return
     }
-    if (this.isOver || this.asked.declines?.(status, headers['retry-after'] !== undefined)) return
+    if (this.isOver || this.attempt.declines?.(status, headers['retry-after'] !== undefined)) return
     this.#head = head
     this.#body = body
-    body.on('data', (chunk: Buffer) => this.#pass(chunk))
-    if (Number(headers['content-length']) <= keptBytesMax) this.#held = []
+    body.on('data', (chunk: Buffer) => this.#forwardChunk(chunk))
+    if (Number(headers['content-length']) <= bufferedBytesMax) this.#held = []
     // What has arrived with the head is parsed first, and may still turn out to be malformed.
     else process.nextTick(() => this.#stream())
   }
@@ -123,7 +123,7 @@ export abstract class ForwardedRequest implements Forwarded {
     this.end('completed')
   }
 
-  #pass(chunk: Buffer): void {
+  #forwardChunk(chunk: Buffer): void {
     if (this.#held !== undefined) this.#held.push(chunk)
     else if (this.respond(this.#head) && !this.downstream.response.write(chunk)) this.#body?.pause()
   }
@@ -131,9 +131,9 @@ export abstract class ForwardedRequest implements Forwarded {
   /** Sends the headers now, because the first bytes of the body may come much later. */
   #stream(): void {
     const { response } = this.downstream
-    const isSilent = !this.#isResponding
+    const needsFlush = !this.#isResponding
     if (!this.respond(this.#head)) return
-    if (isSilent) this.downstream.flushHead()
+    if (needsFlush) this.downstream.flushHead()
     response.on('drain', () => this.#body?.resume())
     response.on('timeout', () => {
       this.end('idle', new Error('no byte moved within idleMs'))
@@ -146,10 +146,10 @@ export abstract class ForwardedRequest implements Forwarded {
     if (this.isOver || head === undefined) return false
     if (this.#isResponding) return true
     const { status, headers, isWhole } = head
-    const passed = responseHeaders(headers, this.asked.cookie)
-    if (status === 101) Object.assign(passed, { connection: 'upgrade', upgrade: 'websocket' })
-    this.#isResponding = this.downstream.writeHead(status, passed, isWhole)
-    if (this.#isResponding) this.asked.responded(status)
+    const outgoing = responseHeaders(headers, this.attempt.cookie)
+    if (status === 101) Object.assign(outgoing, { connection: 'upgrade', upgrade: 'websocket' })
+    this.#isResponding = this.downstream.writeHead(status, outgoing, isWhole)
+    if (this.#isResponding) this.attempt.responded(status)
     else this.end('failed', new Error('the response headers could not be sent to the client'))
     return this.#isResponding
   }

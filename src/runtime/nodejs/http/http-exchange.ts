@@ -18,9 +18,9 @@ import type {
   HttpHeaders,
   ResponseFilter,
 } from '../../http/exchange.ts'
-import { absoluteTarget } from '../../http/request-target.ts'
+import { parseAbsoluteTarget } from '../../http/request-target.ts'
 import type { Downstream } from './forwarded-request.ts'
-import { hasForeignCoding } from './proxy-headers.ts'
+import { hasUnsupportedCoding } from './proxy-headers.ts'
 import { ReplayableBody } from './replayable-body.ts'
 import { NodeUpstream } from './upstream.ts'
 
@@ -36,7 +36,7 @@ export interface HttpExchanges {
   close(): void
 }
 
-interface Shared extends ExchangeLimits {
+interface ServerState extends ExchangeLimits {
   idleMs: number
   /** For plain HTTP/1.1. */
   readonly upstream: NodeUpstream
@@ -59,7 +59,13 @@ export function httpExchanges(
   accept: (exchange: HttpExchange) => void,
 ): HttpExchanges {
   const upstream = new NodeUpstream({ isHttp2: false })
-  const shared: Shared = { bodyBytesMax, idleMs, upstream, tunnels: new Set(), isDraining: false }
+  const shared: ServerState = {
+    bodyBytesMax,
+    idleMs,
+    upstream,
+    tunnels: new Set(),
+    isDraining: false,
+  }
   const pipelined = new WeakMap<Socket, number>()
 
   /** Node does not tell a pipelined response that its client has disconnected, so it is handled only once it has the socket. */
@@ -109,7 +115,7 @@ function isWellFormed({ request, method, target, host, version }: NodeExchange):
   if (version !== '1.1' && headers['transfer-encoding'] !== undefined) return false
   // A target in absolute form overrides Host (RFC 9112, section 3.2.2).
   if (target === request.url && (headers.host ?? host) !== host) return false
-  if (hasForeignCoding(headers) || headers.host?.includes(',')) return false
+  if (hasUnsupportedCoding(headers) || headers.host?.includes(',')) return false
   return methods.has(method) && /^\/[!"$-~]*$/.test(target) && /^[\w.:[\]-]*$/.test(host)
 }
 
@@ -119,7 +125,7 @@ function streamOf(request: IncomingMessage): Http2ServerRequest['stream'] | unde
 }
 
 /** A stream stays open until its request has ended too, so a client that keeps sending would occupy it for ever. */
-function dropRest(request: IncomingMessage, stream: Http2ServerRequest['stream']): void {
+function discardStreamBody(request: IncomingMessage, stream: Http2ServerRequest['stream']): void {
   request.resume()
   if (stream.endAfterHeaders || request.readableEnded) return
   const timer = setTimeout(() => stream.close(), lingerMs).unref()
@@ -127,7 +133,7 @@ function dropRest(request: IncomingMessage, stream: Http2ServerRequest['stream']
 }
 
 /** Many clients read no response before they have sent the whole body, but none may send for ever. */
-function dropRestOfConnection(request: IncomingMessage): void {
+function discardRequestBody(request: IncomingMessage): void {
   const { socket } = request
   if (request.complete || socket.destroyed) return
   const timer = setTimeout(() => socket.destroy(), connectionLingerMs).unref()
@@ -168,7 +174,7 @@ export function hasBody(request: IncomingMessage): boolean {
 }
 
 class NodeExchange implements HttpExchange, Downstream {
-  readonly #shared: Shared
+  readonly #shared: ServerState
   readonly #listeners: (() => void)[] = []
   #isLast = false
   #filter: ResponseFilter | undefined
@@ -184,14 +190,15 @@ class NodeExchange implements HttpExchange, Downstream {
   readonly content: ReplayableBody | undefined
   isOver = false
 
-  constructor(request: IncomingMessage, response: ServerResponse, shared: Shared) {
+  constructor(request: IncomingMessage, response: ServerResponse, shared: ServerState) {
     const { headers, socket } = request
     const { remoteAddress = '' } = socket
     this.#shared = shared
     this.request = request
     this.response = response
     this.method = request.method ?? ''
-    const absolute = streamOf(request) === undefined ? absoluteTarget(request.url ?? '') : undefined
+    const absolute =
+      streamOf(request) === undefined ? parseAbsoluteTarget(request.url ?? '') : undefined
     this.target = absolute?.target ?? request.url ?? ''
     this.version = request.httpVersion
     this.host = absolute?.host ?? String(headers[':authority'] ?? headers.host ?? '')
@@ -199,7 +206,7 @@ class NodeExchange implements HttpExchange, Downstream {
     this.isSecure = (socket as { encrypted?: boolean }).encrypted === true
     this.isWebSocket = (request as { upgrade?: boolean }).upgrade === true
     this.content = hasBody(request)
-      ? new ReplayableBody(request, shared.bodyBytesMax, () => this.#invite())
+      ? new ReplayableBody(request, shared.bodyBytesMax, () => this.#sendContinue())
       : undefined
     const stream = streamOf(request)
     if (stream === undefined) {
@@ -210,7 +217,7 @@ class NodeExchange implements HttpExchange, Downstream {
       stream.setTimeout(shared.idleMs, () => stream.destroy(new Error('the stream is idle')))
       // The response to a HEAD request emits no event for a reset.
       stream.on('close', () => this.#close())
-      stream.on('finish', () => dropRest(request, stream))
+      stream.on('finish', () => discardStreamBody(request, stream))
     }
   }
 
@@ -219,11 +226,11 @@ class NodeExchange implements HttpExchange, Downstream {
     for (const listener of this.#listeners.splice(0)) listener()
     if (this.content === undefined) return
     this.request.resume()
-    if (streamOf(this.request) === undefined) dropRestOfConnection(this.request)
+    if (streamOf(this.request) === undefined) discardRequestBody(this.request)
   }
 
   /** `100 Continue` is sent only when the body is wanted, so a request that is refused uploads nothing. */
-  #invite(): void {
+  #sendContinue(): void {
     const { request, response } = this
     if (request.headers.expect === undefined || this.version === '1.0') return
     if (!this.isOver && !response.headersSent) response.writeContinue()
@@ -254,7 +261,7 @@ class NodeExchange implements HttpExchange, Downstream {
   }
 
   async *body(): AsyncIterable<Uint8Array> {
-    this.#invite()
+    this.#sendContinue()
     yield* this.request.iterator({ destroyOnReturn: false })
     if (this.request.aborted) throw new CancelledError('the client disconnected')
   }
@@ -265,11 +272,11 @@ class NodeExchange implements HttpExchange, Downstream {
     this.respond(400, {}, '')
   }
 
-  writeHead(status: number, given: IncomingHttpHeaders, isWhole = false): boolean {
+  writeHead(status: number, original: IncomingHttpHeaders, isWhole = false): boolean {
     const { response } = this
     if (this.isOver || response.headersSent) return false
     if (this.#isLast || this.#shared.isDraining) response.shouldKeepAlive = false
-    const headers = withLengthLast(this.#filter?.(given) ?? given)
+    const headers = withLengthLast(this.#filter?.(original) ?? original)
     const stream = streamOf(this.request)
     if (stream === undefined && !this.#isLast && !this.isComplete) closeAfterBody(this.request)
     try {
@@ -295,7 +302,7 @@ class NodeExchange implements HttpExchange, Downstream {
     socket?.setDefaultEncoding('utf8')
   }
 
-  tunnelled(goAway: () => void): void {
+  registerTunnel(goAway: () => void): void {
     const { tunnels } = this.#shared
     if (tunnels === undefined) goAway()
     tunnels?.add(goAway)

@@ -16,7 +16,7 @@ const drainedBytesMax = 65_536
 /** @param onSocket gets each socket, so that it can be closed with the runtime. */
 export function httpRequest(
   request: HttpRequest,
-  opened: (socket: Socket) => void,
+  onSocket: (socket: Socket) => void,
 ): Promise<HttpAnswer> {
   const { signal, timeoutMs, url, answerBytesMax } = request
   return new Promise((resolve, reject) => {
@@ -27,8 +27,8 @@ export function httpRequest(
         new CancelledError(`the request to ${origin} was not sent`, { cause: signal.reason }),
       )
     }
-    const asked = begin(request)
-    const isConnected = connection(asked, url, opened)
+    const outgoing = startRequest(request)
+    const isConnected = watchConnect(outgoing, url, onSocket)
     const fail = (cause: unknown): void => {
       const message = `${origin}: ${errorMessage(cause)}`
       reject(
@@ -36,44 +36,44 @@ export function httpRequest(
           ? new OutcomeUnknownError(`no answer from ${message}`, { cause })
           : new UnavailableError(`no connection to ${message}`, { cause }),
       )
-      asked.destroy()
+      outgoing.destroy()
     }
     const abort = (): void => fail(signal?.reason)
     const timer = setTimeout(() => fail(new Error(`waited ${timeoutMs} ms`)), timeoutMs)
     signal?.addEventListener('abort', abort, { once: true })
-    asked.on('error', fail)
-    asked.once('close', () => {
+    outgoing.on('error', fail)
+    outgoing.once('close', () => {
       clearTimeout(timer)
       signal?.removeEventListener('abort', abort)
       // A body that ends with the connection is delivered after this event.
       setImmediate(() => fail(new Error('the connection was closed')))
     })
-    asked.once('response', (answer) => {
-      const entries = Object.entries(answer.headers).map(([name, value]) => [name, String(value)])
-      const head = { status: answer.statusCode ?? 0, headers: Object.fromEntries(entries) }
+    outgoing.once('response', (response) => {
+      const entries = Object.entries(response.headers).map(([name, value]) => [name, String(value)])
+      const head = { status: response.statusCode ?? 0, headers: Object.fromEntries(entries) }
       const parts: Uint8Array[] = []
-      const whole = (): void => resolve({ ...head, body: Buffer.concat(parts) })
+      const resolveWithBody = (): void => resolve({ ...head, body: Buffer.concat(parts) })
       let bytes = 0
-      answer.on('data', (part: Uint8Array) => {
+      response.on('data', (part: Uint8Array) => {
         if (answerBytesMax !== undefined) parts.push(part)
         bytes += part.length
         if (bytes <= (answerBytesMax ?? drainedBytesMax)) return
-        whole()
-        asked.destroy()
+        resolveWithBody()
+        outgoing.destroy()
       })
-      answer.on('error', () => {}) // the request closes, too
+      response.on('error', () => {}) // the request closes, too
       if (answerBytesMax === undefined) resolve(head)
-      else answer.once('end', whole)
+      else response.once('end', resolveWithBody)
     })
-    asked.end(request.body)
+    outgoing.end(request.body)
   })
 }
 
-function begin({ url, address, method, headers, body = '' }: HttpRequest): ClientRequest {
+function startRequest({ url, address, method, headers, body = '' }: HttpRequest): ClientRequest {
   const family = isIP(address)
   // This `lookup` returns the given address, so Node does not resolve the host again.
-  const lookup: LookupFunction = (_name, options, answer) =>
-    options.all ? answer(null, [{ address, family }]) : answer(null, address, family)
+  const lookup: LookupFunction = (_name, options, callback) =>
+    options.all ? callback(null, [{ address, family }]) : callback(null, address, family)
   const { request } = url.startsWith('https:') ? https : http
   return request(url, {
     method,
@@ -88,14 +88,14 @@ function begin({ url, address, method, headers, body = '' }: HttpRequest): Clien
  * @returns a function that tells whether anything can have been sent. With TLS, that is only after the certificate was
  * verified.
  */
-function connection(
-  asked: ClientRequest,
+function watchConnect(
+  outgoing: ClientRequest,
   url: string,
-  opened: (socket: Socket) => void,
+  onSocket: (socket: Socket) => void,
 ): () => boolean {
   let isConnected = false
-  asked.once('socket', (socket) => {
-    opened(socket)
+  outgoing.once('socket', (socket) => {
+    onSocket(socket)
     socket.once(url.startsWith('https:') ? 'secureConnect' : 'connect', () => {
       isConnected = true
     })

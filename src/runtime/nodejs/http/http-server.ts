@@ -15,7 +15,7 @@ import { formatAddress, parseAddress } from '../network-address.ts'
 import { type HttpExchanges, hasBody, httpExchanges } from './http-exchange.ts'
 
 /** For the TLS handshake, for the first bytes, and for the head of each request. */
-const headMs = 20_000
+const headTimeoutMs = 20_000
 const headBytesMax = 16_384
 /** Longer than the minute for which the load balancers of the large clouds keep a connection. */
 const keepAliveMs = 75_000
@@ -62,11 +62,12 @@ export async function httpServer(
       socket.resume()
     }
   }
-  const begin = tls === undefined ? byPreface(dispatch) : byHandshake(tls, dispatch)
+  const detectProtocol =
+    tls === undefined ? dispatchByPreface(dispatch) : dispatchByAlpn(tls, dispatch)
   http1.removeAllListeners('connection').on('connection', (socket: Socket) => {
     sockets.add(socket)
     socket.on('error', () => {}).on('close', () => sockets.delete(socket))
-    begin(socket)
+    detectProtocol(socket)
   })
   http1.maxConnections = options.connectionsMax
   http1.listen(listen.startsWith(':') ? { port: Number(listen.slice(1)) } : parseAddress(listen))
@@ -88,7 +89,7 @@ export async function httpServer(
     closeWebSockets: exchanges.closeWebSockets,
     setIdleMs(nextMs) {
       exchanges.setIdleMs(nextMs)
-      for (const one of [http2, ...sessions]) one.setTimeout(Math.max(nextMs, keepAliveMs))
+      for (const target of [http2, ...sessions]) target.setTimeout(Math.max(nextMs, keepAliveMs))
     },
     drain,
     async close() {
@@ -133,7 +134,7 @@ function http1Server(take: HttpExchanges['take']): Server {
     // A second Host or Authorization is then malformed, instead of dropped in silence.
     joinDuplicateHeaders: true,
     maxHeaderSize: headBytesMax,
-    headersTimeout: headMs,
+    headersTimeout: headTimeoutMs,
     // The time limit of an upload is that of its route.
     requestTimeout: 0,
     keepAliveTimeout: keepAliveMs,
@@ -144,18 +145,18 @@ function http1Server(take: HttpExchanges['take']): Server {
   server.maxHeadersCount = 0
   return server.on('upgrade', (request, socket: Socket, early) => {
     const response = new ServerResponse(request)
-    const breakOff = (): void => void socket.destroy()
+    const destroy = (): void => void socket.destroy()
     // A client must wait for the response before it sends more (RFC 6455, section 4.1).
     socket
       .on('error', () => {})
-      .on('timeout', breakOff)
-      .on('data', breakOff)
+      .on('timeout', destroy)
+      .on('data', destroy)
     socket.on('end', () => socket.destroySoon()).on('drain', () => response.emit('drain'))
-    if (early.length > 0) return breakOff()
+    if (early.length > 0) return destroy()
     try {
       response.assignSocket(socket)
     } catch {
-      return breakOff() // an earlier request is still being answered
+      return destroy() // an earlier request is still being answered
     }
     response.shouldKeepAlive = false
     response.on('finish', () => socket.destroySoon())
@@ -163,27 +164,32 @@ function http1Server(take: HttpExchanges['take']): Server {
   })
 }
 
-function byPreface(dispatch: Dispatch): (socket: Socket) => void {
+function dispatchByPreface(dispatch: Dispatch): (socket: Socket) => void {
   return (socket) => {
     let first = Buffer.alloc(0)
-    const breakOff = (): void => void socket.destroy()
-    const look = (chunk: Buffer): void => {
+    const destroy = (): void => void socket.destroy()
+    const onData = (chunk: Buffer): void => {
       first = Buffer.concat([first, chunk])
       if (first.length < 4) return
-      socket.pause().setTimeout(0).off('timeout', breakOff).off('end', breakOff).off('data', look)
+      socket.pause().setTimeout(0).off('timeout', destroy).off('end', destroy).off('data', onData)
       socket.unshift(first)
       dispatch(socket, first.toString('latin1', 0, 4) === 'PRI ')
     }
-    socket.setTimeout(headMs).on('timeout', breakOff).on('end', breakOff).on('data', look)
+    socket.setTimeout(headTimeoutMs).on('timeout', destroy).on('end', destroy).on('data', onData)
   }
 }
 
-function byHandshake(
+function dispatchByAlpn(
   { cert, key }: NonNullable<HttpServerOptions['tls']>,
   dispatch: Dispatch,
 ): (socket: Socket) => void {
   try {
-    const options = { cert, key, ALPNProtocols: ['h2', 'http/1.1'], handshakeTimeout: headMs }
+    const options = {
+      cert,
+      key,
+      ALPNProtocols: ['h2', 'http/1.1'],
+      handshakeTimeout: headTimeoutMs,
+    }
     const server = createTlsServer(options, (socket) =>
       dispatch(socket, socket.alpnProtocol === 'h2'),
     )

@@ -10,10 +10,10 @@ import { tunnel } from './websocket-tunnel.ts'
 
 export class Http1Request extends ForwardedRequest {
   #upstream: ClientRequest | undefined
-  #answer: IncomingMessage | undefined
+  #response: IncomingMessage | undefined
 
-  constructor(downstream: Downstream, asked: ForwardRequest, agent: ConnectionPool) {
-    super(downstream, asked)
+  constructor(downstream: Downstream, attempt: ForwardRequest, agent: ConnectionPool) {
+    super(downstream, attempt)
     try {
       this.#begin(agent)
     } catch (cause) {
@@ -27,7 +27,7 @@ export class Http1Request extends ForwardedRequest {
     if (upstream === undefined) return
     this.downstream.content?.detach(upstream)
     // A connection can be reused only if both the request and the response have ended.
-    if (!upstream.writableEnded || !this.#answer?.readableEnded) upstream.destroy()
+    if (!upstream.writableEnded || !this.#response?.readableEnded) upstream.destroy()
   }
 
   #begin(agent: ConnectionPool): void {
@@ -37,44 +37,44 @@ export class Http1Request extends ForwardedRequest {
     const mayBeEmpty = content !== undefined && length === undefined && coding === undefined
     const upstream = httpRequest({
       agent,
-      host: this.asked.address,
+      host: this.attempt.address,
       method: request.method,
       path: target,
       // Node commits an array of headers at once, but an object only with the first byte of the body.
-      headers: mayBeEmpty ? tableOf(headers) : headers,
+      headers: mayBeEmpty ? toHeaderObject(headers) : headers,
       insecureHTTPParser: false,
     })
     this.#upstream = upstream
-    if (mayBeEmpty) unchunkedIfEmpty(upstream)
+    if (mayBeEmpty) skipChunkingIfEmpty(upstream)
     const send = (): void => {
       if (this.isOver) return
       this.isSent = true
       if (content === undefined) upstream.end()
       else content.sendTo(upstream, () => this.end('too-large'))
     }
-    const closed = (cause?: Error): void => {
-      if (this.isOver || this.#answer?.complete) return
+    const onClose = (cause?: Error): void => {
+      if (this.isOver || this.#response?.complete) return
       this.end('failed', cause ?? new Error('the endpoint closed the connection'))
     }
-    upstream.on('error', closed).on('close', closed)
-    upstream.on('response', (answer) => this.#receive(answer))
+    upstream.on('error', onClose).on('close', onClose)
+    upstream.on('response', (response) => this.#receive(response))
     if (isWebSocket) upstream.on('upgrade', (...upgraded) => this.#tunnel(...upgraded))
     if (content !== undefined) upstream.on('socket', readAfterWriteError)
     if (upstream.reusedSocket) send()
     else upstream.on('socket', (socket) => socket.once(agent.connectEvent, send))
   }
 
-  #receive(answer: IncomingMessage): void {
-    this.#answer = answer
-    this.receive({ status: answer.statusCode ?? 0, headers: answer.headers }, answer)
-    answer.on('end', () =>
-      this.complete(answer.rawTrailers.length > 0 ? answer.trailers : undefined),
+  #receive(response: IncomingMessage): void {
+    this.#response = response
+    this.receive({ status: response.statusCode ?? 0, headers: response.headers }, response)
+    response.on('end', () =>
+      this.complete(response.rawTrailers.length > 0 ? response.trailers : undefined),
     )
   }
 
   /** Nothing that the client sends after its request is forwarded before this point. */
-  #tunnel(answer: IncomingMessage, endpoint: Socket, early: Buffer): void {
-    const { statusCode, headers } = answer
+  #tunnel(response: IncomingMessage, endpoint: Socket, early: Buffer): void {
+    const { statusCode, headers } = response
     const { downstream } = this
     // The tunnel closes both sides when either fails.
     endpoint.on('error', () => {})
@@ -83,10 +83,10 @@ export class Http1Request extends ForwardedRequest {
       endpoint.destroy()
       return
     }
-    this.#answer = answer
+    this.#response = response
     this.#upstream = undefined
     downstream.flushHead()
-    downstream.tunnelled(tunnel(downstream.request.socket, endpoint, early))
+    downstream.registerTunnel(tunnel(downstream.request.socket, endpoint, early))
   }
 }
 
@@ -101,14 +101,14 @@ function withFraming(headers: string[], { request, content, isWebSocket }: Downs
   return headers
 }
 
-function tableOf(headers: readonly string[]): Record<string, string> {
+function toHeaderObject(headers: readonly string[]): Record<string, string> {
   return Object.fromEntries(
     headers.flatMap((name, at) => (at % 2 ? [] : [[name, headers[at + 1] ?? '']])),
   )
 }
 
 /** HTTP/2 can end a request with an empty frame. Servers such as Fastify take chunks for a body, and demand its type. */
-function unchunkedIfEmpty(upstream: ClientRequest): void {
+function skipChunkingIfEmpty(upstream: ClientRequest): void {
   const end = upstream.end.bind(upstream)
   upstream.end = () => {
     if (!upstream.headersSent)
@@ -117,7 +117,7 @@ function unchunkedIfEmpty(upstream: ClientRequest): void {
   }
 }
 
-type Written = (error?: NodeJS.ErrnoException | null) => void
+type WriteCallback = (error?: NodeJS.ErrnoException | null) => void
 
 /**
  * An endpoint may answer an upload early and close (RFC 9112, section 9.5). Node destroys a socket at the first write that
@@ -127,7 +127,7 @@ function readAfterWriteError(socket: Socket): void {
   if (Object.hasOwn(socket, '_write')) return
   const { _write, _writev } = socket
   const unlessBroken =
-    (done: Written): Written =>
+    (done: WriteCallback): WriteCallback =>
     (error) => {
       if (error?.code !== 'EPIPE' && error?.code !== 'ECONNRESET') done(error)
     }

@@ -12,10 +12,10 @@ export class Http2Request extends ForwardedRequest {
   readonly #abort = new AbortController()
   #lease: SessionLease | undefined
   #stream: ClientHttp2Stream | undefined
-  #isAnswered = false
+  #hasResponse = false
 
-  constructor(downstream: Downstream, asked: ForwardRequest, pool: SessionPool) {
-    super(downstream, asked)
+  constructor(downstream: Downstream, attempt: ForwardRequest, pool: SessionPool) {
+    super(downstream, attempt)
     void this.#begin(pool)
   }
 
@@ -28,7 +28,7 @@ export class Http2Request extends ForwardedRequest {
 
   async #begin(pool: SessionPool): Promise<void> {
     try {
-      this.#lease = pool.lease(this.asked.address)
+      this.#lease = pool.lease(this.attempt.address)
       const session = await this.#lease.session
       if (!this.isOver) this.#send(session, pool.scheme)
     } catch (cause) {
@@ -48,8 +48,8 @@ export class Http2Request extends ForwardedRequest {
     this.isSent = true
     let failure: unknown
     stream.on('response', (headers, flags) => {
-      this.#isAnswered = true
-      this.#lease?.answered()
+      this.#hasResponse = true
+      this.#lease?.onResponse()
       this.#receive(stream, headers, (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0)
     })
     stream.on('error', (error) => {
@@ -57,10 +57,10 @@ export class Http2Request extends ForwardedRequest {
     })
     stream.on('close', () => {
       // RFC 9113, section 8.7: the endpoint has not processed a stream that it refuses, or that is past its GOAWAY.
-      const isRefused = !this.#isAnswered && stream.rstCode === constants.NGHTTP2_REFUSED_STREAM
+      const isRefused = !this.#hasResponse && stream.rstCode === constants.NGHTTP2_REFUSED_STREAM
       if (this.isOver) return
       if (isRefused) this.isSent = false
-      this.end(isRefused ? 'refused' : 'failed', failure ?? brokenOff(stream))
+      this.end(isRefused ? 'refused' : 'failed', failure ?? closedEarlyError(stream))
     })
     content?.sendTo(stream, () => this.end('too-large'))
   }
@@ -81,7 +81,7 @@ export class Http2Request extends ForwardedRequest {
       const isComplete =
         isWhole || trailers !== undefined || (!stream.rstCode && sizeBytes >= length)
       if (isComplete) this.complete(trailers)
-      else this.end('failed', brokenOff(stream))
+      else this.end('failed', closedEarlyError(stream))
     })
   }
 
@@ -91,7 +91,7 @@ export class Http2Request extends ForwardedRequest {
     const headers: OutgoingHttpHeaders = {
       ':method': request.method,
       ':scheme': scheme,
-      ':authority': host || this.asked.address,
+      ':authority': host || this.attempt.address,
       ':path': target,
     }
     for (let at = 0; at < fields.length; at += 2) headers[fields[at] ?? ''] = fields[at + 1]
@@ -102,6 +102,6 @@ export class Http2Request extends ForwardedRequest {
   }
 }
 
-function brokenOff({ rstCode }: ClientHttp2Stream): Error {
+function closedEarlyError({ rstCode }: ClientHttp2Stream): Error {
   return new Error(`the endpoint closed the stream early, with HTTP/2 error code ${rstCode}`)
 }

@@ -14,7 +14,7 @@ const hopByHop: ReadonlySet<string> = new Set([
  * This includes spellings with underscores, which CGI-style servers read as hyphens. Those servers also take `proxy` for their
  * own proxy's address. Some frameworks take `x-original-url` for the path, which would bypass all routes.
  */
-const statedAnew =
+const replacedHeaders =
   /^(?::|x[-_]forwarded[-_]|(?:host|expect|forwarded|proxy|content[-_]length|transfer_encoding|x[-_]real[-_]ip|x[-_](?:original|rewrite)[-_]url)$)/
 
 function namedByConnection({ connection }: IncomingHttpHeaders): ReadonlySet<string> | undefined {
@@ -26,7 +26,7 @@ function namedByConnection({ connection }: IncomingHttpHeaders): ReadonlySet<str
 export function appendRequestHeaders(target: string[], source: IncomingHttpHeaders): void {
   const named = namedByConnection(source)
   for (const name in source) {
-    if (hopByHop.has(name) || statedAnew.test(name) || named?.has(name)) continue
+    if (hopByHop.has(name) || replacedHeaders.test(name) || named?.has(name)) continue
     target.push(name, String(source[name]))
   }
 }
@@ -48,7 +48,7 @@ export function responseHeaders(
 }
 
 /** Node removes only the chunks of `gzip, chunked`, and the next hop would take the rest for plain bytes. */
-export function hasForeignCoding(headers: IncomingHttpHeaders): boolean {
+export function hasUnsupportedCoding(headers: IncomingHttpHeaders): boolean {
   const coding = headers['transfer-encoding']
   return coding !== undefined && coding.toLowerCase() !== 'chunked'
 }

@@ -5,41 +5,43 @@ import type { IncomingMessage } from 'node:http'
 import type { Writable } from 'node:stream'
 
 /** How much of each request and each response is buffered to allow a retry. */
-export const keptBytesMax: number = 65_536
+export const bufferedBytesMax: number = 65_536
 
 export class ReplayableBody {
   readonly #source: IncomingMessage
   readonly #bytesMax: number
-  readonly #wanted: () => void
-  readonly #kept: Buffer[] = []
+  readonly #onFirstRead: () => void
+  readonly #buffered: Buffer[] = []
   #sizeBytes = 0
   #target: Writable | undefined
-  #tooLarge: (() => void) | undefined
+  #onTooLarge: (() => void) | undefined
   isComplete = false
 
-  constructor(source: IncomingMessage, bytesMax: number, wanted: () => void) {
-    this.#wanted = wanted
+  constructor(source: IncomingMessage, bytesMax: number, onFirstRead: () => void) {
+    this.#onFirstRead = onFirstRead
     this.#source = source
     this.#bytesMax = bytesMax
   }
 
   get isReplayable(): boolean {
-    return this.#sizeBytes <= keptBytesMax
+    return this.#sizeBytes <= bufferedBytesMax
   }
 
   /** Nothing is read before the first call, so a body of any size survives a connection that is refused. */
-  sendTo(target: Writable, tooLarge: () => void): void {
-    for (const chunk of this.#kept) target.write(chunk)
+  sendTo(target: Writable, onTooLarge: () => void): void {
+    for (const chunk of this.#buffered) target.write(chunk)
     if (this.isComplete) {
       target.end()
       return
     }
-    if (this.#tooLarge === undefined) {
-      this.#wanted()
-      this.#source.on('data', (chunk: Buffer) => this.#pass(chunk)).on('end', () => this.#end())
+    if (this.#onTooLarge === undefined) {
+      this.#onFirstRead()
+      this.#source
+        .on('data', (chunk: Buffer) => this.#forwardChunk(chunk))
+        .on('end', () => this.#end())
     }
     this.#target = target
-    this.#tooLarge = tooLarge
+    this.#onTooLarge = onTooLarge
     this.#source.resume()
   }
 
@@ -50,11 +52,11 @@ export class ReplayableBody {
     this.#source.pause()
   }
 
-  #pass(chunk: Buffer): void {
+  #forwardChunk(chunk: Buffer): void {
     this.#sizeBytes += chunk.length
-    if (this.isReplayable) this.#kept.push(chunk)
-    else this.#kept.length = 0
-    if (this.#sizeBytes > this.#bytesMax) this.#tooLarge?.()
+    if (this.isReplayable) this.#buffered.push(chunk)
+    else this.#buffered.length = 0
+    if (this.#sizeBytes > this.#bytesMax) this.#onTooLarge?.()
     const target = this.#target
     if (target === undefined || target.write(chunk)) return
     this.#source.pause()

@@ -8,12 +8,12 @@ export interface SessionLease {
   /** Resolves when the endpoint has sent its settings, so that no request goes to a server that lacks HTTP/2. */
   readonly session: Promise<ClientHttp2Session>
   /** A response has begun, which shows that the connection is alive. */
-  answered(): void
+  onResponse(): void
   /** Call it once. */
   release(): void
 }
 
-interface Pooled {
+interface PooledSession {
   readonly session: ClientHttp2Session
   readonly ready: Promise<ClientHttp2Session>
   streams: number
@@ -30,7 +30,7 @@ const idleMs = 30_000
 
 export class SessionPool {
   readonly #dialer: Dialer
-  readonly #byAddress = new Map<string, Set<Pooled>>()
+  readonly #byAddress = new Map<string, Set<PooledSession>>()
   #isClosed = false
   readonly scheme: string
 
@@ -48,7 +48,7 @@ export class SessionPool {
     pooled.streams += 1
     return {
       session: pooled.ready,
-      answered: () => void pooled.responses++,
+      onResponse: () => void pooled.responses++,
       release: () => {
         // No response has arrived while this request waited. A dead connection would otherwise get every later request until
         // TCP times out.
@@ -68,7 +68,7 @@ export class SessionPool {
     }
   }
 
-  #open(address: string): Pooled {
+  #open(address: string): PooledSession {
     const socket = this.#dialer.dial(address, 'h2')
     const session = connect(`${this.scheme}://endpoint`, {
       createConnection: () => socket,
@@ -86,7 +86,7 @@ export class SessionPool {
         resolve(session)
       })
     })
-    const pooled: Pooled = {
+    const pooled: PooledSession = {
       ...{ session, ready, streams: 0, streamsMax: streamsMaxAssumed },
       ...{ responses: 0, isRetired: false },
     }
@@ -103,6 +103,6 @@ export class SessionPool {
   }
 }
 
-function hasCapacity({ session, streams, streamsMax, isRetired }: Pooled): boolean {
+function hasCapacity({ session, streams, streamsMax, isRetired }: PooledSession): boolean {
   return !isRetired && !session.closed && !session.destroyed && streams < streamsMax
 }

@@ -31,10 +31,10 @@ export class NodeUpstream implements HttpUpstream {
     this.#servername = tls?.servername
   }
 
-  forward(downstream: Downstream, asked: ForwardRequest): Forwarded {
+  forward(downstream: Downstream, attempt: ForwardRequest): Forwarded {
     return this.#sessions === undefined || downstream.isWebSocket
-      ? new Http1Request(downstream, asked, this.#connections)
-      : new Http2Request(downstream, asked, this.#sessions)
+      ? new Http1Request(downstream, attempt, this.#connections)
+      : new Http2Request(downstream, attempt, this.#sessions)
   }
 
   async probe(address: string, path: string, signal: AbortSignal): Promise<number> {
@@ -42,10 +42,10 @@ export class NodeUpstream implements HttpUpstream {
     if (this.#sessions === undefined) {
       const options = { agent: this.#connections, host: address, path, headers: { host }, signal }
       // `once` reports an error before the response. A later one is of no interest.
-      const asked = httpRequest(options).on('error', () => {})
-      const [answer] = await once(asked.end(), 'response')
-      asked.destroy()
-      return answer.statusCode
+      const request = httpRequest(options).on('error', () => {})
+      const [response] = await once(request.end(), 'response')
+      request.destroy()
+      return response.statusCode
     }
     const lease = this.#sessions.lease(address)
     try {
@@ -55,7 +55,7 @@ export class NodeUpstream implements HttpUpstream {
         stream.on('response', (headers) => resolve(Number(headers[':status']))).on('error', reject)
         stream.on('close', () => reject(new Error('the stream ended without a response')))
       })
-      lease.answered()
+      lease.onResponse()
       stream.close(constants.NGHTTP2_CANCEL)
       stream.resume()
       return status

@@ -13,34 +13,34 @@ const closingMs = 5_000
  */
 export function tunnel(client: Socket, endpoint: Socket, early: Buffer): () => void {
   const frames = new FrameBoundaries()
-  let isLeaving = false
-  let hasLeft = false
+  let isClosing = false
+  let hasSentClose = false
 
-  function leaveIfDue(): void {
-    if (!isLeaving || hasLeft || !frames.isBetweenFrames) return
-    hasLeft = true
+  function closeIfDue(): void {
+    if (!isClosing || hasSentClose || !frames.isBetweenFrames) return
+    hasSentClose = true
     if (!frames.hasClosed && client.writable) client.write(goingAwayFrame)
     endpoint.resume()
     const timer = setTimeout(() => client.destroySoon(), closingMs).unref()
     client.on('close', () => clearTimeout(timer))
   }
 
-  function pass(chunk: Buffer): void {
+  function forward(chunk: Buffer): void {
     // No frame may follow a Close frame.
-    if (hasLeft || !client.writable) return
-    if (!client.write(chunk.subarray(0, frames.read(chunk, isLeaving)))) endpoint.pause()
-    leaveIfDue()
+    if (hasSentClose || !client.writable) return
+    if (!client.write(chunk.subarray(0, frames.read(chunk, isClosing)))) endpoint.pause()
+    closeIfDue()
   }
 
   client.removeAllListeners('data').on('drain', () => endpoint.resume())
-  endpoint.on('data', pass).on('end', () => client.end())
-  pass(early)
+  endpoint.on('data', forward).on('end', () => client.end())
+  forward(early)
   client.pipe(endpoint)
   // Neither side is cut off before it has got what the other one sent.
   endpoint.on('close', () => client.destroySoon())
   client.on('close', () => endpoint.setTimeout(closingMs, () => endpoint.destroy()).destroySoon())
   return () => {
-    isLeaving = true
-    leaveIfDue()
+    isClosing = true
+    closeIfDue()
   }
 }

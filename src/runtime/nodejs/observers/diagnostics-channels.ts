@@ -28,41 +28,41 @@ const channelsMax = 2_000
 
 /** Creates an observer that publishes events and spans on `node:diagnostics_channel`, as `holdfast:NAME`. */
 export function diagnosticsChannels(): Pick<Observer, 'event' | 'span'> {
-  const events = remembered((name) => channel(`holdfast:${name}`))
-  const spans = remembered(spanChannels)
+  const events = memoize((name) => channel(`holdfast:${name}`))
+  const spans = memoize(spanChannels)
 
   return {
     event(name: string, fields: Fields = {}) {
-      const found = events(name)
-      if (found.hasSubscribers) found.publish(fields)
+      const target = events(name)
+      if (target.hasSubscribers) target.publish(fields)
     },
     span(name, options, work) {
-      const found = spans(name)
+      const channels = spans(name)
       // Not `TracingChannel.hasSubscribers`: early versions of Node 20 do not have it.
-      const isHeard =
-        found.start.hasSubscribers ||
-        found.end.hasSubscribers ||
-        found.asyncStart.hasSubscribers ||
-        found.asyncEnd.hasSubscribers ||
-        found.error.hasSubscribers
-      return isHeard ? traced(found, name, options, work) : work(noSpan)
+      const hasSubscribers =
+        channels.start.hasSubscribers ||
+        channels.end.hasSubscribers ||
+        channels.asyncStart.hasSubscribers ||
+        channels.asyncEnd.hasSubscribers ||
+        channels.error.hasSubscribers
+      return hasSubscribers ? runTraced(channels, name, options, work) : work(noSpan)
     },
   }
 }
 
 function spanChannels(name: string): SpanChannels {
-  const at = (point: string): Channel => channel(`tracing:holdfast:${name}:${point}`)
+  const channelFor = (point: string): Channel => channel(`tracing:holdfast:${name}:${point}`)
   return {
-    start: at('start'),
-    end: at('end'),
-    asyncStart: at('asyncStart'),
-    asyncEnd: at('asyncEnd'),
-    error: at('error'),
+    start: channelFor('start'),
+    end: channelFor('end'),
+    asyncStart: channelFor('asyncStart'),
+    asyncEnd: channelFor('asyncEnd'),
+    error: channelFor('error'),
   }
 }
 
 /** Publishes in the same order as `TracingChannel.tracePromise`. */
-async function traced<Result>(
+async function runTraced<Result>(
   channels: SpanChannels,
   name: string,
   { kind = 'internal', attributes, parent }: SpanOptions,
@@ -92,13 +92,13 @@ async function traced<Result>(
   }
 }
 
-function remembered<Value>(make: (name: string) => Value): (name: string) => Value {
-  const known = new Map<string, Value>()
+function memoize<Value>(make: (name: string) => Value): (name: string) => Value {
+  const cache = new Map<string, Value>()
   return (name) => {
-    const found = known.get(name)
-    if (found !== undefined) return found
-    const made = make(name)
-    if (known.size < channelsMax) known.set(name, made)
-    return made
+    const cached = cache.get(name)
+    if (cached !== undefined) return cached
+    const value = make(name)
+    if (cache.size < channelsMax) cache.set(name, value)
+    return value
   }
 }

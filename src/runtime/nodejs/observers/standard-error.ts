@@ -22,10 +22,10 @@ export function eventWriter(stream: NodeJS.WritableStream): EventWriter {
   const output = new Console({ stdout: stream, stderr: stream, ignoreErrors: true })
   let timer: NodeJS.Timeout | undefined
 
-  function tellGathered(): void {
+  function flushSummaries(): void {
     clearTimeout(timer)
     timer = undefined
-    process.off('exit', tellGathered)
+    process.off('exit', flushSummaries)
     for (const line of lines.gathered()) output.error(line)
   }
 
@@ -33,8 +33,8 @@ export function eventWriter(stream: NodeJS.WritableStream): EventWriter {
     event(name: string, fields?: Fields) {
       const line = lines.line(name, fields)
       if (timer === undefined && line !== undefined) {
-        timer = setTimeout(tellGathered, intervalMs).unref()
-        process.once('exit', tellGathered)
+        timer = setTimeout(flushSummaries, intervalMs).unref()
+        process.once('exit', flushSummaries)
       }
       if (line !== undefined) output.error(line)
     },

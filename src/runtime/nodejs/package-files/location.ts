@@ -66,12 +66,12 @@ export function searchPaths(): string[] {
 export function requireAtRunTime(name: string): unknown {
   const createRequire = Reflect.get(nodeModule, 'createRequire')
   const [first = process.execPath, ...others] = searchPaths()
-  const found = [first, ...others].find((path) => {
+  const origin = [first, ...others].find((path) => {
     try {
       return createRequire(path).resolve(name)
     } catch {
       return false
     }
   })
-  return createRequire(found ?? first)(name)
+  return createRequire(origin ?? first)(name)
 }

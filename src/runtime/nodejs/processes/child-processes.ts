@@ -9,7 +9,7 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import type { ChildProcesses, Program } from '../../processes/child-processes.ts'
 import { requirePackageFile } from '../package-files/location.ts'
 import { signalGroup } from './signals.ts'
-import { usageOf } from './usage.ts'
+import { readUsage } from './usage.ts'
 import type { FromWatchdog, ToWatchdog } from './watchdog-main.ts'
 
 export function nodeChildProcesses(): ChildProcesses {
@@ -33,11 +33,11 @@ export function nodeChildProcesses(): ChildProcesses {
     else if (children.delete(message.id)) child.exited(message.how)
   }
 
-  function watchdogEnded(why: unknown): void {
+  function onWatchdogExit(reason: unknown): void {
     watchdog = undefined
     for (const [id, { pid }] of children) {
       signalGroup(pid, 'SIGKILL')
-      receive({ type: 'exited', id, how: `the watchdog ended (${why})` })
+      receive({ type: 'exited', id, how: `the watchdog ended (${reason})` })
     }
   }
 
@@ -53,7 +53,7 @@ export function nodeChildProcesses(): ChildProcesses {
     started.on('message', receive)
     // `close` comes after the last message.
     for (const end of ['error', 'close']) {
-      started.on(end, (why, signal) => started === watchdog && watchdogEnded(signal ?? why))
+      started.on(end, (reason, signal) => started === watchdog && onWatchdogExit(signal ?? reason))
     }
     send({ type: 'fence', atMs: fenceAtMs })
   }
@@ -76,7 +76,7 @@ export function nodeChildProcesses(): ChildProcesses {
         pid: () => children.get(id)?.pid,
         usage() {
           const pid = children.get(id)?.pid
-          return pid === undefined ? undefined : usageOf(pid)
+          return pid === undefined ? undefined : readUsage(pid)
         },
         terminate: (drainMs) => send({ type: 'terminate', id, drainMs }),
       }
@@ -89,7 +89,7 @@ export function nodeChildProcesses(): ChildProcesses {
       const closing = watchdog
       if (!closing?.connected || closing.exitCode !== null || closing.signalCode !== null) return
       await new Promise((resolve) => closing.once('exit', resolve).disconnect())
-      watchdogEnded('closed')
+      onWatchdogExit('closed')
     },
   }
 }

@@ -13,7 +13,7 @@ interface Member {
   readonly parent: number
 }
 
-const lookEveryMs = 50
+const pollEveryMs = 50
 
 /** Launchers that pass SIGTERM on to their child, and exit when it does. */
 const launcher = /^(npm|npx|pnpm|pnpx|yarn|tsx|cross-env|tini|dumb-init)(-cli)?(\.[cm]?js)?$/
@@ -23,7 +23,7 @@ const launcher = /^(npm|npx|pnpm|pnpx|yarn|tsx|cross-env|tini|dumb-init)(-cli)?(
  * ends a program that listens with `process.once`.
  */
 export function terminateGroup(leader: number | undefined): void {
-  const members = leader === undefined ? undefined : membersOf(leader)
+  const members = leader === undefined ? undefined : listMembers(leader)
   const parents = new Set(members?.map(({ parent }) => parent))
   const targets = members?.filter(({ pid }) => !parents.has(pid) || !isLauncher(pid))
   if (targets?.length === members?.length) signalGroup(leader, 'SIGTERM')
@@ -31,24 +31,25 @@ export function terminateGroup(leader: number | undefined): void {
 }
 
 /** Resolves when no process of the group is running, or when `shouldStop` returns true. */
-export async function groupEnded(leader: number, isOver: () => boolean): Promise<void> {
-  let known: readonly Member[] | undefined = []
-  while (process.platform !== 'win32' && !isOver() && signal(-leader, 0)) {
+export async function waitForGroupExit(leader: number, shouldStop: () => boolean): Promise<void> {
+  let members: readonly Member[] | undefined = []
+  while (process.platform !== 'win32' && !shouldStop() && signal(-leader, 0)) {
     // Reading all of `/proc` is slow, so it is done only when the known members have ended.
-    if (known?.every(({ pid }) => memberOf(leader, pid) === undefined)) known = membersOf(leader)
-    if (known?.length === 0) return
-    await sleep(lookEveryMs)
+    if (members?.every(({ pid }) => readMember(leader, pid) === undefined))
+      members = listMembers(leader)
+    if (members?.length === 0) return
+    await sleep(pollEveryMs)
   }
 }
 
-function membersOf(leader: number): readonly Member[] | undefined {
+function listMembers(leader: number): readonly Member[] | undefined {
   if (readProc('self/stat') === '') return undefined
   const pids = readdirSync('/proc').map(Number).filter(Number.isInteger)
-  return pids.flatMap((pid) => memberOf(leader, pid) ?? [])
+  return pids.flatMap((pid) => readMember(leader, pid) ?? [])
 }
 
 /** A zombie is no member: in a container without an init process, nothing ever reaps it. */
-function memberOf(leader: number, pid: number): Member | undefined {
+function readMember(leader: number, pid: number): Member | undefined {
   const stat = readProc(`${pid}/stat`)
   const [state, parent, group] = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
   return Number(group) === leader && state !== 'Z' ? { pid, parent: Number(parent) } : undefined

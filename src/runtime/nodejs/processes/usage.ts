@@ -9,7 +9,7 @@ const tickMs = 10
 /** Further descendants are not counted. */
 const processesMax = 100
 
-export function usageOf(root: number): Usage | undefined {
+export function readUsage(root: number): Usage | undefined {
   const pids = [String(root)]
   let [cpuMs, memoryMb] = [0, 0]
   for (const pid of pids) {

@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process'
 import type { Program } from '../../processes/child-processes.ts'
 import { monotonicMs } from '../clock.ts'
-import { groupEnded, terminateGroup } from './process-group.ts'
+import { terminateGroup, waitForGroupExit } from './process-group.ts'
 import { signalGroup, terminate } from './signals.ts'
 
 export type ToWatchdog =
@@ -17,13 +17,13 @@ export type FromWatchdog =
   | { readonly type: 'spawned'; readonly id: number; readonly pid: number | undefined }
   | { readonly type: 'exited'; readonly id: number; readonly how: string }
 
-interface Watched {
+interface WatchedChild {
   readonly fence: boolean
   readonly gone: Promise<unknown>
   kill(signal: NodeJS.Signals): void
 }
 
-const children = new Map<number, Watched>()
+const children = new Map<number, WatchedChild>()
 let wasSignalled = false
 let fenceAtMs = 0
 let fenceTimer: NodeJS.Timeout | undefined
@@ -60,7 +60,7 @@ async function run(id: number, program: Program): Promise<string> {
       void terminate({ kill, gone }, drainMs)
     }
     if (child.pid !== undefined && sent.has('SIGTERM'))
-      await groupEnded(child.pid, () => sent.has('SIGKILL'))
+      await waitForGroupExit(child.pid, () => sent.has('SIGKILL'))
     return how
   })
   children.set(id, { fence, gone, kill })

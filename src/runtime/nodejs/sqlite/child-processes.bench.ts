@@ -8,11 +8,11 @@ import { fileURLToPath } from 'node:url'
 /** The program that most of them run; its first argument says what it does. */
 export const program: string = fileURLToPath(new URL('sql-engine.live-child.mjs', import.meta.url))
 
-const living = new Set<ChildProcess>()
+const children = new Set<ChildProcess>()
 
 /** Kills those that a test left behind. */
 export function killChildren(): void {
-  for (const child of living) child.kill('SIGKILL')
+  for (const child of children) child.kill('SIGKILL')
 }
 
 export interface Running {
@@ -35,24 +35,24 @@ export function start(
     stdio: ['ignore', 'pipe', 'pipe'],
     ...(uid === undefined ? {} : { uid }),
   })
-  living.add(child)
-  child.once('exit', () => living.delete(child))
+  children.add(child)
+  child.once('exit', () => children.delete(child))
   const lines: string[] = []
   const errors: string[] = []
   const waiters = new Set<() => void>()
-  const tell = (): void => {
+  const notifyWaiters = (): void => {
     for (const waiter of [...waiters]) waiter()
   }
   createInterface({ input: child.stdout }).on('line', (line) => {
     lines.push(line)
-    tell()
+    notifyWaiters()
   })
   child.stderr.on('data', (text) => errors.push(String(text)))
-  let over = false
+  let hasExited = false
   const exited = new Promise<number | string>((resolve) => {
     child.on('close', (code, signal) => {
-      over = true
-      tell()
+      hasExited = true
+      notifyWaiters()
       resolve(code ?? signal ?? 'gone')
     })
   })
@@ -64,15 +64,15 @@ export function start(
     exited,
     line(pattern) {
       return new Promise((resolve, reject) => {
-        const look = (): void => {
-          const found = lines.find((line) => pattern.test(line))
-          if (found === undefined && !over) return
-          waiters.delete(look)
-          if (found !== undefined) resolve(found)
+        const check = (): void => {
+          const match = lines.find((line) => pattern.test(line))
+          if (match === undefined && !hasExited) return
+          waiters.delete(check)
+          if (match !== undefined) resolve(match)
           else reject(new Error(`ended without ${pattern}: ${errors.join('')}`))
         }
-        waiters.add(look)
-        look()
+        waiters.add(check)
+        check()
       })
     },
   }
@@ -83,7 +83,7 @@ export function passMs(durationMs: number): Promise<void> {
 }
 
 export async function until(reached: () => boolean | Promise<boolean>): Promise<void> {
-  for (let look = 0; look < 400; look++) {
+  for (let attempt = 0; attempt < 400; attempt++) {
     if (await reached()) return
     await passMs(50)
   }

@@ -53,8 +53,8 @@ beforeEach(() => {
     database: open(),
     reopen: open,
     beforeCommit: () => ['peer'],
-    hint: (_, topics) => hinted.push(...topics),
-    committed() {},
+    notify: (_, topics) => hinted.push(...topics),
+    onCommit() {},
   })
 })
 afterEach(() => {

@@ -17,15 +17,20 @@ import {
   UnavailableError,
 } from '../../../errors.ts'
 import type { SqlBatch, SqlOutcome } from '../../sql.ts'
-import { type BatchRunner, type BatchVerdict, batchRunner } from '../../sqlite/sql-batch.ts'
-import { commitFailed, failureKind, provablyAbsent, sqlFailure } from '../../sqlite/sql-failure.ts'
+import { type BatchResult, type BatchRunner, batchRunner } from '../../sqlite/sql-batch.ts'
+import {
+  primaryCode,
+  provesNotCommitted,
+  toBatchError,
+  toCommitError,
+} from '../../sqlite/sql-failure.ts'
 import { type SyncDatabase, sqliteCodes } from '../../sqlite/sqlite.ts'
 import { monotonicMs } from '../clock.ts'
-import type { Pass } from '../thread-shutdown.ts'
-import { fileIdentity, rollback, storeBusy } from './sqlite-open.ts'
+import type { CallGuard } from '../thread-shutdown.ts'
+import { fileIdentity, rollback, storeBusyError } from './sqlite-open.ts'
 import { writeLockBackoff } from './write-lock-backoff.ts'
 
-export interface Work {
+export interface QueuedBatch {
   readonly batch: SqlBatch
   readonly busyMs: number
   done(outcome: SqlOutcome): void
@@ -37,7 +42,7 @@ export interface Work {
 }
 
 /** After a batch had to be undone, this many transactions use savepoints from the start. */
-const carefulTurns = 16
+const savepointCommits = 16
 
 export interface GroupCommitOptions {
   readonly path: string
@@ -45,24 +50,24 @@ export interface GroupCommitOptions {
   /** Opens a new connection, when the state of the old one cannot be trusted. */
   reopen(): SyncDatabase
   /** Wraps each pass over the queue, so that a shutdown cannot interrupt it. Default: a direct call. */
-  readonly pass?: Pass
+  readonly pass?: CallGuard
   /** Runs inside the transaction, first. If it throws, the writes are refused with that error. */
   afterBegin?(database: SyncDatabase): void
   /**
    * Runs inside the transaction, just before the commit.
    * @returns the addresses to notify, if `hasTopics`.
    */
-  beforeCommit(database: SyncDatabase, hinting: boolean): readonly string[]
+  beforeCommit(database: SyncDatabase, hasTopics: boolean): readonly string[]
   /** Notifies other processes after the commit. */
-  hint(addresses: readonly string[], topics: ReadonlySet<string>): void
+  notify(addresses: readonly string[], topics: ReadonlySet<string>): void
   /** Called after each commit, which has grown the write-ahead log. */
-  committed(): void
+  onCommit(): void
 }
 
 export interface GroupCommit {
   readonly database: SyncDatabase
   readonly idle: boolean
-  push(work: Work): void
+  push(work: QueuedBatch): void
   /** Resolves when the queue is empty. */
   drained(): Promise<void>
 }
@@ -76,31 +81,31 @@ export function groupCommit(options: GroupCommitOptions): GroupCommit {
   const identity = fileIdentity(path)
   let database = options.database
   let runner: BatchRunner = batchRunner(database)
-  let queue: Work[] = []
-  let wake: NodeJS.Immediate | NodeJS.Timeout | undefined
-  const pace = writeLockBackoff()
+  let queue: QueuedBatch[] = []
+  let timer: NodeJS.Immediate | NodeJS.Timeout | undefined
+  const backoff = writeLockBackoff()
   let synchronous = ''
-  let damaged: CorruptDataError | undefined
-  let broken = false
-  let careful = 0
+  let corruption: CorruptDataError | undefined
+  let needsReopen = false
+  let savepointCommitsLeft = 0
   const idleWaiters: (() => void)[] = []
 
-  function plan(delayMs: number): void {
-    if (wake !== undefined) return
-    const run = (): void => pass(turn)
-    wake = delayMs === 0 ? setImmediate(run) : setTimeout(run, delayMs)
+  function schedule(delayMs: number): void {
+    if (timer !== undefined) return
+    const run = (): void => pass(processQueue)
+    timer = delayMs === 0 ? setImmediate(run) : setTimeout(run, delayMs)
   }
 
-  function turn(): void {
-    wake = undefined
-    if (broken) revive()
+  function processQueue(): void {
+    timer = undefined
+    if (needsReopen) reconnect()
     runReads()
-    if (queue.length > 0 && !broken) writeTurn()
+    if (queue.length > 0 && !needsReopen) runWrites()
     if (queue.length > 0) {
-      plan(pace.nextDelayMs())
+      schedule(backoff.nextDelayMs())
       return
     }
-    pace.rested()
+    backoff.onIdle()
     for (const resolve of idleWaiters.splice(0)) resolve()
   }
 
@@ -108,59 +113,59 @@ export function groupCommit(options: GroupCommitOptions): GroupCommit {
   function runReads(): void {
     let taken = 0
     for (const work of queue) {
-      if (broken || work.batch.mode !== 'read') break
+      if (needsReopen || work.batch.mode !== 'read') break
       read(work)
       taken++
     }
     if (taken > 0) queue = queue.slice(taken)
   }
 
-  function read(work: Work): void {
+  function read(work: QueuedBatch): void {
     const many = work.batch.statements.length > 1
     try {
       if (many) database.exec('BEGIN')
-      const verdict = runner.run(work.batch)
+      const result = runner.run(work.batch)
       if (many) rollback(database)
-      if (verdict.kind === 'failed' && verdict.error.code === 'busy') {
-        broken = true // a statement that met a lock may stay open, and hold one itself
+      if (result.kind === 'failed' && result.error.code === 'busy') {
+        needsReopen = true // a statement that met a lock may stay open, and hold one itself
       }
-      answer(work, verdict)
+      settle(work, result)
     } catch (cause) {
       if (many) rollback(database)
-      work.failed(sqlFailure(cause))
+      work.failed(toBatchError(cause))
     }
   }
 
-  function writeTurn(): void {
+  function runWrites(): void {
     const group = nextGroup(queue)
-    if (damaged) {
-      drop(group, damaged)
+    if (corruption) {
+      failGroup(group, corruption)
       return
     }
     try {
       begin(group)
     } catch (cause) {
-      if (failureKind(cause) === sqliteCodes.busy) {
+      if (primaryCode(cause) === sqliteCodes.busy) {
         waitForLock()
       } else {
-        const error = sqlFailure(cause)
-        noteDamage(error)
-        drop(group, error)
+        const error = toBatchError(cause)
+        recordCorruption(error)
+        failGroup(group, error)
       }
       return
     }
-    pace.granted()
+    backoff.onAcquired()
     queue = queue.slice(runGroup(group))
   }
 
-  function begin(group: readonly Work[]): void {
+  function begin(group: readonly QueuedBatch[]): void {
     const full = group.some(({ batch }) => batch.mode !== 'read' && batch.durability !== 'relaxed')
-    const wanted = full ? 'FULL' : 'NORMAL'
-    if (synchronous !== wanted) database.exec(`PRAGMA synchronous = ${wanted}`)
-    synchronous = wanted
+    const level = full ? 'FULL' : 'NORMAL'
+    if (synchronous !== level) database.exec(`PRAGMA synchronous = ${level}`)
+    synchronous = level
     database.exec('BEGIN IMMEDIATE')
     try {
-      if (fileIdentity(path) !== identity) throw fileReplaced(path)
+      if (fileIdentity(path) !== identity) throw fileReplacedError(path)
       options.afterBegin?.(database)
     } catch (cause) {
       rollback(database)
@@ -169,83 +174,87 @@ export function groupCommit(options: GroupCommitOptions): GroupCommit {
   }
 
   /** @returns how many batches were settled. Those that must be retried stay in the queue. */
-  function runGroup(group: readonly Work[]): number {
-    const isBare = careful === 0 || group.length === 1
-    if (careful > 0) careful -= 1
+  function runGroup(group: readonly QueuedBatch[]): number {
+    const isBare = savepointCommitsLeft === 0 || group.length === 1
+    if (savepointCommitsLeft > 0) savepointCommitsLeft -= 1
     const { verdicts, undone } = runTogether(runner, group, isBare)
-    if (undone) return startAgain(group, undone, isBare)
+    if (undone) return rollBackAndRetry(group, undone, isBare)
     const ran = group.slice(0, verdicts.length)
-    const topics = topicsOf(ran, verdicts)
+    const topics = collectTopics(ran, verdicts)
     let addresses: readonly string[] = []
     try {
-      addresses = tellPeers(options, database, topics.size > 0)
+      addresses = findPeers(options, database, topics.size > 0)
       database.exec('COMMIT')
     } catch (cause) {
-      return commitRefused(ran, cause)
+      return onCommitFailed(ran, cause)
     }
-    for (const [index, verdict] of verdicts.entries()) answer(ran[index], verdict)
-    if (topics.size > 0) options.hint(addresses, topics)
-    options.committed()
+    for (const [index, result] of verdicts.entries()) settle(ran[index], result)
+    if (topics.size > 0) options.notify(addresses, topics)
+    options.onCommit()
     return ran.length
   }
 
   /** No COMMIT was attempted, so nothing was applied. A single batch is settled, and a larger group runs again. */
-  function startAgain(group: readonly Work[], verdict: BatchVerdict, isBare: boolean): number {
+  function rollBackAndRetry(
+    group: readonly QueuedBatch[],
+    result: BatchResult,
+    isBare: boolean,
+  ): number {
     rollback(database)
-    if (verdict.kind === 'failed') noteDamage(verdict.error)
-    if (group.length > 1 && !damaged) {
-      if (!isBare) return apart(group)
-      careful = carefulTurns
+    if (result.kind === 'failed') recordCorruption(result.error)
+    if (group.length > 1 && !corruption) {
+      if (!isBare) return retrySeparately(group)
+      savepointCommitsLeft = savepointCommits
       return 0
     }
     for (const work of group) {
-      if (damaged) work.failed(damaged)
-      else answer(work, verdict)
+      if (corruption) work.failed(corruption)
+      else settle(work, result)
     }
     return group.length
   }
 
-  function commitRefused(group: readonly Work[], cause: unknown): number {
+  function onCommitFailed(group: readonly QueuedBatch[], cause: unknown): number {
     rollback(database)
-    if (provablyAbsent(cause) && group.length > 1) return apart(group)
-    const error = commitFailed(cause)
-    for (const work of group) work.failed(forWork(work, error))
-    if (error instanceof OutcomeUnknownError) broken = true
+    if (provesNotCommitted(cause) && group.length > 1) return retrySeparately(group)
+    const error = toCommitError(cause)
+    for (const work of group) work.failed(errorForBatch(work, error))
+    if (error instanceof OutcomeUnknownError) needsReopen = true
     return group.length
   }
 
   function waitForLock(): void {
-    pace.refused()
+    backoff.onBusy()
     const nowMs = monotonicMs()
-    const waiting: Work[] = []
+    const waiting: QueuedBatch[] = []
     for (const work of queue) {
-      if (work.batch.mode === 'read' && !broken) read(work)
+      if (work.batch.mode === 'read' && !needsReopen) read(work)
       else if (mayWait(work, nowMs)) waiting.push(work)
-      else work.failed(storeBusy(path, work.busyMs))
+      else work.failed(storeBusyError(path, work.busyMs))
     }
     queue = waiting
   }
 
-  function drop(group: readonly Work[], error: Error): void {
+  function failGroup(group: readonly QueuedBatch[], error: Error): void {
     for (const work of group) {
-      if (work.batch.mode === 'read' && !broken) read(work)
+      if (work.batch.mode === 'read' && !needsReopen) read(work)
       else work.failed(error)
     }
     queue = queue.slice(group.length)
   }
 
-  function noteDamage(error: Error): void {
-    if (error instanceof CorruptDataError) damaged ??= error
+  function recordCorruption(error: Error): void {
+    if (error instanceof CorruptDataError) corruption ??= error
   }
 
   /** If the file cannot be reopened, all queued batches fail. */
-  function revive(): void {
+  function reconnect(): void {
     try {
       database.close()
       database = options.reopen()
       runner = batchRunner(database)
       synchronous = ''
-      broken = false
+      needsReopen = false
     } catch (cause) {
       for (const work of queue) {
         work.failed(new UnavailableError(`"${path}" cannot be opened again`, { cause }))
@@ -263,7 +272,7 @@ export function groupCommit(options: GroupCommitOptions): GroupCommit {
     },
     push(work) {
       queue.push(work)
-      plan(0)
+      schedule(0)
     },
     drained() {
       return new Promise((resolve) => (queue.length ? idleWaiters.push(resolve) : resolve()))
@@ -271,7 +280,7 @@ export function groupCommit(options: GroupCommitOptions): GroupCommit {
   }
 }
 
-function fileReplaced(path: string): ConfigurationError {
+function fileReplacedError(path: string): ConfigurationError {
   return new ConfigurationError(
     `"${path}" was removed or replaced while it was open, so this process has stopped writing to it; ` +
       'restart the process',
@@ -282,68 +291,71 @@ function fileReplaced(path: string): ConfigurationError {
 /** Runs batches until their time is up, or until one of them can only be undone with the whole transaction. */
 function runTogether(
   runner: BatchRunner,
-  group: readonly Work[],
+  group: readonly QueuedBatch[],
   isBare: boolean,
-): { readonly verdicts: readonly BatchVerdict[]; readonly undone?: BatchVerdict } {
+): { readonly verdicts: readonly BatchResult[]; readonly undone?: BatchResult } {
   const untilMs = monotonicMs() + groupMs
-  const verdicts: BatchVerdict[] = []
+  const results: BatchResult[] = []
   for (const { batch } of group) {
-    const verdict = isBare ? runner.runBare(batch) : runner.run(batch)
-    verdicts.push(verdict)
-    const isLeftOver = isBare && verdict.kind !== 'applied' && batch.mode !== 'read'
+    const result = isBare ? runner.runBare(batch) : runner.run(batch)
+    results.push(result)
+    const needsRollback = isBare && result.kind !== 'applied' && batch.mode !== 'read'
     const isLost =
-      verdict.kind === 'failed' &&
-      (verdict.transactionLost || verdict.error instanceof CorruptDataError)
-    if (isLeftOver || isLost) return { verdicts, undone: verdict }
+      result.kind === 'failed' &&
+      (result.transactionLost || result.error instanceof CorruptDataError)
+    if (needsRollback || isLost) return { verdicts: results, undone: result }
     if (monotonicMs() > untilMs) break
   }
-  return { verdicts }
+  return { verdicts: results }
 }
 
-function tellPeers(
+function findPeers(
   { beforeCommit }: GroupCommitOptions,
   database: SyncDatabase,
-  hinting: boolean,
+  hasTopics: boolean,
 ): readonly string[] {
   try {
-    return beforeCommit(database, hinting)
+    return beforeCommit(database, hasTopics)
   } catch {
     return [] // notifications are optional, and COMMIT reports a lost transaction
   }
 }
 
 /** A read changes nothing, so its outcome is never unknown. */
-function forWork({ batch }: Work, error: HoldfastError): HoldfastError {
-  const unanswered = batch.mode === 'read' && error.outcome === 'unknown'
-  return unanswered ? new UnavailableError(errorMessage(error)) : error
+function errorForBatch({ batch }: QueuedBatch, error: HoldfastError): HoldfastError {
+  const isRead = batch.mode === 'read' && error.outcome === 'unknown'
+  return isRead ? new UnavailableError(errorMessage(error)) : error
 }
 
 /** @returns 0, because every batch stays in the queue. */
-function apart(group: readonly Work[]): number {
+function retrySeparately(group: readonly QueuedBatch[]): number {
   for (const work of group) work.alone = true
   return 0
 }
 
-function mayWait(work: Work, nowMs: number): boolean {
+function mayWait(work: QueuedBatch, nowMs: number): boolean {
   work.busySinceMs ??= nowMs
   return nowMs - work.busySinceMs < work.busyMs
 }
 
-function nextGroup(queue: readonly Work[]): readonly Work[] {
+function nextGroup(queue: readonly QueuedBatch[]): readonly QueuedBatch[] {
   if (queue[0]?.alone) return queue.slice(0, 1)
   const end = queue.findIndex((work, index) => work.alone || index === groupMax)
   return end === -1 ? queue : queue.slice(0, end)
 }
 
-function answer(work: Work | undefined, verdict: BatchVerdict): void {
-  if (verdict.kind === 'failed') work?.failed(verdict.error)
-  else work?.done(verdict.outcome)
+function settle(work: QueuedBatch | undefined, result: BatchResult): void {
+  if (result.kind === 'failed') work?.failed(result.error)
+  else work?.done(result.outcome)
 }
 
-function topicsOf(group: readonly Work[], verdicts: readonly BatchVerdict[]): ReadonlySet<string> {
+function collectTopics(
+  group: readonly QueuedBatch[],
+  results: readonly BatchResult[],
+): ReadonlySet<string> {
   const topics = new Set<string>()
   group.forEach((work, index) => {
-    if (verdicts[index]?.kind !== 'applied' || work.batch.mode === 'read') return
+    if (results[index]?.kind !== 'applied' || work.batch.mode === 'read') return
     for (const topic of work.batch.hints ?? []) topics.add(topic)
   })
   return topics

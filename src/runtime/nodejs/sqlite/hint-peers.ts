@@ -12,7 +12,7 @@ const REGISTER =
 const OTHERS =
   'SELECT address FROM holdfast_peer WHERE boot = ?1 AND version = 1 ORDER BY address LIMIT ?2 + 0'
 
-export interface HintPeers {
+export interface NotificationPeers {
   /** The statements that register this process and delete the rows of earlier boots. */
   registration(address: string): readonly SqlStatement[]
   removal(address: string): readonly SqlStatement[]
@@ -20,10 +20,14 @@ export interface HintPeers {
    * Reads all addresses, inside a transaction. It also registers this process again, in case a peer that could not reach it
    * has removed it. Otherwise it would get no notifications until it restarts.
    */
-  addresses(database: SyncDatabase, own: string | undefined, hinting: boolean): readonly string[]
+  addresses(
+    database: SyncDatabase,
+    ownAddress: string | undefined,
+    hasTopics: boolean,
+  ): readonly string[]
 }
 
-export function hintPeers(bootId: string, pid: number): HintPeers {
+export function notificationPeers(bootId: string, pid: number): NotificationPeers {
   let prepared:
     | {
         readonly database: SyncDatabase
@@ -42,14 +46,14 @@ export function hintPeers(bootId: string, pid: number): HintPeers {
     removal: (address) => [
       { sql: 'DELETE FROM holdfast_peer WHERE address = ?1', parameters: [address] },
     ],
-    addresses(database, own, hinting) {
-      if (own === undefined && !hinting) return []
+    addresses(database, ownAddress, hasTopics) {
+      if (ownAddress === undefined && !hasTopics) return []
       if (prepared?.database !== database) {
         const register = database.prepare(REGISTER)
         prepared = { database, register, others: database.prepare(OTHERS) }
       }
-      if (own !== undefined) prepared.register.run(row(own))
-      if (!hinting) return []
+      if (ownAddress !== undefined) prepared.register.run(row(ownAddress))
+      if (!hasTopics) return []
       const { rows } = prepared.others.run([bootId, BigInt(peersMax)])
       return rows.map(({ address }) => String(address))
     },

@@ -30,7 +30,7 @@ const connectionsMax = 1_024
 /** A peer connects before its call resolves, but writes a moment later. */
 const firstTopicWithinMs = 50
 
-export interface HintSockets {
+export interface NotificationSockets {
   /** The socket of this process, or `undefined` until it listens. */
   readonly address: string | undefined
   /** Opens the socket. Safe to repeat. */
@@ -40,7 +40,7 @@ export interface HintSockets {
   close(): void
 }
 
-export interface HintSocketsOptions {
+export interface NotificationHandlers {
   received(topics: readonly string[]): void
   /** Called when a peer connects but sends no topic, because it stopped right after its commit. */
   missed?(): void
@@ -48,24 +48,28 @@ export interface HintSocketsOptions {
   stale(address: string): void
 }
 
-export function hintSockets({ received, missed, stale }: HintSocketsOptions): HintSockets {
-  const outgoing = new Map<string, Outgoing>()
+export function notificationSockets({
+  received,
+  missed,
+  stale,
+}: NotificationHandlers): NotificationSockets {
+  const outgoing = new Map<string, PeerConnection>()
   let server: Server | undefined
   let address: string | undefined
   let opening: Promise<string> | undefined
 
   async function open(): Promise<string> {
     const path = newAddress()
-    const made = net().createServer((socket) => receiveLines(socket.unref(), received, missed))
-    made.maxConnections = connectionsMax
-    made.unref()
+    const listener = net().createServer((socket) => receiveLines(socket.unref(), received, missed))
+    listener.maxConnections = connectionsMax
+    listener.unref()
     await new Promise<void>((resolve, reject) => {
-      made.once('error', reject)
-      made.listen(path, resolve)
+      listener.once('error', reject)
+      listener.listen(path, resolve)
     })
-    made.on('error', () => {})
+    listener.on('error', () => {})
     if (process.platform !== 'win32') chmodSync(path, 0o600)
-    server = made
+    server = listener
     address = path
     return path
   }
@@ -83,12 +87,12 @@ export function hintSockets({ received, missed, stale }: HintSocketsOptions): Hi
         if (target === address) continue
         let peer = outgoing.get(target)
         if (!peer) {
-          const made = outgoingTo(target, (gone) => {
-            if (outgoing.get(target) === made) outgoing.delete(target)
+          const connection = connectToPeer(target, (gone) => {
+            if (outgoing.get(target) === connection) outgoing.delete(target)
             if (gone) stale(target)
           })
-          outgoing.set(target, made)
-          peer = made
+          outgoing.set(target, connection)
+          peer = connection
         }
         peer.send(topics)
       }
@@ -115,13 +119,13 @@ function newAddress(): string {
     : join(tmpdir(), `holdfast-${id}.sock`)
 }
 
-interface Outgoing {
+interface PeerConnection {
   send(topics: Iterable<string>): void
   close(): void
 }
 
 /** While the peer is slow, topics are buffered in a set, which drops duplicates. */
-function outgoingTo(address: string, over: (gone: boolean) => void): Outgoing {
+function connectToPeer(address: string, onClose: (gone: boolean) => void): PeerConnection {
   const waiting = new Set<string>()
   let writable = false
   let closed = false
@@ -147,8 +151,8 @@ function outgoingTo(address: string, over: (gone: boolean) => void): Outgoing {
     gone = isGone(error)
   })
   socket.on('close', () => {
-    over(gone)
-    if (!gone && !closed) probe(address, () => over(true))
+    onClose(gone)
+    if (!gone && !closed) probe(address, () => onClose(true))
   })
   socket.resume() // the peer sends nothing, but reading detects its close
 
@@ -165,11 +169,11 @@ function outgoingTo(address: string, over: (gone: boolean) => void): Outgoing {
 }
 
 /** Checks once whether the peer of a broken connection still listens, so that dead peers are removed from the table. */
-function probe(address: string, gone: () => void): void {
+function probe(address: string, onGone: () => void): void {
   const socket = net().connect(address).unref()
   socket.on('connect', () => socket.destroy())
   socket.on('error', (error: NodeJS.ErrnoException) => {
-    if (isGone(error)) gone()
+    if (isGone(error)) onGone()
   })
 }
 
@@ -179,25 +183,25 @@ function isGone({ code }: NodeJS.ErrnoException): boolean {
 
 function receiveLines(
   socket: Socket,
-  received: HintSocketsOptions['received'],
+  received: NotificationHandlers['received'],
   missed = (): void => {},
 ): void {
-  const silence = setTimeout(missed, firstTopicWithinMs).unref()
+  const firstTopicTimer = setTimeout(missed, firstTopicWithinMs).unref()
   let rest = ''
-  let greeted = false
+  let hasVersion = false
   socket.setEncoding('utf8')
   socket.on('error', () => {})
   socket.on('data', (text: string) => {
     const lines = (rest + text).split('\n')
     rest = lines.pop() ?? ''
-    if (!greeted && lines.length > 0) {
+    if (!hasVersion && lines.length > 0) {
       // The lines of another version may mean something else, so fall back to polling.
       if (lines.shift() !== versionLine) return socket.destroy()
-      greeted = true
+      hasVersion = true
     }
     if (rest.length > lineMax) return socket.destroy()
     if (lines.length === 0) return
-    clearTimeout(silence)
+    clearTimeout(firstTopicTimer)
     received(lines)
   })
 }

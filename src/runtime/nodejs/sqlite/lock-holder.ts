@@ -22,14 +22,14 @@ function lockHolder(file: string, byte: number): number | undefined {
   if (process.platform !== 'linux') return undefined
   try {
     const { ino } = statSync(file, { bigint: true })
-    return holderIn(readFileSync('/proc/locks', 'utf8'), ino, byte)
+    return parseLockHolder(readFileSync('/proc/locks', 'utf8'), ino, byte)
   } catch {
     return undefined
   }
 }
 
 /** Reads lines such as `3: POSIX  ADVISORY  WRITE 4711 fe:00:131 120 120`. */
-export function holderIn(
+export function parseLockHolder(
   locks: string,
   inode: bigint,
   byte: number = writeLockByte,

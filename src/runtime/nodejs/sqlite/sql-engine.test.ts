@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { ClosedError, LimitExceededError, OutcomeUnknownError } from '../../../errors.ts'
 import type { SqlBatch, SqlFile } from '../../sql.ts'
 import { type NodeSqlEngine, sqlEngine } from './sql-engine.ts'
-import { sqliteThread } from './thread/sqlite-thread.ts'
+import { startSqliteThread } from './thread/sqlite-thread.ts'
 
 const migrations = ['CREATE TABLE t (k INTEGER PRIMARY KEY, v TEXT UNIQUE) STRICT']
 
@@ -22,7 +22,7 @@ beforeEach(() => {
   engine = sqlEngine({
     notice: (event) => noticed.push(event),
     startThread(settings) {
-      const thread = sqliteThread(settings)
+      const thread = startSqliteThread(settings)
       threads.push(thread)
       return thread
     },

@@ -10,9 +10,9 @@ import { processWide } from '../../modules/process-wide.ts'
 import type { SqlEngine, SqlFile, SqlOpenOptions } from '../../sql.ts'
 import { bootId } from '../clock.ts'
 import { type SqliteLibraryName, sqliteLibraries } from './sqlite-library.ts'
-import { type StartThread, sqliteThread } from './thread/sqlite-thread.ts'
+import { type StartThread, startSqliteThread } from './thread/sqlite-thread.ts'
 import {
-  type Notice,
+  type EventReporter,
   type SqliteThreadClient,
   sqliteThreadClient,
 } from './thread/sqlite-thread-client.ts'
@@ -20,7 +20,7 @@ import {
 export interface SqlEngineOptions {
   readonly libraries?: readonly SqliteLibraryName[]
   readonly startThread?: StartThread
-  readonly notice?: Notice
+  readonly notice?: EventReporter
 }
 
 export interface NodeSqlEngine extends SqlEngine {
@@ -28,14 +28,14 @@ export interface NodeSqlEngine extends SqlEngine {
   close(): Promise<void>
 }
 
-interface Shared {
+interface SharedFile {
   readonly owner: SqliteThreadClient
   handles: number
   /** Set when the last handle has closed. A new handle must wait for it. */
   closing?: Promise<void>
 }
 
-const owners = processWide('sql-engine.owners', () => new Map<string, Shared>())
+const owners = processWide('sql-engine.owners', () => new Map<string, SharedFile>())
 
 const busyMsDefault = 5_000
 const busyMsMax = 600_000
@@ -50,20 +50,20 @@ export function sqlEngine(options: SqlEngineOptions = {}): NodeSqlEngine {
       if (closed) throw new ClosedError('the runtime is closed')
       requireOptions(request)
       const { migrations, busyMs = busyMsDefault } = request
-      const path = canonical(request.path)
-      const shared = await lease(path, options)
+      const path = canonicalPath(request.path)
+      const shared = await acquireFile(path, options)
       try {
         const opening = shared.owner.open(migrations, busyMs, request.hasExternalCheckpoints)
         // This runs after the microtask that starts the thread and sends the request.
         if (request.whileOpening) queueMicrotask(request.whileOpening)
         await opening
       } catch (error) {
-        await giveBack(path, shared)
+        await releaseFile(path, shared)
         throw error
       }
       const file = sqlFile(shared.owner, busyMs, path, () => {
         files.delete(file)
-        return giveBack(path, shared)
+        return releaseFile(path, shared)
       })
       files.add(file)
       return file
@@ -75,26 +75,26 @@ export function sqlEngine(options: SqlEngineOptions = {}): NodeSqlEngine {
   }
 }
 
-async function lease(path: string, options: SqlEngineOptions): Promise<Shared> {
+async function acquireFile(path: string, options: SqlEngineOptions): Promise<SharedFile> {
   for (;;) {
-    const found = owners.get(path)
-    if (found?.closing) {
-      await found.closing
+    const existing = owners.get(path)
+    if (existing?.closing) {
+      await existing.closing
       continue
     }
-    if (found) {
-      found.handles++
-      return found
+    if (existing) {
+      existing.handles++
+      return existing
     }
-    const { libraries = sqliteLibraries, startThread = sqliteThread, notice } = options
+    const { libraries = sqliteLibraries, startThread = startSqliteThread, notice } = options
     const owner = sqliteThreadClient({ path, libraries, bootId: bootId() }, startThread, notice)
-    const made: Shared = { owner, handles: 1 }
-    owners.set(path, made)
-    return made
+    const shared: SharedFile = { owner, handles: 1 }
+    owners.set(path, shared)
+    return shared
   }
 }
 
-async function giveBack(path: string, shared: Shared): Promise<void> {
+async function releaseFile(path: string, shared: SharedFile): Promise<void> {
   shared.handles--
   if (shared.handles > 0) return
   shared.closing = shared.owner.close().finally(() => owners.delete(path))
@@ -135,12 +135,12 @@ function sqlFile(
     listen(topic, wake) {
       requireOpen()
       const stop = owner.listen(topic, wake)
-      const once = (): void => {
-        listening.delete(once)
+      const unlisten = (): void => {
+        listening.delete(unlisten)
         stop()
       }
-      listening.add(once)
-      return once
+      listening.add(unlisten)
+      return unlisten
     },
     close() {
       closing ??= finish()
@@ -150,7 +150,7 @@ function sqlFile(
 }
 
 /** One name for one file, so that two spellings of a path find the same owner. */
-function canonical(path: string): string {
+function canonicalPath(path: string): string {
   const absolute = resolve(path)
   try {
     return realpathSync(absolute)

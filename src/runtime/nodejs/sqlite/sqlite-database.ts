@@ -28,7 +28,7 @@ export interface DatabaseLibrary {
 }
 
 export function syncDatabase(library: DatabaseLibrary, path: string): SyncDatabase {
-  const database = translated(() => new library.DatabaseSync(path))
+  const database = translateErrors(() => new library.DatabaseSync(path))
   /** Prepared late, because that reads the file, and the settings of the connection come first. */
   let counts: Statement | undefined
   let closed = false
@@ -43,7 +43,7 @@ export function syncDatabase(library: DatabaseLibrary, path: string): SyncDataba
   }
 
   function statement(sql: string): SyncStatement {
-    const prepared = translated(() => database.prepare(sql))
+    const prepared = translateErrors(() => database.prepare(sql))
     prepared.setReadBigInts(true)
     const run = {
       read: (values) => ({ rows: prepared.all(...values), changes: 0 }),
@@ -54,18 +54,18 @@ export function syncDatabase(library: DatabaseLibrary, path: string): SyncDataba
       },
       other: (values) => countChanges(() => prepared.all(...values)),
     } satisfies Record<StatementKind, SyncStatement['run']>
-    const runKind = run[kindOf(sql)]
-    return { run: (values) => translated(() => runKind(values)) }
+    const runKind = run[classifyStatement(sql)]
+    return { run: (values) => translateErrors(() => runKind(values)) }
   }
 
   return {
-    exec: (sql) => translated(() => database.exec(sql)),
+    exec: (sql) => translateErrors(() => database.exec(sql)),
     prepare: statement,
     close() {
       if (closed) return
       closed = true
       rollBack(database)
-      translated(() => database.close())
+      translateErrors(() => database.close())
     },
   }
 }
@@ -73,7 +73,7 @@ export function syncDatabase(library: DatabaseLibrary, path: string): SyncDataba
 type StatementKind = 'read' | 'write' | 'returning' | 'other'
 
 /** Counting changes costs two more statements, so it is done only where the verb does not show the kind. */
-function kindOf(sql: string): StatementKind {
+function classifyStatement(sql: string): StatementKind {
   const verb = verbOf(sql)
   if (verb === 'select' || verb === 'values' || verb === 'pragma') return 'read'
   if (!['insert', 'update', 'delete', 'replace'].includes(verb)) return 'other'
@@ -89,7 +89,7 @@ function rollBack(database: Database): void {
   }
 }
 
-function translated<Value>(work: () => Value): Value {
+function translateErrors<Value>(work: () => Value): Value {
   try {
     return work()
   } catch (cause) {
@@ -103,13 +103,14 @@ function translated<Value>(work: () => Value): Value {
       readonly message?: string
     }
     if (code !== 'ERR_SQLITE_ERROR') throw cause
-    const resultCode = typeof errcode === 'number' ? errcode : (codes[message] ?? sqliteCodes.error)
+    const resultCode =
+      typeof errcode === 'number' ? errcode : (codesByMessage[message] ?? sqliteCodes.error)
     throw new SqliteFailure(resultCode, message, { cause })
   }
 }
 
 /** The messages of `sqlite3_errstr` for the codes that Holdfast distinguishes. */
-const codes: Readonly<Record<string, number>> = {
+const codesByMessage: Readonly<Record<string, number>> = {
   'database is locked': sqliteCodes.busy,
   'database table is locked': sqliteCodes.locked,
   'out of memory': sqliteCodes.noMemory,

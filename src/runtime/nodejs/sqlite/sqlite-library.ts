@@ -78,7 +78,7 @@ function load(name: SqliteLibraryName): SqliteLibrary {
   return {
     name,
     version: String(row?.v),
-    open: (path) => opened(path, () => syncDatabase(library, path)),
+    open: (path) => withOpenErrors(path, () => syncDatabase(library, path)),
   }
 }
 
@@ -98,7 +98,7 @@ function withoutExperimentalWarning<Value>(load: () => Value): Value {
 }
 
 /** Some libraries fail to open without a result code: 14 is SQLITE_CANTOPEN. */
-function opened(path: string, open: () => SyncDatabase): SyncDatabase {
+function withOpenErrors(path: string, open: () => SyncDatabase): SyncDatabase {
   try {
     return open()
   } catch (cause) {

@@ -15,7 +15,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { SqlFile } from '../../sql.ts'
 import { mountType, networkFileSystem } from './file-systems.ts'
-import { holderIn } from './lock-holder.ts'
+import { parseLockHolder } from './lock-holder.ts'
 import { type NodeSqlEngine, sqlEngine } from './sql-engine.ts'
 import { checkSqliteFile } from './sqlite-check.ts'
 import { hasWalResetBug, loadSqlite } from './sqlite-library.ts'
@@ -254,7 +254,7 @@ describe('file systems', () => {
 2: POSIX  ADVISORY  WRITE 12 fe:00:999 120 120
 3: POSIX  ADVISORY  WRITE 13 fe:00:131 120 120
 4: FLOCK  ADVISORY  WRITE 14 fe:00:131 0 EOF`
-    expect(holderIn(locks, 131n)).toBe(13)
-    expect(holderIn(locks, 31n)).toBeUndefined()
+    expect(parseLockHolder(locks, 131n)).toBe(13)
+    expect(parseLockHolder(locks, 31n)).toBeUndefined()
   })
 })

@@ -13,7 +13,7 @@ import {
   FormatTooNewError,
   StoreBusyError,
 } from '../../../errors.ts'
-import { failureKind, openFailed } from '../../sqlite/sql-failure.ts'
+import { primaryCode, toOpenError } from '../../sqlite/sql-failure.ts'
 import { type SyncDatabase, sqliteCodes } from '../../sqlite/sqlite.ts'
 import { monotonicMs } from '../clock.ts'
 import { refuseNetworkFileSystem } from './file-systems.ts'
@@ -50,7 +50,7 @@ export async function openDatabase(
     checkHeader(path)
     const database = library.open(path)
     try {
-      await whileBusy(path, busyMs, () => {
+      await retryWhileBusy(path, busyMs, () => {
         configure(database, library.version)
         allowShrinking(database)
         enterWalMode(database, path)
@@ -58,31 +58,31 @@ export async function openDatabase(
       return database
     } catch (cause) {
       database.close()
-      throw cause instanceof StoreBusyError ? (cannotShare(library, path) ?? cause) : cause
+      throw cause instanceof StoreBusyError ? (sharingError(library, path) ?? cause) : cause
     }
   } catch (cause) {
-    throw openFailed(path, cause)
+    throw toOpenError(path, cause)
   }
 }
 
 /** Why this process cannot join those that have the file open, if a version of SQLite is the reason. */
-function cannotShare(
+function sharingError(
   { name, version }: SqliteLibrary,
   path: string,
 ): ConfigurationError | undefined {
-  const why =
+  const reason =
     'can lose writes when processes share a file (https://sqlite.org/wal.html#walresetbug)'
   if (hasWalResetBug(version)) {
     return new ConfigurationError(
       `another process has "${path}" open, and SQLite ${version} of this one (${name}, ` +
-        `Node ${process.versions.node}) ${why}: ${sqliteRemedy}`,
+        `Node ${process.versions.node}) ${reason}: ${sqliteRemedy}`,
       { details: { path, sqlite: version, library: name } },
     )
   }
   const holder = fileLockHolder(path)
   if (holder === undefined) return undefined
   return new ConfigurationError(
-    `process ${holder} keeps "${path}" to itself, as Holdfast does where its SQLite ${why}. ` +
+    `process ${holder} keeps "${path}" to itself, as Holdfast does where its SQLite ${reason}. ` +
       `If it is Holdfast, then for that process: ${sqliteRemedy}`,
     { details: { path, holder } },
   )
@@ -126,7 +126,7 @@ export async function migrate(
     hasPeerTable(database)
   )
     return
-  await whileBusy(path, busyMs, () => {
+  await retryWhileBusy(path, busyMs, () => {
     database.exec('PRAGMA synchronous = FULL')
     database.exec('BEGIN IMMEDIATE')
     try {
@@ -138,7 +138,7 @@ export async function migrate(
       database.exec('COMMIT')
     } catch (cause) {
       rollback(database)
-      throw openFailed(path, cause)
+      throw toOpenError(path, cause)
     }
   })
 }
@@ -160,8 +160,10 @@ export function readVersion(database: SyncDatabase, path: string, known: number)
 }
 
 function hasPeerTable(database: SyncDatabase): boolean {
-  const found = database.prepare("SELECT 1 FROM sqlite_master WHERE name = 'holdfast_peer'").run([])
-  return found.rows.length > 0
+  const result = database
+    .prepare("SELECT 1 FROM sqlite_master WHERE name = 'holdfast_peer'")
+    .run([])
+  return result.rows.length > 0
 }
 
 export function rollback(database: SyncDatabase): void {
@@ -173,21 +175,21 @@ export function rollback(database: SyncDatabase): void {
 }
 
 /** Tries again while another process holds a lock, for at most `busyMs`. */
-async function whileBusy(path: string, busyMs: number, attempt: () => void): Promise<void> {
+async function retryWhileBusy(path: string, busyMs: number, attempt: () => void): Promise<void> {
   const untilMs = monotonicMs() + busyMs
   for (;;) {
     try {
       return attempt()
     } catch (cause) {
-      const kind = failureKind(cause) || failureKind((cause as { readonly cause?: unknown }).cause)
+      const kind = primaryCode(cause) || primaryCode((cause as { readonly cause?: unknown }).cause)
       if (kind !== sqliteCodes.busy && kind !== sqliteCodes.locked) throw cause
-      if (monotonicMs() >= untilMs) throw storeBusy(path, busyMs)
+      if (monotonicMs() >= untilMs) throw storeBusyError(path, busyMs)
     }
     await delay(5)
   }
 }
 
-export function storeBusy(path: string, busyMs: number): StoreBusyError {
+export function storeBusyError(path: string, busyMs: number): StoreBusyError {
   const holder = writeLockHolder(path)
   const who = holder === undefined ? 'another process' : `process ${holder}`
   return new StoreBusyError(`${who} kept the write lock of "${path}" for ${busyMs} ms`, {
@@ -214,26 +216,27 @@ export function checkHeader(path: string): void {
     const stat = fstatSync(file)
     if (!stat.isFile()) throw new ConfigurationError(`"${path}" is not a file`)
     // SQLite would delete the log, and with it the last copy of what was written.
-    if (stat.size === 0 && walBytes > 0) throw damaged(path, 'it is empty, and its log is not')
+    if (stat.size === 0 && walBytes > 0)
+      throw corruptFileError(path, 'it is empty, and its log is not')
     if (stat.size === 0) return
     const header = Buffer.alloc(100)
     const length = readSync(file, header, 0, 100, 0)
     if (length < 100 || header.toString('latin1', 0, 16) !== MAGIC) {
-      throw damaged(path, 'it is not an SQLite file')
+      throw corruptFileError(path, 'it is not an SQLite file')
     }
     const size = header.readUInt16BE(16)
     const expected = header.readUInt32BE(28) * (size === 1 ? 65_536 : size)
     if (walBytes === 0 && stat.size < expected) {
-      throw damaged(path, `it has ${stat.size} bytes of ${expected}: it was truncated`)
+      throw corruptFileError(path, `it has ${stat.size} bytes of ${expected}: it was truncated`)
     }
   } finally {
     closeSync(file)
   }
 }
 
-function damaged(path: string, why: string): CorruptDataError {
+function corruptFileError(path: string, reason: string): CorruptDataError {
   return new CorruptDataError(
-    `"${path}" is damaged: ${why}. It was not changed; restore a copy, or move it away`,
+    `"${path}" is damaged: ${reason}. It was not changed; restore a copy, or move it away`,
     { details: { path } },
   )
 }

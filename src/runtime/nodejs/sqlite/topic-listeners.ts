@@ -18,8 +18,8 @@ export interface TopicListeners {
   wake(topics: readonly string[]): void
 }
 
-export function topicListeners(changed: () => void): TopicListeners {
-  const listeners = topicSubscribers(changed)
+export function topicListeners(onTopicsChanged: () => void): TopicListeners {
+  const listeners = topicSubscribers(onTopicsChanged)
   return {
     get topics() {
       return listeners.topics

@@ -22,7 +22,7 @@ it.each([
   database.exec(`INSERT INTO b VALUES (zeroblob(${sizeBytes}))`)
   const written = statSync(`${path}-wal`).size
   expect(written).toBeGreaterThan(sizeBytes)
-  walCheckpointer(path, () => database).grew()
+  walCheckpointer(path, () => database).onCommit()
   vi.runAllTimers()
   expect(statSync(`${path}-wal`).size).toBe(isTruncated ? 0 : written)
 })

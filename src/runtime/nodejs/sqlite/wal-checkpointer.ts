@@ -8,10 +8,10 @@ import { statSync } from 'node:fs'
 import type { SyncDatabase } from '../../sqlite/sqlite.ts'
 
 export interface WalCheckpointer {
-  grew(): void
-  cutBack(): void
+  onCommit(): void
+  truncate(): void
   /** Also disables SQLite's own checkpoints, for a replicator such as Litestream that makes them itself. */
-  leaveToOthers(): void
+  disableCheckpoints(): void
   /** Applies that setting to a new connection. */
   configure(connection: SyncDatabase): void
   stop(): void
@@ -24,14 +24,14 @@ const quietBytes = 8_388_608
 const triesMax = 8
 /** A log above this size is truncated even between two commits. */
 const largeBytes = 67_108_864
-const commitsBetweenLooks = 128
+const commitsPerCheck = 128
 /** This many free pages (8 MB) are kept for later writes. The rest are freed in steps, so that others can write in between. */
 const sparePages = 2_048
 const stepPages = 1_024
 const stepPauseMs = 50
 
 export function walCheckpointer(path: string, database: () => SyncDatabase): WalCheckpointer {
-  let quiet: NodeJS.Timeout | undefined
+  let quietTimer: NodeJS.Timeout | undefined
   let commits = 0
   let isExternal = false
 
@@ -39,7 +39,7 @@ export function walCheckpointer(path: string, database: () => SyncDatabase): Wal
     if (isExternal) connection.exec('PRAGMA wal_autocheckpoint = 0')
   }
 
-  function cutBack(): boolean {
+  function truncate(): boolean {
     if (isExternal) return true
     try {
       // A reader of another process keeps it from finishing; it does not wait for one.
@@ -66,14 +66,14 @@ export function walCheckpointer(path: string, database: () => SyncDatabase): Wal
   }
 
   function waitForQuiet(delayMs: number, triesLeft: number): void {
-    quiet = setTimeout(() => {
-      quiet = undefined
+    quietTimer = setTimeout(() => {
+      quietTimer = undefined
       if (shrink()) {
-        cutBack()
+        truncate()
         waitForQuiet(stepPauseMs, triesLeft)
         return
       }
-      if (sizeBytes() <= quietBytes || cutBack() || triesLeft === 0) return
+      if (sizeBytes() <= quietBytes || truncate() || triesLeft === 0) return
       waitForQuiet(delayMs * 2, triesLeft - 1)
     }, delayMs)
   }
@@ -81,18 +81,18 @@ export function walCheckpointer(path: string, database: () => SyncDatabase): Wal
   const sizeBytes = (): number => statSync(`${path}-wal`, { throwIfNoEntry: false })?.size ?? 0
 
   return {
-    grew() {
+    onCommit() {
       commits++
-      if (commits % commitsBetweenLooks === 0 && sizeBytes() > largeBytes) cutBack()
-      if (quiet) quiet.refresh()
+      if (commits % commitsPerCheck === 0 && sizeBytes() > largeBytes) truncate()
+      if (quietTimer) quietTimer.refresh()
       else waitForQuiet(quietMs, triesMax)
     },
     configure,
-    leaveToOthers() {
+    disableCheckpoints() {
       isExternal = true
       configure(database())
     },
-    cutBack: () => void cutBack(),
-    stop: () => clearTimeout(quiet),
+    truncate: () => void truncate(),
+    stop: () => clearTimeout(quietTimer),
   }
 }

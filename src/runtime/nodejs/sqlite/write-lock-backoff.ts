@@ -5,39 +5,39 @@
 import { monotonicMs } from '../clock.ts'
 
 export interface WriteLockBackoff {
-  refused(): void
-  granted(): void
+  onBusy(): void
+  onAcquired(): void
   /** Called when the queue is empty, which ends the burst. */
-  rested(): void
+  onIdle(): void
   nextDelayMs(): number
 }
 
 /** The longest delay between two attempts, before jitter. */
 const stepMsMax = 8
-const hogMs = 40
-const breatheMs = 2
+const burstMs = 40
+const yieldMs = 2
 
 export function writeLockBackoff(): WriteLockBackoff {
-  let refusals = 0
-  let hogUntilMs = 0
+  let failures = 0
+  let burstEndsMs = 0
   return {
-    refused() {
-      refusals++
+    onBusy() {
+      failures++
     },
-    granted() {
-      refusals = 0
+    onAcquired() {
+      failures = 0
     },
-    rested() {
-      refusals = 0
-      hogUntilMs = 0
+    onIdle() {
+      failures = 0
+      burstEndsMs = 0
     },
     nextDelayMs() {
-      if (refusals > 0) return Math.min(stepMsMax, refusals) * (0.5 + Math.random())
+      if (failures > 0) return Math.min(stepMsMax, failures) * (0.5 + Math.random())
       const nowMs = monotonicMs()
-      if (hogUntilMs === 0) hogUntilMs = nowMs + hogMs
-      if (nowMs < hogUntilMs) return 0
-      hogUntilMs = 0
-      return breatheMs
+      if (burstEndsMs === 0) burstEndsMs = nowMs + burstMs
+      if (nowMs < burstEndsMs) return 0
+      burstEndsMs = 0
+      return yieldMs
     },
   }
 }

@@ -27,14 +27,14 @@ export type ToThread =
   | { readonly abort: PackedError }
   | { readonly stored: number; readonly error?: PackedError }
 
-type Answer =
+type CallResult =
   | { readonly result: PackedValue }
   | { readonly laterMs: number }
   | { readonly error: PackedError }
 
 export type FromThread =
   | 'ready'
-  | { readonly call: number; readonly answer: Answer }
+  | { readonly call: number; readonly answer: CallResult }
   | { readonly call: number; readonly droppedProgress: PackedError }
   | {
       readonly call: number
@@ -49,7 +49,7 @@ const requests = new Map<number, (error: PackedError | undefined) => void>()
 let lastRequest = 0
 let running: AbortController | undefined
 
-class Later {
+class RunLater {
   readonly delayMs: number
   constructor(delayMs: number, delayMaxMs: number) {
     if (!Number.isInteger(delayMs) || delayMs < 0 || delayMs > delayMaxMs) {
@@ -90,7 +90,9 @@ function packProgress(progress: unknown, lengthMax: number): PackedValue {
 
 function jsonLengthOf(value: unknown): number {
   try {
-    return JSON.stringify(value, (_, one) => (ArrayBuffer.isView(one) ? 0 : one))?.length ?? 0
+    return (
+      JSON.stringify(value, (_, member) => (ArrayBuffer.isView(member) ? 0 : member))?.length ?? 0
+    )
   } catch {
     return 0 // a bigint or a cycle: the main thread measures its encoding
   }
@@ -110,13 +112,13 @@ async function handle(
       progress: (progress: unknown) => sendProgress(call, progress, limits.progressLengthMax),
       log: (line: unknown) =>
         request(call, 'log', packValue(typeof line === 'string' ? line : errorText(line))),
-      runLater: (delayMs: number) => new Later(delayMs, limits.delayMaxMs),
+      runLater: (delayMs: number) => new RunLater(delayMs, limits.delayMaxMs),
     })
-    if (value instanceof Later || isRefusal(value)) throw value
+    if (value instanceof RunLater || isRefusal(value)) throw value
     post({ call, answer: { result: packValue(value) } })
   } catch (thrown) {
     const answer =
-      thrown instanceof Later ? { laterMs: thrown.delayMs } : { error: packError(thrown) }
+      thrown instanceof RunLater ? { laterMs: thrown.delayMs } : { error: packError(thrown) }
     post({ call, answer })
   }
 }

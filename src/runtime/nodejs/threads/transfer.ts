@@ -14,7 +14,7 @@ import {
   type Outcome,
 } from '../../../errors.ts'
 
-type Special =
+type Placeholder =
   | { readonly type: 'Buffer'; readonly bytes: Uint8Array }
   | { readonly type: 'URL'; readonly href: string }
   | { readonly type: 'function' | 'symbol' | 'promise' }
@@ -22,13 +22,13 @@ type Special =
 export interface PackedValue {
   readonly value: unknown
   /** The placeholders within `value`. Structured clone keeps their identity. */
-  readonly specials: ReadonlySet<Special>
+  readonly specials: ReadonlySet<Placeholder>
 }
 
 export function packValue(value: unknown): PackedValue {
-  const specials = new Set<Special>()
+  const specials = new Set<Placeholder>()
   const packed = deepCopy(value, (member) => {
-    const special = specialOf(member)
+    const special = toPlaceholder(member)
     if (special !== undefined) specials.add(special)
     return special
   })
@@ -39,7 +39,7 @@ export function packValue(value: unknown): PackedValue {
 export function unpackValue({ value, specials }: PackedValue): unknown {
   if (specials.size === 0) return value
   return deepCopy(value, (member) => {
-    const special = member as Special
+    const special = member as Placeholder
     if (!specials.has(special)) return undefined
     if (special.type === 'Buffer') return Buffer.from(special.bytes.buffer)
     if (special.type === 'URL') return new URL(special.href)
@@ -57,7 +57,7 @@ export const unstorableTypeOf = ({ specials }: PackedValue): string | undefined 
 
 const tagOf = (value: unknown): string => Object.prototype.toString.call(value).slice(8, -1)
 
-function specialOf(value: unknown): Special | undefined {
+function toPlaceholder(value: unknown): Placeholder | undefined {
   if (typeof value === 'function') return { type: 'function' }
   if (typeof value === 'symbol') return { type: 'symbol' }
   if (Buffer.isBuffer(value)) return { type: 'Buffer', bytes: new Uint8Array(value) }
@@ -77,9 +77,9 @@ const clonedTags = new Set(['Object', 'Array', 'Map', 'Set', 'Date', 'RegExp', '
 /** Copies objects, arrays, maps and sets, with their cycles. @param replace gives `undefined` to keep a member. */
 function deepCopy(root: unknown, replace: (member: unknown) => unknown): unknown {
   const copies = new Map<unknown, unknown>()
-  const remember = <Copy>(value: unknown, made: Copy): Copy => {
-    copies.set(value, made)
-    return made
+  const remember = <Copy>(value: unknown, target: Copy): Copy => {
+    copies.set(value, target)
+    return target
   }
   function copy(value: unknown): unknown {
     const type = typeof value
@@ -152,23 +152,29 @@ export function unpackError(packed: PackedError): unknown {
   const { name, message, code = '' } = description
   if (object !== undefined) return unpackValue(object)
   // The thrown value was not an `Error`.
-  if (name === undefined) return restored(Object.create({ toString: () => message }), description)
-  if (outcome === undefined) return Object.assign(restored(new Error(message), description), fields)
+  if (name === undefined)
+    return restoreProperties(Object.create({ toString: () => message }), description)
+  if (outcome === undefined)
+    return Object.assign(restoreProperties(new Error(message), description), fields)
   const error = new HoldfastError(code, outcome, message, { details })
   if (Object.hasOwn(classes, name))
     Object.setPrototypeOf(error, classes[name as keyof typeof classes].prototype)
-  return restored(error, description)
+  return restoreProperties(error, description)
 }
 
-function restored<Target extends object>(target: Target, description: ErrorDescription): Target {
+function restoreProperties<Target extends object>(
+  target: Target,
+  description: ErrorDescription,
+): Target {
   const { name, message, code, stack = '', cause, errors } = description
-  const inner = (one: ErrorDescription): unknown => unpackError({ description: one, fields: {} })
+  const unpackNested = (nested: ErrorDescription): unknown =>
+    unpackError({ description: nested, fields: {} })
   const properties = {
     name,
     code,
     stack: name && `${name}: ${message}\n${stack}`,
-    cause: cause && inner(cause),
-    errors: errors?.map(inner),
+    cause: cause && unpackNested(cause),
+    errors: errors?.map(unpackNested),
   }
   for (const [key, value] of Object.entries(properties)) {
     if (value !== undefined)

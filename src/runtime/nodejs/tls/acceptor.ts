@@ -4,9 +4,9 @@
 import type { Socket } from 'node:net'
 import type { ListenOptions } from '../../network.ts'
 import type { NetworkTls } from '../../tls/credentials.ts'
-import { handshakeFailed } from '../../tls/refusals.ts'
+import { handshakeError } from '../../tls/refusals.ts'
 import { formatAddress } from '../network-address.ts'
-import { requireUsable, type Secured, serverHandshake } from './handshake.ts'
+import { requireUsable, type SecureConnection, serverHandshake } from './handshake.ts'
 
 export interface TlsAcceptor {
   accept(raw: Socket): void
@@ -14,15 +14,15 @@ export interface TlsAcceptor {
   close(): void
 }
 
-const handshakeMs = 10_000
+const handshakeTimeoutMs = 10_000
 /** Above this, the oldest is dropped, so that idle connections cannot lock out real peers. */
 const handshakesMax = 1_024
 
 /** @throws {ConfigurationError} the local certificates are invalid. */
 export async function tlsAcceptor(
   tls: NetworkTls,
-  accepted: (secured: Secured) => void,
-  refused: ListenOptions['refused'],
+  onAccept: (secured: SecureConnection) => void,
+  onRefuse: ListenOptions['refused'],
 ): Promise<TlsAcceptor> {
   await requireUsable(tls)
   /** A function to abort each handshake, oldest first. */
@@ -36,10 +36,11 @@ export async function tlsAcceptor(
     }
     const drop = (error?: Error): void => {
       raw.destroy()
-      if (settle() && error !== undefined) refused?.(remote, error)
+      if (settle() && error !== undefined) onRefuse?.(remote, error)
     }
-    const late = (): void => drop(handshakeFailed(remote, `no handshake in ${handshakeMs} ms`))
-    const timer = setTimeout(late, handshakeMs)
+    const onTimeout = (): void =>
+      drop(handshakeError(remote, `no handshake in ${handshakeTimeoutMs} ms`))
+    const timer = setTimeout(onTimeout, handshakeTimeoutMs)
     if (pending.size >= handshakesMax) pending.values().next().value?.()
     pending.add(drop)
     raw.setNoDelay(true)
@@ -48,7 +49,7 @@ export async function tlsAcceptor(
     raw.allowHalfOpen = false
     serverHandshake(raw, remote, tls).then((secured) => {
       secured.socket.allowHalfOpen = true
-      if (settle()) accepted(secured)
+      if (settle()) onAccept(secured)
     }, drop)
   }
 

@@ -5,9 +5,9 @@ import { X509Certificate } from 'node:crypto'
 import type { TLSSocket } from 'node:tls'
 import { ConfigurationError } from '../../../errors.ts'
 import type { Tls } from '../../tls/credentials.ts'
-import { authorityProblem, type CertificateFacts, validityProblem } from '../../tls/refusals.ts'
+import { authorityProblem, type CertificateInfo, validityProblem } from '../../tls/refusals.ts'
 
-export function factsOf(encoded: string | Uint8Array): CertificateFacts {
+export function parseCertificate(encoded: string | Uint8Array): CertificateInfo {
   const { subjectAltName, validFrom, validTo } = new X509Certificate(encoded)
   // Node quotes a name that holds a comma, and escapes the comma. Such a name does not count.
   // It gives `null` for a damaged list.
@@ -21,10 +21,10 @@ export function factsOf(encoded: string | Uint8Array): CertificateFacts {
  * Never throws, because it runs in event handlers on untrusted bytes.
  * @returns `undefined` if the peer sent no readable certificate.
  */
-export function peerFacts(socket: TLSSocket): CertificateFacts | undefined {
+export function readPeerCertificate(socket: TLSSocket): CertificateInfo | undefined {
   try {
     const raw: Uint8Array | undefined = socket.getPeerCertificate()?.raw
-    return raw && factsOf(raw)
+    return raw && parseCertificate(raw)
   } catch {
     return undefined
   }
@@ -36,12 +36,12 @@ export function peerFacts(socket: TLSSocket): CertificateFacts | undefined {
  * @throws {ConfigurationError}
  */
 export function requireValid({ ca, cert }: Partial<Tls>): number {
-  if (ca !== undefined) read('ca', ca)
+  if (ca !== undefined) parsePem('ca', ca)
   if (cert === undefined) return Number.POSITIVE_INFINITY
-  const facts = read('cert', cert)
-  const problem = validityProblem(facts, Date.now())
+  const info = parsePem('cert', cert)
+  const problem = validityProblem(info, Date.now())
   if (problem !== undefined) throw new ConfigurationError(`tls.cert: ${problem}`)
-  return facts.validUntilMs
+  return info.validUntilMs
 }
 
 /** `requireValid` for each request: it reads certificates again only when they have changed or expired. */
@@ -55,9 +55,9 @@ export function validityCheck(): (tls: Partial<Tls>) => void {
   }
 }
 
-function read(field: string, pem: string): CertificateFacts {
+function parsePem(field: string, pem: string): CertificateInfo {
   try {
-    return factsOf(pem)
+    return parseCertificate(pem)
   } catch (cause) {
     const expected = 'expected a certificate in PEM, not the name of its file'
     throw new ConfigurationError(`tls.${field} cannot be read; ${expected}`, { cause })
@@ -68,17 +68,17 @@ function read(field: string, pem: string): CertificateFacts {
  * Saves the server's certificate, which is gone by the time the socket reports an error.
  * @returns a function that gives the reason if the certificate was rejected.
  */
-export function serverProblem(socket: TLSSocket): () => string | undefined {
-  let facts: CertificateFacts | undefined
+export function watchServerCertificate(socket: TLSSocket): () => string | undefined {
+  let info: CertificateInfo | undefined
   socket.prependOnceListener('secure', () => {
-    facts = peerFacts(socket)
+    info = readPeerCertificate(socket)
   })
   return () => {
-    if (facts === undefined || !socket.authorizationError) return undefined
+    if (info === undefined || !socket.authorizationError) return undefined
     const reason = String(socket.authorizationError)
     if (reason === 'ERR_TLS_CERT_ALTNAME_INVALID') return undefined // the error itself says more
     const defaults =
       ', or without tls.ca by an authority that Node trusts (NODE_EXTRA_CA_CERTS adds one)'
-    return validityProblem(facts, Date.now()) ?? authorityProblem(facts, reason) + defaults
+    return validityProblem(info, Date.now()) ?? authorityProblem(info, reason) + defaults
   }
 }

@@ -24,10 +24,15 @@ import {
   type PreSharedKeys,
   type Tls,
 } from '../../tls/credentials.ts'
-import { handshakeFailed, keyRefused, nameProblem, notAccepted } from '../../tls/refusals.ts'
-import { factsOf, peerFacts, requireValid, serverProblem } from './certificates.ts'
+import { handshakeError, keyRefusedError, nameProblem, notAccepted } from '../../tls/refusals.ts'
+import {
+  parseCertificate,
+  readPeerCertificate,
+  requireValid,
+  watchServerCertificate,
+} from './certificates.ts'
 
-export interface Secured {
+export interface SecureConnection {
   readonly socket: TLSSocket
   readonly peerNames: readonly string[]
   readonly peerValidUntilMs?: number | undefined
@@ -35,20 +40,20 @@ export interface Secured {
 
 /** Also the version of this convention. */
 const acceptedByte = 1
-const always = { minVersion: 'TLSv1.3', rejectUnauthorized: true } as const
+const baseOptions = { minVersion: 'TLSv1.3', rejectUnauthorized: true } as const
 /** OpenSSL ties a pre-shared key to SHA-256. No authority is trusted. */
-const preShared = {
-  ...always,
+const pskOptions = {
+  ...baseOptions,
   ciphers: 'TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256',
   ca: [],
 }
 
-const edited = new WeakMap<PreSharedKeys, ReturnType<typeof derivedKeys>>()
+const variantCache = new WeakMap<PreSharedKeys, ReturnType<typeof deriveKeys>>()
 
 /** The same secrets, as another machine may have read them from a file: with a line end or a byte order mark, or without. */
-function editedKeys(tls: PreSharedKeys): ReturnType<typeof derivedKeys> {
-  const known = edited.get(tls)
-  if (known !== undefined) return known
+function deriveKeyVariants(tls: PreSharedKeys): ReturnType<typeof deriveKeys> {
+  const cached = variantCache.get(tls)
+  if (cached !== undefined) return cached
   const endings = ['', '\n', '\r', '\r\n', ' ', ' \r', ' \r\n']
   const variants = tls.keys.flatMap((key) => {
     const bare = Buffer.from(key.secret)
@@ -59,13 +64,13 @@ function editedKeys(tls: PreSharedKeys): ReturnType<typeof derivedKeys> {
       endings.map((ending) => ({ ...key, secret: Buffer.from(mark + bare + ending, 'latin1') })),
     )
   })
-  const derived = derivedKeys({ scope: tls.scope, keys: variants })
-  edited.set(tls, derived)
+  const derived = deriveKeys({ scope: tls.scope, keys: variants })
+  variantCache.set(tls, derived)
   return derived
 }
 
 /** An identity travels in the clear and tells the server which of its keys is meant. */
-function derivedKeys({ scope, keys }: PreSharedKeys) {
+function deriveKeys({ scope, keys }: PreSharedKeys) {
   return keys.map(({ name, secret }) => {
     const derived = (label: string, sizeBytes: number): Buffer =>
       Buffer.from(hkdfSync('sha256', secret, scope, `holdfast tls 1 ${label}`, sizeBytes))
@@ -77,13 +82,16 @@ function derivedKeys({ scope, keys }: PreSharedKeys) {
  * Loads the local certificates and passes them to OpenSSL.
  * @throws {ConfigurationError}
  */
-async function withCertificates<Made>(tls: MutualTls, make: (own: Tls) => Made): Promise<Made> {
+async function withCertificates<Result>(
+  tls: MutualTls,
+  make: (pems: Tls) => Result,
+): Promise<Result> {
   const own = await loadTls(tls, 'mutual')
   requireValid(own)
-  const problem = nameProblem(factsOf(own.cert ?? ''))
+  const problem = nameProblem(parseCertificate(own.cert ?? ''))
   if (problem !== undefined) throw new ConfigurationError(`tls.cert: ${problem}`)
   try {
-    return make({ ...own, ...always })
+    return make({ ...own, ...baseOptions })
   } catch (cause) {
     const expected = 'expected the key of tls.cert, in PEM'
     throw new ConfigurationError(`tls.key: ${reasonOf(cause as Error)}; ${expected}`, { cause })
@@ -99,13 +107,13 @@ async function clientOptions(tls: NetworkTls, serverName: string): Promise<Conne
   if (isPreShared(tls)) {
     // Node asks this only if the server ignored the key and showed a certificate instead.
     const checkServerIdentity = (): Error => new Error('it does not have the pre-shared key')
-    return { ...preShared, checkServerIdentity, pskCallback: () => derivedKeys(tls)[0] ?? null }
+    return { ...pskOptions, checkServerIdentity, pskCallback: () => deriveKeys(tls)[0] ?? null }
   }
   return {
-    ...always,
+    ...baseOptions,
     secureContext: await withCertificates(tls, createSecureContext),
     checkServerIdentity(_host, { raw }) {
-      const problem = nameProblem(factsOf(raw), serverName)
+      const problem = nameProblem(parseCertificate(raw), serverName)
       if (problem === undefined) return undefined
       return Object.assign(new Error(problem), { code: 'ERR_TLS_CERT_ALTNAME_INVALID' })
     },
@@ -118,27 +126,28 @@ export async function clientHandshake(
   address: string,
   tls: NetworkTls,
   serverName: string,
-): Promise<Secured> {
+): Promise<SecureConnection> {
   const options = await clientOptions(tls, serverName)
-  if (raw.destroyed || raw.readableEnded) throw handshakeFailed(address, notAccepted)
+  if (raw.destroyed || raw.readableEnded) throw handshakeError(address, notAccepted)
   const socket = connect({ ...options, socket: raw.setNoDelay(true) })
-  const problem = serverProblem(socket)
+  const problem = watchServerCertificate(socket)
   return new Promise((resolve, reject) => {
-    const hungUp = (): void => reject(handshakeFailed(address, notAccepted))
-    socket.once('end', hungUp).once('close', hungUp)
+    const onClosed = (): void => reject(handshakeError(address, notAccepted))
+    socket.once('end', onClosed).once('close', onClosed)
     socket.on('error', (cause: NodeJS.ErrnoException) => {
-      if (isPreShared(tls) && cause.code?.includes('_ALERT_')) reject(keyRefused(address, cause))
-      else if (cause.code === 'ECONNRESET') hungUp()
-      else reject(handshakeFailed(address, problem() ?? reasonOf(cause), cause))
+      if (isPreShared(tls) && cause.code?.includes('_ALERT_'))
+        reject(keyRefusedError(address, cause))
+      else if (cause.code === 'ECONNRESET') onClosed()
+      else reject(handshakeError(address, problem() ?? reasonOf(cause), cause))
     })
     socket.once('data', (bytes: Buffer) => {
       if (!socket.authorized || bytes[0] !== acceptedByte) {
-        return reject(handshakeFailed(address, 'it is not a Holdfast process of this version'))
+        return reject(handshakeError(address, 'it is not a Holdfast process of this version'))
       }
       socket.pause()
       if (bytes.length > 1) socket.unshift(bytes.subarray(1))
       const offered = isPreShared(tls) ? tls.keys.slice(0, 1).map(({ name }) => name) : []
-      resolve({ socket, peerNames: peerFacts(socket)?.names ?? offered })
+      resolve({ socket, peerNames: readPeerCertificate(socket)?.names ?? offered })
     })
   })
 }
@@ -151,42 +160,42 @@ export async function serverHandshake(
   raw: Socket,
   remote: string,
   tls: NetworkTls,
-): Promise<Secured> {
+): Promise<SecureConnection> {
   let keyName: string | undefined
   // Derived once, because an attacker can offer thousands of identities in one message.
-  let keys: ReturnType<typeof derivedKeys> | undefined
+  let keys: ReturnType<typeof deriveKeys> | undefined
   const server = isPreShared(tls)
     ? createServer({
-        ...preShared,
+        ...pskOptions,
         pskCallback(_socket, offered) {
           const isOffered = ({ identity }: { identity: string }): boolean => identity === offered
-          keys ??= derivedKeys(tls)
-          const key = keys.find(isOffered) ?? editedKeys(tls).find(isOffered)
+          keys ??= deriveKeys(tls)
+          const key = keys.find(isOffered) ?? deriveKeyVariants(tls).find(isOffered)
           keyName = key?.name
           return key?.psk ?? null
         },
       })
-    : await withCertificates(tls, (own) => createServer({ ...own, requestCert: true }))
-  if (raw.destroyed) throw handshakeFailed(remote, notAccepted)
+    : await withCertificates(tls, (pems) => createServer({ ...pems, requestCert: true }))
+  if (raw.destroyed) throw handshakeError(remote, notAccepted)
   return new Promise((resolve, reject) => {
     server.on('tlsClientError', (cause, { authorizationError }) => {
       const expected = isPreShared(tls)
         ? 'one of our pre-shared keys'
         : 'a valid certificate signed by tls.ca'
       const reason = authorizationError ?? reasonOf(cause)
-      reject(handshakeFailed(remote, `${reason}; expected ${expected}`, cause))
+      reject(handshakeError(remote, `${reason}; expected ${expected}`, cause))
     })
     server.on('secureConnection', (socket) => {
       socket.on('error', () => {}) // its stream reports them
-      const facts = peerFacts(socket)
-      const peerNames = keyName === undefined ? (facts?.names ?? []) : [keyName]
+      const info = readPeerCertificate(socket)
+      const peerNames = keyName === undefined ? (info?.names ?? []) : [keyName]
       if (peerNames.length === 0) {
         return reject(
-          handshakeFailed(remote, 'its certificate has no name; expected a subjectAltName'),
+          handshakeError(remote, 'its certificate has no name; expected a subjectAltName'),
         )
       }
       socket.write(Uint8Array.of(acceptedByte))
-      resolve({ socket, peerNames, peerValidUntilMs: facts?.validUntilMs })
+      resolve({ socket, peerNames, peerValidUntilMs: info?.validUntilMs })
     })
     server.emit('connection', raw)
   })

@@ -14,7 +14,7 @@ import {
 } from '../../../errors.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
 import type { Timer } from '../../../runtime/clock.ts'
-import { deadlines } from '../../../runtime/lifecycle/deadlines.ts'
+import { createDeadlines } from '../../../runtime/lifecycle/deadlines.ts'
 import type { StreamOptions } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Endpoint } from '../../endpoint.ts'
@@ -66,7 +66,7 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
   let active = 0
 
   // In the background: a call in flight has a socket, which keeps the process alive.
-  const expiring = deadlines(clock, timers, { areFixed: true })
+  const expiring = createDeadlines(clock, timers, { areFixed: true })
 
   function reached(this: PendingCall): void {
     const wasWaiting = this.isUnconfirmed && this.outgoing?.state === 'left'

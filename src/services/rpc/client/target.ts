@@ -6,7 +6,7 @@ import { InvalidArgumentError, isRefusal } from '../../../errors.ts'
 import { shownValue } from '../../../ports/arguments.ts'
 import type { MisuseContext } from '../../../ports/options/misuse.ts'
 import type { Schema } from '../../../ports/schema.ts'
-import { continuation } from '../../../runtime/lifecycle/continuation.ts'
+import { captureContinuation } from '../../../runtime/lifecycle/continuation.ts'
 import { type Codec, type Damage, damageReporter } from '../codec.ts'
 import { readPayload } from '../payload.ts'
 import { flagsOf, requestFlag, routeBytes, streamFlags, wireRoute } from '../request.ts'
@@ -99,7 +99,7 @@ export function streamPlanOf(
     input: items,
     streamsOutput: (target.flags & requestFlag.streamsOutput) !== 0,
     inputBegun: false,
-    inCallerContext: continuation(),
+    inCallerContext: captureContinuation(),
     cancellation,
     encode: (item) => codec.encode(item, target.inputDamaged),
     decode(bytes) {

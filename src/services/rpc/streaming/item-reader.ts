@@ -3,7 +3,7 @@
  * Only the writer's `end` frame ends the iteration; anything else that ends the call is thrown, so a
  * part of a stream never passes for the whole.
  */
-import { timeSliceOf } from '../../../runtime/lifecycle/time-slice.ts'
+import { getTimeSlice } from '../../../runtime/lifecycle/time-slice.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { chunkBytes, frameKind, writeU32 } from '../framing/wire-format.ts'
@@ -33,7 +33,7 @@ const creditEveryMs = 1_000
 
 export function itemReader(runtime: Runtime, options: ItemReaderOptions): ItemReader {
   const { clock, timers } = runtime
-  const slice = timeSliceOf(runtime)
+  const slice = getTimeSlice(runtime)
   const frames: { readonly kind: number; readonly body: Uint8Array }[] = []
   const changed = notifier(timers)
   let { creditBytes } = options

@@ -4,7 +4,7 @@
  */
 
 import { DeadlineExceededError, isRefusal, LimitExceededError } from '../../../errors.ts'
-import { timeSliceOf } from '../../../runtime/lifecycle/time-slice.ts'
+import { getTimeSlice } from '../../../runtime/lifecycle/time-slice.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Outgoing } from '../framing/frame-writer.ts'
@@ -35,7 +35,7 @@ export interface ItemWriterOptions extends StreamAddress {
 export function itemWriter(runtime: Runtime, options: ItemWriterOptions): ItemWriter {
   const { connection, id, itemBytesMax, stallMaxMs } = options
   const changed = notifier(runtime.timers)
-  const slice = timeSliceOf(runtime)
+  const slice = getTimeSlice(runtime)
   /** Frames that may still wait in this process, oldest first. */
   const unsent: Outgoing[] = []
   let unsentBytes = 0

@@ -5,22 +5,22 @@
  */
 import { FormatTooNewError } from '../../../errors.ts'
 import type { SqlBatch } from '../../../runtime/sql.ts'
-import { type BatchVerdict, batchRunner } from '../../../runtime/sqlite/sql-batch.ts'
-import { commitFailed, sqlFailure } from '../../../runtime/sqlite/sql-failure.ts'
+import { type BatchResult, batchRunner } from '../../../runtime/sqlite/sql-batch.ts'
+import { toBatchError, toCommitError } from '../../../runtime/sqlite/sql-failure.ts'
 import type { SyncDatabase } from '../../../runtime/sqlite/sqlite.ts'
 import type { Draws } from '../seeded-random.ts'
 
 export interface DatabaseFile {
   /** Brings the file to the latest migration. @throws {FormatTooNewError} */
   migrate(migrations: readonly string[]): void
-  read(batch: SqlBatch): BatchVerdict
+  read(batch: SqlBatch): BatchResult
   /** Runs the batches and commits them together. */
-  write(batches: readonly SqlBatch[], full: boolean): readonly BatchVerdict[]
+  write(batches: readonly SqlBatch[], full: boolean): readonly BatchResult[]
   /**
    * The sync of a commit failed. As in SQLite's WAL mode nobody sees the transaction then; but its frames
    * are in the log, so that a power cut may bring it back, unless something was committed since.
    */
-  writeInDoubt(batches: readonly SqlBatch[]): readonly BatchVerdict[]
+  writeInDoubt(batches: readonly SqlBatch[]): readonly BatchResult[]
   /** Power cut: drops a drawn suffix of the relaxed commits, and may bring back what was in doubt. */
   crash(draws: Draws): void
   close(): void
@@ -41,7 +41,7 @@ export function databaseFile(database: SyncDatabase, path: string): DatabaseFile
     relaxed = 0
   }
 
-  function writeFull(batches: readonly SqlBatch[]): readonly BatchVerdict[] {
+  function writeFull(batches: readonly SqlBatch[]): readonly BatchResult[] {
     harden()
     database.exec('BEGIN IMMEDIATE')
     const verdicts = runAll(batches)
@@ -50,12 +50,12 @@ export function databaseFile(database: SyncDatabase, path: string): DatabaseFile
       return verdicts
     } catch (cause) {
       database.exec('ROLLBACK')
-      const error = commitFailed(cause)
+      const error = toCommitError(cause)
       return batches.map(() => ({ kind: 'failed', error, transactionLost: true }))
     }
   }
 
-  function writeRelaxed(batches: readonly SqlBatch[]): readonly BatchVerdict[] {
+  function writeRelaxed(batches: readonly SqlBatch[]): readonly BatchResult[] {
     if (relaxed >= relaxedMax) harden()
     if (relaxed === 0) database.exec('BEGIN IMMEDIATE')
     database.exec(`SAVEPOINT relaxed_${relaxed++}`)
@@ -65,9 +65,9 @@ export function databaseFile(database: SyncDatabase, path: string): DatabaseFile
   /** A batch that ends the transaction around it is left out, and its neighbours run again. */
   function runAll(
     batches: readonly SqlBatch[],
-    broken: ReadonlyMap<SqlBatch, BatchVerdict> = new Map(),
-  ): readonly BatchVerdict[] {
-    const verdicts: BatchVerdict[] = []
+    broken: ReadonlyMap<SqlBatch, BatchResult> = new Map(),
+  ): readonly BatchResult[] {
+    const verdicts: BatchResult[] = []
     for (const batch of batches) {
       const verdict = broken.get(batch) ?? runner.run(batch)
       if (verdict.kind === 'failed' && verdict.transactionLost && !broken.has(batch)) {
@@ -98,7 +98,7 @@ export function databaseFile(database: SyncDatabase, path: string): DatabaseFile
         database.exec('COMMIT')
       } catch (cause) {
         database.exec('ROLLBACK')
-        throw sqlFailure(cause)
+        throw toBatchError(cause)
       }
       version = migrations.length
     },

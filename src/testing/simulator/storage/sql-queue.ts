@@ -10,7 +10,7 @@ import {
   UnavailableError,
 } from '../../../errors.ts'
 import type { SqlBatch, SqlOutcome } from '../../../runtime/sql.ts'
-import type { BatchVerdict } from '../../../runtime/sqlite/sql-batch.ts'
+import type { BatchResult } from '../../../runtime/sqlite/sql-batch.ts'
 import type { Core } from '../core.ts'
 import type { Incarnation } from '../machines/incarnation.ts'
 import type { Draws } from '../seeded-random.ts'
@@ -203,7 +203,7 @@ export function sqlQueue(core: Core, machine: string): SqlQueue {
 function commitInDoubt(
   { file, path }: Shared,
   batches: readonly SqlBatch[],
-): readonly BatchVerdict[] {
+): readonly BatchResult[] {
   return file
     .writeInDoubt(batches)
     .map((verdict) =>
@@ -213,7 +213,7 @@ function commitInDoubt(
     )
 }
 
-function failedWith(error: HoldfastError): BatchVerdict {
+function failedWith(error: HoldfastError): BatchResult {
   return { kind: 'failed', error, transactionLost: false }
 }
 

@@ -12,9 +12,9 @@ import {
 } from '../../../runtime/tls/credentials.ts'
 import {
   authorityProblem,
-  type CertificateFacts,
-  handshakeFailed,
-  keyRefused,
+  type CertificateInfo,
+  handshakeError,
+  keyRefusedError,
   nameProblem,
   notAccepted,
   validityProblem,
@@ -41,7 +41,7 @@ export function simulatedCertificate(
   return { ca: `${authority}\n`, cert, key: 'simulated' }
 }
 
-interface Certified extends CertificateFacts {
+interface Certified extends CertificateInfo {
   readonly authority: string
   readonly trusted: readonly string[]
   /** Of its holder. */
@@ -82,8 +82,8 @@ export type Verdict = Readonly<Record<'client' | 'server', readonly string[] | E
 export function handshake(client: Side, server: Side, serverName: string): Verdict {
   const [offered, own] = [client.presented, server.presented]
   const refused = (byClient = notAccepted, byServer = notAccepted): Verdict => ({
-    client: handshakeFailed(server.address, byClient),
-    server: handshakeFailed(client.address, byServer),
+    client: handshakeError(server.address, byClient),
+    server: handshakeError(client.address, byServer),
   })
   if (offered === undefined || own === undefined) return refused()
   if ('keys' in offered && 'keys' in own) {
@@ -91,8 +91,8 @@ export function handshake(client: Side, server: Side, serverName: string): Verdi
     const key = own.keys.find(({ secret }) => secret.join() === first?.secret.join())
     if (first && key && own.scope === offered.scope)
       return { client: [first.name], server: [key.name] }
-    const unknown = handshakeFailed(client.address, 'expected one of our pre-shared keys')
-    return { client: keyRefused(server.address), server: unknown }
+    const unknown = handshakeError(client.address, 'expected one of our pre-shared keys')
+    return { client: keyRefusedError(server.address), server: unknown }
   }
   if ('keys' in offered || 'keys' in own) return refused()
   const byClient = problemOf(own, offered) ?? nameProblem(own, serverName)

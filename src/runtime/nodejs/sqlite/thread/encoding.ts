@@ -16,7 +16,7 @@ import type {
 import type { Reply, Request } from './messages.ts'
 
 /** Messages to clone, JSON text, or JSON text with its long strings kept apart. */
-export type Wire<One> = CopiedMessages<One> | string | ListsAndStrings
+export type Wire<Message> = CopiedMessages<Message> | string | ListsAndStrings
 interface CopiedMessages<One> {
   readonly copied: readonly One[]
 }
@@ -27,8 +27,8 @@ interface ListsAndStrings {
 }
 
 /** The number of SQL texts that both threads cache. Both evict the oldest first. */
-const knownMax = 500
-const knownLengthMax = 10_000
+const cachedSqlMax = 500
+const cachedSqlLengthMax = 10_000
 /** A longer string goes into `long`, and the array holds only its length. */
 const shortLengthMax = 60
 /** Results with more text than this are copied, which is then the cheaper way. */
@@ -38,37 +38,37 @@ const stringLengthMax = 8_192
 /** The most messages in one JSON text, which keeps it far below the maximum string length. */
 const bundleMax = 256
 
-const relaxed = 1
-const read = 2
+const relaxedFlag = 1
+const readFlag = 2
 
 /** `[id, busyMs, flags, hints, …statements]` */
-type WrittenBatch = [number, number, number, readonly string[] | 0, ...WrittenStatement[]]
+type EncodedBatch = [number, number, number, readonly string[] | 0, ...EncodedStatement[]]
 /** `[sql, expect or -1, wants bigint, …parameters]` */
-type WrittenStatement = [string | number, number, 0 | 1, ...WrittenValue[]]
-type WrittenValue = null | number | string | readonly [length: number]
+type EncodedStatement = [string | number, number, 0 | 1, ...EncodedValue[]]
+type EncodedValue = null | number | string | readonly [length: number]
 /** `[id, refusedAt or -1, …results]`; a result is its number of changes, or that and its rows. */
-type WrittenOutcome = [number, number, ...(number | [number, ...SqlRow[]])[]]
+type EncodedOutcome = [number, number, ...(number | [number, ...SqlRow[]])[]]
 
 /** Use one encoder per thread, because it and the decoder must cache the same SQL in the same order. */
 export function requestEncoder(): (requests: readonly Request[]) => readonly Wire<Request>[] {
   const numbers = new Map<string, number>()
   const texts: string[] = []
-  let learned = 0
+  let cachedCount = 0
   let long = ''
 
-  function refer(sql: string): string | number {
-    const known = numbers.get(sql)
-    if (known !== undefined) return known
-    if (sql.length > knownLengthMax) return sql
-    const number = learned++ % knownMax
-    const forgotten = texts[number]
-    if (forgotten !== undefined) numbers.delete(forgotten)
+  function internSql(sql: string): string | number {
+    const cached = numbers.get(sql)
+    if (cached !== undefined) return cached
+    if (sql.length > cachedSqlLengthMax) return sql
+    const number = cachedCount++ % cachedSqlMax
+    const evicted = texts[number]
+    if (evicted !== undefined) numbers.delete(evicted)
     texts[number] = sql
     numbers.set(sql, number)
     return sql
   }
 
-  function writeValue(value: SqlValue): WrittenValue {
+  function writeValue(value: SqlValue): EncodedValue {
     // `fitsInJson` has excluded all other values.
     if (typeof value !== 'string') return value === null ? value : Number(value)
     if (value.length <= shortLengthMax) return value
@@ -76,25 +76,25 @@ export function requestEncoder(): (requests: readonly Request[]) => readonly Wir
     return [value.length]
   }
 
-  function write(request: Request): WrittenBatch | Request | undefined {
+  function write(request: Request): EncodedBatch | Request | undefined {
     if (request.kind !== 'run') return request
     const { id, busyMs, batch } = request
     for (const { parameters = [] } of batch.statements) {
-      if (!parameters.every(fitsParameter)) return undefined
+      if (!parameters.every(fitsInJson)) return undefined
     }
     const flags =
-      (batch.durability === 'relaxed' ? relaxed : 0) | (batch.mode === 'read' ? read : 0)
-    const written: WrittenBatch = [id, busyMs, flags, batch.hints?.length ? batch.hints : 0]
+      (batch.durability === 'relaxed' ? relaxedFlag : 0) | (batch.mode === 'read' ? readFlag : 0)
+    const encoded: EncodedBatch = [id, busyMs, flags, batch.hints?.length ? batch.hints : 0]
     for (const { sql, parameters = [], expect = -1, integers } of batch.statements) {
-      const statement: WrittenStatement = [refer(sql), expect, integers === 'bigint' ? 1 : 0]
+      const statement: EncodedStatement = [internSql(sql), expect, integers === 'bigint' ? 1 : 0]
       for (const value of parameters) statement.push(writeValue(value))
-      written.push(statement)
+      encoded.push(statement)
     }
-    return written
+    return encoded
   }
 
   return (requests) =>
-    bundled(requests, write, (lists) => {
+    bundleMessages(requests, write, (lists) => {
       if (long === '') return lists
       const wire = { lists, long }
       long = ''
@@ -104,26 +104,26 @@ export function requestEncoder(): (requests: readonly Request[]) => readonly Wir
 
 export function requestDecoder(): (wire: Wire<Request>) => readonly Request[] {
   const texts: string[] = []
-  let learned = 0
+  let cachedCount = 0
   let long = ''
   let position = 0
 
-  function sqlOf(reference: string | number): string {
+  function resolveSql(reference: string | number): string {
     if (typeof reference === 'number') return texts[reference] as string
-    if (reference.length <= knownLengthMax) texts[learned++ % knownMax] = reference
+    if (reference.length <= cachedSqlLengthMax) texts[cachedCount++ % cachedSqlMax] = reference
     return reference
   }
 
-  function readValue(value: WrittenValue): SqlValue {
+  function readValue(value: EncodedValue): SqlValue {
     if (value === null || typeof value !== 'object') return value
     const start = position
     position += value[0]
     return long.slice(start, position)
   }
 
-  function readStatement([reference, expect, wantsBigint, ...values]: WrittenStatement) {
+  function readStatement([reference, expect, wantsBigint, ...values]: EncodedStatement) {
     const statement: { -readonly [Key in keyof SqlStatement]: SqlStatement[Key] } = {
-      sql: sqlOf(reference),
+      sql: resolveSql(reference),
       parameters: values.map(readValue),
     }
     if (expect >= 0) statement.expect = expect
@@ -131,11 +131,11 @@ export function requestDecoder(): (wire: Wire<Request>) => readonly Request[] {
     return statement
   }
 
-  function readBatch([id, busyMs, flags, hints, ...statements]: WrittenBatch): Request {
+  function readBatch([id, busyMs, flags, hints, ...statements]: EncodedBatch): Request {
     const batch: SqlBatch = {
       statements: statements.map(readStatement),
-      mode: flags & read ? 'read' : 'write',
-      durability: flags & relaxed ? 'relaxed' : 'full',
+      mode: flags & readFlag ? 'read' : 'write',
+      durability: flags & relaxedFlag ? 'relaxed' : 'full',
       hints: hints === 0 ? [] : hints,
     }
     return { kind: 'run', id, busyMs, batch }
@@ -146,38 +146,38 @@ export function requestDecoder(): (wire: Wire<Request>) => readonly Request[] {
     if (!isShort && 'copied' in wire) return wire.copied
     long = isShort ? '' : wire.long
     position = 0
-    const written = JSON.parse(isShort ? wire : wire.lists) as (WrittenBatch | Request)[]
-    return written.map((one) => (Array.isArray(one) ? readBatch(one) : one))
+    const encoded = JSON.parse(isShort ? wire : wire.lists) as (EncodedBatch | Request)[]
+    return encoded.map((item) => (Array.isArray(item) ? readBatch(item) : item))
   }
 }
 
 export const encodeReplies = (replies: readonly Reply[]): readonly Wire<Reply>[] =>
-  bundled(replies, writeReply, (lists) => lists)
+  bundleMessages(replies, writeReply, (lists) => lists)
 
-function writeReply(reply: Reply): WrittenOutcome | Reply | undefined {
+function writeReply(reply: Reply): EncodedOutcome | Reply | undefined {
   if (reply.kind === 'failed') return undefined
   if (reply.kind !== 'done' || reply.outcome === undefined) return reply
   const { results, refusedAt = -1 } = reply.outcome
-  const written: WrittenOutcome = [reply.id, refusedAt]
+  const encoded: EncodedOutcome = [reply.id, refusedAt]
   let length = 0
   for (const { changes, rows } of results) {
-    length += lengthOf(rows)
+    length += estimateLength(rows)
     if (length > resultLengthMax) return undefined
-    written.push(rows.length === 0 ? changes : [changes, ...rows])
+    encoded.push(rows.length === 0 ? changes : [changes, ...rows])
   }
-  return written
+  return encoded
 }
 
 export function decodeReplies(wire: Wire<Reply>): readonly Reply[] {
   if (typeof wire !== 'string') return 'copied' in wire ? wire.copied : []
-  const written = JSON.parse(wire) as (WrittenOutcome | Reply)[]
-  return written.map((one) => (Array.isArray(one) ? readOutcome(one) : one))
+  const encoded = JSON.parse(wire) as (EncodedOutcome | Reply)[]
+  return encoded.map((item) => (Array.isArray(item) ? readOutcome(item) : item))
 }
 
-function readOutcome([id, refusedAt, ...written]: WrittenOutcome): Reply {
-  const results = written.map((one): SqlResult => {
-    if (typeof one === 'number') return { rows: [], changes: one }
-    const [changes, ...rows] = one
+function readOutcome([id, refusedAt, ...encoded]: EncodedOutcome): Reply {
+  const results = encoded.map((item): SqlResult => {
+    if (typeof item === 'number') return { rows: [], changes: item }
+    const [changes, ...rows] = item
     return { rows, changes }
   })
   const outcome: SqlOutcome = refusedAt < 0 ? { results } : { results, refusedAt }
@@ -185,46 +185,46 @@ function readOutcome([id, refusedAt, ...written]: WrittenOutcome): Reply {
 }
 
 /** Packs the items into as few messages as possible, in order. `write` returns `undefined` for an item that must be cloned. */
-function bundled<One>(
-  all: readonly One[],
-  write: (one: One) => unknown,
-  finish: (lists: string) => Wire<One>,
-): readonly Wire<One>[] {
-  const wires: Wire<One>[] = []
-  let written: unknown[] = []
-  let copied: One[] = []
-  function end(): void {
-    if (written.length > 0) wires.push(finish(JSON.stringify(written)))
+function bundleMessages<Message>(
+  items: readonly Message[],
+  write: (item: Message) => unknown,
+  finish: (lists: string) => Wire<Message>,
+): readonly Wire<Message>[] {
+  const wires: Wire<Message>[] = []
+  let encoded: unknown[] = []
+  let copied: Message[] = []
+  function flush(): void {
+    if (encoded.length > 0) wires.push(finish(JSON.stringify(encoded)))
     if (copied.length > 0) wires.push({ copied })
-    written = []
+    encoded = []
     copied = []
   }
-  for (const one of all) {
-    const text = write(one)
+  for (const item of items) {
+    const text = write(item)
     if (text === undefined) {
-      if (written.length > 0) end()
-      copied.push(one)
+      if (encoded.length > 0) flush()
+      copied.push(item)
     } else {
-      if (copied.length > 0) end()
-      written.push(text)
-      if (written.length === bundleMax) end()
+      if (copied.length > 0) flush()
+      encoded.push(text)
+      if (encoded.length === bundleMax) flush()
     }
   }
-  end()
+  flush()
   return wires
 }
 
 const isPlainNumber = (value: number): boolean => Number.isFinite(value) && !Object.is(value, -0)
 
 /** A whole number is bound as an integer anyway, so a small `bigint` may travel as a number. */
-function fitsParameter(value: SqlValue): boolean {
+function fitsInJson(value: SqlValue): boolean {
   if (typeof value === 'number') return isPlainNumber(value)
   if (typeof value === 'bigint') return Number.isSafeInteger(Number(value))
   return value === null || typeof value === 'string'
 }
 
 /** The approximate length of the rows as JSON, or infinity if a value must be cloned. */
-function lengthOf(rows: readonly SqlRow[]): number {
+function estimateLength(rows: readonly SqlRow[]): number {
   let length = 0
   for (const row of rows) {
     for (const column in row) {

@@ -19,14 +19,14 @@ import {
   UnavailableError,
 } from '../../../../errors.ts'
 import type { SqlBatch, SqlOutcome } from '../../../sql.ts'
-import type { GateCells } from '../../thread-shutdown.ts'
+import type { ShutdownFlags } from '../../thread-shutdown.ts'
 import type { SqliteLibraryName } from '../sqlite-library.ts'
 
 export interface WorkerSettings {
   readonly path: string
   readonly libraries: readonly SqliteLibraryName[]
   readonly bootId: string
-  readonly gate: GateCells
+  readonly gate: ShutdownFlags
 }
 
 export type Request =
@@ -92,6 +92,6 @@ export function encodeError(error: unknown): WireError {
 }
 
 export function decodeError({ code, message, details }: WireError): HoldfastError {
-  const Known = classes[code] ?? OutcomeUnknownError
-  return new Known(message, { details })
+  const ErrorClass = classes[code] ?? OutcomeUnknownError
+  return new ErrorClass(message, { details })
 }

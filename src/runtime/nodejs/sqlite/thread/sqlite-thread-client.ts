@@ -43,9 +43,9 @@ export const waitingBatchesMax: number = 10_000
 export const waitingBytesMax: number = 67_108_864
 
 /** The id of the request that reopens the file in a new thread. No caller awaits its reply. */
-const greetingId = 0
+const reopenId = 0
 
-interface Pending {
+interface PendingRequest {
   readonly kind: Request['kind']
   readonly batch?: SqlBatch
   readonly sizeBytes: number
@@ -54,15 +54,15 @@ interface Pending {
 }
 
 /** Reports events that belong to no request, such as the death of the thread. */
-export type Notice = (event: string, fields: Readonly<Record<string, unknown>>) => void
+export type EventReporter = (event: string, fields: Readonly<Record<string, unknown>>) => void
 
 export function sqliteThreadClient(
   settings: Omit<WorkerSettings, 'gate'>,
   start: StartThread,
-  notice: Notice = () => {},
+  notice: EventReporter = () => {},
 ): SqliteThreadClient {
-  const pending = new Map<number, Pending>()
-  const listeners = topicListeners(tellTopics)
+  const pending = new Map<number, PendingRequest>()
+  const listeners = topicListeners(sendTopics)
   let thread: Worker | undefined
   /** Replaced with each thread, because a new thread has cached no SQL. */
   let encode = requestEncoder()
@@ -70,7 +70,7 @@ export function sqliteThreadClient(
   let nextId = 1
   let waitingBytes = 0
   /** How the file was opened, to open it again in a new thread. */
-  let reopening: Omit<Request & { readonly kind: 'open' }, 'kind' | 'id'> | undefined
+  let openOptions: Omit<Request & { readonly kind: 'open' }, 'kind' | 'id'> | undefined
   let closing: Promise<void> | undefined
 
   function send(request: Request): void {
@@ -83,7 +83,7 @@ export function sqliteThreadClient(
   }
 
   function post(requests: readonly Request[]): void {
-    const worker = running()
+    const worker = ensureThread()
     for (const wire of encode(requests)) {
       if (typeof wire === 'object' && 'copied' in wire) postCopied(worker, wire.copied)
       else worker.postMessage(wire)
@@ -106,37 +106,37 @@ export function sqliteThreadClient(
     }
   }
 
-  function running(): Worker {
+  function ensureThread(): Worker {
     if (thread) return thread
     const started = start(settings)
     thread = started
     encode = requestEncoder()
     started.on('message', (wire: Wire<Reply>) => decodeReplies(wire).forEach(receive))
     // An uncaught error ends the thread. `exit` follows, and rejects the pending requests.
-    let why = 'it ended'
+    let reason = 'it ended'
     started.on('error', (error) => {
-      why = errorMessage(error)
+      reason = errorMessage(error)
     })
-    started.on('exit', () => died(started, why))
+    started.on('exit', () => onThreadExit(started, reason))
     if (pending.size === 0) started.unref()
-    if (reopening) postCopied(started, greeting(reopening))
+    if (openOptions) postCopied(started, reopenRequests(openOptions))
     return started
   }
 
   /** Restores the open file and the topics in a replacement thread. */
-  function greeting(how: NonNullable<typeof reopening>): readonly Request[] {
+  function reopenRequests(options: NonNullable<typeof openOptions>): readonly Request[] {
     const { topics } = listeners
-    const open: Request = { kind: 'open', id: greetingId, ...how }
+    const open: Request = { kind: 'open', id: reopenId, ...options }
     return topics.length > 0 ? [open, { kind: 'listen', topics }] : [open]
   }
 
-  function died(worker: Worker, why: string): void {
+  function onThreadExit(worker: Worker, reason: string): void {
     if (thread !== worker) return
     thread = undefined
     // The thread has exited after a normal close.
     if (closing !== undefined && pending.size === 0) return
-    const message = `the thread that owns "${settings.path}" died: ${why}`
-    notice('sqlThreadDied', { path: settings.path, reason: why })
+    const message = `the thread that owns "${settings.path}" died: ${reason}`
+    notice('sqlThreadDied', { path: settings.path, reason })
     rejectSent(({ kind, batch }) =>
       kind === 'run' && batch?.mode !== 'read'
         ? new OutcomeUnknownError(message)
@@ -144,28 +144,28 @@ export function sqliteThreadClient(
     )
   }
 
-  function rejectSent(why: (asked: Pending) => HoldfastError): void {
-    const unsent = new Set(outbox.map((request) => ('id' in request ? request.id : greetingId)))
-    for (const [id, asked] of pending) {
-      if (!unsent.has(id)) settle(id)?.reject(why(asked))
+  function rejectSent(toError: (entry: PendingRequest) => HoldfastError): void {
+    const unsent = new Set(outbox.map((request) => ('id' in request ? request.id : reopenId)))
+    for (const [id, entry] of pending) {
+      if (!unsent.has(id)) settle(id)?.reject(toError(entry))
     }
   }
 
   /** A replacement thread could not open the file, so it has applied nothing. The next request tries again. */
   function abandon(error: WireError): void {
-    const useless = thread
+    const failedThread = thread
     thread = undefined
     rejectSent(() => decodeError(error))
-    if (useless) endThread(useless)
+    if (failedThread) endThread(failedThread)
   }
 
-  function settle(id: number): Pending | undefined {
-    const found = pending.get(id)
-    if (!found) return undefined
+  function settle(id: number): PendingRequest | undefined {
+    const entry = pending.get(id)
+    if (!entry) return undefined
     pending.delete(id)
-    waitingBytes -= found.sizeBytes
+    waitingBytes -= entry.sizeBytes
     if (pending.size === 0) thread?.unref()
-    return found
+    return entry
   }
 
   function receive(reply: Reply): void {
@@ -177,25 +177,25 @@ export function sqliteThreadClient(
       notice(reply.event, { path: settings.path, reason: reply.reason })
       return
     }
-    const asked = settle(reply.id)
+    const entry = settle(reply.id)
     if (reply.kind === 'failed') {
-      asked?.reject(decodeError(reply.error))
-      if (reply.id === greetingId) abandon(reply.error)
+      entry?.reject(decodeError(reply.error))
+      if (reply.id === reopenId) abandon(reply.error)
       return
     }
-    asked?.resolve(reply.outcome)
-    const hints = reply.outcome?.refusedAt === undefined ? asked?.batch?.hints : undefined
-    if (hints && asked?.batch?.mode !== 'read') listeners.wake(hints)
+    entry?.resolve(reply.outcome)
+    const hints = reply.outcome?.refusedAt === undefined ? entry?.batch?.hints : undefined
+    if (hints && entry?.batch?.mode !== 'read') listeners.wake(hints)
   }
 
-  function ask(
-    make: (id: number) => Request,
+  function call(
+    createRequest: (id: number) => Request,
     sizeBytes = 0,
     batch?: SqlBatch,
   ): Promise<SqlOutcome | undefined> {
     return new Promise((resolve, reject) => {
       const id = nextId++
-      const request = make(id)
+      const request = createRequest(id)
       const entry = { kind: request.kind, sizeBytes, resolve, reject }
       pending.set(id, batch ? { ...entry, batch } : entry)
       waitingBytes += sizeBytes
@@ -204,15 +204,15 @@ export function sqliteThreadClient(
     })
   }
 
-  function tellTopics(): void {
+  function sendTopics(): void {
     if (!closing) send({ kind: 'listen', topics: listeners.topics })
   }
 
   async function close(): Promise<void> {
     if (!thread && outbox.length === 0) return
-    const worker = running()
+    const worker = ensureThread()
     const exited = new Promise<void>((resolve) => worker.once('exit', () => resolve()))
-    await ask((id) => ({ kind: 'close', id })).catch(() => {})
+    await call((id) => ({ kind: 'close', id })).catch(() => {})
     thread = undefined
     worker.ref() // keep the process alive until the thread exits
     await exited
@@ -220,13 +220,13 @@ export function sqliteThreadClient(
 
   return {
     async open(migrations, busyMs, isExternal) {
-      const how = {
+      const options = {
         migrations,
         busyMs,
-        hasExternalCheckpoints: isExternal || reopening?.hasExternalCheckpoints,
+        hasExternalCheckpoints: isExternal || openOptions?.hasExternalCheckpoints,
       }
-      await ask((id) => ({ kind: 'open', id, ...how }))
-      reopening = how
+      await call((id) => ({ kind: 'open', id, ...options }))
+      openOptions = options
     },
     async run(batch, busyMs) {
       const sizeBytes = requireBatch(batch)
@@ -237,7 +237,7 @@ export function sqliteThreadClient(
           { details: { batches: pending.size, bytes: waitingBytes } },
         )
       }
-      const outcome = await ask((id) => ({ kind: 'run', id, batch, busyMs }), sizeBytes, batch)
+      const outcome = await call((id) => ({ kind: 'run', id, batch, busyMs }), sizeBytes, batch)
       return outcome ?? { results: [] }
     },
     listen: listeners.listen,

@@ -5,10 +5,10 @@
 import { errorMessage } from '../../../../errors/describe-error.ts'
 import { UnavailableError } from '../../../../errors.ts'
 import type { SqlOutcome, SqlStatement } from '../../../sql.ts'
-import { gated, gatePass } from '../../thread-shutdown.ts'
+import { createCallGuard, guardDatabase } from '../../thread-shutdown.ts'
 import { type GroupCommit, groupCommit } from '../group-commit.ts'
-import { hintPeers } from '../hint-peers.ts'
-import { hintSockets, removeStaleAddress } from '../hint-sockets.ts'
+import { notificationPeers } from '../hint-peers.ts'
+import { notificationSockets, removeStaleAddress } from '../hint-sockets.ts'
 import { hasWalResetBug, loadSqlite, sqliteRemedy } from '../sqlite-library.ts'
 import { configure, migrate, openDatabase, readVersion } from '../sqlite-open.ts'
 import { walCheckpointer } from '../wal-checkpointer.ts'
@@ -19,9 +19,9 @@ export interface SqliteThreadServer {
 }
 
 /** Registering as a peer can wait long for the lock, because no caller waits for it. */
-const enterBusyMs = 60_000
+const registerBusyMs = 60_000
 /** Deregistering delays `close`, and the next sender removes a stale row anyway. */
-const leaveBusyMs = 100
+const deregisterBusyMs = 100
 
 export function sqliteThreadServer(
   { path, libraries, bootId, gate }: WorkerSettings,
@@ -34,8 +34,8 @@ export function sqliteThreadServer(
   let topics: ReadonlySet<string> = new Set()
   /** The most migrations that any handle of this process knows. Another process may apply more at any time. */
   let migrationsKnown = 0
-  const peers = hintPeers(bootId, process.pid)
-  const wal = walCheckpointer(path, () => required(queue, path).database)
+  const peers = notificationPeers(bootId, process.pid)
+  const wal = walCheckpointer(path, () => requireOpen(queue, path).database)
 
   function reply(message: Reply): void {
     if (outbox.push(message) > 1) return
@@ -46,24 +46,24 @@ export function sqliteThreadServer(
     })
   }
 
-  function failed(id: number, error: unknown): void {
+  function replyWithError(id: number, error: unknown): void {
     reply({ kind: 'failed', id, error: encodeError(error) })
   }
 
-  const sockets = hintSockets({
-    received(heard) {
-      const wanted = heard.filter((topic) => topics.has(topic))
-      if (wanted.length > 0) reply({ kind: 'hinted', topics: wanted })
+  const sockets = notificationSockets({
+    received(notified) {
+      const subscribed = notified.filter((topic) => topics.has(topic))
+      if (subscribed.length > 0) reply({ kind: 'hinted', topics: subscribed })
     },
     missed: () => reply({ kind: 'hinted', topics: [...topics] }),
     stale(address) {
       removeStaleAddress(address)
-      internal(peers.removal(address), enterBusyMs)
+      updatePeers(peers.removal(address), registerBusyMs)
     },
   })
 
   /** Writes to the peer table. A failure only loses notifications. */
-  function internal(
+  function updatePeers(
     statements: readonly SqlStatement[],
     busyMs: number,
     done: () => void = () => {},
@@ -72,14 +72,14 @@ export function sqliteThreadServer(
     queue?.push({ batch, busyMs, done, failed: () => {} })
   }
 
-  async function listen(wanted: readonly string[]): Promise<void> {
-    topics = new Set(wanted)
+  async function listen(subscribed: readonly string[]): Promise<void> {
+    topics = new Set(subscribed)
     if (topics.size === 0 || sockets.address !== undefined) return
     try {
       await opening
       const address = await sockets.listen()
       // Commits before the registration sent no notification, so wake all listeners once.
-      internal(peers.registration(address), enterBusyMs, () => {
+      updatePeers(peers.registration(address), registerBusyMs, () => {
         reply({ kind: 'hinted', topics: [...topics] })
       })
     } catch (error) {
@@ -90,8 +90,8 @@ export function sqliteThreadServer(
 
   async function start(busyMs: number): Promise<GroupCommit> {
     const loaded = loadSqlite(libraries)
-    const pass = gatePass(gate)
-    const library = { ...loaded, open: (name: string) => gated(loaded.open(name), pass) }
+    const pass = createCallGuard(gate)
+    const library = { ...loaded, open: (name: string) => guardDatabase(loaded.open(name), pass) }
     const database = await openDatabase(library, path, busyMs)
     if (hasWalResetBug(library.version)) {
       const reason = `SQLite ${library.version} is safe in one process only: ${sqliteRemedy}`
@@ -108,9 +108,9 @@ export function sqliteThreadServer(
         return fresh
       },
       afterBegin: (current) => void readVersion(current, path, migrationsKnown),
-      beforeCommit: (current, hinting) => peers.addresses(current, sockets.address, hinting),
-      hint: (addresses, changed) => sockets.send(addresses, changed),
-      committed: wal.grew,
+      beforeCommit: (current, hasTopics) => peers.addresses(current, sockets.address, hasTopics),
+      notify: (addresses, changed) => sockets.send(addresses, changed),
+      onCommit: wal.onCommit,
     })
     return queue
   }
@@ -123,21 +123,21 @@ export function sqliteThreadServer(
         throw error
       })
       const { database } = await opening
-      if (request.hasExternalCheckpoints) wal.leaveToOthers()
+      if (request.hasExternalCheckpoints) wal.disableCheckpoints()
       await migrate(database, path, request.migrations, request.busyMs)
       reply({ kind: 'done', id: request.id })
     } catch (error) {
-      failed(request.id, error)
+      replyWithError(request.id, error)
     }
   }
 
   async function close(id: number): Promise<void> {
     await opening?.catch(() => {})
-    if (sockets.address !== undefined) internal(peers.removal(sockets.address), leaveBusyMs)
+    if (sockets.address !== undefined) updatePeers(peers.removal(sockets.address), deregisterBusyMs)
     await queue?.drained()
     sockets.close()
     wal.stop()
-    if (queue) wal.cutBack()
+    if (queue) wal.truncate()
     queue?.database.close()
     reply({ kind: 'done', id })
     setImmediate(exit)
@@ -148,7 +148,7 @@ export function sqliteThreadServer(
       batch,
       busyMs,
       done: (outcome: SqlOutcome) => reply({ kind: 'done', id, outcome }),
-      failed: (error: unknown) => failed(id, error),
+      failed: (error: unknown) => replyWithError(id, error),
     }
     if (queue) {
       queue.push(work)
@@ -171,7 +171,7 @@ export function sqliteThreadServer(
   }
 }
 
-function required(queue: GroupCommit | undefined, path: string): GroupCommit {
+function requireOpen(queue: GroupCommit | undefined, path: string): GroupCommit {
   if (queue) return queue
   throw new UnavailableError(`"${path}" is not open`)
 }
