@@ -3,7 +3,7 @@
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import type { PartValue, SqlDialect } from '../../ports/transaction.ts'
-import { isWatched } from '../../runtime/lifecycle/refusal-notes.ts'
+import { isWatched } from '../../runtime/lifecycle/refusal-markers.ts'
 import { toSqliteValue } from '../../runtime/sqlite/sqlite.ts'
 import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
 import { withOpenCheck } from './open-check.ts'

@@ -3,7 +3,7 @@
  */
 import { OutcomeUnknownError } from '../../errors.ts'
 import type { PartAnswer, PartStatement, PartValue } from '../../ports/transaction.ts'
-import { isWatched } from '../../runtime/lifecycle/refusal-notes.ts'
+import { isWatched } from '../../runtime/lifecycle/refusal-markers.ts'
 import { type AsyncRunner, hasMethods, noTransactionError, rowsOf } from './runner.ts'
 
 interface Mysql2Query {

@@ -2,7 +2,7 @@
  * Statements in a client of pg and in a transaction of postgres.js.
  */
 import type { PartValue } from '../../ports/transaction.ts'
-import { isWatched } from '../../runtime/lifecycle/refusal-notes.ts'
+import { isWatched } from '../../runtime/lifecycle/refusal-markers.ts'
 import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
 import { withOpenCheck } from './open-check.ts'
 import { type AsyncRunner, hasMethods, noTransactionError, type Run, rowsOf } from './runner.ts'

@@ -22,7 +22,7 @@ import {
   type Isolation,
   isolations,
 } from '../../../ports/transaction.ts'
-import { watchRefusals } from '../../../runtime/lifecycle/refusal-notes.ts'
+import { watchRefusals } from '../../../runtime/lifecycle/refusal-markers.ts'
 import { revocable } from './revocable.ts'
 
 type RunSql = DatabaseSession<unknown>['ask']

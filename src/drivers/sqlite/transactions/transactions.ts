@@ -6,7 +6,7 @@ import { CancelledError, isRefusal, StoreBusyError } from '../../../errors.ts'
 import { requireFunction, requireOptions } from '../../../ports/arguments.ts'
 import type { Database } from '../../../ports/transaction.ts'
 import { catchRejection } from '../../../runtime/lifecycle/guarded-call.ts'
-import { watchRefusals } from '../../../runtime/lifecycle/refusal-notes.ts'
+import { watchRefusals } from '../../../runtime/lifecycle/refusal-markers.ts'
 import { isInTransaction, runSync, type SyncSqlite } from '../../../runtime/sqlite/sqlite.ts'
 import {
   notSynchronousError,

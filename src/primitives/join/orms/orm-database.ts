@@ -25,7 +25,7 @@ import {
   type PartStatement,
 } from '../../../ports/transaction.ts'
 import { type CommitWatch, watchCommits } from '../../../runtime/lifecycle/commit-watch.ts'
-import { type RefusalMarker, watchRefusals } from '../../../runtime/lifecycle/refusal-notes.ts'
+import { type RefusalMarker, watchRefusals } from '../../../runtime/lifecycle/refusal-markers.ts'
 import { topicSubscribers } from '../../../runtime/notifier.ts'
 import { requireSchemaName } from '../../../runtime/text/sql-schema-names.ts'
 import { isAutocommitError } from '../mysql2.ts'

@@ -2,7 +2,7 @@
  * Statements in a transaction of TypeORM: its `EntityManager` or its `QueryRunner`.
  */
 import type { PartValue } from '../../../ports/transaction.ts'
-import { isWatched } from '../../../runtime/lifecycle/refusal-notes.ts'
+import { isWatched } from '../../../runtime/lifecycle/refusal-markers.ts'
 import { returnsRows, toSqliteValue } from '../../../runtime/sqlite/sqlite.ts'
 import { numberPlaceholders } from '../../../runtime/text/sql-text.ts'
 import { toMysql2Result } from '../mysql2.ts'

@@ -4,7 +4,7 @@
  */
 import type { SqlStatement } from '../../sql.ts'
 import type { SyncDatabase, SyncStatement } from '../../sqlite/sqlite.ts'
-import { peersMax } from './hint-sockets.ts'
+import { peersMax } from './notification-sockets.ts'
 
 const REGISTER =
   'INSERT OR IGNORE INTO holdfast_peer (address, version, pid, boot) VALUES (?1, 1, ?2, ?3)'
