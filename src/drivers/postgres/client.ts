@@ -1,9 +1,9 @@
 /**
- * Postgres client port: statements and notifications for the user's own pool, which may be pg's or postgres.js.
+ * The driver's connection to Postgres: statements and notifications over the user's pg pool or postgres.js client.
  *
- * Both clients must give the same values. So arguments are text, numbers, booleans, bytes or flat arrays
- * of text and numbers; JSON travels as text (`$1::text::jsonb`), and statements select 64-bit values as
- * `::text` and times as numbers. Names are written without a schema.
+ * Both clients must return the same values. Arguments are therefore text, numbers, booleans, bytes, or flat arrays of text and
+ * numbers. JSON is sent as text (`$1::text::jsonb`), and statements select 64-bit values as `::text` and times as numbers.
+ * Table and function names are written without a schema.
  */
 
 import { ClosedError } from '../../errors.ts'
@@ -37,17 +37,17 @@ export const pollMsDefault = 500
 
 export interface PostgresConnectionOptions {
   readonly timers: Timers
-  /** A statement without an answer for so long is cancelled. Default: 5_000. */
+  /** A statement without a response for this long is cancelled. Default: 5_000. */
   readonly answerWithinMs?: number
-  /** `false`: never prepare statements. Default: unless `adapt` finds a pooler. */
+  /** `false` disables prepared statements. By default they are used unless `adapt` detects a pooler. */
   readonly isPrepared?: boolean
-  /** Default: background failures are not reported. */
+  /** Receives background failures. By default they are not reported. */
   readonly outages?: Outages
   /** Reaches the same database without a pooler. For `LISTEN` and urgent statements. */
   readonly direct?: PostgresClient | undefined
   readonly schema?: string | undefined
   readonly pollMs?: number | undefined
-  /** Called when notifications turn out not to arrive. */
+  /** Called when notifications turn out not to arrive, so that listeners must poll. */
   readonly polls?: () => void
 }
 
@@ -61,9 +61,10 @@ export interface SessionDefaults {
 
 export interface PostgresStatements {
   /**
-   * One statement, in a transaction of its own at READ COMMITTED. It never waits behind the user's queries, and is
-   * sent again if a deadlock rolled it back.
-   * @throws {UnavailableError} it did not happen. @throws {OutcomeUnknownError} no answer came.
+   * Runs one statement in its own transaction at READ COMMITTED. It never waits behind the user's queries, and is retried
+   * after a deadlock.
+   * @throws {UnavailableError} if the statement had no effect.
+   * @throws {OutcomeUnknownError} if no response arrived.
    */
   query<Row>(text: string, values?: readonly PostgresArgument[]): Promise<readonly Row[]>
 }
@@ -73,25 +74,25 @@ export interface PostgresConnection extends PostgresStatements {
   readonly urgent: PostgresStatements
   /** One statement without arguments, never prepared. */
   plain<Row>(text: string): Promise<readonly Row[]>
-  /** Statements without arguments, in one transaction: tables and functions. One process at a time. */
+  /** Runs a DDL script without arguments in one transaction, under the migration lock. */
   migrate(script: string): Promise<void>
   /** Uses one connection for all channels, and reports its outages. Behind a pooler only `missed` is called. */
   listen(channel: string, listener: PostgresListener): Promise<() => void>
   /**
-   * Looks at a session of the pool. From then on, statements are sent in a form that works there.
-   * @param columns are selected by the same statement.
+   * Inspects a session of the pool, and from then on sends statements in a form that works there.
+   * @param columns extra columns to select in the same statement.
    */
   adapt<Row = unknown>(columns?: readonly string[]): Promise<SessionDefaults & Row>
   /** Opens connections whose session state lasts, unless they go through a pooler. */
   readonly sessions: SessionSource
-  /** For the background work of the stores. */
+  /** Reports failures of the stores' background work. */
   readonly outages: Outages
   /** Cancels the statements in flight. Never rejects. */
   close(): Promise<void>
 }
 
 const deadlock = '40P01'
-/** Each takes the server's `deadlock_timeout`, a second by default. */
+/** Each deadlock costs the server's `deadlock_timeout`, a second by default. */
 const deadlockRetriesMax = 5
 
 const defaultsQuery = `select pg_backend_pid() as pid, current_setting('default_transaction_isolation') as isolation,
@@ -134,7 +135,7 @@ export function postgresConnection(
   function learnFrom(error: unknown): boolean {
     const state = sqlStateOf(error)
     if (state === '40001') traits.setsIsolation = true
-    // No such prepared statement, or one of that name already.
+    // The prepared statement is missing, or already exists.
     else if (state === '26000' || state === '42P05') traits.isPrepared = false
     else return false
     return true
@@ -174,7 +175,7 @@ export function postgresConnection(
     lost: connections.closeIdle,
     tested(isHeard) {
       if (!isHeard) options.polls?.()
-      // A pooler in session mode.
+      // The pooler is in session mode, so prepared statements work.
       else if (direct === undefined) traits.isPrepared = mayPrepare
     },
   })

@@ -1,5 +1,5 @@
 /**
- * The user's own database on Postgres, for what runs by itself and for transactions that Holdfast opens.
+ * The user's own database on Postgres: standalone statements, and transactions that Holdfast opens.
  */
 
 import { CapabilityMissingError, InvalidArgumentError, UnavailableError } from '../../errors.ts'
@@ -52,7 +52,7 @@ export interface PgTransaction {
   ): Promise<{ rows: Record<string, unknown>[]; rowCount: number | null }>
 }
 
-/** Changes with a restart, a crash or a failover, after which the id of a lost transaction can be given out again. */
+/** This value changes with a restart, a crash or a failover, after which the id of a lost transaction can be reused. */
 const serverLife = `concat(extract(epoch FROM pg_postmaster_start_time()), ' ',
   extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()))`
 

@@ -38,7 +38,7 @@ export function postgres(
   const { migrate, schema } = settings
   const direct =
     options.direct === undefined ? undefined : clientSource(options.direct, 'direct of postgres()')
-  // These hold a session for long, or need the server itself.
+  // Backups and two-phase commits hold a session for a long time, or need the server itself.
   const unpooled = direct === undefined || 'unsafe' in direct.client ? client : direct.client
   return {
     ...postgresTransactions(client),

@@ -1,7 +1,7 @@
 /**
- * Heartbeats of waiters in Postgres; `waiterHeartbeats` has the rules. Each process has one row for each name that it
- * waits for, with its entry in `told` and its deadline in `told_until`. To everything else that row is a free lease,
- * so the sweep removes it, and a role that cannot migrate needs no new table.
+ * The heartbeats of lease waiters in Postgres, following the rules of `waiterHeartbeats`. Each process has one row for each
+ * name that it waits for, with its wait queue entry in `told` and its deadline in `told_until`. All other code sees that row
+ * as a free lease. The sweep therefore removes it, and a role that cannot migrate needs no new table.
  */
 import type { LeaseRequest, PlaceInLine } from '../../ports/lease-store.ts'
 import type { Timers } from '../../runtime/clock.ts'
@@ -39,7 +39,10 @@ pruned as (
   from cutoff where l.name = $1 and ${isOverdue('l.line[1]')})
 select cardinality(line) as waiters from holdfast_lease where name = $1`
 
-/** Call the result after each refusal. It sends the heartbeat in the background, and returns when to ask again. */
+/**
+ * Returns a function to call after each refusal. It sends the heartbeat in the background, and returns the delay before the
+ * next try.
+ */
 export function leaseHeartbeats(
   connection: PostgresConnection,
   timers: Timers,

@@ -1,14 +1,13 @@
 /**
- * Statements of leases in Postgres. The first two are for locks that nobody waits for, many in one statement and one
- * commit; each decides on rows that it has locked, in the order of their names, so that two processes never block
- * each other.
+ * The statements for leases in Postgres. The first two handle many uncontended locks in one statement and one commit. Each
+ * locks its rows in name order, so that two processes cannot deadlock.
  */
 import { withIndexScans, withLockTimeout } from './connection/local-settings.ts'
 import { clockToken } from './lease-tables.ts'
 
 const leaseName = withIndexScans('$1::text')
 
-/** Arguments: names, attempts, holders, times to live, lock timeout. Gives the names that were free, with their tokens. */
+/** Arguments: names, attempts, holders, times to live, lock timeout. Returns the acquired names with their tokens. */
 export const takeLocksStatement: string = `
 insert into holdfast_lease as l (name, token, attempt, holder, until)
   select n, ${clockToken}, a, h, clock_timestamp() + ttl * interval '1 ms'
@@ -19,7 +18,7 @@ on conflict (name) do update set token = greatest(l.token + 1, excluded.token), 
 where (l.until <= clock_timestamp() or l.attempt is null and l.holders is null) and l.line = '{}'
 returning l.name, l.token::text`
 
-/** Arguments: names, attempts, tokens. Gives the names that were held and are free now. A locked row is left to the function. */
+/** Arguments: names, attempts, tokens. Returns the released names. A locked row is left to `holdfast_lease_release`. */
 export const freeLocksStatement: string = `
 with mine as (
   select l.name from holdfast_lease l
@@ -30,7 +29,7 @@ with mine as (
 update holdfast_lease l set attempt = null, until = clock_timestamp() from mine where l.name = mine.name
 returning l.name`
 
-/** The same two for the time of an open transaction, which keeps the old versions of each row. */
+/** Variants of both statements for use while an open transaction keeps the old versions of each row. */
 export const takeNewestLocksStatement: string = `select * from holdfast_lease_take_locks(
   ${withLockTimeout('$1::text[]', '$5')}, $2::text[], $3::text[], $4::float8[])`
 export const freeNewestLocksStatement =
@@ -57,7 +56,7 @@ select value->>0, value->>3, (value->>1)::float8 - holdfast_lease_ms()
   from one, jsonb_each(holders) where (value->>1)::float8 > holdfast_lease_ms()
 order by 1 desc`
 
-/** Names in a page of the list. */
+/** The number of names in one page of `listStatement`. */
 export const listMax = 1_000
 /** Arguments: prefix, the last name of the page before. */
 export const listStatement: string = `
@@ -67,8 +66,8 @@ where name > $2 and name >= $1 and name < $1 || chr(1114111) and until > clock_t
 order by name limit ${listMax}`
 
 /**
- * Forgets names that nobody has used for an hour, among the next thousand after `$1`. Their tokens start at the clock
- * again, so they grow unless that was set back by more. Gives where to go on; null: from the start.
+ * Deletes the names that have been unused for an hour, among the next thousand after `$1`. Their tokens start from the clock
+ * again, so they still grow unless it was set back by more than that. Returns the next cursor, or null to start over.
  */
 export const sweepStatement: string = `
 with page as (select name from holdfast_lease where name > $1 order by name limit 1000),

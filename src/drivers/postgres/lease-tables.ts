@@ -1,16 +1,17 @@
 /**
- * Tables and functions of leases in Postgres. Everything about a name is one row, its line included, so one row lock
- * decides, and no other row can be out of date. Functions lock the row, change their copy and write it back.
+ * The table and functions for leases in Postgres. The whole state of a name, including its wait queue, is one row. One row
+ * lock therefore decides, and no other row can be stale. Functions lock the row, change a copy and write it back.
  *
- * A place in line is a text: `f` (fair) or `u`, `x` (alone) or `s` (a reader), attempt, blank, channel for the wake.
+ * The wait queue is the column `line`. Each entry holds `f` (fair) or `u` (unfair), then `x` (exclusive) or `s` (shared), the
+ * attempt id, a space and the waiter's wake-up channel. A `turn` is a reservation of the free lock for the first waiter.
  */
 
-/** The first in line has the name reserved for so long. */
+/** How long a free lock is reserved for the first waiter. */
 export const turnMs = 1_000
-/** Places in one line; each process needs one. */
+/** The most entries in one wait queue. Each process needs one. */
 export const lineMax = 1_000
 
-/** From the clock, so that the tokens of a new store start above those of the one before it. */
+/** Tokens are derived from the clock, so that those of a new store start above those of its predecessor. */
 export const clockToken = 'floor(extract(epoch from clock_timestamp()) * 1024000)::bigint'
 
 export const leaseTables: string = `

@@ -1,6 +1,6 @@
 /**
- * LeaseStore in Postgres. Locks that nobody waits for travel many in one statement, with one commit; all else is a
- * function for each question.
+ * `LeaseStore` on Postgres. Operations on uncontended locks are batched into one statement and one commit. Every other
+ * operation is one call of a SQL function.
  */
 
 import type {
@@ -73,7 +73,7 @@ interface Released extends Answer {
   readonly held: boolean
 }
 
-/** The tables of `postgresStoreSchema` must be there. */
+/** Requires the tables of `postgresStoreSchema`. */
 export function postgresLeases(
   connection: PostgresConnection,
   { namespace, runtime, isMigrated = true }: PostgresLeasesOptions,
@@ -85,11 +85,11 @@ export function postgresLeases(
   const channel = `holdfast_${random.id('postgres-leases')}`
   const wakes = leaseWakes(timers, channel, (...to) => connection.listen(...to))
   const heartbeat = leaseHeartbeats(connection, timers, wakes, keyOf)
-  /** Only what saves a question: leases of unknown origin work as well. */
+  /** This set only saves a round trip. Leases that are not in it work too. */
   const contended = new WeakSet<Lease>()
 
   const batch = { sizeMax: 200, inFlightMax: 2, defer: setImmediate }
-  /** Gives the token, or nothing where the function must decide. */
+  /** Resolves to the token, or to `undefined` if `holdfast_lease_acquire` must decide. */
   const takeLock = createBatcher<LeaseRequest, string | undefined>({
     ...batch,
     keyOf: ({ name }) => name,
@@ -228,7 +228,7 @@ export function postgresLeases(
   }
 }
 
-/** Capacity 0: a reader or a writer. */
+/** Capacity 0 stands for a read-write lock. */
 const kindOf = ({ shared, capacity = 1 }: LeaseRequest): [kind: string, capacity: number] => [
   shared ? 's' : 'x',
   shared === undefined ? capacity : 0,

@@ -67,7 +67,7 @@ function checked(text: string): string {
   return checkingId('holdfast_queue', text)
 }
 
-/** The tables of `postgresStoreSchema` must be there. */
+/** Requires the tables of `postgresStoreSchema`. */
 export function postgresQueues(
   connection: PostgresConnection,
   options: PostgresQueuesOptions,

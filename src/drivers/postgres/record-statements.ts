@@ -1,5 +1,5 @@
 /**
- * The SQL of records in Postgres. Writes travel together, each as a row of what is asked.
+ * The statements for records in Postgres. Writes are batched, with one array parameter for each column.
  */
 import { withIndexScans, withLockTimeout } from './connection/local-settings.ts'
 import { versionAfter } from './record-tables.ts'
@@ -16,8 +16,8 @@ export const listStatement: string = `select key, value, version::text as versio
   where space = $1 and key > $2 and ${isThere} order by key limit $3`
 
 /**
- * Many writes in one commit, in the order of their keys, so that two processes never wait for each other in a circle.
- * Arrays: space, key, expected version or null, value, due in ms (-1: never), expires in ms, 1 if it wakes.
+ * Applies many writes in one commit, in key order so that two processes cannot deadlock. Arrays: space, key, expected version
+ * or null, value, due in ms (-1 for never), expires in ms, 1 to notify watchers.
  */
 export const putStatement: string = `select place::int as place,
     holdfast_record_put(space, key, expected, value, due, expires, wakes = 1)::text as answer
@@ -28,8 +28,8 @@ export const putStatement: string = `select place::int as place,
     order by space, key, place) as asked`
 
 /**
- * $2 limit, $3 hold in ms. `now()`, because a volatile clock cannot bound an index scan: all that is due later would
- * be read. Materialized, because a plan that runs the inner query twice would take more than the limit.
+ * `$2` is the limit and `$3` the hold time in ms. The query uses `now()` because a volatile clock cannot bound an index scan,
+ * which would then read all later records. It is materialized because running the inner query twice would exceed the limit.
  */
 export const takeStatement: string = `with picked as materialized (
     select key from holdfast_record where space = $1 and due <= now() and ${isThere}
@@ -54,7 +54,7 @@ export const addStatement: string = `select place::int as place,
 
 const sweepMax = 1_000
 
-/** Removes some of what has ended for an hour, and of the ids that may be forgotten. Returns whether there is more. */
+/** Deletes a batch of records that expired over an hour ago, and of expired addition ids. Returns whether more are left. */
 export const sweepStatement: string = `with old as (
     select space, key from holdfast_record where expires < now() - interval '1 hour'
       order by expires limit ${sweepMax} for update skip locked),

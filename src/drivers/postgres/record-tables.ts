@@ -1,16 +1,16 @@
 /**
- * Tables and functions of records in Postgres.
+ * The tables and functions for records in Postgres.
  *
- * A deleted or expired record stays for an hour as a row without a value, so that the next one of its key gets a
- * larger version even if the clock is set back.
+ * A deleted or expired record stays for an hour as a tombstone, so that the next record with its key gets a larger version
+ * even if the clock is set back.
  *
- * Writes are functions, so that many travel in one statement and share its commit. Their plans look up one row each:
- * a join with all that is asked could read the whole table, if it was planned while that was small.
+ * Writes are functions, so that many can share one statement and its commit. Each looks up a single row, whereas a join with
+ * the whole batch could scan the table if it was planned while the table was small.
  */
 
 export const wakeChannel = 'holdfast_records'
 
-/** The next version: from the clock, so that those of a new store start above those of the one before it. */
+/** The next version is derived from the clock, so that those of a new store start above those of its predecessor. */
 export const versionAfter = (old: string): string =>
   `greatest(${old} + 1, floor(extract(epoch from clock_timestamp()) * 1024000)::bigint)`
 

@@ -1,6 +1,6 @@
 /**
- * RecordStore in Postgres: what is written in one turn of the event loop shares one statement and one commit, and
- * `SKIP LOCKED` hands out records whose time has come.
+ * `RecordStore` on Postgres. The writes of one event loop tick share one statement and one commit, and due records are claimed
+ * with `SKIP LOCKED`.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
@@ -51,7 +51,7 @@ export interface PostgresRecordsOptions {
   readonly timers: Timers
 }
 
-/** The tables must be there: `connection.migrate(recordTables)`. */
+/** Requires the tables of `recordTables`. */
 export function postgresRecords(
   connection: PostgresConnection,
   { namespace, timers }: PostgresRecordsOptions,
@@ -131,7 +131,7 @@ type Asked = readonly (string | number | bigint | null)[]
 type Answer = string | null
 
 const batch = { sizeMax: 100, inFlightMax: 4, defer: setImmediate }
-/** A value longer than this travels alone: others should not wait for it. */
+/** A longer value is sent alone, so that other writes do not wait for it. */
 const batchedLengthMax = 16_384
 
 function togetherWithOthers(
@@ -172,7 +172,7 @@ interface Row {
   readonly version: string
 }
 
-/** The last row has no record: it says in how many milliseconds the next one is due that was not taken now. */
+/** The last row is not a record. It holds the milliseconds until the next record that was not taken is due. */
 type TakenRow = Row | { readonly key: null; readonly next: number | null }
 
 function recordOf({ key, value, version }: Row): StoredRecord {

@@ -1,5 +1,5 @@
 /**
- * Tables and statements of the registry in Postgres. `registry` is the namespace; entries go with their session.
+ * The tables and statements for the registry in Postgres. `registry` is the namespace. Entries are deleted with their session.
  */
 import { versionAfter } from './record-tables.ts'
 
@@ -32,7 +32,7 @@ create index if not exists holdfast_registry_entry_session
 const later = (ms: string): string => `clock_timestamp() + ${ms}::float8 * interval '1 ms'`
 const notify = `pg_notify('${registryChannel}', $1::text)`
 
-/** $1 registry, $2 owner, $3 time to live in ms. Also removes what nobody counts as present any more. */
+/** $1 registry, $2 owner, $3 time to live in ms. It also deletes sessions that expired over a minute ago. */
 export const openStatement: string = `with old as (
     select incarnation from holdfast_registry_session
       where registry = $1 and ends < now() - interval '1 minute' limit 100 for update skip locked),
@@ -44,14 +44,14 @@ export const openStatement: string = `with old as (
   insert into holdfast_registry_session (registry, incarnation, owner, ends)
     select $1, incarnation, $2, ${later('$3')} from next returning incarnation::text as incarnation`
 
-/** $3 time to live in ms. No notification: each would cost all commits of the database a lock. */
+/** $3 time to live in ms. It sends no notification, because each would take the server-wide notification lock at commit. */
 export const keepAliveStatement: string = `update holdfast_registry_session set ends = ${later('$3')}
   where registry = $1 and incarnation = $2::bigint and ends > clock_timestamp()
   returning 1 as alive`
 
 /**
- * $3 key, $4 value. The session is locked, so that its end and this cannot both succeed. An owner must be seen to have
- * ended: one that this statement cannot see has opened since it began.
+ * $3 key, $4 value. The session is locked, so that it cannot be closed concurrently. A key is taken over only if its owner is
+ * visible and expired, because an invisible session was opened after this statement began.
  */
 export const registerStatement: string = `with me as (
     select incarnation from holdfast_registry_session

@@ -1,5 +1,5 @@
 /**
- * Registry in Postgres: one statement a call, and changes are notified to those who watch.
+ * `Registry` on Postgres. Each call is one statement, and watchers are notified of changes.
  */
 import type { Registry, RegistryCapabilities } from '../../ports/registry.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -31,7 +31,7 @@ export interface PostgresRegistryOptions {
   readonly runtime: Runtime
 }
 
-/** The tables must be there: `connection.migrate(registryTables)`. */
+/** Requires the tables of `registryTables`. */
 export function postgresRegistry(
   connection: PostgresConnection,
   { namespace, runtime }: PostgresRegistryOptions,
@@ -86,7 +86,7 @@ interface EntryRow {
   readonly incarnation: string
 }
 
-/** The entry refers to a session that was removed in that very moment. */
+/** A foreign key violation means that the entry's session has just been deleted. */
 function unlessSwept(error: unknown): [] {
   const { code } = ((error as Error).cause ?? {}) as { readonly code?: string }
   if (code === '23503') return []

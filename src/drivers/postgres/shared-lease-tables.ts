@@ -1,6 +1,6 @@
 /**
- * Functions of semaphores and read-write locks in Postgres, and those that serve both kinds of names. They use the
- * table of plain locks and come after it.
+ * The functions for semaphores and read-write locks in Postgres, and those that serve both exclusive and shared leases. They
+ * use the table of `lease-tables.ts`, which must be created first.
  */
 import { clockToken, lineMax, turnMs } from './lease-tables.ts'
 

@@ -1,6 +1,6 @@
 /**
- * LeaseStore on Postgres advisory locks: a lock ends with the connection of its process, at once, and not after a time
- * to live. All locks of a process share one session.
+ * `LeaseStore` on Postgres advisory locks. A lock is released as soon as its process's connection ends, rather than after a
+ * time to live. All locks of a process share one session.
  */
 
 import { LeaseLostError } from '../../../errors.ts'
@@ -51,7 +51,7 @@ const capabilities: LeaseCapabilities = {
     'behind a pooler in transaction mode it needs the option `direct`.',
 }
 
-/** Grants between two looks for names that can be forgotten. The first grant looks too, for short-lived processes. */
+/** The number of grants between two sweeps of unused names. The first grant also sweeps, for short-lived processes. */
 const sweepEach = 500
 
 export interface AdvisoryLeasesOptions {
@@ -70,7 +70,7 @@ interface Granted {
 }
 
 /**
- * The table must be there: `connection.migrate(advisoryTables)`.
+ * Requires the table of `advisoryTables`.
  * @throws {ConfigurationError} behind a pooler in transaction mode.
  */
 export async function advisoryLeases(
@@ -80,9 +80,9 @@ export async function advisoryLeases(
   const { clock, timers, random } = runtime
   const keyOf = (name: string): string => scopeOf(namespace, name)
   const polls = leasePolls(random)
-  /** What the present session holds. To Postgres all attempts of this process are one, so they are kept apart here. */
+  /** The locks of the current session. Postgres cannot tell this process's attempts apart, so this map does. */
   const held = new Map<string, Lock>()
-  /** Names that are being asked for, and whether their attempt was withdrawn meanwhile. */
+  /** The acquires in flight by name, and whether each was withdrawn in the meantime. */
   const asking = new Map<string, { readonly attemptId: string; isOver: boolean }>()
   let grants = 0
   const open = (): Promise<AdvisorySession> => {
@@ -138,7 +138,7 @@ export async function advisoryLeases(
     const { name, attemptId, holder = '' } = request
     const on = await current()
     if (held.has(name)) {
-      await on.ask(pingStatement) // it may have ended with its session, unheard
+      await on.ask(pingStatement) // The session may have ended unnoticed, and the lock with it.
       const lock = heldBy(name, attemptId)
       return lock ? { lease: { name, ...lock } } : refusal(request)
     }
@@ -153,7 +153,7 @@ export async function advisoryLeases(
       await unlock(on, name)
       return refusal(request)
     } catch (error) {
-      // The lock may be there though its row could not be written. It has no other end than this or the session's.
+      // The lock may be held although its row could not be written. Only an unlock or the end of the session releases it.
       if (!on.isLost) await unlock(on, name).catch(() => on.end())
       throw error
     } finally {

@@ -1,6 +1,6 @@
 /**
- * The session that holds advisory locks: one connection of the driver's own, kept for as long as it lives. Every answer
- * says which backend gave it, so that a connection that came back as another session is noticed.
+ * The session that holds advisory locks: a dedicated connection that stays open. Every result includes the backend's process
+ * id, so that the driver notices if the connection was replaced by another session.
  */
 
 import { ConfigurationError, UnavailableError } from '../../../errors.ts'
@@ -17,8 +17,8 @@ import { pingStatement } from './tables.ts'
 export interface AdvisorySession {
   readonly isLost: boolean
   /**
-   * @param text selects `pg_backend_pid() as pid`, too.
-   * @throws {UnavailableError | OutcomeUnknownError} the session is lost, and its locks with it.
+   * @param text must also select `pg_backend_pid() as pid`.
+   * @throws {UnavailableError | OutcomeUnknownError} if the session is lost, and its locks with it.
    */
   ask<Row>(text: string, values?: readonly string[]): Promise<Row>
   /** Frees all its locks and closes the connection. */
@@ -28,7 +28,7 @@ export interface AdvisorySession {
 export interface AdvisorySessionOptions {
   readonly timers: Timers
   readonly schema?: string | undefined
-  /** Random and hexadecimal. */
+  /** A random hexadecimal lock name, used to detect a pooler. */
   readonly probe: string
 }
 
@@ -39,12 +39,12 @@ const settingsStatement = `select pg_backend_pid() as pid,
   set_config('default_transaction_isolation', 'read committed', false),
   case when current_setting('synchronous_commit') = 'off' then set_config('synchronous_commit', 'on', false) end`
 
-/** @throws {ConfigurationError} behind a pooler in transaction mode, where a session is anybody's. */
+/** @throws {ConfigurationError} behind a pooler in transaction mode, where clients share sessions. */
 export async function advisorySession(
   sessions: SessionSource,
   { timers, schema, probe }: AdvisorySessionOptions,
 ): Promise<AdvisorySession> {
-  // It keeps the process alive only during a statement.
+  // The session keeps the process alive only during a statement.
   const hold = processHold(timers)
   let isLost = false
   let pid = 0
@@ -92,7 +92,7 @@ export async function advisorySession(
     throw new UnavailableError('the connection of the advisory locks came back as another session')
   }
 
-  /** In transaction mode either another client meets our session, or our next statement meets another. */
+  /** Detects a pooler in transaction mode: either another client gets our session, or our next statement gets another one. */
   async function isShared(): Promise<boolean> {
     pid = (await send(session, pingStatement)).pid
     if (pid === session.announcedPid) return false
@@ -122,7 +122,7 @@ export async function advisorySession(
     },
     ask,
     async end() {
-      // Closing would free them, too, but only some time after this returns.
+      // Closing would also release the locks, but only some time after this call returns.
       if (!isLost) await ask(`${pingStatement}, pg_advisory_unlock_all()`).catch(() => {})
       lose()
     },

@@ -1,6 +1,6 @@
 /**
- * The table and statements of advisory locks in Postgres. The lock itself lives in the server's memory; the row of its
- * name has the last token, so that tokens grow, and says who holds it.
+ * The table and statements for advisory locks in Postgres. The lock itself lives in the server's memory. The row for its name
+ * holds the holder and the last token, so that tokens keep growing.
  */
 import { clockToken } from '../lease-tables.ts'
 
@@ -12,7 +12,7 @@ create table if not exists holdfast_advisory_lock (
   holder text not null
 );`
 
-/** Two names may have the same 64 bits: then they exclude each other, which costs time and no safety. */
+/** Two names may hash to the same 64 bits. They then exclude each other, which costs time but is safe. */
 const keyOf = (name: string): string => `hashtextextended(${name}, 0)`
 
 /** `pg_locks` shows the two halves of a key. */
@@ -21,7 +21,7 @@ const isLocked = (name: string): string => `exists (
     and database = (select oid from pg_database where datname = current_database())
     and classid::bigint = (${keyOf(name)} >> 32) & 4294967295 and objid::bigint = ${keyOf(name)} & 4294967295)`
 
-/** Arguments: name, attempt, holder. An attempt that lost its session keeps its token if nobody came in between. */
+/** Arguments: name, attempt, holder. An attempt that lost its session keeps its token if no other has held the lock since. */
 export const lockStatement: string = `
 with locked as materialized (select pg_try_advisory_lock(${keyOf('$1::text')}) as got),
 written as (
@@ -32,7 +32,7 @@ written as (
   returning token)
 select pg_backend_pid() as pid, (select token::text from written) as token, (select got from locked) as got`
 
-/** Arguments: name, attempt, holder. For who has the lock: another attempt of this process follows. */
+/** Hands a held lock to another attempt of this process. Arguments: name, attempt, holder. */
 export const passStatement: string = `
 with written as (
   update holdfast_advisory_lock set token = greatest(token + 1, ${clockToken}), attempt = $2::text, holder = $3::text
@@ -47,7 +47,7 @@ export const pingStatement = 'select pg_backend_pid() as pid'
 export const readLockStatement: string = `
 select token::text, holder from holdfast_advisory_lock where name = $1::text and ${isLocked('$1::text')}`
 
-/** Forgets some names that nobody has taken for an hour: their tokens start at the clock again. */
+/** Deletes some names that have not been locked for an hour. Their tokens then start from the clock again. */
 export const sweepLocksStatement: string = `
 delete from holdfast_advisory_lock l where name in (
   select name from holdfast_advisory_lock where token < ${clockToken} - 3686400000 limit 1000)

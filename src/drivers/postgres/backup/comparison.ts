@@ -11,11 +11,11 @@ import type { Column } from './refusals.ts'
 /** By table: `rows:checksum` of each bucket, or `undefined` if the role cannot see all rows. */
 export type Checksums = ReadonlyMap<string, ReadonlyMap<string, string> | undefined>
 
-/** All transactions below it have ended. */
+/** Selects the transaction id below which all transactions have ended. */
 export const horizonSql =
   'select (pg_snapshot_xmin(pg_current_snapshot())::text::bigint % 4294967296)::text'
 
-/** The text of a row depends on these. A prepared transaction keeps its locks for ever. */
+/** These settings fix the text form of a row. The lock timeout is needed because a prepared transaction can hold locks forever. */
 export const comparisonOptions: string = Object.entries({
   ...{ timezone: 'UTC', datestyle: 'ISO', intervalstyle: 'postgres', extra_float_digits: 3 },
   ...{ bytea_output: 'hex', lc_monetary: 'C', search_path: 'pg_catalog', client_encoding: 'UTF8' },

@@ -1,6 +1,6 @@
 /**
- * Physical backup of Postgres by its own means: `pg_basebackup`, a replication slot and archive recovery. It holds the whole
- * server. A restore gives a data folder, or moves the pool's database into another server with `pg_dump`.
+ * Physical backup of Postgres with its own tools: `pg_basebackup`, a replication slot and archive recovery. A backup covers
+ * the whole server. A restore produces a data folder, or copies the pool's database into another server with `pg_dump`.
  */
 
 import { Buffer } from 'node:buffer'
@@ -44,7 +44,10 @@ const serverFacts = `select ${serverMs} as "endedMs", ${majorVersion} as version
 
 const presentPosition = `select system_identifier || '/' || left(pg_walfile_name(pg_current_wal_lsn()), 8) from pg_control_system()`
 
-/** Copies of a server lack its slots. Any process may ask, whatever its path to the archive is. */
+/**
+ * A copy of a server lacks its slots. The slot is matched by pattern, so that this works whatever path a process uses for the
+ * archive.
+ */
 const relation = `select case when pg_current_wal_flush_lsn() - '0/0' < $1::numeric then 'behind'
   when exists (select from pg_replication_slots where slot_name like $2) then 'feeds' else 'apart' end as relation`
 
@@ -127,7 +130,7 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
       const program = join(await programFolder(facts.version ?? ''), 'pg_restore')
       const args = ['-w', '--single-transaction', '--dbname=', dump]
       await run(program, args, { env, signal }).catch((cause: Error) => {
-        // An error of the server has rolled back. Without one, the commit may have arrived.
+        // After a server error the transaction has rolled back. After any other failure it may have committed.
         const Failure = /ERROR: /.test(errorMessage(cause))
           ? InvalidArgumentError
           : OutcomeUnknownError
@@ -188,7 +191,7 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
     },
     async begin(generation) {
       const slot = slotOf(generation)
-      await release(generation) // an archive that was emptied counts from 1 again
+      await release(generation) // An emptied archive numbers its generations from 1 again.
       await connection.query('select pg_create_physical_replication_slot($1, true)', [slot])
       const follower = await follow(generation)
       if (follower) return follower

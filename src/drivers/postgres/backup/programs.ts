@@ -1,5 +1,5 @@
 /**
- * Runs Postgres's own programs: finds those of a version, and connects them as the user's pool connects.
+ * Finds and runs the Postgres programs of a given version, with the connection settings of the user's pool.
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -24,7 +24,7 @@ export interface ProgramOptions {
 
 export interface Program {
   readonly child: ChildProcessWithoutNullStreams
-  /** Rejects with the end of what the program wrote to stderr, unless it succeeded. */
+  /** Settles when the program exits. After a failure it rejects with the tail of stderr. */
   readonly ended: Promise<void>
 }
 
@@ -39,7 +39,7 @@ export function start(file: string, args: readonly string[], options: ProgramOpt
   }
   child.stderr.on('data', complain)
   child.on('error', complain)
-  child.stdin.on('error', () => {}) // it has ended, and its exit code tells why
+  child.stdin.on('error', () => {}) // The program has exited, and its exit code says why.
   const ended = new Promise<void>((resolve, reject) => {
     child.on('close', (code) => {
       if (code === 0) resolve()
@@ -50,7 +50,7 @@ export function start(file: string, args: readonly string[], options: ProgramOpt
   return { child, ended }
 }
 
-/** @returns what it printed. */
+/** @returns the program's standard output. */
 export async function run(
   file: string,
   args: readonly string[],
@@ -83,7 +83,7 @@ export async function programFolder(version: string): Promise<string> {
   )
 }
 
-/** What a connected client of pg knows. */
+/** The fields of a connected pg client that are used here. */
 interface Connected {
   readonly host: string
   readonly port: number
@@ -93,7 +93,10 @@ interface Connected {
   readonly ssl?: boolean | Readonly<Record<string, unknown>>
 }
 
-/** The pool's settings for libpq. Passwords stay off the command line. @param folder takes the files for TLS. */
+/**
+ * Converts the pool's settings to libpq environment variables, which keeps passwords off the command line.
+ * @param folder receives the TLS files.
+ */
 export async function environmentOf(pool: PostgresClient, folder: string): Promise<Environment> {
   const session = await postgresSession(pool).catch((cause) => Promise.reject(postgresError(cause)))
   const { host, port, user, database, password, ssl } = session.tx as unknown as Connected

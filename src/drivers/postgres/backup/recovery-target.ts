@@ -1,7 +1,7 @@
 /**
- * Where a recovery must stop. With `recovery_target_time`, Postgres replays everything up to the first commit after the
- * moment, including what cannot be rolled back, such as the files that `DROP DATABASE` removes before it commits. So the
- * target is a position: that of the last transaction which ended before the moment.
+ * Finds where a recovery must stop. With `recovery_target_time`, Postgres replays everything up to the first commit after the
+ * target time. That includes what cannot be rolled back, such as the files that `DROP DATABASE` removes before it commits. The
+ * target is therefore an LSN: that of the last transaction that ended before the target time.
  */
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -17,12 +17,12 @@ export interface RecoveryTarget {
 }
 
 interface Scanned {
-  /** Of the first transaction that was read. */
+  /** The end time of the first transaction that was read. */
   readonly firstMs: number
   readonly lastLsn: string | undefined
 }
 
-/** Commits take their time before their position, so the two orders differ slightly. */
+/** A commit gets its timestamp before its LSN, so the two orders differ slightly. */
 const reorderedMaxMs = 10_000
 const record = /^rmgr: Transaction .*? lsn: (\w+\/\w+), prev \S+ desc: (COMMIT|ABORT|PREPARE)(.*)/
 const time = /(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d\.\d{3})\d* (?:UTC|GMT)/
@@ -46,11 +46,11 @@ export async function recoveryTarget(
   )?.[1]
   if (baseEnd === undefined)
     throw new CorruptDataError('the base backup does not say where its log ends')
-  // The moment lies near the end, and a day of log is long.
+  // The target is near the end and a day of WAL is long, so the scan starts with the last files.
   for (let count = 4; ; count *= 4) {
     const isAll = count >= files.length
     const scanned = await scan(programs, folder, files.slice(-count), recovery).catch((error) => {
-      // A large transaction may fill these files, and the commit that is looked for lies before them.
+      // A large transaction may fill these files, in which case the commit is in an earlier one.
       if (isAll || !(error instanceof CorruptDataError)) throw error
     })
     if (!scanned || (!isAll && scanned.firstMs > recovery.atMs - reorderedMaxMs)) continue

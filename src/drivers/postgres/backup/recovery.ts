@@ -19,7 +19,7 @@ import type { WalHead } from './wal-reader.ts'
 
 export interface RecoveredServer {
   readonly column: Column
-  /** The same, with settings under which a row has the same text on every server. */
+  /** Like `queryColumn`, but with settings under which a row has the same text on every server. */
   readonly canonical: Column
   /** Runs one of Postgres's client programs on the recovered database. */
   client(name: string, ...args: string[]): Promise<string>
@@ -32,7 +32,10 @@ const supervised = `exec 3<&0; "$@" & server=$!
 (read -r line <&3; kill -INT $server) >/dev/null 2>&1 & watcher=$!
 wait $server; status=$?; kill $watcher 2>/dev/null; exit $status`
 
-/** Leaves a data folder that was shut down cleanly at `folder/data`. @param isKept whether that must be on disk. */
+/**
+ * Leaves a cleanly shut down data folder at `folder/data`.
+ * @param isKept whether the folder must be synced to disk.
+ */
 export async function recover(
   recovery: Recovery,
   { folder, isKept }: { readonly folder: string; readonly isKept: boolean },
@@ -66,7 +69,7 @@ export async function recover(
       autovacuum: false,
       max_logical_replication_workers: 0,
       max_prepared_transactions: Math.max(Number(facts.preparedMax), 256),
-      restore_command: 'false', // so it looks in pg_wal
+      restore_command: 'false', // This makes Postgres read from pg_wal.
       ...target,
       recovery_target_timeline: 'current',
       recovery_target_action: 'promote',

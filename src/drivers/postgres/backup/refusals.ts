@@ -1,5 +1,6 @@
 /**
- * Preflight checks for backups of Postgres: what would not come back as it was is refused by its name.
+ * Preflight checks for backups of Postgres. Anything that could not be restored exactly is refused with an error that names
+ * it.
  */
 import {
   CapabilityMissingError,
@@ -7,7 +8,7 @@ import {
   InvalidArgumentError,
 } from '../../../errors.ts'
 
-/** Runs a query for one column of text, and gives its values. */
+/** Runs a query for one text column, and returns its values. */
 export type Column = (sql: string) => Promise<readonly string[]>
 
 const relations = `select format('%I.%I', n.nspname, c.relname) as name
@@ -32,7 +33,7 @@ export async function requireServer(column: Column): Promise<void> {
   if (needs.length > 0) throw new ConfigurationError(`a backup needs ${needs.join('; ')}`)
 }
 
-/** A replay would write into their folders, which on the same machine are those of the running server. */
+/** A replay would write into the tablespace folders, which on the same machine belong to the running server. */
 export async function refuseTablespaces(column: Column): Promise<void> {
   const names = await column(`select spcname::text from pg_tablespace where spcname !~ '^pg_'`)
   if (names.length === 0) return
@@ -42,7 +43,7 @@ export async function refuseTablespaces(column: Column): Promise<void> {
 }
 
 export async function refuseUnlogged(column: Column, accepted: readonly string[]): Promise<void> {
-  // A sequence that belongs to a table shares its fate.
+  // A sequence that belongs to a table is covered by the check of that table.
   const found = await column(`${relations} and c.relpersistence = 'u' and (c.relkind = 'r' or
     c.relkind = 'S' and not exists (select from pg_depend where objid = c.oid and deptype in ('a', 'i')))`)
   const names = found.filter((name) => !accepted.includes(name))
@@ -65,7 +66,7 @@ const databaseSettings = `select unnest(array[
   ] || (select setconfig from pg_db_role_setting where setdatabase = d.oid and setrole = 0))
   from pg_database d where datname = current_database()`
 
-/** What `pg_dump` cannot carry into another database. */
+/** Refuses what `pg_dump` cannot copy into another database. */
 export async function requirePortable(source: Column, target: Column): Promise<void> {
   const refuse = (what: string, names: readonly string[]): void => {
     if (names.length === 0) return
@@ -82,7 +83,7 @@ export async function requirePortable(source: Column, target: Column): Promise<v
     'into lacks settings of the database',
     (await source(databaseSettings)).filter((setting) => !settings.includes(setting)),
   )
-  // Topics are ordered by these: on another server, old entries would lie in the future.
+  // Topics are ordered by transaction id, so on another server old entries would appear to be in the future.
   const tables = await source(`${relations} and c.relkind = 'r' and exists (select from pg_attribute
     where attrelid = c.oid and attnum > 0 and atttypid = any ('{xid,xid8,pg_lsn,pg_snapshot}'::regtype[]))`)
   const used: string[] = []

@@ -9,12 +9,12 @@ import type { PostgresConnection } from '../client.ts'
 
 export type WalReader = Pick<LogFollower, 'read' | 'confirm'>
 
-/** A piece of the log is this as a line of JSON, and then bytes of that file. */
+/** A WAL chunk consists of this header as a line of JSON, followed by bytes of the file. */
 export interface WalHead {
   readonly file: string
   readonly offset: number
   readonly fileBytes: number
-  /** The file with the ancestors of the timeline, in the first piece. */
+  /** The timeline history file. Only the first chunk has it. */
   readonly history?: string | undefined
 }
 
@@ -98,7 +98,7 @@ export async function walReader(
       const history = needsHistory
         ? await readFile(`${timeline}.history`, 0, pieceBytes)
         : undefined
-      await checkedEnd() // else the file may have been reused while it was read
+      await checkedEnd() // Checks that the file was not recycled during the read.
       if (bytes.length < length)
         throw new CorruptDataError(`log archiving cannot continue: ${file} is gone`)
       const head: WalHead = { file, offset, fileBytes, history: history?.toString() }

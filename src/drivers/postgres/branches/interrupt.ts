@@ -30,7 +30,7 @@ export async function beginInterruptible(
   const found = Array.isArray(results) ? results[1]?.rows?.[0] : undefined
   return async () => {
     if (found === undefined) return
-    // Every connection of the pool may be waiting for the locks of this transaction.
+    // This needs a new connection, because all of the pool's may be waiting for this transaction's locks.
     const own = await sessionSource(await realPool(client as PgPool)).connect({ lost() {} })
     await own.send({ text: terminate, values: [found.pid, found.start] }).finally(own.close)
   }

@@ -1,5 +1,5 @@
 /**
- * CacheStore in Postgres: a row for each key, with its value and its lease to fill, and a short log of changed keys.
+ * `CacheStore` on Postgres. Each key is a row with its value and its fill lease, and a short log lists the changed keys.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { outcomeOf, UnavailableError } from '../../../errors.ts'
@@ -48,7 +48,7 @@ interface ValueRow {
 export interface PostgresCacheOptions {
   readonly runtime: Runtime
   readonly namespace: string
-  /** Makes the tables. Called at the first use. */
+  /** Creates the tables. It is called on first use. */
   ensure(): Promise<unknown>
 }
 
@@ -71,7 +71,7 @@ export function postgresCache(
   }
   async function write(space: string, ...change: PostgresArgument[]): Promise<void> {
     await query(writeStatement, scope(space), ...change)
-    // After the commit: a notification inside would make all commits of the database wait for each other.
+    // The notification follows the commit. Inside the transaction it would serialize commits across the database.
     connection.query('select pg_notify($1, $2)::text', [channel, scope(space)]).catch(() => {}) // watchers poll, too
   }
 

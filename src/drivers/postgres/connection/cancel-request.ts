@@ -25,16 +25,16 @@ interface PgClient {
   readonly processID: number
   readonly secretKey: unknown
   readonly connection?: PgConnection
-  /** Of pg-native. */
+  /** Present with pg-native. */
   readonly native?: { cancel(done: (error?: unknown) => void): void }
 }
 
 const deliverWithinMs = 5_000
 
 /**
- * For pg, whose own `cancel` neither negotiates TLS nor says when the server has received the request.
+ * Sends a CancelRequest for pg, whose own `cancel` neither negotiates TLS nor reports delivery. It resolves when the server
+ * has received the request, whether or not there was a statement to cancel.
  * @param stream the pool's option of that name.
- * @returns when the server has received the request. It does not say whether there was a statement to cancel.
  */
 export async function sendCancelRequest(
   client: PgPoolClient,
@@ -49,7 +49,8 @@ export async function sendCancelRequest(
   const { ssl, sslNegotiation } = connection
   const Connection = connection.constructor as new (options: object) => PgConnection
   const factory = typeof stream === 'function' ? stream : undefined
-  // The name may have several addresses, or lead to another server by now. The certificate is still checked against it.
+  // The host name may have several addresses, or point to another server by now. The certificate is still checked against the
+  // name.
   const address = (factory ? undefined : connection.stream.remoteAddress) ?? host
   const request = new Connection({ stream: factory, ssl, sslNegotiation })
   const delivered = new Promise<void>((resolve, reject) => {
@@ -99,8 +100,8 @@ export interface BackendKey {
 const cancelRequestCode = 80_877_102
 
 /**
- * For postgres.js behind a pooler. Its own `cancel` closes its side of the socket at once, and PgBouncer then drops the
- * request. This one is not encrypted, as that of libpq before version 17; the key is of no use afterwards.
+ * Sends a CancelRequest for postgres.js behind a pooler. Its own `cancel` closes its side of the socket at once, and PgBouncer
+ * then drops the request. Like that of libpq before version 17, this request is not encrypted. The key is useless afterwards.
  */
 export async function sendPlainCancelRequest(
   address: PostgresJsAddress,

@@ -23,7 +23,7 @@ export interface CancellerOptions {
 export interface Cancellation<Result> {
   /** The result, if the statement finished first. Otherwise it rejects with a `HoldfastError`. */
   readonly outcome: Promise<Result>
-  /** The server has stopped working on the statement, or is unreachable. Never rejects. */
+  /** Resolves when the server has stopped working on the statement, or is unreachable. It never rejects. */
   readonly ended: Promise<void>
 }
 
@@ -60,7 +60,10 @@ export function statementCanceller(options: CancellerOptions): StatementCancelle
   let inspecting: Promise<readonly Backend[] | undefined> | undefined
   let isClosed = false
 
-  /** On one extra connection. @returns `undefined` if the server does not say. */
+  /**
+   * Uses one extra connection.
+   * @returns `undefined` if the query fails or times out.
+   */
   function inspect(): Promise<readonly Backend[] | undefined> {
     if (inspecting) return inspecting
     const opening = (directSessions ?? sessions).connect({ lost() {} })

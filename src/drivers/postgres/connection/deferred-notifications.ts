@@ -1,6 +1,7 @@
 /**
- * Notifications that stand for later ones, which their sender may not live to send. A listener turns `~poll PAYLOAD` into a few
- * repeats of the payload, and `~after ID PAYLOAD` into one when that transaction has ended. Release 0.3 ignores both.
+ * A deferred notification stands in for later ones, in case the sender exits before it sends them. A listener turns `~poll
+ * PAYLOAD` into a few repeats of the payload, and `~after ID PAYLOAD` into one delivery when that transaction has ended.
+ * Release 0.3 ignores both.
  */
 import type { Timer, Timers } from '../../../runtime/clock.ts'
 
@@ -20,9 +21,9 @@ export interface TransactionWatcherOptions {
   readonly query: Query
   /** The first pause, which doubles up to 200 ms. */
   readonly pauseMs: number
-  /** Also if the server could not be asked. */
+  /** Also called if the poll fails. */
   onEnded(payloads: Iterable<string>): void
-  /** After each poll that finds the transaction open. `polls` counts them. */
+  /** Called after each poll that finds the transaction open. `polls` counts them. */
   onOpen?(id: string, payloads: Iterable<string>, polls: number): void
 }
 
@@ -98,7 +99,7 @@ const deferred = /^~(?:poll|after (\d{1,18})) (.*)$/s
 
 export function deferredNotifications(options: DeferredNotificationOptions): DeferredNotifications {
   const { timers, query, isWanted } = options
-  /** By channel and payload. `isFresh`: it has arrived since the last tick, so its sender was alive. */
+  /** Keyed by channel and payload. `isFresh` means that the payload arrived since the last tick, so its sender was alive. */
   const polled = new Map<string, { ticksLeft: number; isFresh: boolean }>()
   let timer: Timer | undefined
   const transactions = transactionWatcher({

@@ -1,9 +1,9 @@
 /**
- * Gives each statement a connection, and a time limit. No statement waits in the user's pool: any of them may be a
- * heartbeat, and one that waits behind the user's queries lets work run twice just when there is the most to do.
+ * Assigns each statement a connection and a timeout. No statement queues in the user's pool, because any of them may be a
+ * heartbeat. A heartbeat that waits behind the user's queries lets work run twice, just when the load is highest.
  *
- * A statement that times out is cancelled, and keeps its connection until the server has stopped working on it. So a
- * locked table cannot make the driver open more connections.
+ * A statement that times out is cancelled, and keeps its connection until the server has stopped working on it. A locked table
+ * therefore cannot make the driver open more connections.
  */
 import { describeError } from '../../../errors/describe-error.ts'
 import { type HoldfastError, UnavailableError } from '../../../errors.ts'
@@ -25,17 +25,17 @@ import type { SessionTraits } from './statements.ts'
 export interface DispatcherOptions {
   readonly client: PostgresClient
   readonly sessions: SessionSource
-  /** Of the direct connection, if there is one. */
+  /** The sessions of the option `direct`, if it is set. */
   readonly directSessions: SessionSource | undefined
   readonly traits: SessionTraits
   readonly timers: Timers
   readonly answerWithinMs: number
-  /** Hears of connections that were given up because they were silent or read-only. */
+  /** Receives reports of connections that were dropped because they were unresponsive or read-only. */
   readonly outage: Outage
 }
 
 export interface StatementKind {
-  /** Without its values. */
+  /** The SQL text, without its values. */
   readonly text: string
   readonly isUrgent: boolean
 }
@@ -49,7 +49,7 @@ export interface Dispatcher {
   close(): Promise<void>
 }
 
-/** Beside a pool of pg, for the time in which it has no free connection. */
+/** The extra connections that are used while a pg pool has none free. */
 const spareConnections = 2
 /** postgres.js cannot tell whether it has a free connection, nor replace a bad one, so its pool is not used. */
 const postgresJsConnections = 4
@@ -59,7 +59,7 @@ const reservedIdleMs = 60_000
 
 const tooManyConnections = '53300'
 const readOnly = '25006'
-/** A refused value, a deadlock or a lock that was not available says nothing against the connection. */
+/** A rejected value, a deadlock or a lock timeout does not mean that the connection is unhealthy. */
 const harmless = /^(2[23]...|40P01|55P03|P0001)$/
 
 interface Waiting {
@@ -105,7 +105,8 @@ function lanesOf({ client, sessions, directSessions, timers }: DispatcherOptions
     return { pool, own, overflowFor, usual: [always], urgent: [directSessions ? reserved : always] }
   }
   const usual = pool ? [pool, spare] : [spare]
-  // Whether a pooler has a free server connection cannot be seen from here.
+  // Urgent statements use only the direct connection if there is one, because the driver cannot see whether a pooler has a
+  // free server connection.
   return {
     pool,
     own,
@@ -120,10 +121,10 @@ export function dispatcher(options: DispatcherOptions): Dispatcher {
   const { pool, own, usual, urgent, overflowFor } = lanesOf(options)
   const canceller = statementCanceller(options)
   const inFlight = trackStatements(timers)
-  /** By priority. In the first, each statement has lanes of its own. */
+  /** The wait queues by priority: overdue, urgent, normal. Each overdue statement has its own list of lanes. */
   const [overdue, ...queues] = [new Set<Waiting>(), new Set<Waiting>(), new Set<Waiting>()] as const
 
-  /** Statements wait only while the driver's own connections are in use, so the end of one always follows. */
+  /** Statements wait only while the driver's own connections are busy, so a release always calls this again. */
   function startWaiting(): void {
     for (const waiting of overdue) tryStart(waiting, overdue)
     for (const queue of queues) {
@@ -173,7 +174,7 @@ export function dispatcher(options: DispatcherOptions): Dispatcher {
   function closeIdle(): void {
     for (const lane of own) lane.closeIdle()
   }
-  /** The other connections lead to the same server. New ones follow the address to the new primary. */
+  /** The idle connections lead to the same server, while new ones follow the address to the new primary. */
   function distrust(error: unknown): void {
     closeIdle()
     outage.failed(error)
@@ -227,7 +228,7 @@ export function dispatcher(options: DispatcherOptions): Dispatcher {
         })
         void ended.then(() => end(connection, false))
       }
-      // It also keeps the process alive, which the driver's own sockets do not.
+      // The timer also keeps the process alive, which the driver's own sockets do not.
       const timer = timers.schedule(answerWithinMs, expire)
       const forget = inFlight.add(expire)
       const dequeue = enqueue(kind, start)

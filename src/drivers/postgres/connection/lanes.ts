@@ -1,5 +1,5 @@
 /**
- * Where a statement can get a connection: the user's pool, or a few connections of the driver's own.
+ * A lane is a source of connections for statements: either the user's pool, or a small pool that the driver owns.
  */
 import type { Timer, Timers } from '../../../runtime/clock.ts'
 import type { PgPool } from '../server/client-types.ts'
@@ -21,7 +21,7 @@ export interface Lane {
 export interface OwnLane extends Lane {
   /** Closes the connections that are not in use. */
   closeIdle(): void
-  /** Also closes the others when they are given back. */
+  /** Closes the idle connections now, and the others when they are released. */
   close(): void
 }
 

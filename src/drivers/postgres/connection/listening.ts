@@ -1,6 +1,6 @@
 /**
- * The connection that listens. Behind a pooler in transaction mode `LISTEN` succeeds and nothing ever arrives, so a
- * connection through any proxy must first prove that it hears.
+ * The `LISTEN` connection. Behind a pooler in transaction mode `LISTEN` succeeds but nothing ever arrives, so a connection
+ * through any proxy must first pass a delivery test.
  */
 import { UnavailableError } from '../../../errors.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -12,9 +12,9 @@ export interface Listening {
   /** `false`: a proxy is between this connection and the server. */
   readonly isDirect: boolean
   run(text: string): Promise<unknown>
-  /** Whether a notification arrives here. Nothing else may be sent meanwhile: its answer could carry one. */
+  /** Tests whether a notification arrives here. Send nothing else meanwhile, because its response could carry the notification. */
   hears(notify: (text: string) => Promise<unknown>, withinMs: number): Promise<boolean>
-  /** Begins to check that the server answers and is still the primary. */
+  /** Starts periodic checks that the server responds and is still the primary. */
   watch(): void
   close(): void
 }
@@ -51,11 +51,11 @@ export async function openListening(
     events.lost(error)
   }
   const session = await awaitResponse(timers, answerWithinMs, connecting, close)
-  // One at a time: pg has deprecated its own queue.
+  // Statements are sent one at a time, because pg has deprecated its own queue.
   let last: Promise<unknown> = Promise.resolve()
   const send = (text: string): Promise<readonly unknown[]> => {
     const answer = last.then(() => session.send({ text }))
-    last = answer.catch(() => {}) // its caller gets it
+    last = answer.catch(() => {}) // The caller receives the error.
     return answer
   }
   const run = (text: string) => awaitResponse(timers, answerWithinMs, send(text), () => {})

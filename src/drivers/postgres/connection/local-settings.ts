@@ -11,7 +11,10 @@ const withSetting = (argument: string, name: string, value: string): string =>
 export const withLockTimeout = (argument: string, timeoutMs: string): string =>
   withSetting(argument, 'lock_timeout', `${timeoutMs}::int::text`)
 
-/** For the argument of a function: a plan that it makes while its table is small would keep reading the whole table. */
+/**
+ * Wraps an argument of a SQL function. Otherwise a plan that the function makes for a small table would keep scanning all of
+ * it.
+ */
 export const withIndexScans = (argument: string): string =>
   withSetting(argument, 'enable_seqscan', "'off'")
 

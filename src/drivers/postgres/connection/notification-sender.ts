@@ -1,6 +1,6 @@
 /**
- * Sends the notifications of one channel. A transaction that notifies holds a lock of the whole server while it commits, so they
- * are sent after the commit that they announce, several together.
+ * Sends the notifications of one channel. A transaction that notifies holds a server-wide lock while it commits, so
+ * notifications are sent in batches, after the commit that they announce.
  */
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { PostgresStatements } from '../client.ts'
@@ -13,19 +13,22 @@ export interface NotificationSender {
   /** See `WakeUpGuard`. */
   readonly isBusy: boolean
   count(): void
-  /** In the background. One that a crash loses is made up for by a poll. */
+  /** Sends in the background. If a crash loses a notification, the listeners' polling makes up for it. */
   send(payloads: Iterable<string>): void
   /** Once the result has settled, listeners wake even if this process stops. It never rejects. */
   ensure(payloads: readonly string[], inBackground?: () => void): Promise<void> | undefined
-  /** The same, for the end of a user's transaction. A `NOTIFY` inside would forbid `PREPARE TRANSACTION`. */
+  /**
+   * Like `ensure`, but wakes listeners when a user's transaction ends. A `NOTIFY` inside it would forbid `PREPARE
+   * TRANSACTION`.
+   */
   ensureAfter(transactionId: string, payload: string): Promise<void> | undefined
-  /** Waits for those on their way. */
+  /** Sends the pending notifications, and waits for those in flight. */
   close(): Promise<void>
 }
 
 const NOTIFY = 'select count(pg_notify($1::text, hint))::int from unnest($2::text::text[]) as hint'
 const pauseMs = 5
-/** A busy sender tells listeners only of transactions that are still open at this poll. The others end while listeners poll. */
+/** A busy sender announces only the transactions that are still open at this poll. The others end while listeners are polling. */
 const announcedAtPoll = 3
 
 export function notificationSender(
@@ -51,7 +54,7 @@ export function notificationSender(
     isResting = pending.size > 0
     if (!isResting) return
     const rest = (): unknown => timers.schedule(pauseMs, flush, { background: true })
-    // The statement before this one has reported an outage, or the next one will.
+    // A failure is ignored, because the previous or the next statement reports the outage.
     sending = notify([...pending]).then(rest, rest)
     pending.clear()
   }

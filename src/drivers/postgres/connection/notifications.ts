@@ -1,6 +1,6 @@
 /**
- * Notifications for all channels, over one connection that is replaced when it is lost. Where they do not arrive,
- * listeners are told at intervals that they may have missed some, so they poll.
+ * Receives the notifications of all channels over one connection, which is replaced when it is lost. Where notifications do
+ * not arrive, each listener's `missed` is called at intervals, which makes it poll.
  */
 import { describeError } from '../../../errors/describe-error.ts'
 import type { Timer, Timers } from '../../../runtime/clock.ts'
@@ -23,7 +23,7 @@ export interface NotificationOptions {
   readonly query: Query
   /** The connection was lost, so others that were opened at the time may be dead, too. */
   lost(): void
-  /** The result of the test of a connection that goes through a proxy. */
+  /** Reports the result of the delivery test for a connection through a proxy. */
   tested(isHeard: boolean): void
 }
 
@@ -105,7 +105,7 @@ export function postgresNotifications(options: NotificationOptions): Notificatio
     hasGap = false
   }
 
-  /** Nobody waits for it: listeners poll meanwhile. */
+  /** Runs in the background. Listeners poll until it succeeds. */
   async function test(listening: Listening): Promise<void> {
     poll()
     hasGap = true

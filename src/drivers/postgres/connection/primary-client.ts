@@ -1,6 +1,6 @@
 /**
- * A URL with several hosts, which libpq has and pg lacks. Each new connection goes to the server that accepts writes, so
- * a pool follows a failover without a proxy.
+ * Support for URLs with several hosts, which libpq has and pg lacks. Each new connection goes to the server that accepts
+ * writes, so a pool follows a failover without a proxy.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { UnavailableError } from '../../../errors.ts'
@@ -29,7 +29,7 @@ interface Primary extends Candidate {
   readonly timeline: number
 }
 
-/** For the login and for the query. Together they stay below the pool's own limit. */
+/** The timeout for the login, and again for the query. Together they stay below the pool's own timeout. */
 const probeWithinMs = 4_000
 const timelineIfWritable = `SELECT ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::integer AS timeline
   WHERE current_setting('transaction_read_only') = 'off'`
@@ -60,7 +60,7 @@ export function primaryClient(Client: PgClientClass, servers: readonly Candidate
   }
 }
 
-/** Asks all servers. Of several that accept writes, the one with the newest timeline was promoted last. */
+/** Probes all servers. If several accept writes, the one with the newest timeline was promoted last. */
 function primaryFinder(
   Client: PgClientClass,
   servers: readonly Candidate[],
@@ -111,7 +111,7 @@ function primaryFinder(
   }
 }
 
-/** @returns 0 for a read-only server. */
+/** @returns the server's timeline, or 0 if it is read-only. */
 async function probe(Client: PgClientClass, { href }: Candidate): Promise<number> {
   const limits = { connectionTimeoutMillis: probeWithinMs, query_timeout: probeWithinMs }
   const client = new Client({ connectionString: href, ...limits })
@@ -122,13 +122,14 @@ async function probe(Client: PgClientClass, { href }: Candidate): Promise<number
     )
     return Number((await client.query(timelineIfWritable)).rows[0]?.timeline ?? 0)
   } finally {
-    client.end().catch(() => {}) // it has served its purpose
+    client.end().catch(() => {}) // The probe already has its result.
   }
 }
 
 function noPrimary(servers: readonly Candidate[], failures: Map<Candidate, unknown>): Error {
   const errors = [...failures.values()].map(connectError)
-  // Standbys share the primary's users and databases, so a refused login is a mistake only if no server accepts it.
+  // Standbys share the primary's users and databases, so a refused login is a configuration error only if no server accepts
+  // it.
   const mistake = errors.find(({ outcome }) => outcome === 'invalid')
   if (mistake !== undefined && failures.size === servers.length) return mistake
   const states = servers.map(

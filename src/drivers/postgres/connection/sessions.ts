@@ -1,5 +1,5 @@
 /**
- * Connections of the driver's own, opened with the settings of the user's client. They can be closed one by one, never
+ * The driver's dedicated connections, opened with the settings of the user's client. They can be closed individually, never
  * wait behind the user's queries, and do not keep the process alive.
  */
 import { ConfigurationError } from '../../../errors.ts'
@@ -87,7 +87,7 @@ interface CopyablePool extends PgPool {
   listeners(event: string): readonly Listener[]
 }
 
-/** Anything else only has the methods of a pool. */
+/** Tells a real pg pool from a wrapper that only has its methods. */
 export const isCopyable = (pool: PgPool): pool is CopyablePool =>
   typeof (pool as CopyablePool).options === 'object' && 'listeners' in pool
 
@@ -97,13 +97,13 @@ function copyOf(pool: CopyablePool): PgPool {
   const copy = new Pool({
     ...options,
     password: options.password, // not enumerable
-    max: 100, // only a factory: its callers have their own limits, and no connection returns to it
+    max: 100, // This pool is only a factory. Its callers have their own limits, and no connection returns to it.
     min: 0,
     maxLifetimeSeconds: 0,
     connectionTimeoutMillis: options.connectionTimeoutMillis || connectWithinMs,
   })
   guardClient(copy, 'acquire') // the session reports its errors
-  // Where a `search_path` or a role is often set.
+  // Users often set a `search_path` or a role in this event.
   copy.on('connect', (client) => {
     for (const prepare of pool.listeners('connect')) prepare.call(pool, client)
   })
@@ -188,7 +188,7 @@ function postgresJsSessions(client: PostgresJs): SessionSource {
     try {
       return options && ((await import('postgres' as string)).default as PostgresJsFactory)
     } catch {
-      return undefined // installed under another name; `isOwn` tells
+      return undefined // The package is installed under another name, which `isOwn` reports.
     }
   })
   return {

@@ -10,7 +10,7 @@ import type { Statement } from './sessions.ts'
 export type PostgresValue = string | number | bigint | boolean | null | Uint8Array
 export type PostgresArgument = PostgresValue | readonly (string | number | bigint | null)[]
 
-/** What is known of the sessions that statements meet. */
+/** What the driver knows about the sessions in which its statements run. */
 export interface SessionTraits {
   /** `false` behind a pooler that gives each transaction another session. */
   isPrepared: boolean
@@ -52,7 +52,7 @@ export function statementForms(traits: SessionTraits, schema: string | undefined
   }
 }
 
-/** An array in Postgres's own text form, which both clients pass on as it is. */
+/** Encodes an array in Postgres's text form, which both clients pass on unchanged. */
 function argument(value: PostgresArgument): unknown {
   if (typeof value === 'bigint') return String(value)
   if (!Array.isArray(value)) return value
@@ -70,7 +70,7 @@ const withLiterals = (text: string, values: readonly unknown[]): string =>
     ),
   )
 
-/** Without a type, as a parameter is. `E''` reads the same whatever `standard_conforming_strings` is. */
+/** The literal is untyped, like a parameter. `E''` means the same whatever `standard_conforming_strings` is. */
 function literal(value: unknown): string {
   if (value === null || value === undefined) return 'null'
   const text =

@@ -17,7 +17,7 @@ export interface TableGrowth {
   beforeStatement(connection: Borrowed): Promise<unknown> | undefined
 }
 
-/** A check needs both, so neither an idle nor a busy node pays much for it. */
+/** A check is due only after both thresholds, so it is cheap for idle and busy nodes alike. */
 const checkEvery = { statements: 32, ms: 1_000 } as const
 
 /** The tables that are small by their statistics, with a size class that rises at 64 kB, 256 kB, 1 MB and 4 MB. */

@@ -1,18 +1,18 @@
 /**
- * Makes sure that a wake-up outlives its sender, which may exit or be frozen as soon as its call resolves. An occasional call
- * waits for its notification. A busy sender must not, so it notifies in the background, and a few times a second asks the
- * listeners to poll for a moment. `deferred-notifications.ts` is their side.
+ * Ensures that a wake-up outlives its sender, which may exit or be frozen as soon as its call resolves. An occasional call
+ * waits for its notification. That would slow down a busy sender, which therefore notifies in the background, and a few times
+ * a second asks the listeners to poll briefly. `deferred-notifications.ts` has the listeners' side.
  */
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
 
 export interface WakeUpGuard<Key> {
   readonly isBusy: boolean
-  /** Counts a call that has notified by itself. */
+  /** Records a call that has sent its own notification. */
   count(): void
   /**
-   * Counts a call, and wakes the listeners of these keys.
-   * @returns what the call must wait for. It never rejects.
+   * Records a call, and wakes the listeners of these keys.
+   * @returns a promise that the call must await, if any. It never rejects.
    */
   wake(keys: readonly Key[], ways: WakeUpWays): Promise<void> | undefined
 }
@@ -23,16 +23,19 @@ export interface WakeUpWays {
   readonly inBackground: (() => void) | undefined
 }
 
-/** A sender is busy after so many calls that were this close. */
+/** A sender is busy after this many calls, each within `withinMs` of the previous one. */
 const busy = { calls: 4, withinMs: 100 } as const
 /** Listeners poll for at least 300 ms after a request. */
 const pollRequest = { trustedMs: 250, renewedMs: 125 } as const
-/** The notification may lack a connection until the caller's transaction ends. Then no call waits for a while. */
+/**
+ * The notification may get no connection until the caller's transaction ends. After such a timeout, calls stop waiting for a
+ * while.
+ */
 const wait = { maxMs: 250, suspendedMs: 5_000 } as const
 
 interface PollRequest {
   readonly untilMs: number
-  /** Until the server has it. */
+  /** Set until the server has received the request. */
   sending: Promise<unknown> | undefined
 }
 
@@ -67,7 +70,7 @@ export function wakeUpGuard<Key>(
       for (const key of keys)
         if ((requests.get(key)?.untilMs ?? 0) < made.untilMs) requests.set(key, made)
     }
-    // The statement before this one has reported an outage, or the next one will.
+    // A failure is ignored, because the previous or the next statement reports the outage.
     made.sending = requestPolls(keys).then(sent, sent)
     for (const key of keys) if (!isPolled(key, nowMs)) requests.set(key, made)
   }

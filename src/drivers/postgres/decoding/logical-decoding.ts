@@ -47,7 +47,7 @@ export function logicalDecoding(
   const { walBytesMax = 2 ** 30 } = options
   requireInteger('walBytesMax', walBytesMax, 2 ** 20, Number.MAX_SAFE_INTEGER)
 
-  /** Of the outbox, once it has been prepared. */
+  /** The schema of the outbox, which `prepare` sets. */
   let schema: string | undefined
 
   async function open({ timers }: Runtime) {
@@ -77,7 +77,7 @@ export function logicalDecoding(
       const opened = await open(runtime)
       await publish(opened.connection, opened.publication)
       const made = Object(Reflect.get(await realPool(pool), 'options'))
-      // The pool hides its password from those who copy its options.
+      // The pool's password is not enumerable, so the spread does not copy it.
       const client = { ...made, password: made.password }
       client.connectionString = (await made.Client?.primaryUrl?.()) ?? made.connectionString
       await follow({ ...opened, client, walBytesMax }, listener)
@@ -86,7 +86,7 @@ export function logicalDecoding(
   return deferUnknownOptions('logicalDecoding()', options, names, stream)
 }
 
-/** What is needed, and the condition that shows it. */
+/** Each requirement, with the SQL condition that checks it. */
 const needs = {
   'Postgres 14 or later': `current_setting('server_version_num')::int >= 140000`,
   'wal_level = logical': `current_setting('wal_level') = 'logical'`,

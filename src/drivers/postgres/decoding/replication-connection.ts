@@ -36,7 +36,7 @@ export interface ReplicationLibrary {
 }
 
 export interface ReplicationOptions {
-  /** For a client of pg. */
+  /** The options of a pg client. */
   readonly client: object
   readonly slot: string
   started(): void
@@ -58,7 +58,10 @@ export async function loadLibrary(): Promise<ReplicationLibrary> {
 }
 
 export interface ReplicationConnection {
-  /** Lets the server forget all that was received. @returns has it sent anything since the last call? */
+  /**
+   * Lets the server discard the WAL received so far.
+   * @returns whether the server has sent anything since the last call.
+   */
   acknowledge(): boolean
   close(): void
 }

@@ -9,12 +9,15 @@ import { wakeUpGuard } from '../connection/wake-up-guard.ts'
 
 const NOTIFY = 'select pg_notify($1, $2)::text as told'
 const REQUEST_POLLS = `select count(pg_notify(channel, '${pollPrefix}e'))::int from unnest($1::text::text[]) as channel`
-/** Each notification costs every group a read. So a busy sender pauses after one for several entries, and pages get longer. */
+/**
+ * Each notification costs every group a read. A busy sender therefore pauses after announcing several entries, so that pages
+ * get longer.
+ */
 const pauseMs = 5
 
 /**
- * @param partitions of each entry.
- * @returns what the append must wait for. It never rejects.
+ * @param partitions the partition of each entry.
+ * @returns a promise that the append must await, if any. It never rejects.
  */
 export type NotifyAppended = (
   channel: string,

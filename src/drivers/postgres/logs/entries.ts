@@ -1,6 +1,6 @@
 /**
- * The entries of logs in Postgres, in the order of their transactions. All that one turn of the event loop appends is one
- * insert and one commit. A position is `transaction-number`.
+ * The entries of logs in Postgres, ordered by transaction. The appends of one event loop tick are one insert and one commit. A
+ * position is `transaction-number`.
  */
 import type { Position, StoredEntry } from '../../../ports/log-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -29,7 +29,7 @@ export function postgresLogEntries(
     positionPattern: /^\d{20}-\d{19}$/,
     declare: names.declare,
     isAppendAtomic: true,
-    appendsInFlight: 1, // each may have another connection
+    appendsInFlight: 1, // Concurrent appends could use different connections.
     async append(log, entries) {
       const rows = entries.map(({ partition, entry: { id: name, key, headers, body } }, index) => {
         const head = headers && JSON.stringify(headers)
@@ -38,7 +38,7 @@ export function postgresLogEntries(
       const stored = await names.query<PlaceRow>(log, statements.append, [JSON.stringify(rows)])
       const partitions = entries.map(({ partition }) => partition)
       await notify(await names.channel(log), partitions)
-      // Numbers are given in the order of the rows.
+      // Numbers are assigned in row order.
       return stored.map(positionOf).sort()
     },
     async read(log, questions) {
@@ -102,7 +102,7 @@ interface EntryRow extends PlaceRow {
 const positionOf = ({ xid, number }: PlaceRow): Position =>
   `${xid.padStart(20, '0')}-${number.padStart(19, '0')}`
 
-/** Without zeros in front, which Postgres would read as octal. */
+/** Strips leading zeros, which would make Postgres read a number as octal. */
 function placeOf(position: Position): { readonly x: string; readonly m: string } {
   const [xid = '0', number = '0'] = position.split('-')
   return { x: String(BigInt(xid)), m: String(BigInt(number)) }

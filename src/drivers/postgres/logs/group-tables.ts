@@ -1,8 +1,8 @@
 /**
- * Tables and functions of groups that read logs in Postgres: who has which partition, and how far the group is.
+ * The tables and functions for consumer groups in Postgres: partition ownership and checkpoints.
  *
- * The group's row is locked while a member takes partitions. Nothing here waits for the disk: a crash of the server can
- * take the last moments back, and then entries are read again.
+ * The group's row is locked while a member claims partitions. Claims and checkpoints are committed asynchronously, so a server
+ * crash can lose the latest ones, and entries are then read again.
  */
 import { planned } from '../queue/tables.ts'
 
@@ -30,7 +30,10 @@ create table if not exists holdfast_log_claim (
 ) with (fillfactor = 50);
 `
 
-/** `p`: partition, `e`: epoch. @returns share, numbers of the kept ones, and `[number, epoch, position]` of the new ones. */
+/**
+ * In the JSON, `p` is the partition and `e` the epoch.
+ * @returns the member's share, the numbers of the partitions it keeps, and `[number, epoch, position]` for each new one.
+ */
 const attend = `
 create or replace function holdfast_log_attend(
   in_log int, in_group text, me text, ttl_ms float8, is_newest boolean, keeps json, ends json, channel text

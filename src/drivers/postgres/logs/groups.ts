@@ -1,5 +1,5 @@
 /**
- * The groups that read logs in Postgres: one row for each partition, with its holder and its checkpoint.
+ * The consumer groups of logs in Postgres. Each partition of a group is one row with its owner and checkpoint.
  */
 import type { Position } from '../../../ports/log-store.ts'
 import type { LogGroups, PartitionClaim } from '../../shared/logs/log-engine.ts'
@@ -7,7 +7,7 @@ import type { PostgresArgument } from '../client.ts'
 import type { PostgresLogNames } from './names.ts'
 import type { LogStatements } from './statements.ts'
 
-/** @param memberMark ends the stored name of each member. */
+/** @param memberSuffix is appended to the stored name of each member. */
 export function postgresLogGroups(
   names: PostgresLogNames,
   statements: LogStatements,

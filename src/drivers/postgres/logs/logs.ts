@@ -1,11 +1,10 @@
 /**
- * Logs in Postgres: one table of entries in the order of their transactions, and a row for each partition of a group.
+ * `LogStore` on Postgres, with one table of entries ordered by transaction, and a row for each partition of a consumer group.
  *
- * The oldest transaction that is open on the server holds all readers back: watch its age, and let no session idle in a
- * transaction.
+ * The oldest open transaction on the server holds back all readers. Monitor its age, and let no session idle in a transaction.
  *
- * Weaker than the port in one case: after a failover to an asynchronous replica, entries can be missing and a group
- * can read again what it had committed.
+ * The store is weaker than the port's contract in one case. After a failover to an asynchronous replica, entries can be
+ * missing, and a group can read committed entries again.
  */
 
 import type { LogCapabilities } from '../../../ports/log-store.ts'
@@ -26,7 +25,7 @@ export const logTables: string = entryTables + groupTables
 
 export interface PostgresLogsOptions {
   readonly runtime: Runtime
-  /** Begins the name of every log. */
+  /** The prefix of every log's name. */
   readonly namespace: string
   /** Called when the row of a log is gone. */
   readonly emptied?: () => void
@@ -40,7 +39,7 @@ const capabilities: LogCapabilities = {
   durability: 'on disk at the commit; on a standby as synchronous_commit is set',
 }
 
-/** The tables must be there: `postgresStoreSchema`. */
+/** Requires the tables of `postgresStoreSchema`. */
 export function postgresLogs(
   connection: PostgresConnection,
   { runtime, namespace, emptied, pending = [] }: PostgresLogsOptions,

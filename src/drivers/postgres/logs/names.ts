@@ -11,16 +11,19 @@ import { channelPrefix } from './statements.ts'
 
 export interface PostgresLogNames {
   declare(log: string, wanted: Partial<LogShape>): Promise<LogShape>
-  /** Runs one of `logStatements`. @param values those between the id and the name. */
+  /**
+   * Runs one of `logStatements`.
+   * @param values the parameters between the log's id and its name.
+   */
   query<Row>(
     log: string,
     text: string,
     values: readonly PostgresArgument[],
     isUrgent?: boolean,
   ): Promise<readonly Row[]>
-  /** For notifications. */
+  /** Returns the log's notification channel. */
   channel(log: string): Promise<string>
-  /** Notified by log when it has a new id, and so another channel. */
+  /** Notifies a log's subscribers when it gets a new id, and with it a new channel. */
   readonly moved: TopicSubscribers
 }
 

@@ -1,28 +1,28 @@
 /**
- * Positions that keep growing after a failover or a restore.
+ * Log positions that keep growing after a failover or a restore.
  *
- * A position begins with a transaction id. A promoted standby gives out again the ids that it never received, and a
- * server that loaded a dump has its own. So a log has an offset, which is added to every id. It is 0 until the log finds
- * itself in another history; then it jumps so that positions continue at the clock's microseconds, far above any that
- * the lost history can have given out.
+ * A position starts with a transaction id. A promoted standby reuses the ids that it never received, and a server that loaded
+ * a dump has its own. Each log therefore has an offset that is added to every id. It is 0 until the log finds itself on
+ * another server or timeline. It then jumps, so that positions continue from the clock in microseconds, far above any that the
+ * lost timeline can have issued.
  *
- * The functions of release 0.2 stay as they are. A trigger adds the offset to what it appends, but it cannot read beyond
- * a jump. So while it has consumers on a log, only a restore causes one.
+ * The functions of release 0.2 are unchanged. A trigger adds the offset to what that release appends, but it cannot read
+ * beyond a jump. While it has consumers on a log, only a restore causes one.
  */
 import type { SqlMigration } from '../../../runtime/migrations/sql-schema.ts'
 import { planned } from '../queue/tables.ts'
 
-/** Ends the name of every group member that can read beyond a jump. */
+/** The suffix in the name of every group member that can read beyond a jump. */
 export const memberMark = '+'
 
 /** Adds a bigint to a transaction id, which has no arithmetic of its own. */
 export const shifted = (xid: string, offset: string): string =>
   `((${xid})::text::bigint + ${offset})::text::xid8`
-/** Entries below it are committed or will never be. */
+/** Entries below this transaction id are either committed or never will be. */
 export const horizon = (offset: string): string =>
   shifted('pg_snapshot_xmin(pg_current_snapshot())', offset)
 
-/** Of the server on which the offset was last checked: when it started, and its system identifier and timeline. */
+/** `server_start` and `history` (system identifier and timeline) identify the server on which the offset was last checked. */
 const columns = `
 alter table holdfast_log add column if not exists xid_offset bigint not null default 0,
   add column if not exists server_start timestamptz,
@@ -89,7 +89,7 @@ then create trigger holdfast_log_shift before insert on holdfast_log_entry for e
 end if`,
 ]
 
-/** `n`: number of the question, `p`: partition, `x` and `m`: transaction and number after which it begins. */
+/** In the JSON, `n` is the request's index, `p` the partition, and `x` and `m` the transaction and number after which to read. */
 const read = `
 create or replace function holdfast_log_read_v2(in_log int, questions json, shift bigint) returns table (
   question int, is_held_back boolean, missed boolean, xid text, number text, appended_ms float8,
@@ -133,7 +133,7 @@ begin
   if not found then return query select seen::text, '0'::text; end if;
 end $at$`
 
-/** Only what is counted is removed, so that the length stays true. */
+/** Deletes only entries that have been counted, so that the stored length stays correct. */
 const sweep = `
 create or replace function holdfast_log_sweep_v2(in_log int, shift bigint) returns void
 language plpgsql ${planned} as $sweep$
@@ -179,7 +179,10 @@ begin
   end loop;
 end $sweep$`
 
-/** `p`: partition, `e`: epoch. @returns share, numbers of the kept ones, and `[number, epoch, position]` of the new ones. */
+/**
+ * In the JSON, `p` is the partition and `e` the epoch.
+ * @returns the member's share, the numbers of the partitions it keeps, and `[number, epoch, position]` for each new one.
+ */
 const attend = `
 create or replace function holdfast_log_attend_v2(
   in_log int, in_group text, me text, ttl_ms float8, is_newest boolean, keeps json, ends json, channel text,

@@ -7,8 +7,8 @@ import { planned } from '../queue/tables.ts'
 import { horizon } from './position-tables.ts'
 
 /**
- * `n`: number of the question, `p`: partition, `x` and `m`: transaction and number after which it begins, `l`: limit. A question has a
- * row without an entry if its page is empty, or stops at an entry that is held back.
+ * In the JSON, `n` is the request's index, `p` the partition, `x` and `m` the transaction and number after which to read, and
+ * `l` the limit. A request gets a row without an entry if its page is empty, or stops at an entry that is held back.
  */
 const read = `
 create or replace function holdfast_log_read_v3(in_log int, questions json, shift bigint) returns table (

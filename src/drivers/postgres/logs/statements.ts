@@ -6,7 +6,7 @@ import { horizon, shifted } from './position-tables.ts'
 
 export type LogStatements = Readonly<Record<keyof ReturnType<typeof uncheckedStatements>, string>>
 
-/** @param hasOffsets `false`: with the functions of release 0.2. */
+/** @param hasOffsets `false` selects the functions of release 0.2. */
 export function logStatements(hasOffsets: boolean, readVersion: 2 | 3): LogStatements {
   const entries = Object.entries(uncheckedStatements(hasOffsets, readVersion))
   const checked = entries.map(([name, text]) => [name, checkingId('holdfast_log', text)])

@@ -1,9 +1,9 @@
 /**
- * Tables of logs in Postgres, and the functions that append, read and remove entries.
+ * The tables for logs in Postgres, and the functions that read and delete entries.
  *
- * Transactions commit in another order than they begin, so a reader that goes by number alone passes over what an
- * older one commits later. Entries lie in the order of their transactions instead, and a reader sees only those that
- * are older than every transaction still open on the server.
+ * Transactions do not commit in the order in which they begin, so a reader that went by entry number alone would skip late
+ * commits. Entries are therefore ordered by transaction id, and a reader sees only those older than every transaction that is
+ * still open on the server.
  */
 import { planned } from '../queue/tables.ts'
 
@@ -41,7 +41,7 @@ create table if not exists holdfast_log_partition (
 );
 `
 
-/** `n`: number of the question, `p`: partition, `x` and `m`: transaction and number after which it begins. */
+/** In the JSON, `n` is the request's index, `p` the partition, and `x` and `m` the transaction and number after which to read. */
 const read = `
 create or replace function holdfast_log_read(in_log int, questions json) returns table (
   question int, is_held_back boolean, missed boolean, xid text, number text, appended_ms float8,
@@ -85,7 +85,7 @@ begin
 end $at$;
 `
 
-/** Only what is counted is removed, so that the length stays true. */
+/** Deletes only entries that have been counted, so that the stored length stays correct. */
 const sweep = `
 create or replace function holdfast_log_sweep(in_log int) returns void
 language plpgsql ${planned} as $sweep$

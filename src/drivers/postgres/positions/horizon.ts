@@ -23,7 +23,7 @@ interface CheckRow {
 }
 type Locker = [virtualId: string, isPrepared: boolean, xids: number[] | null]
 
-/** A check needs both, so neither an idle nor a busy node pays much for it. */
+/** A check is due only after both thresholds, so it is cheap for idle and busy nodes alike. */
 const checkEvery = { free: { calls: 64, ms: 1_000 }, held: { calls: 32, ms: 100 } } as const
 /** A snapshot of this age counts as an open transaction. */
 const heldAfterMs = 1_000
@@ -48,7 +48,7 @@ from (
 /** Locks name a transaction by the low 32 bits of its id. */
 const widen = (xid: number, near: number): number => near + ((xid - near) | 0)
 
-/** @param table without it, only the presence of a horizon has a meaning. */
+/** @param table the table whose writers are tracked. Without it, only the presence of a horizon is meaningful. */
 export function watchHorizon(
   connection: Pick<PostgresConnection, 'query' | 'outages'>,
   clock: Clock,
@@ -93,7 +93,7 @@ export function watchHorizon(
       // Scans start at the front again, which is always right. The other statements report an outage.
       horizon = undefined
       const state = sqlStateOf(error) ?? ''
-      // A right or a feature that the server lacks.
+      // The role lacks a privilege, or the server lacks a feature.
       if (/^(0A|42)/.test(state) && state !== '42P01') {
         connection.outages('the check for open transactions in Postgres').failed(error)
         return

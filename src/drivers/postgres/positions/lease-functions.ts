@@ -1,5 +1,5 @@
 /**
- * The functions of leases again, with lookups that do not read the old versions of a busy lock's row.
+ * Second versions of the lease functions, whose lookups skip the old versions of a busy lock's row.
  */
 import type { SqlMigration } from '../../../runtime/migrations/sql-schema.ts'
 import { clockToken, leaseTables } from '../lease-tables.ts'
@@ -30,7 +30,7 @@ const derivedFunctions = derived
   .replace('l.name = n for update', `${newestVersion('l.name', 'n')} for update`)
   .replace('r.until where name = n', `r.until where ctid = (${rowOf('n')})`)
 
-/** They do what `takeLocksStatement` and `freeLocksStatement` do. */
+/** The equivalents of `acquireLocksStatement` and `releaseLocksStatement`. */
 const batchFunctions = `
 create or replace function holdfast_lease_take_locks(names text[], attempts text[], owners text[], ttls float8[])
 returns table (name text, token text) language plpgsql ${inIndexOrder} as $take$

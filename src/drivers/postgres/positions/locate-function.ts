@@ -13,7 +13,7 @@ export interface LocateFunction {
   readonly name: string
   /** The parameter that names the job or queue. */
   readonly owner: string
-  /** An expression. A position is void once its value has changed. */
+  /** A SQL expression. A position is invalid once this value has changed. */
   readonly epoch: string
   /** An expression: ranges that cover all ready rows. */
   readonly allRanges: string
@@ -21,13 +21,16 @@ export interface LocateFunction {
   readonly firstInRange: string
   /** Selects group, priority and sequence number of the ready rows that are due since `v_ready`. */
   readonly arrivals: string
-  /** Lower bounds of due times. Each gives the earliest one between two times; for `ready`, of rows that keep it when they become ready. */
+  /**
+   * Lower bounds of due times. Each function selects the earliest due time between two times. For `ready`, it covers the rows
+   * that keep their due time when they become ready.
+   */
   readonly floors: Readonly<Record<string, (fromMs: string, toMs: string) => string>>
 }
 
-/** With more, a position has no ranges until it expires, and takes start at the front of each group. */
+/** With more ranges than this, a position has none until it expires, and takes start at the front of each group. */
 export const rangesMax = 100
-/** With more, as after a bulk insert, the ranges are searched from the front. */
+/** With this many newly ready rows, as after a bulk insert, the ranges are recomputed from the front. */
 const arrivalsMax = 10_000
 
 /** The rows `r` of a JSON array of ranges. */

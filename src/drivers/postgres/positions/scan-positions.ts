@@ -16,12 +16,12 @@ export interface Scan {
 export type BeginScan = () => Scan | undefined
 
 /**
- * A position misses rows that appear with an old time: after a crash that lost commits, an import, or a clock that was set back.
- * So it expires. Making a new one passes all old row versions, which gets about this share of the time.
+ * Positions expire, because they miss rows that appear with an old time: after a crash that lost commits, an import, or a
+ * clock that was set back. Computing a new one reads all old row versions, which may take about `share` of the total time.
  */
 const lifetime = { minMs: 10_000, maxMs: 60_000, share: 0.01 } as const
 
-/** A key is busy if it has been scanned so often, and last within this time. */
+/** A key is busy if it has had this many scans, and the last one was within this time. */
 const busy = { scans: 32, withinMs: 200 } as const
 
 interface Entry {

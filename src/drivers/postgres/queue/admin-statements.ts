@@ -1,5 +1,5 @@
 /**
- * An operator's statements for queues in Postgres. They use the indexes that deliveries need anyway.
+ * The admin statements for queues in Postgres. They use the indexes that deliveries need anyway.
  *
  * A queue is paused while `holdfast_queue_key` has a row for the empty key, which no message can have.
  */
@@ -39,14 +39,14 @@ function consumers(comparison: string): string {
 const timeOf = (microseconds: string): string =>
   `timestamptz 'epoch' + (${microseconds}) * interval '1 microsecond'`
 
-/** Parameters: name, place, row, from, to, limit. */
+/** Parameters: name, the cursor's sort key and row id, from, to, limit. */
 const page = (place: string, condition: string, order: string): string => `
 select ${columns(place)} from holdfast_queue_message m
 where m.queue = ${named} and ${condition} order by ${order} limit $6::int`
 
 const published = 'm.published_ms between $4::bigint and $5::bigint'
 
-// Postgres needs the type of each parameter, also of one that an order does not use.
+// The condition mentions `$2` because Postgres needs the type of every parameter, even an unused one.
 const byRow = (condition: string): string =>
   page(
     '0',

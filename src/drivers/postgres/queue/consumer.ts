@@ -22,7 +22,7 @@ export interface PostgresConsumerOptions {
 }
 
 const checkedBegin = checkingId('holdfast_queue', beginStatement)
-// After the tables were emptied or restored, the id of this consumer may be that of another. Hence the conditions.
+// The channel is compared too, because after the tables were emptied or restored, this id may belong to another consumer.
 const leaveStatement = `select holdfast_queue_leave(c.id)::text from holdfast_queue_consumer c
   where c.id = $1::bigint and c.channel = $2::text`
 
@@ -44,7 +44,7 @@ export function postgresConsumer(options: PostgresConsumerOptions): SqlConsumerE
       if (state === undefined) return undefined
       return {
         rows: rows.filter((row) => row.row_id !== null),
-        // Capacity that stays unused although there is more: the queue is paused.
+        // If more messages are ready but none was returned, the queue is paused.
         hasMore: state.has_more === true && (request.take === 0 || rows.length > 1),
         pollInMs: state.look_in_ms ?? undefined,
       }

@@ -21,7 +21,10 @@ const readOthers = (consumers: string): string => `
     select min(c.alive_until), min(c.alive_until) filter (where c.has_messages) into first_expiry, first_busy_expiry
     from ${consumers} c where c.queue = in_queue and c.id <> me;`
 
-/** The caller is not silent, however late it comes: without its row, nobody would ever return the messages that it takes next. */
+/**
+ * The caller is never expired, however late it is. Without its row, nothing would ever requeue the messages that it takes
+ * next.
+ */
 const expireOthers = `
   if scan is null then${readOthers('holdfast_queue_consumer')}
   else${readOthers('holdfast_queue_consumers(in_queue)')}

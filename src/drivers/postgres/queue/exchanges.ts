@@ -1,5 +1,5 @@
 /**
- * Sends the exchanges of all queue consumers of a store. Those of one turn share a statement.
+ * Sends the exchanges of all queue consumers of a store. Those of one event loop tick share a statement.
  */
 import type { Timers } from '../../../runtime/clock.ts'
 import type { SqlExchange, SqlQueue, TakenRow } from '../../shared/sql-queue/engine.ts'
@@ -39,7 +39,7 @@ const current = {
   lateral holdfast_queue_exchange_v2(a.queue, a.consumer, ${sharedArguments}, a.channel, a.name, a.scan) e`,
 }
 
-// After the tables were emptied or restored, the id of a consumer may be that of another. Hence the conditions.
+// These check the channel and queue, because after the tables were emptied or restored, an id may belong to another consumer.
 const unmigrated = {
   alone: `select * from holdfast_queue_exchange(${ownArguments})
   where exists (select from holdfast_queue_consumer c join holdfast_queue q on q.id = c.queue
@@ -55,7 +55,7 @@ const unmigrated = {
 const isIdle = ({ left, done, others }: Exchange): boolean =>
   left === 0 && done.length === 0 && others === null
 
-/** In messages. A poll of an idle consumer mostly finds none, and a hundred characters of settlements count as one. */
+/** The weight is in messages. An idle consumer's poll usually finds none, and 100 characters of settlements count as one. */
 const weight = {
   of: (one: Exchange): number =>
     isIdle(one) ? 1 : one.take + one.done.length + (one.others?.length ?? 0) / 100,

@@ -1,13 +1,12 @@
 /**
- * The functions that deliver and settle messages of queues in Postgres. Each call is one round trip and
- * one transaction.
+ * The functions that deliver and settle queue messages in Postgres. Each call is one round trip and one transaction.
  *
- * Deliveries and settlements do not wait for the disk: a crash of the server may deliver the last moments
- * again and forget attempts, which at-least-once allows. Publishing always waits.
+ * Deliveries and settlements are committed asynchronously. A server crash may therefore redeliver the latest messages and lose
+ * attempt counts, which at-least-once delivery allows. Publishing always waits for the disk.
  */
 import { planned, publishFunctions } from './tables.ts'
 
-/** With old statistics Postgres would read and sort all messages that wait, to find the first. */
+/** With stale statistics, Postgres would read and sort all waiting messages to find the first. */
 const inIndexOrder = 'set enable_bitmapscan = off set enable_sort = off'
 
 const keys = `
@@ -38,7 +37,10 @@ begin
 end $park$;
 `
 
-/** `i`: the row; `o`: outcome; `d`: delay; `c`: counts; `r`: reason; `p`: parks its key. */
+/**
+ * In the JSON, `i` is the row id, `o` the outcome, `d` the delay, `c` whether the attempt counts, `r` the reason, and `p`
+ * whether to park the key.
+ */
 const settle = `
 create or replace function holdfast_queue_settle(in_queue int, me bigint, settlements json) returns void
 language plpgsql ${planned} as $settle$
@@ -240,5 +242,5 @@ begin
 end $redrive$;
 `
 
-/** Give it to `PostgresConnection.migrate` before the first use. */
+/** The tables and functions of queues in the baseline schema. */
 export const queueTables: string = publishFunctions + keys + settle + exchange + operation

@@ -1,5 +1,5 @@
 /**
- * Sends the inserts and length checks of all queues of a store. Those of one turn share a statement.
+ * Sends the inserts and length checks of all queues of a store. Those of one event loop tick share a statement.
  */
 import type { Timers } from '../../../runtime/clock.ts'
 import { lockTimeoutsMs } from '../../shared/connection/blocked-requests.ts'
@@ -14,7 +14,7 @@ import { hasRoomStatement, isFullStatement, locatedRoomStatement } from './state
 interface Insert {
   readonly queue: SqlQueue
   readonly json: string
-  /** Absent: no message has a key or an id to check. */
+  /** Absent if no message has a key or an id to check. */
   readonly lockTimeoutMs?: number
 }
 
@@ -41,8 +41,9 @@ const statements = {
 const sharedLengthMax = { insert: 100_000, statement: 1_000_000 } as const
 
 /**
- * A retry of a blocked send would block the others. Ids that coalesce take advisory locks that all queues have in
- * common, so two queues in one transaction could take them out of order. Inside a value, these quotes would be escaped.
+ * Two kinds of insert are sent alone, besides large ones. The retry of a blocked send would block the others. And
+ * `while-waiting` ids take advisory locks that all queues share, so two queues in one transaction could take them out of
+ * order. The text search is safe, because quotes inside a value are escaped.
  */
 const mayShare = ({ json, lockTimeoutMs = lockTimeoutsMs.batch }: Insert): boolean =>
   lockTimeoutMs === lockTimeoutsMs.batch &&
@@ -86,7 +87,7 @@ export function publishing(
     },
   })
 
-  /** Those of the queues that are certainly not full. */
+  /** Returns the queues that are certainly not full. */
   async function withRoom(ids: readonly number[], scan?: Scan): Promise<readonly NamedQueue[]> {
     if (scan === undefined) return connection.query<NamedQueue>(hasRoomStatement, [ids])
     type Row = NamedQueue & { readonly has_room: boolean; readonly located: string | null }

@@ -1,6 +1,6 @@
 /**
- * Sends the requests that different queues make in one event loop turn as one statement, without sharing their failures.
- * If that statement is refused or meets a locked row, each request is sent again by itself.
+ * Combines the requests that different queues make in one event loop tick into one statement, without sharing their failures.
+ * If that statement is refused or hits a locked row, each request is resent separately.
  */
 import { outcomeOf } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
@@ -27,7 +27,7 @@ export interface SharedStatementOptions<Request, Response>
   ): Promise<readonly (Response | undefined)[]>
   /** Orders the requests of one queue, lowest first. */
   rankOf?(request: Request): number
-  /** Default: every request may. */
+  /** Whether the request may be batched. By default, every request may. */
   mayShare?(request: Request): boolean
   /** Whether it is batched even in a store that uses only one queue. */
   sharesWithinQueue?(request: Request): boolean

@@ -1,5 +1,5 @@
 /**
- * The statements of queues in Postgres that are no functions of their own.
+ * The plain SQL statements for queues in Postgres. `functions.ts` has the stored functions.
  */
 import { pollPrefix } from '../connection/deferred-notifications.ts'
 
@@ -40,7 +40,7 @@ where q.id = $1::int`
 
 const countedMax = 100
 
-/** Those of the queues that are certainly not full, at a bounded cost for each. The others need `isFullStatement`. */
+/** Selects the queues that are certainly not full, at a bounded cost for each. The others need `isFullStatement`. */
 export const hasRoomStatement: string = `
 select q.id, q.name from holdfast_queue q, lateral (
   select count(*) as count from (
@@ -53,7 +53,7 @@ where q.id = any($1::int[]) and counted.count < ${countedMax} and q.length_max >
 
 export type WakeStatements = Readonly<Record<'alone' | 'shared' | 'pollRequest', string>>
 
-/** They run after the commit of what they announce: an idle consumer that lies down now looks once more. */
+/** These run after the commit that they announce. A consumer that becomes idle at that moment polls once more. */
 const wakeStatementsOn = (consumers: (queue: string) => string): WakeStatements => ({
   alone: `
 select pg_notify(one.channel, one.id::text)::text from (
@@ -63,7 +63,7 @@ select pg_notify(one.channel, one.id::text)::text from (
 select pg_notify(one.channel, one.id::text)::text from unnest($1::int[]) as asked (queue), lateral (
   select c.channel, c.id from ${consumers('asked.queue')} c where c.queue = asked.queue and c.is_idle
   order by c.alive_until desc limit 1) one`,
-  // Also consumers that are busy now, because they may be idle by the time of the next message.
+  // This includes busy consumers, because they may be idle by the time of the next message.
   pollRequest: `
 select pg_notify(one.channel, '${pollPrefix}' || one.id)::text from unnest($1::int[]) as asked (queue), lateral (
   select c.channel, c.id from ${consumers('asked.queue')} c where c.queue = asked.queue
@@ -89,7 +89,7 @@ values ($1::int, $2, clock_timestamp() + $3::int * interval '1 ms') returning id
 const countOf = (state: string): string =>
   `(select count(*)::int from holdfast_queue_message m where m.queue = $1::int and m.state = '${state}')`
 
-/** What came back stands in front, so the oldest need not be the first. */
+/** Requeued messages are at the front, so the oldest need not be the first. */
 const frontOf = (urgent: boolean): string =>
   `(select m.since from ${ready('$1::int', urgent)} limit 100)`
 
@@ -97,7 +97,7 @@ const delayedRows = `holdfast_queue_message m where m.queue = $1::int and m.stat
 const heldRows = `holdfast_queue_consumer c join holdfast_queue_message m on m.consumer = c.id and m.state = 'f'
   where c.queue = $1::int`
 
-/** What is due, and what a consumer had when its lease ended, is ready even if no consumer is there to move it. */
+/** Due messages and those of expired consumers count as ready, even if no consumer is running to move them. */
 export const statsStatement: string = `
 with due as (select count(*)::int as count, min(m.since) as since
     from ${delayedRows} and m.since <= statement_timestamp()),
@@ -122,7 +122,7 @@ export const lastPositionStatement = `
 select coalesce(max(m.position), 0)::text as last from holdfast_queue_message m
 where m.queue = $1::int and m.state = 'd'`
 
-/** Under the negative number of its queue, a row of `holdfast_queue_seen` tells when its id was cancelled. */
+/** A row of `holdfast_queue_seen` under the negated queue id records when a message id was cancelled. */
 export const cancelStatement = `
 with answer as (select holdfast_queue_cancel($1::int, $2::text) as cancelled),
   forgotten as (
@@ -140,7 +140,10 @@ select greatest(0, extract(epoch from clock_timestamp() - s.until) * 1000 + q.re
 from holdfast_queue_seen s, holdfast_queue q
 where q.id = $1::int and s.queue = -$1::int and s.id = $2::text and s.until > clock_timestamp()`
 
-/** Of all queues, like the deletion in `holdfast_queue_publish_checked`. `now()` is stable, so the index on `until` is used. */
+/**
+ * Deletes the expired ids of all queues, as `holdfast_queue_publish_checked` does. `now()` is stable, so the index on `until`
+ * is used.
+ */
 export const forgetIdsStatement = `
 delete from holdfast_queue_seen s where s.ctid = any (array(
   select o.ctid from holdfast_queue_seen o where o.until <= now()

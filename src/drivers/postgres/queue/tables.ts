@@ -1,16 +1,15 @@
 /**
- * Tables of queues in Postgres, and the functions that publish.
+ * The tables for queues in Postgres, and the functions that publish.
  *
- * A message is one row, in one of five states: `r` ready, `l` delayed (later), `b` blocked behind another
- * one of its key, `f` in flight, `d` dead. A key has a row while one of its messages is on its way or while
- * it is parked; whoever publishes or settles a message of the key locks this row first, so that the next
- * one is never forgotten.
+ * A message is one row in one of five states: `r` ready, `l` delayed (later), `b` blocked behind another message with its key,
+ * `f` in flight, `d` dead. A key has a row while one of its messages is ready, delayed or in flight, or while it is parked.
+ * Every publish or settlement for the key locks that row first, so that the next message is always unblocked.
  */
 import type { SqlMigration } from '../../../runtime/migrations/sql-schema.ts'
 
 /**
- * A plan made while a queue is empty would read the whole table, and go on when it is full. What has no
- * index then looks so dear that Postgres compiles it first, for 100 ms a statement.
+ * A plan made for an empty queue would scan the whole table, and be kept when it is full. With sequential scans disabled, a
+ * query without an index looks so expensive that Postgres JIT-compiles it, at 100 ms a statement, so JIT is off too.
  */
 export const planned = 'set enable_seqscan = off set jit = off'
 
@@ -21,7 +20,7 @@ export const planned = 'set enable_seqscan = off set jit = off'
 export const vacuumed =
   'autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_cost_delay = 0, vacuum_index_cleanup = true'
 
-/** Settings that an operator has given the table stay. Its lock blocks neither reads nor writes. */
+/** The migration keeps any settings that an operator has given the table. Its lock blocks neither reads nor writes. */
 export const vacuumMigration: SqlMigration = {
   name: 'queue-vacuum',
   postgres: [
@@ -102,7 +101,7 @@ create index if not exists holdfast_queue_waiting on holdfast_queue_message (que
   where state in ('r', 'l', 'b');
 `
 
-/** `n`: its number in the batch. The rest has the names of the columns, shortened: they travel with each message. */
+/** `n` is the message's index in the batch. The other fields have one-letter names, because they are sent with every message. */
 const messageRows = `json_to_recordset(messages) as
   m (n int, i text, b text, k text, h text, t bigint, d bigint, u boolean, o text)`
 

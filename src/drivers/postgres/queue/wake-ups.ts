@@ -18,7 +18,7 @@ export interface WakeUps {
   end(): void
 }
 
-/** One channel for all consumers of this store. Those who ask for a wake-up while one travels share the next. */
+/** All consumers of this store share one channel. Wake-ups that are requested while one is in flight are merged into the next. */
 export function wakeUps(
   connection: PostgresConnection,
   runtime: Runtime,
@@ -49,7 +49,7 @@ export function wakeUps(
     }
     do {
       waking.set(queueId, 'once')
-      // Lost, it costs a delay: who is idle looks from time to time.
+      // A lost wake-up only causes a delay, because idle consumers also poll.
       await send({ queue: { id: queueId } }).catch(() => {})
     } while (waking.get(queueId) === 'again')
     waking.delete(queueId)

@@ -1,6 +1,6 @@
 /**
- * Rates in Postgres: one row for each limit that is not full. All that one turn of the event loop asks is one statement,
- * which does not wait for the disk.
+ * `RateStore` on Postgres, with one row for each limit that has not fully refilled. The requests of one event loop tick are
+ * one statement, which is committed asynchronously.
  */
 import type { RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
@@ -25,7 +25,7 @@ interface RateOptions {
   readonly isMigrated?: boolean
 }
 
-/** The tables must be there: `connection.migrate(rateTables)`. */
+/** Requires the table of `rateTables`. */
 export function postgresRates(
   connection: PostgresConnection,
   { namespace, timers, isMigrated = true }: RateOptions,

@@ -1,8 +1,7 @@
 /**
- * Table and function of rates in Postgres.
+ * The table and functions for rate limits in Postgres.
  *
- * All rows of a statement are made and locked first, in the order of their keys, so that nobody counts on a row that is
- * not there, and no two callers wait for each other.
+ * A statement first creates and locks all its rows in key order, so that no row is missing and no two callers deadlock.
  */
 import type { SqlMigration } from '../../../runtime/migrations/sql-schema.ts'
 import { planned } from '../queue/tables.ts'
@@ -102,7 +101,7 @@ end $present$;
 ${takeFunction('holdfast_rate_take', '')};
 `
 
-/** As in `shared/rates/stored-rate.ts`. */
+/** Converts a row that was stored under other options, as `shared/rates/stored-rate.ts` does. */
 const convertToRule = `
       declare
         per_call numeric := case when old.used >= old.every_ms and old.previous = 0

@@ -1,5 +1,5 @@
 /**
- * Search in Postgres: all shards share three tables, and each question to a shard is one statement.
+ * `SearchStore` on Postgres. All shards share the same tables, and each request to a shard is one statement.
  */
 import { UnavailableError } from '../../../errors.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
@@ -62,7 +62,7 @@ export function postgresSearch(
 }
 
 function postgresShard(connection: PostgresConnection, id: string, timers: Timers): SearchShard {
-  /** A database that was emptied meanwhile must not pass for a shard without matches. */
+  /** Throws if the shard's row is gone, so that an emptied database does not look like a shard without matches. */
   async function ask<Answer>(expression: string, ...values: PostgresArgument[]): Promise<Answer> {
     const text = `select (${expression})::text as json from holdfast_search_shard where id = $1::text`
     const [row] = await connection.query<{ json: string | null }>(text, [id, ...values])

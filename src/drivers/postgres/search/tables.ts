@@ -1,9 +1,9 @@
 /**
- * Tables and function of search in Postgres, made when the first index is opened.
+ * The tables and function for search in Postgres, created when the first index is opened.
  *
- * A GIN index over arrays of terms finds the matches; each term begins with the id of its shard. `ts_rank` knows nothing
- * about how rare a word is, so the counts for BM25 are kept here. The writers of a shard take turns on its row: therefore
- * positions become visible in their order, and the counts of words cannot deadlock.
+ * A GIN index over arrays of terms finds the matches, and each term starts with the id of its shard. `ts_rank` ignores how
+ * rare a word is, so the counts for BM25 are kept here. The writers of a shard lock its row, so positions become visible in
+ * order and updates of word counts cannot deadlock.
  */
 import { planned } from '../queue/tables.ts'
 

@@ -1,5 +1,5 @@
 /**
- * What `postgres()` was given: a URL, whose pool the driver owns, or the user's client, which it only guards.
+ * Wraps the argument of `postgres()`: a URL, whose pool the driver owns, or the user's client, whose errors it only reports.
  */
 import type { Timers } from '../../../runtime/clock.ts'
 import { guardClient } from '../../shared/connection/client-errors.ts'
@@ -9,9 +9,9 @@ import type { PgPool, PostgresClient, PostgresJs } from '../client.ts'
 import { urlPool } from './url-pool.ts'
 
 export interface ClientSource {
-  /** For what needs no node: transactions, branches and backups. */
+  /** The client for features that need no node: transactions, two-phase commit branches and backups. */
   readonly client: PostgresClient
-  /** For one node, until `release`. */
+  /** Provides the client for one node, until `release` is called. */
   open(
     timers: Timers,
     outages: Outages,

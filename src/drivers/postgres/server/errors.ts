@@ -16,14 +16,14 @@ const refusals =
   /^(40(?!003)...|53...|55...|57014|57P03|25006|0800[14]|CONNECT_TIMEOUT|ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH)$/
 const neverSent =
   /timeout exceeded when trying to connect|due to connection timeout|Cannot use a pool after calling end/
-/** PgBouncer says these, as 08P01, only to a client that has no server connection, so the statement went nowhere. */
+/** PgBouncer sends these, as 08P01, only to a client without a server connection, so the statement was never forwarded. */
 const neverForwarded = /^(server login has been failing|query_wait_timeout$)/
 /** The statement or its data is at fault, so a retry fails too unless something changes. */
 const mistakes = /^(0A|21|22|23|2B|2F|42|44|54|P0)...$/
 /** The connection ended, or the server says itself that it does not know. */
 const undecided = /^(08...|40003|57P0.)$/
 
-/** What somebody has to change, by the beginning of the server's code. */
+/** The remedies for errors that an operator must fix, by SQLSTATE or its class. */
 const settings: Readonly<Record<string, string>> = {
   '28': "check the user and the password of the pool, and the server's pg_hba.conf",
   '3D': 'check the name of the database, or create it',
@@ -66,7 +66,7 @@ export function postgresError(cause: unknown): HoldfastError {
   return new OutcomeUnknownError(`Postgres did not answer: ${message}`, { cause })
 }
 
-/** For a failure to get a connection, when no statement has been sent. */
+/** Classifies a failure to get a connection, when no statement has been sent. */
 export function connectError(cause: unknown): HoldfastError {
   const error = postgresError(cause)
   const message = errorMessage(cause)
@@ -79,7 +79,7 @@ export function connectError(cause: unknown): HoldfastError {
   return new UnavailableError(`no connection to Postgres: ${message}`, { cause })
 }
 
-/** For a store whose tables existed when it opened. They are missing for a while during a restore. */
+/** Turns a missing table into an outage, for a store whose tables existed when it opened. They are missing during a restore. */
 export function unlessDropped(error: unknown): unknown {
   const isMissing = /^(42P01|42883|3F000)$/.test(sqlStateOf(error) ?? '')
   if (!isMissing || !(error instanceof HoldfastError)) return error

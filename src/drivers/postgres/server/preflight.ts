@@ -1,12 +1,12 @@
 /**
- * Preflight check: whether this server can keep what the stores promise. It needs no monitoring rights, and reads only
- * what managed services support.
+ * Checks whether a server can uphold the stores' guarantees. It needs no monitoring privileges, and reads only what managed
+ * services support.
  */
 import { ConfigurationError, type HoldfastError, UnavailableError } from '../../../errors.ts'
 import type { ServerFinding } from '../../../ports/data/server-findings.ts'
 import type { PostgresConnection, SessionDefaults } from '../client.ts'
 
-/** Of the oldest server that the statements run on, as Postgres counts. */
+/** The oldest version that runs the statements, in the format of `server_version_num`. */
 const versionMin = 130_000
 
 export interface ServerFacts extends SessionDefaults {
@@ -54,7 +54,7 @@ export async function serverFacts(connection: PostgresConnection): Promise<Serve
 
 type Fatal = Pick<ServerFacts, 'version' | 'read_only' | 'is_replica' | 'has_primary'>
 
-/** Why the driver cannot open on this server. */
+/** Returns the error with which the driver refuses this server, if any. */
 export function serverFault(facts: Fatal): HoldfastError | undefined {
   const { version, read_only, is_replica, has_primary } = facts
   const details = { version, read_only, is_replica, has_primary }

@@ -8,8 +8,8 @@ import { sqlStateOf } from './errors.ts'
 const marker = 'the remembered id is stale'
 
 /**
- * Makes a statement fail unless `$1::int` is the id of the name in one more, last parameter. It fails in a cast, because
- * plain SQL cannot raise an error, and a function would need a migration.
+ * Makes a statement fail unless `$1::int` is the id of the name in an extra, last parameter. It fails in a cast, because plain
+ * SQL cannot raise an error, and a function would need a migration.
  */
 export function checkingId(table: 'holdfast_queue' | 'holdfast_log', text: string): string {
   const last = Math.max(...[...text.matchAll(/\$(\d+)/g)].map(([, number]) => Number(number)))
@@ -18,6 +18,6 @@ export function checkingId(table: 'holdfast_queue' | 'holdfast_log', text: strin
   return text.replaceAll('$1::int', () => checked)
 }
 
-/** The statement had no effect. */
+/** Whether the id check failed, in which case the statement had no effect. */
 export const isStaleId = (error: unknown): boolean =>
   sqlStateOf(error) === '22P02' && errorMessage(error).includes(marker)

@@ -25,7 +25,7 @@ import { searchTables } from '../search/tables.ts'
 import { sharedLeaseFunctions } from '../shared-lease-tables.ts'
 
 export const format = 1
-/** Of `script`, as release 0.2 computes it. */
+/** The digest of `script`, as release 0.2 computes it. */
 const scriptDigest = '17bd183088a3788d'
 
 const script =

@@ -1,6 +1,6 @@
 /**
- * What a node reads from the tables of Holdfast when it opens. It is one statement, because a short process pays for each. A
- * statement fails if it names a missing table, so the preflight check has first asked the catalog which ones exist.
+ * The state that a node reads from Holdfast's tables when it opens. It is one statement, because every round trip delays a
+ * short-lived process. A statement that names a missing table fails, so the preflight check first lists the existing ones.
  */
 import {
   findCreatedObjects,
@@ -15,7 +15,7 @@ import type { ServerFacts } from './preflight.ts'
 import { format, postgresStoreSchema } from './schema.ts'
 
 export interface StoredState {
-  /** `false`: `ensureSchema` must look, and migrate or say what is wrong. */
+  /** If this returns `false`, `ensureSchema` must check the schema, and migrate it or report the problem. */
   wasUpToDate(schema: SqlSchema): boolean
   readonly hadArrivalsIndex: boolean
   /** What `holdfast move` has stored about the namespace. */

@@ -66,7 +66,7 @@ export interface PostgresClients {
   readonly direct: PostgresClient | undefined
 }
 
-/** These have tables of their own, which are made at their first use. */
+/** These ports have their own tables, which are created on first use. */
 const onDemand: readonly Port[] = ['database', 'search', 'cache', 'jobs']
 
 export async function openStores(
@@ -201,7 +201,7 @@ const risksWithout = new Map([
 ])
 
 /**
- * A role without DDL rights can run on the tables of release 0.2 until their owner migrates.
+ * A role without DDL privileges can run on the tables of release 0.2 until their owner migrates.
  * @returns the migrations that are still pending.
  */
 async function ensureStoreTables(

@@ -26,7 +26,7 @@ export interface UrlPool extends PgPool, OwnedPool<EndingPool> {
 }
 
 const connectionsMax = 10
-/** pg would wait for ever, for a server and for a free connection alike. */
+/** By default pg waits forever, both for a server and for a free connection. */
 const connectWithinMs = 10_000
 
 /** @throws {InvalidArgumentError} */
@@ -73,7 +73,7 @@ function candidatesOf(driver: string, { href, hosts, query }: ConnectionUrl): re
   }))
 }
 
-/** Once a pool of pg is ending, it never answers a `connect()` that is in its queue. */
+/** Delays `end()` until no caller is waiting, because a pg pool that is ending never settles a queued `connect()`. */
 function endingAfterWaiters(pool: EndingPool): EndingPool {
   const end = pool.end.bind(pool)
   pool.end = async () => {
@@ -91,7 +91,7 @@ function endingAfterWaiters(pool: EndingPool): EndingPool {
   return pool
 }
 
-/** The pool that a URL stands for; any other pool itself. */
+/** Returns the pg pool behind a `UrlPool`, or any other pool unchanged. */
 export async function realPool(pool: PgPool): Promise<PgPool> {
   return 'retain' in pool ? (pool as UrlPool).pool() : pool
 }

@@ -7,7 +7,7 @@ import { listNamespaces } from '../../shared/transfer/sql-owners.ts'
 import type { SqlStore } from '../../shared/transfer/sql-store.ts'
 import { msOf } from './records.ts'
 
-/** Begins the statements of a move, so that it does not take its own connections for a service. */
+/** Prefixes the statements of a move, so that it does not mistake its own connections for a running service. */
 export const moveComment = '/* move */'
 
 const searches: readonly ActivitySearch[] = [

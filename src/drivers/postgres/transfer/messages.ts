@@ -1,5 +1,5 @@
 /**
- * What the transfers of queues and logs share on Postgres.
+ * Helpers that the transfers of queues and logs share on Postgres.
  */
 import type { MessageTables } from '../../shared/transfer/message-tables.ts'
 import type { PostgresTransferContext } from './context.ts'

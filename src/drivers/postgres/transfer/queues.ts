@@ -36,7 +36,8 @@ where q.id = ?::int`,
     columns: `m.row_id::text as place, m.id, m.key as lane, m.headers, m.body, m.published_ms::text,
       m.urgent::int, m.attempts, m.position::text, m.reason, m.state::text, ${msOf('m.since')} as since_ms,
       (select k.parked from holdfast_queue_key k where k.queue = m.queue and k.key = m.key) as parked`,
-    // A filter that the planner takes for weak: for a queue that it believes short, each page would sort the whole table.
+    // `coalesce` hides the filter's selectivity from the planner. For a queue that it believes short, each page would sort the
+    // whole table.
     from: `from holdfast_queue_message m
       where coalesce(m.queue = ?::int, false) and m.row_id > ?::text::bigint order by m.row_id`,
   },
