@@ -11,16 +11,16 @@ import type { Timers } from '../../runtime/clock.ts'
 import { postgresMigrationLock } from '../../runtime/migrations/sql-statements.ts'
 import { inSchema } from '../../runtime/text/sql-schema-names.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
-import { dispatcher } from './connection/dispatcher.ts'
-import type { Borrowed } from './connection/lanes.ts'
-import { postgresNotifications } from './connection/notifications.ts'
-import { type SessionSource, sessionSource } from './connection/sessions.ts'
+import { createDispatcher } from './connection/dispatcher.ts'
+import type { BorrowedConnection } from './connection/lanes.ts'
+import { createSubscriber } from './connection/notifications.ts'
+import { createSessionSource, type SessionSource } from './connection/sessions.ts'
 import {
+  createStatementBuilder,
   type PostgresArgument,
   type SessionTraits,
-  statementForms,
 } from './connection/statements.ts'
-import { tableGrowth } from './connection/table-growth.ts'
+import { watchTableGrowth } from './connection/table-growth.ts'
 import type { PostgresClient, PostgresListener } from './server/client-types.ts'
 import { sqlStateOf } from './server/errors.ts'
 
@@ -48,7 +48,7 @@ export interface PostgresConnectionOptions {
   readonly schema?: string | undefined
   readonly pollMs?: number | undefined
   /** Called when notifications turn out not to arrive, so that listeners must poll. */
-  readonly polls?: () => void
+  readonly onPolling?: () => void
 }
 
 /** The defaults of a session of the pool. */
@@ -73,7 +73,7 @@ export interface PostgresConnection extends PostgresStatements {
   /** For heartbeats and acknowledgements: they have a reserved connection, and go before other statements. */
   readonly urgent: PostgresStatements
   /** One statement without arguments, never prepared. */
-  plain<Row>(text: string): Promise<readonly Row[]>
+  queryUnprepared<Row>(text: string): Promise<readonly Row[]>
   /** Runs a DDL script without arguments in one transaction, under the migration lock. */
   migrate(script: string): Promise<void>
   /** Uses one connection for all channels, and reports its outages. Behind a pooler only `missed` is called. */
@@ -116,15 +116,15 @@ export function postgresConnection(
     setsDurability: false,
     hasSynchronousStandby: false,
   }
-  const form = statementForms(traits, schema)
-  const sessions = sessionSource(client)
-  const directSessions = direct && sessionSource(direct)
+  const buildStatement = createStatementBuilder(traits, schema)
+  const sessions = createSessionSource(client)
+  const directSessions = direct && createSessionSource(direct)
   const outage = outages('a connection to Postgres')
-  const connections = dispatcher({
+  const connections = createDispatcher({
     ...{ client, sessions, directSessions, traits },
     ...{ timers, answerWithinMs, outage },
   })
-  const growth = tableGrowth({ timers, schema, query: run })
+  const growth = watchTableGrowth({ timers, schema, query: run })
   let isClosed = false
 
   function requireOpen(): void {
@@ -132,7 +132,7 @@ export function postgresConnection(
   }
 
   /** A setting or a pooler may change while the process runs. @returns whether statements have a new form. */
-  function learnFrom(error: unknown): boolean {
+  function adaptToError(error: unknown): boolean {
     const state = sqlStateOf(error)
     if (state === '40001') traits.setsIsolation = true
     // The prepared statement is missing, or already exists.
@@ -148,10 +148,11 @@ export function postgresConnection(
   ): Promise<readonly Row[]> {
     const send = (): Promise<readonly unknown[]> => {
       requireOpen()
-      const statement = form(text, values)
-      const work = (on: Borrowed): Promise<readonly unknown[]> => {
-        const discarding = statement.name === undefined ? undefined : growth.beforeStatement(on)
-        return discarding?.then(() => on.send(statement)) ?? on.send(statement)
+      const statement = buildStatement(text, values)
+      const work = (connection: BorrowedConnection): Promise<readonly unknown[]> => {
+        const discarding =
+          statement.name === undefined ? undefined : growth.beforeStatement(connection)
+        return discarding?.then(() => connection.send(statement)) ?? connection.send(statement)
       }
       return connections.run(work, { text, isUrgent })
     }
@@ -161,20 +162,20 @@ export function postgresConnection(
         return (await send()) as readonly Row[]
       } catch (error) {
         if (sqlStateOf(error) === deadlock && deadlocks < deadlockRetriesMax) deadlocks += 1
-        else if (!hasAdapted && learnFrom(error)) hasAdapted = true
+        else if (!hasAdapted && adaptToError(error)) hasAdapted = true
         else throw error
       }
     }
   }
 
-  const notifications = postgresNotifications({
+  const notifications = createSubscriber({
     ...{ timers, pollMs, sessions: directSessions ?? sessions },
     outage: outages('the LISTEN connection to Postgres'),
     notify: (text) => run(text, undefined),
     query: run,
-    lost: connections.closeIdle,
-    tested(isHeard) {
-      if (!isHeard) options.polls?.()
+    onLost: connections.closeIdle,
+    onTested(isHeard) {
+      if (!isHeard) options.onPolling?.()
       // The pooler is in session mode, so prepared statements work.
       else if (direct === undefined) traits.isPrepared = mayPrepare
     },
@@ -185,7 +186,7 @@ export function postgresConnection(
     sessions: directSessions ?? sessions,
     query: (text, values = []) => run(text, values),
     urgent: { query: (text, values = []) => run(text, values, true) },
-    plain: (text) => run(text, undefined),
+    queryUnprepared: (text) => run(text, undefined),
     async migrate(script) {
       // One message is one transaction, so a failure leaves none open on a connection of the pool.
       await run(`select pg_advisory_xact_lock(${postgresMigrationLock}); ${script}`, undefined)

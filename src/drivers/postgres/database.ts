@@ -11,7 +11,7 @@ import { subscribeWithRetry } from '../shared/subscribe-with-retry.ts'
 import { pooledDatabase } from '../shared/transactions/pooled-database.ts'
 import { beginInterruptible } from './branches/interrupt.ts'
 import type { PostgresClient, PostgresConnection } from './client.ts'
-import { postgresError } from './server/errors.ts'
+import { toPostgresError } from './server/errors.ts'
 
 export const databaseChannel = 'holdfast_database'
 
@@ -33,8 +33,8 @@ export function postgresDatabase(
     listen: (topic, wake) =>
       subscribeWithRetry(timers, wake, (missed) =>
         connection.listen(databaseChannel, {
-          message: (told) => told === topic && missed(),
-          wants: (told) => told === topic,
+          message: (payload) => payload === topic && missed(),
+          wants: (payload) => payload === topic,
           missed,
         }),
       ),
@@ -53,7 +53,7 @@ export interface PgTransaction {
 }
 
 /** This value changes with a restart, a crash or a failover, after which the id of a lost transaction can be reused. */
-const serverLife = `concat(extract(epoch FROM pg_postmaster_start_time()), ' ',
+const serverEpoch = `concat(extract(epoch FROM pg_postmaster_start_time()), ' ',
   extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()))`
 
 const codeOf = (cause: unknown): string => String((cause as { code?: unknown } | undefined)?.code)
@@ -62,14 +62,14 @@ const beginText = (isolation: string | undefined, readOnly: boolean): string =>
   `BEGIN${isolation ? ` ISOLATION LEVEL ${isolation}` : ''}${readOnly ? ' READ ONLY' : ''}`
 
 export function postgresTransactions(client: PostgresClient): Database<PgTransaction> {
-  async function hasCommitted(id: string, life: unknown): Promise<boolean | undefined> {
+  async function hasCommitted(id: string, epoch: unknown): Promise<boolean | undefined> {
     const { ask, release } = await postgresSession(client)
-    const [found] = await ask(`SELECT txid_status(?) AS status, ${serverLife} AS life`, id).finally(
+    const [row] = await ask(`SELECT txid_status(?) AS status, ${serverEpoch} AS life`, id).finally(
       () => release(true),
     )
-    if (found === undefined || found.life !== life) return undefined
-    if (found.status === 'aborted') return false
-    return found.status === 'committed' ? true : undefined
+    if (row === undefined || row.life !== epoch) return undefined
+    if (row.status === 'aborted') return false
+    return row.status === 'committed' ? true : undefined
   }
   return pooledDatabase({
     dialect: 'postgres',
@@ -80,19 +80,19 @@ export function postgresTransactions(client: PostgresClient): Database<PgTransac
             'the work caught an error that rolled its transaction back; expected it to throw',
             { cause },
           )
-        : postgresError(cause),
-    begin: (ask, isolation, readOnly) => ask(beginText(isolation, readOnly)),
+        : toPostgresError(cause),
+    begin: (query, isolation, readOnly) => query(beginText(isolation, readOnly)),
     beginInterruptible: ({ tx }, isolation, readOnly) =>
       beginInterruptible(client, tx, beginText(isolation, readOnly)),
-    async beforeCommit(ask) {
-      const [own] = await ask(
-        `SELECT txid_current_if_assigned()::text AS id, ${serverLife} AS life`,
+    async beforeCommit(query) {
+      const [row] = await query(
+        `SELECT txid_current_if_assigned()::text AS id, ${serverEpoch} AS life`,
       )
-      return own?.id ? () => hasCommitted(String(own.id), own.life) : undefined
+      return row?.id ? () => hasCommitted(String(row.id), row.life) : undefined
     },
     // A connection to a former primary would fail every transaction that gets it.
-    async reset(ask, hasFailed) {
-      const [mode] = hasFailed ? await ask('SHOW transaction_read_only') : []
+    async reset(query, hasFailed) {
+      const [mode] = hasFailed ? await query('SHOW transaction_read_only') : []
       if (mode?.transaction_read_only === 'on')
         throw new UnavailableError('the server is read-only')
     },

@@ -13,9 +13,9 @@ import { driverOutages } from '../shared/connection/outages.ts'
 import { postgresBranches } from './branches/branches.ts'
 import { type PostgresClient, postgresConnection } from './client.ts'
 import { type PgTransaction, postgresTransactions } from './database.ts'
-import { type ClientSource, clientSource } from './server/client-source.ts'
-import { connectError } from './server/errors.ts'
-import { type PostgresOptions, postgresOptionNames, postgresSettings } from './server/options.ts'
+import { type ClientSource, createClientSource } from './server/client-source.ts'
+import { toConnectError } from './server/errors.ts'
+import { type PostgresOptions, postgresOptionNames, resolveSettings } from './server/options.ts'
 import { openStores, type PostgresPort } from './server/stores.ts'
 
 export type { PostgresOptions } from './server/options.ts'
@@ -32,12 +32,14 @@ export function postgres(
   server: string | PostgresClient,
   options: PostgresOptions = {},
 ): Driver<PostgresPort> & BackupSource & BranchDatabase<PgTransaction> & Database<PgTransaction> {
-  const source = clientSource(server)
+  const source = createClientSource(server)
   const { client } = source
-  const settings = postgresSettings(options)
+  const settings = resolveSettings(options)
   const { migrate, schema } = settings
   const direct =
-    options.direct === undefined ? undefined : clientSource(options.direct, 'direct of postgres()')
+    options.direct === undefined
+      ? undefined
+      : createClientSource(options.direct, 'direct of postgres()')
   // Backups and two-phase commits hold a session for a long time, or need the server itself.
   const unpooled = direct === undefined || 'unsafe' in direct.client ? client : direct.client
   return {
@@ -66,7 +68,7 @@ export function postgres(
         observer: silentObserver,
       })
       return listSqlNamespaces(postgresTransactions(client), schema)
-        .catch((error: unknown) => Promise.reject(connectError(error)))
+        .catch((error: unknown) => Promise.reject(toConnectError(error)))
         .finally(release)
     },
     transfer: async (context) =>

@@ -15,10 +15,10 @@ const { fairMs, perWaiterMs, unfairMs, graceMs, newcomerGraceMs } = waiterHeartb
 /** A shorter wait writes no heartbeat. */
 const deferMs = 25
 
-const rowOf = (entry: string): string =>
+const waiterRowName = (entry: string): string =>
   `$2::text || encode(sha256(convert_to($1::text || left(${entry}, 2) || split_part(${entry}, ' ', 2), 'UTF8')), 'hex')`
 const deadlineOf = (entry: string): string =>
-  `(select told_until from holdfast_lease where name = ${rowOf(entry)} and told = ${entry})`
+  `(select told_until from holdfast_lease where name = ${waiterRowName(entry)} and told = ${entry})`
 const isOverdue = (entry: string): string =>
   `${deadlineOf(entry)} < case when left(${entry}, 1) = 'u' then now_ms else fair_ms end`
 
@@ -30,7 +30,7 @@ with cutoff as (
   from (select holdfast_lease_ms() as now_ms, ${deadlineOf('$3::text')} as own_ms) as times),
 beat as (
   insert into holdfast_lease (name, token, until, told, told_until)
-  select ${rowOf('$3::text')}, 0, clock_timestamp(), $3, now_ms + $4::float8 from cutoff where $3 <> ''
+  select ${waiterRowName('$3::text')}, 0, clock_timestamp(), $3, now_ms + $4::float8 from cutoff where $3 <> ''
   on conflict (name) do update set until = excluded.until, told = excluded.told, told_until = excluded.told_until),
 pruned as (
   update holdfast_lease l set line = array(
@@ -43,7 +43,7 @@ select cardinality(line) as waiters from holdfast_lease where name = $1`
  * Returns a function to call after each refusal. It sends the heartbeat in the background, and returns the delay before the
  * next try.
  */
-export function leaseHeartbeats(
+export function createWaiterHeartbeats(
   connection: PostgresConnection,
   timers: Timers,
   wakes: LeaseWakes,

@@ -8,7 +8,7 @@ import { clockToken } from './lease-tables.ts'
 const leaseName = withIndexScans('$1::text')
 
 /** Arguments: names, attempts, holders, times to live, lock timeout. Returns the acquired names with their tokens. */
-export const takeLocksStatement: string = `
+export const acquireLocksStatement: string = `
 insert into holdfast_lease as l (name, token, attempt, holder, until)
   select n, ${clockToken}, a, h, clock_timestamp() + ttl * interval '1 ms'
   from unnest(${withLockTimeout('$1::text[]', '$5')}, $2::text[], $3::text[], $4::float8[]) as asked (n, a, h, ttl)
@@ -19,7 +19,7 @@ where (l.until <= clock_timestamp() or l.attempt is null and l.holders is null) 
 returning l.name, l.token::text`
 
 /** Arguments: names, attempts, tokens. Returns the released names. A locked row is left to `holdfast_lease_release`. */
-export const freeLocksStatement: string = `
+export const releaseLocksStatement: string = `
 with mine as (
   select l.name from holdfast_lease l
     join unnest($1::text[], $2::text[], $3::bigint[]) as asked (n, a, t)
@@ -30,9 +30,9 @@ update holdfast_lease l set attempt = null, until = clock_timestamp() from mine 
 returning l.name`
 
 /** Variants of both statements for use while an open transaction keeps the old versions of each row. */
-export const takeNewestLocksStatement: string = `select * from holdfast_lease_take_locks(
+export const acquireNewestLocksStatement: string = `select * from holdfast_lease_take_locks(
   ${withLockTimeout('$1::text[]', '$5')}, $2::text[], $3::text[], $4::float8[])`
-export const freeNewestLocksStatement =
+export const releaseNewestLocksStatement =
   'select * from holdfast_lease_free_locks($1::text[], $2::text[], $3::bigint[])'
 
 type LeaseCalls = Readonly<Record<'acquire' | 'share' | 'release' | 'renew' | 'withdraw', string>>

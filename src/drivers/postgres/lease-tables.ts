@@ -9,7 +9,7 @@
 /** How long a free lock is reserved for the first waiter. */
 export const turnMs = 1_000
 /** The most entries in one wait queue. Each process needs one. */
-export const lineMax = 1_000
+export const waitersMax = 1_000
 
 /** Tokens are derived from the clock, so that those of a new store start above those of its predecessor. */
 export const clockToken = 'floor(extract(epoch from clock_timestamp()) * 1024000)::bigint'
@@ -92,7 +92,7 @@ begin
   token := 0;
   if is_taken and r.attempt <> a or not is_taken and left(r.line[1], 1) = 'f' and r.line[1] <> entry then
     if place <> '' and not entry = any (r.line) then
-      if cardinality(r.line) >= ${lineMax} then token := -1; return; end if;
+      if cardinality(r.line) >= ${waitersMax} then token := -1; return; end if;
       r.line := r.line || entry;
     end if;
     if not is_taken then r := holdfast_lease_turn(r); end if;

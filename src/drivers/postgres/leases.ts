@@ -27,18 +27,18 @@ import { scopeOf } from '../shared/names.ts'
 import { leaseSweeps } from '../shared/polling/sweeps.ts'
 import type { PostgresConnection } from './client.ts'
 import { isLockTimeout } from './connection/local-settings.ts'
-import { leaseHeartbeats } from './lease-heartbeats.ts'
+import { createWaiterHeartbeats } from './lease-heartbeats.ts'
 import {
+  acquireLocksStatement,
+  acquireNewestLocksStatement,
   evictStatement,
-  freeLocksStatement,
-  freeNewestLocksStatement,
   leaseCalls,
   listMax,
   listStatement,
   readStatement,
+  releaseLocksStatement,
+  releaseNewestLocksStatement,
   sweepStatement,
-  takeLocksStatement,
-  takeNewestLocksStatement,
 } from './lease-statements.ts'
 import { turnMs } from './lease-tables.ts'
 import { watchHorizon } from './positions/horizon.ts'
@@ -65,11 +65,11 @@ export interface PostgresLeasesOptions {
   readonly isMigrated?: boolean
 }
 
-interface Answer {
+interface AcquireRow {
   readonly token: string
   readonly ms: number
 }
-interface Released extends Answer {
+interface ReleaseRow extends AcquireRow {
   readonly held: boolean
 }
 
@@ -80,40 +80,42 @@ export function postgresLeases(
 ): LeaseStore {
   const { clock, timers, random } = runtime
   const calls = leaseCalls(isMigrated ? '_v2' : '')
-  const watch = isMigrated ? watchHorizon(connection, clock) : undefined
+  const getHorizon = isMigrated ? watchHorizon(connection, clock) : undefined
   const keyOf = (name: string): string => scopeOf(namespace, name)
   const channel = `holdfast_${random.id('postgres-leases')}`
-  const wakes = leaseWakes(timers, channel, (...to) => connection.listen(...to))
-  const heartbeat = leaseHeartbeats(connection, timers, wakes, keyOf)
+  const wakes = leaseWakes(timers, channel, (...args) => connection.listen(...args))
+  const heartbeat = createWaiterHeartbeats(connection, timers, wakes, keyOf)
   /** This set only saves a round trip. Leases that are not in it work too. */
   const contended = new WeakSet<Lease>()
 
-  const batch = { sizeMax: 200, inFlightMax: 2, defer: setImmediate }
+  const batchOptions = { sizeMax: 200, inFlightMax: 2, defer: setImmediate }
   /** Resolves to the token, or to `undefined` if `holdfast_lease_acquire` must decide. */
-  const takeLock = createBatcher<LeaseRequest, string | undefined>({
-    ...batch,
+  const tryAcquire = createBatcher<LeaseRequest, string | undefined>({
+    ...batchOptions,
     keyOf: ({ name }) => name,
-    send: isolateBlocked({ timers, isLockTimeout, keyOf: ({ name }) => name, send: takeLocks }),
+    send: isolateBlocked({ timers, isLockTimeout, keyOf: ({ name }) => name, send: acquireBatch }),
   })
-  async function takeLocks(all: readonly LeaseRequest[], lockTimeoutMs: number) {
+  async function acquireBatch(requests: readonly LeaseRequest[], lockTimeoutMs: number) {
     // Requests that waited for one locked row are retried together, and only the first can get it.
-    const first = new Map(all.toReversed().map((request) => [request.name, request]))
-    const asked = [...first.values()]
+    const first = new Map(requests.toReversed().map((request) => [request.name, request]))
+    const unique = [...first.values()]
     const values = [
-      asked.map(({ name }) => keyOf(name)),
-      asked.map(({ attemptId }) => attemptId),
-      asked.map(({ holder = '' }) => holder),
-      asked.map(({ ttlMs }) => ttlMs),
+      unique.map(({ name }) => keyOf(name)),
+      unique.map(({ attemptId }) => attemptId),
+      unique.map(({ holder = '' }) => holder),
+      unique.map(({ ttlMs }) => ttlMs),
       lockTimeoutMs,
     ]
     type Row = { name: string; token: string }
-    const statement = watch?.() ? takeNewestLocksStatement : takeLocksStatement
+    const statement = getHorizon?.() ? acquireNewestLocksStatement : acquireLocksStatement
     const rows = await connection.query<Row>(statement, values)
     const tokens = new Map(rows.map(({ name, token }) => [name, token]))
-    return all.map((one) => (first.get(one.name) === one ? tokens.get(keyOf(one.name)) : undefined))
+    return requests.map((request) =>
+      first.get(request.name) === request ? tokens.get(keyOf(request.name)) : undefined,
+    )
   }
-  const freeLock = createBatcher<Lease, boolean>({
-    ...batch,
+  const tryRelease = createBatcher<Lease, boolean>({
+    ...batchOptions,
     keyOf: ({ name }) => name,
     send: splitOnRefusal(async (leases) => {
       const values = [
@@ -121,25 +123,25 @@ export function postgresLeases(
         leases.map(({ attemptId }) => attemptId),
         leases.map(({ token = 0n }) => token),
       ]
-      const statement = watch?.() ? freeNewestLocksStatement : freeLocksStatement
+      const statement = getHorizon?.() ? releaseNewestLocksStatement : releaseLocksStatement
       const rows = await connection.query<{ name: string }>(statement, values)
-      const freed = new Set(rows.map(({ name }) => name))
-      return leases.map(({ name }) => freed.has(keyOf(name)))
+      const released = new Set(rows.map(({ name }) => name))
+      return leases.map(({ name }) => released.has(keyOf(name)))
     }),
   })
 
-  function answered(
+  function toResult(
     request: LeaseRequest,
     sentMs: number,
-    { token, ms }: Answer,
+    { token, ms }: AcquireRow,
     isContended: boolean,
   ): LeaseAnswer {
-    const answer = toLeaseAnswer(request, sentMs, { token: BigInt(token), ms })
-    if (!answer.lease) return { askAgainInMs: heartbeat(request, answer.askAgainInMs) }
+    const result = toLeaseAnswer(request, sentMs, { token: BigInt(token), ms })
+    if (!result.lease) return { askAgainInMs: heartbeat(request, result.askAgainInMs) }
     wakes.forget(request.attemptId)
-    if (isContended) contended.add(answer.lease)
+    if (isContended) contended.add(result.lease)
     sweep(keyOf(request.name))
-    return answer
+    return result
   }
   const sweep = leaseSweeps(
     () => connection.outages('the sweep of expired leases in Postgres'),
@@ -154,17 +156,17 @@ export function postgresLeases(
       requireRequest(request, capabilities)
       const { name, ttlMs, attemptId, holder = '' } = request
       const sentMs = clock.monotonicMs()
-      const several = isShared(request)
-      if (!several && !wakes.isWaiting(attemptId)) {
-        const token = await takeLock(request)
-        if (token !== undefined) return answered(request, sentMs, { token, ms: ttlMs }, false)
+      const isSharedLease = isShared(request)
+      if (!isSharedLease && !wakes.isWaiting(attemptId)) {
+        const token = await tryAcquire(request)
+        if (token !== undefined) return toResult(request, sentMs, { token, ms: ttlMs }, false)
       }
       const place = await wakes.registerWaiter(request)
       const values = [keyOf(name), attemptId, ttlMs, holder, place, channel]
-      const [answer] = several
-        ? await connection.query<Answer>(calls.share, [...values, ...kindOf(request)])
-        : await connection.query<Answer>(calls.acquire, values)
-      return answered(request, sentMs, answer as Answer, true)
+      const [row] = isSharedLease
+        ? await connection.query<AcquireRow>(calls.share, [...values, ...sharedArguments(request)])
+        : await connection.query<AcquireRow>(calls.acquire, values)
+      return toResult(request, sentMs, row as AcquireRow, true)
     },
 
     async renew(lease, ttlMs) {
@@ -173,8 +175,8 @@ export function postgresLeases(
       const { name, attemptId, token = 0n } = lease
       const sentMs = clock.monotonicMs()
       const values = [keyOf(name), attemptId, token, ttlMs]
-      const [answer] = await connection.urgent.query<{ ms: number }>(calls.renew, values)
-      const renewed = toRenewedLease(lease, sentMs, answer?.ms ?? 0)
+      const [row] = await connection.urgent.query<{ ms: number }>(calls.renew, values)
+      const renewed = toRenewedLease(lease, sentMs, row?.ms ?? 0)
       if (contended.has(lease)) contended.add(renewed)
       return renewed
     },
@@ -182,17 +184,17 @@ export function postgresLeases(
     async release(lease, next) {
       requireLeaseName(lease.name)
       if (next) requireNext(lease, next, capabilities)
-      if (!next && !contended.has(lease) && (await freeLock(lease))) return { held: true }
+      if (!next && !contended.has(lease) && (await tryRelease(lease))) return { held: true }
       const { name, attemptId, token = 0n } = lease
       const sentMs = clock.monotonicMs()
-      const asked = next
+      const nextValues = next
         ? [next.attemptId, next.ttlMs, next.holder ?? '', await wakes.registerWaiter(next), channel]
         : [null, 0, '', '', '']
-      const kind = next && isShared(next) ? kindOf(next) : [null, null]
-      const values = [keyOf(name), attemptId, token, ...asked, ...kind]
-      const [answer] = await connection.query<Released>(calls.release, values)
-      const { held } = answer as Released
-      return next ? { held, next: answered(next, sentMs, answer as Released, true) } : { held }
+      const kind = next && isShared(next) ? sharedArguments(next) : [null, null]
+      const values = [keyOf(name), attemptId, token, ...nextValues, ...kind]
+      const [row] = await connection.query<ReleaseRow>(calls.release, values)
+      const { held } = row as ReleaseRow
+      return next ? { held, next: toResult(next, sentMs, row as ReleaseRow, true) } : { held }
     },
 
     async withdraw(name, attemptId) {
@@ -204,7 +206,9 @@ export function postgresLeases(
 
     async read(name) {
       requireLeaseName(name)
-      const rows = await connection.query<Answer & { holder: string }>(readStatement, [keyOf(name)])
+      const rows = await connection.query<AcquireRow & { holder: string }>(readStatement, [
+        keyOf(name),
+      ])
       return rows.map(({ token, holder, ms }) => ({
         token: BigInt(token),
         holder,
@@ -221,15 +225,18 @@ export function postgresLeases(
       },
       async evict(name) {
         requireLeaseName(name)
-        const [answer] = await connection.query<{ held: boolean }>(evictStatement, [keyOf(name)])
-        return answer?.held === true
+        const [row] = await connection.query<{ held: boolean }>(evictStatement, [keyOf(name)])
+        return row?.held === true
       },
     },
   }
 }
 
 /** Capacity 0 stands for a read-write lock. */
-const kindOf = ({ shared, capacity = 1 }: LeaseRequest): [kind: string, capacity: number] => [
+const sharedArguments = ({
+  shared,
+  capacity = 1,
+}: LeaseRequest): [kind: string, capacity: number] => [
   shared ? 's' : 'x',
   shared === undefined ? capacity : 0,
 ]

@@ -18,7 +18,7 @@ import { type SqlQueuesOptions, sqlQueues } from '../shared/sql-queue/queues.ts'
 import type { PostgresArgument, PostgresConnection } from './client.ts'
 import { isLockTimeout } from './connection/local-settings.ts'
 import { watchHorizon } from './positions/horizon.ts'
-import { scanPositions } from './positions/scan-positions.ts'
+import { createScanPositions } from './positions/scan-positions.ts'
 import {
   discardStatement,
   findStatement,
@@ -29,42 +29,44 @@ import {
   resumeStatement,
 } from './queue/admin-statements.ts'
 import { postgresConsumer } from './queue/consumer.ts'
-import { exchanges } from './queue/exchanges.ts'
-import { publishing } from './queue/publishing.ts'
+import { createExchangeSender } from './queue/exchanges.ts'
+import { createPublisher } from './queue/publishing.ts'
 import {
   cancelledStatement,
   cancelStatement,
   deadLettersStatement,
   declareStatement,
-  forgetIdsStatement,
   lastPositionStatement,
+  purgeIdsStatement,
   statsStatement,
   unlockedRowsStatement,
 } from './queue/statements.ts'
-import { wakeUps } from './queue/wake-ups.ts'
-import { checkingId, isStaleId } from './server/row-ids.ts'
+import { createWakeUps } from './queue/wake-ups.ts'
+import { isStaleId, withIdCheck } from './server/row-ids.ts'
 
 export interface PostgresQueuesOptions extends SqlQueuesOptions {
   /** Called when the row of a queue is gone. */
-  readonly emptied?: () => void
+  readonly onEmptied?: () => void
   /** `false`: only the functions of the first schema exist. Default: `true`. */
   readonly isMigrated?: boolean
 }
 
 const statements = {
-  stats: checked(statsStatement),
-  cancel: checked(cancelStatement),
-  cancelled: checked(cancelledStatement),
-  deadLetters: checked(deadLettersStatement),
-  lastPosition: checked(lastPositionStatement),
-  pause: checked(pauseStatement),
-  resume: checked(resumeStatement),
-  discard: checked(discardStatement),
-  redrive: checked('select holdfast_queue_redrive($1::int, $2::text[], $3::bigint) as moved'),
+  stats: withQueueCheck(statsStatement),
+  cancel: withQueueCheck(cancelStatement),
+  cancelled: withQueueCheck(cancelledStatement),
+  deadLetters: withQueueCheck(deadLettersStatement),
+  lastPosition: withQueueCheck(lastPositionStatement),
+  pause: withQueueCheck(pauseStatement),
+  resume: withQueueCheck(resumeStatement),
+  discard: withQueueCheck(discardStatement),
+  redrive: withQueueCheck(
+    'select holdfast_queue_redrive($1::int, $2::text[], $3::bigint) as moved',
+  ),
 }
 
-function checked(text: string): string {
-  return checkingId('holdfast_queue', text)
+function withQueueCheck(text: string): string {
+  return withIdCheck('holdfast_queue', text)
 }
 
 /** Requires the tables of `postgresStoreSchema`. */
@@ -73,20 +75,20 @@ export function postgresQueues(
   options: PostgresQueuesOptions,
 ): ClosableQueueStore {
   const { runtime, isMigrated = true } = options
-  const watch = isMigrated
+  const getHorizon = isMigrated
     ? watchHorizon(connection, runtime.clock, 'holdfast_queue_message')
     : undefined
-  const beginScan = watch && scanPositions(watch, runtime.clock)
-  const sleepers = wakeUps(
+  const beginScan = getHorizon && createScanPositions(getHorizon, runtime.clock)
+  const wakeUps = createWakeUps(
     connection,
     runtime,
     `holdfast_queue_${runtime.random.id('channel')}`,
-    watch,
+    getHorizon,
   )
-  const send = exchanges(connection, runtime.timers, sleepers.countConsumers, beginScan)
+  const send = createExchangeSender(connection, runtime.timers, wakeUps.countConsumers, beginScan)
   const wait = alignedWaits(runtime)
 
-  const ask = <Row>(text: string, { id, name }: SqlQueue, ...values: PostgresArgument[]) =>
+  const query = <Row>(text: string, { id, name }: SqlQueue, ...values: PostgresArgument[]) =>
     connection.query<Row>(text, [id, ...values, name])
 
   async function redrive(
@@ -94,7 +96,7 @@ export function postgresQueues(
     ids: readonly string[] | null,
     last: string,
   ): Promise<number> {
-    const [row] = await ask<{ moved: number }>(statements.redrive, queue, ids, last)
+    const [row] = await query<{ moved: number }>(statements.redrive, queue, ids, last)
     return row?.moved ?? 0
   }
 
@@ -103,41 +105,41 @@ export function postgresQueues(
     flag: (value) => value,
     outages: connection.outages,
     isGone: isStaleId,
-    reportGone: () => options.emptied?.(),
+    reportGone: () => options.onEmptied?.(),
     async declare(name, lengthMax, retainMs) {
       const [row] = await connection.query<QueueRow>(declareStatement, [name, lengthMax, retainMs])
       if (row === undefined) throw new Error('an upsert returns its row')
       return row
     },
-    ...publishing(connection, runtime.timers, beginScan),
+    ...createPublisher(connection, runtime.timers, beginScan),
     hasLockTimeouts: true,
     isLockTimeout,
     async unlockedRows(rows) {
-      const found = await connection.urgent.query<{ id: string }>(unlockedRowsStatement, [rows])
-      return found.map(({ id }) => id)
+      const unlocked = await connection.urgent.query<{ id: string }>(unlockedRowsStatement, [rows])
+      return unlocked.map(({ id }) => id)
     },
-    purgeIds: (_, count) => connection.query(forgetIdsStatement, [count]),
-    wake: (queue) => sleepers.wake(queue.id),
-    ensureWake: (queue) => sleepers.ensureWake(queue.id),
-    consumer: (ttlMs) => postgresConsumer({ connection, runtime, ttlMs, sleepers, send, wait }),
+    purgeIds: (_, count) => connection.query(purgeIdsStatement, [count]),
+    wake: (queue) => wakeUps.wake(queue.id),
+    ensureWake: (queue) => wakeUps.ensureWake(queue.id),
+    consumer: (ttlMs) => postgresConsumer({ connection, runtime, ttlMs, wakeUps, send, wait }),
     async stats(queue) {
-      const [row] = await ask<QueueStats>(statements.stats, queue)
+      const [row] = await query<QueueStats>(statements.stats, queue)
       if (row === undefined) throw new Error('statistics are always one row')
       const { ready, oldestMs, delayed, inFlight, blocked, dead } = row
       return { ready, oldestMs, delayed, inFlight, blocked, dead }
     },
     async cancel(queue, id) {
-      const [row] = await ask<{ cancelled: boolean }>(statements.cancel, queue, id)
+      const [row] = await query<{ cancelled: boolean }>(statements.cancel, queue, id)
       return row?.cancelled ?? false
     },
     async cancelledAgoMs(queue, id) {
-      const [row] = await ask<{ agoMs: number }>(statements.cancelled, queue, id)
+      const [row] = await query<{ agoMs: number }>(statements.cancelled, queue, id)
       return row === undefined ? undefined : Number(row.agoMs)
     },
     deadLetters: (queue, after, limit) =>
-      ask<DeadLetterRow>(statements.deadLetters, queue, after, limit),
+      query<DeadLetterRow>(statements.deadLetters, queue, after, limit),
     async lastDeadPosition(queue) {
-      const [row] = await ask<{ last: string }>(statements.lastPosition, queue)
+      const [row] = await query<{ last: string }>(statements.lastPosition, queue)
       return row?.last ?? '0'
     },
     redrive: (queue, ids) => redrive(queue, ids, '0'),
@@ -157,12 +159,12 @@ export function postgresQueues(
       ]),
     find: (name, id) => connection.query<ListedRow>(findStatement, [name, id]),
     isPaused: async (name) => (await connection.query(isPausedStatement, [name])).length > 0,
-    pause: (queue, isPaused) => ask(isPaused ? statements.pause : statements.resume, queue),
+    pause: (queue, isPaused) => query(isPaused ? statements.pause : statements.resume, queue),
     async discard(queue, ids, position) {
-      const [row] = await ask<{ deleted: number }>(statements.discard, queue, ids, position)
+      const [row] = await query<{ deleted: number }>(statements.discard, queue, ids, position)
       return row?.deleted ?? 0
     },
-    close: sleepers.end,
+    close: wakeUps.end,
   }
   return sqlQueues(engine, options)
 }

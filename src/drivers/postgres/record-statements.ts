@@ -6,14 +6,14 @@ import { versionAfter } from './record-tables.ts'
 
 /** The last parameter of a batch is its lock timeout. */
 const spaces = withIndexScans(withLockTimeout('$1::text[]', '$8'))
-const isThere = 'value is not null and (expires is null or expires > now())'
-const later = (ms: string): string => `now() + ${ms}::float8 * interval '1 ms'`
+const isLive = 'value is not null and (expires is null or expires > now())'
+const fromNow = (ms: string): string => `now() + ${ms}::float8 * interval '1 ms'`
 
 export const getStatement: string = `select value, version::text as version from holdfast_record
-  where space = $1 and key = $2 and ${isThere}`
+  where space = $1 and key = $2 and ${isLive}`
 
 export const listStatement: string = `select key, value, version::text as version from holdfast_record
-  where space = $1 and key > $2 and ${isThere} order by key limit $3`
+  where space = $1 and key > $2 and ${isLive} order by key limit $3`
 
 /**
  * Applies many writes in one commit, in key order so that two processes cannot deadlock. Arrays: space, key, expected version
@@ -32,10 +32,10 @@ export const putStatement: string = `select place::int as place,
  * which would then read all later records. It is materialized because running the inner query twice would exceed the limit.
  */
 export const takeStatement: string = `with picked as materialized (
-    select key from holdfast_record where space = $1 and due <= now() and ${isThere}
+    select key from holdfast_record where space = $1 and due <= now() and ${isLive}
       order by due limit $2 for update skip locked),
   taken as (
-    update holdfast_record r set version = ${versionAfter('r.version')}, due = ${later('$3')}
+    update holdfast_record r set version = ${versionAfter('r.version')}, due = ${fromNow('$3')}
       from picked where r.space = $1 and r.key = picked.key
       returning r.key, r.value, r.version::text as version)
   select key, value, version, null::float8 as next from taken

@@ -57,14 +57,14 @@ export function postgresRecords(
   { namespace, timers }: PostgresRecordsOptions,
 ): RecordStore {
   const scope = (space: string): string => scopeOf(namespace, space)
-  const willExpire = recordSweeps(
+  const scheduleSweep = recordSweeps(
     timers,
     () => connection.outages('the sweep of expired records in Postgres'),
     async () => (await connection.query<{ more: boolean }>(sweepStatement))[0]?.more === true,
   )
-  const putOne = togetherWithOthers(connection, timers, putStatement)
-  const touchOne = togetherWithOthers(connection.urgent, timers, putStatement)
-  const addOne = togetherWithOthers(connection, timers, addStatement)
+  const putOne = createWriteBatcher(connection, timers, putStatement)
+  const touchOne = createWriteBatcher(connection.urgent, timers, putStatement)
+  const addOne = createWriteBatcher(connection, timers, addStatement)
 
   return {
     capabilities,
@@ -72,13 +72,13 @@ export function postgresRecords(
     async get(space, key) {
       requireRecordName(space, key)
       const [row] = await connection.query<Row>(getStatement, [scope(space), key])
-      return row && recordOf({ ...row, key })
+      return row && parseRecord({ ...row, key })
     },
 
     async put(write) {
       requireWrite(write, capabilities)
       const { space, key, expected, value = null, dueInMs = null, expiresInMs = null } = write
-      if (expiresInMs !== null) willExpire()
+      if (expiresInMs !== null) scheduleSweep()
       // A write without a value only moves a time, as a heartbeat does.
       const version = await (value === null ? touchOne : putOne)([
         ...[scope(space), key, expected === 'absent' ? null : expected, value],
@@ -91,7 +91,7 @@ export function postgresRecords(
       requireRecordName(space, key)
       requireAddition(addition)
       const { by, min = null, max = null, id = null, retainMs = retainMsDefault } = addition
-      willExpire()
+      scheduleSweep()
       const sum = await addOne([scope(space), key, by, min, max, id, retainMs])
       if (sum === '') {
         throw new InvalidArgumentError(
@@ -104,65 +104,65 @@ export function postgresRecords(
     async take(space, options) {
       requireTake(space, options, capabilities)
       const values = [scope(space), options.limit, options.holdMs]
-      return takenOf(await connection.query<TakenRow>(takeStatement, values), options)
+      return toTakeResult(await connection.query<TakenRow>(takeStatement, values), options)
     },
 
     async list(space, { after = '', limit }) {
       requirePage(space, { after, limit })
       const rows = await connection.query<Row>(listStatement, [scope(space), after, limit])
-      return rows.map(recordOf)
+      return rows.map(parseRecord)
     },
 
     watch(space, wake) {
       requireName('space', space, 100)
-      const own = scope(space)
-      return subscribeWithRetry(timers, wake, (changed) => {
+      const scopedSpace = scope(space)
+      return subscribeWithRetry(timers, wake, (onChange) => {
         const message = (text: string): void => {
-          if (text === own) changed()
+          if (text === scopedSpace) onChange()
         }
-        return connection.listen(wakeChannel, { message, missed: changed })
+        return connection.listen(wakeChannel, { message, missed: onChange })
       })
     },
   }
 }
 
 /** One write: a value for each column of the statement. */
-type Asked = readonly (string | number | bigint | null)[]
-type Answer = string | null
+type WriteValues = readonly (string | number | bigint | null)[]
+type WriteResult = string | null
 
-const batch = { sizeMax: 100, inFlightMax: 4, defer: setImmediate }
+const batchOptions = { sizeMax: 100, inFlightMax: 4, defer: setImmediate }
 /** A longer value is sent alone, so that other writes do not wait for it. */
 const batchedLengthMax = 16_384
 
-function togetherWithOthers(
+function createWriteBatcher(
   connection: PostgresStatements,
   timers: Timers,
   statement: string,
-): (asked: Asked) => Promise<Answer> {
-  async function send(rows: readonly Asked[], lockTimeoutMs: number): Promise<Answer[]> {
+): (values: WriteValues) => Promise<WriteResult> {
+  async function send(rows: readonly WriteValues[], lockTimeoutMs: number): Promise<WriteResult[]> {
     const columns = (rows[0] ?? []).map((_, column) => rows.map((row) => row[column] ?? null))
-    type Answered = { readonly place: number; readonly answer: Answer }
-    const answers: Answer[] = []
-    for (const { place, answer } of await connection.query<Answered>(statement, [
+    type ResultRow = { readonly place: number; readonly answer: WriteResult }
+    const results: WriteResult[] = []
+    for (const { place, answer } of await connection.query<ResultRow>(statement, [
       ...columns,
       lockTimeoutMs,
     ])) {
-      answers[place - 1] = answer
+      results[place - 1] = answer
     }
-    return answers
+    return results
   }
-  const ask = isolateBlocked({
+  const sendBatch = isolateBlocked({
     timers,
     send,
     isLockTimeout,
     keyOf: ([space, key]) => `${space} ${key}`,
   })
-  const askTogether = createBatcher({ ...batch, send: ask })
-  return async (asked) => {
-    const isLarge = asked.some(
+  const enqueue = createBatcher({ ...batchOptions, send: sendBatch })
+  return async (values) => {
+    const isLarge = values.some(
       (value) => typeof value === 'string' && value.length > batchedLengthMax,
     )
-    return isLarge ? ((await ask([asked]))[0] ?? null) : askTogether(asked)
+    return isLarge ? ((await sendBatch([values]))[0] ?? null) : enqueue(values)
   }
 }
 
@@ -175,18 +175,18 @@ interface Row {
 /** The last row is not a record. It holds the milliseconds until the next record that was not taken is due. */
 type TakenRow = Row | { readonly key: null; readonly next: number | null }
 
-function recordOf({ key, value, version }: Row): StoredRecord {
+function parseRecord({ key, value, version }: Row): StoredRecord {
   return { key, value, version: BigInt(version) }
 }
 
-function takenOf(
+function toTakeResult(
   rows: readonly TakenRow[],
   { limit, holdMs }: { limit: number; holdMs: number },
 ): Taken {
   const records: StoredRecord[] = []
   let nextInMs = Number.POSITIVE_INFINITY
   for (const row of rows) {
-    if (row.key !== null) records.push(recordOf(row))
+    if (row.key !== null) records.push(parseRecord(row))
     else if (row.next !== null) nextInMs = Math.ceil(row.next)
   }
   if (records.length === limit) return { records, nextInMs: 0 } // there may be more

@@ -29,7 +29,7 @@ create index if not exists holdfast_registry_entry_session
   on holdfast_registry_entry (registry, incarnation);
 `
 
-const later = (ms: string): string => `clock_timestamp() + ${ms}::float8 * interval '1 ms'`
+const fromNow = (ms: string): string => `clock_timestamp() + ${ms}::float8 * interval '1 ms'`
 const notify = `pg_notify('${registryChannel}', $1::text)`
 
 /** $1 registry, $2 owner, $3 time to live in ms. It also deletes sessions that expired over a minute ago. */
@@ -42,10 +42,10 @@ export const openStatement: string = `with old as (
     on conflict (registry) do update set incarnation = ${versionAfter('r.incarnation')}
     returning incarnation)
   insert into holdfast_registry_session (registry, incarnation, owner, ends)
-    select $1, incarnation, $2, ${later('$3')} from next returning incarnation::text as incarnation`
+    select $1, incarnation, $2, ${fromNow('$3')} from next returning incarnation::text as incarnation`
 
 /** $3 time to live in ms. It sends no notification, because each would take the server-wide notification lock at commit. */
-export const keepAliveStatement: string = `update holdfast_registry_session set ends = ${later('$3')}
+export const keepAliveStatement: string = `update holdfast_registry_session set ends = ${fromNow('$3')}
   where registry = $1 and incarnation = $2::bigint and ends > clock_timestamp()
   returning 1 as alive`
 

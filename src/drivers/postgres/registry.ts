@@ -17,11 +17,11 @@ import {
   registryChannel,
 } from './registry-tables.ts'
 
-const lookEveryMs = 2_000
+const pollEveryMs = 2_000
 
 const capabilities: RegistryCapabilities = {
   ttlMinMs: 100,
-  noticeMs: lookEveryMs + 500,
+  noticeMs: pollEveryMs + 500,
   consistency: 'CP',
   notes: 'Changes are notified; the end of a session is found by polling.',
 }
@@ -38,7 +38,7 @@ export function postgresRegistry(
 ): Registry {
   const registry = scopeOf(namespace, '')
 
-  const calls: RegistryEngine = {
+  const engine: RegistryEngine = {
     async open(ttlMs, owner) {
       const values = [registry, owner, ttlMs]
       const [opened] = await connection.query<{ incarnation: string }>(openStatement, values)
@@ -52,7 +52,7 @@ export function postgresRegistry(
       const values = [registry, `${session}`, key, value]
       const [row] = await connection
         .query<{ alive: boolean; written: boolean }>(registerStatement, values)
-        .catch(unlessSwept)
+        .catch(ignoreMissingSession)
       if (!row?.alive) return 'over'
       return row.written ? 'registered' : 'taken'
     },
@@ -69,15 +69,15 @@ export function postgresRegistry(
         return { key, value, incarnation: BigInt(incarnation) }
       })
     },
-    subscribe: (changed) =>
-      subscribeWithRetry(runtime.timers, changed, (notify) => {
+    subscribe: (onChange) =>
+      subscribeWithRetry(runtime.timers, onChange, (notify) => {
         const message = (text: string): void => {
           if (text === registry) notify()
         }
         return connection.listen(registryChannel, { message, missed: notify })
       }),
   }
-  return createRegistry(runtime, calls, capabilities, lookEveryMs, connection.outages)
+  return createRegistry(runtime, engine, capabilities, pollEveryMs, connection.outages)
 }
 
 interface EntryRow {
@@ -87,7 +87,7 @@ interface EntryRow {
 }
 
 /** A foreign key violation means that the entry's session has just been deleted. */
-function unlessSwept(error: unknown): [] {
+function ignoreMissingSession(error: unknown): [] {
   const { code } = ((error as Error).cause ?? {}) as { readonly code?: string }
   if (code === '23503') return []
   throw error

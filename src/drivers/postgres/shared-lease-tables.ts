@@ -2,7 +2,7 @@
  * The functions for semaphores and read-write locks in Postgres, and those that serve both exclusive and shared leases. They
  * use the table of `lease-tables.ts`, which must be created first.
  */
-import { clockToken, lineMax, turnMs } from './lease-tables.ts'
+import { clockToken, turnMs, waitersMax } from './lease-tables.ts'
 
 export const sharedLeaseFunctions: string = `
 create or replace function holdfast_lease_ms() returns float8 language sql volatile as $ms$
@@ -86,7 +86,7 @@ begin
     token := r.token;
     ms := ttl;
   elsif place <> '' and not entry = any (r.line) then
-    if cardinality(r.line) >= ${lineMax} then token := -1; else r.line := r.line || entry; end if;
+    if cardinality(r.line) >= ${waitersMax} then token := -1; else r.line := r.line || entry; end if;
   end if;
   perform holdfast_lease_write(r);
 end $share$;

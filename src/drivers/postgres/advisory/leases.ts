@@ -24,10 +24,10 @@ import {
 import { scopeOf } from '../../shared/names.ts'
 import { leasePolls } from '../../shared/polling/lease-polls.ts'
 import type { PostgresConnection } from '../client.ts'
-import { type AdvisorySession, advisorySession } from './session.ts'
+import { type AdvisorySession, openAdvisorySession } from './session.ts'
 import {
+  handOverStatement,
   lockStatement,
-  passStatement,
   pingStatement,
   readLockStatement,
   sweepLocksStatement,
@@ -52,7 +52,7 @@ const capabilities: LeaseCapabilities = {
 }
 
 /** The number of grants between two sweeps of unused names. The first grant also sweeps, for short-lived processes. */
-const sweepEach = 500
+const grantsPerSweep = 500
 
 export interface AdvisoryLeasesOptions {
   readonly namespace: string
@@ -65,7 +65,7 @@ interface Lock {
   readonly token: bigint
   readonly validUntilMs: number
 }
-interface Granted {
+interface TokenRow {
   readonly token: string | null
 }
 
@@ -83,11 +83,11 @@ export async function advisoryLeases(
   /** The locks of the current session. Postgres cannot tell this process's attempts apart, so this map does. */
   const held = new Map<string, Lock>()
   /** The acquires in flight by name, and whether each was withdrawn in the meantime. */
-  const asking = new Map<string, { readonly attemptId: string; isOver: boolean }>()
+  const pendingAcquires = new Map<string, { readonly attemptId: string; isWithdrawn: boolean }>()
   let grants = 0
   const open = (): Promise<AdvisorySession> => {
     held.clear()
-    return advisorySession(connection.sessions, {
+    return openAdvisorySession(connection.sessions, {
       timers,
       schema,
       probe: random.id('advisory-probe'),
@@ -96,7 +96,7 @@ export async function advisoryLeases(
   let session = await open()
   let reopening: Promise<AdvisorySession> | undefined
 
-  async function current(): Promise<AdvisorySession> {
+  async function getSession(): Promise<AdvisorySession> {
     if (!session.isLost) return session
     reopening ??= open().finally(() => {
       reopening = undefined
@@ -104,19 +104,19 @@ export async function advisoryLeases(
     session = await reopening
     return session
   }
-  const heldBy = (name: string, attemptId: string): Lock | undefined => {
+  const findHeldLock = (name: string, attemptId: string): Lock | undefined => {
     const lock = session.isLost ? undefined : held.get(name)
     return lock?.attemptId === attemptId ? lock : undefined
   }
 
-  function granted(request: LeaseRequest, sentMs: number, { token }: Granted): LeaseAnswer {
+  function recordGrant(request: LeaseRequest, sentMs: number, { token }: TokenRow): LeaseAnswer {
     const { name, attemptId, ttlMs } = request
     const validUntilMs = validUntil(sentMs, ttlMs)
     const lock = { attemptId, token: BigInt(token ?? 0), validUntilMs }
     held.set(name, lock)
     polls.forget(attemptId)
     grants += 1
-    if (grants % sweepEach === 1) {
+    if (grants % grantsPerSweep === 1) {
       void reportSweep(
         connection.outages('the sweep of advisory locks'),
         connection.query(sweepLocksStatement),
@@ -124,40 +124,40 @@ export async function advisoryLeases(
     }
     return { lease: { name, ...lock } }
   }
-  const refusal = (request: LeaseRequest): LeaseAnswer => ({
+  const toRefusal = (request: LeaseRequest): LeaseAnswer => ({
     askAgainInMs: polls.nextInMs(request, request.ttlMs),
   })
 
-  async function unlock(on: AdvisorySession, name: string): Promise<boolean> {
-    const answer = await on.ask<{ readonly held: boolean }>(unlockStatement, [keyOf(name)])
+  async function unlock(current: AdvisorySession, name: string): Promise<boolean> {
+    const row = await current.query<{ readonly held: boolean }>(unlockStatement, [keyOf(name)])
     held.delete(name)
-    return answer.held
+    return row.held
   }
 
   async function acquire(request: LeaseRequest): Promise<LeaseAnswer> {
     const { name, attemptId, holder = '' } = request
-    const on = await current()
+    const current = await getSession()
     if (held.has(name)) {
-      await on.ask(pingStatement) // The session may have ended unnoticed, and the lock with it.
-      const lock = heldBy(name, attemptId)
-      return lock ? { lease: { name, ...lock } } : refusal(request)
+      await current.query(pingStatement) // The session may have ended unnoticed, and the lock with it.
+      const lock = findHeldLock(name, attemptId)
+      return lock ? { lease: { name, ...lock } } : toRefusal(request)
     }
-    if (asking.has(name)) return refusal(request)
+    if (pendingAcquires.has(name)) return toRefusal(request)
     const sentMs = clock.monotonicMs()
-    const question = { attemptId, isOver: false }
-    asking.set(name, question)
+    const pending = { attemptId, isOver: false }
+    pendingAcquires.set(name, pending)
     try {
-      const answer = await on.ask<Granted>(lockStatement, [keyOf(name), attemptId, holder])
-      if (answer.token === null) return refusal(request)
-      if (!question.isOver) return granted(request, sentMs, answer)
-      await unlock(on, name)
-      return refusal(request)
+      const row = await current.query<TokenRow>(lockStatement, [keyOf(name), attemptId, holder])
+      if (row.token === null) return toRefusal(request)
+      if (!pending.isOver) return recordGrant(request, sentMs, row)
+      await unlock(current, name)
+      return toRefusal(request)
     } catch (error) {
       // The lock may be held although its row could not be written. Only an unlock or the end of the session releases it.
-      if (!on.isLost) await unlock(on, name).catch(() => on.end())
+      if (!current.isLost) await unlock(current, name).catch(() => current.end())
       throw error
     } finally {
-      asking.delete(name)
+      pendingAcquires.delete(name)
     }
   }
 
@@ -173,9 +173,9 @@ export async function advisoryLeases(
       requireLeaseName(lease.name)
       requireTtl(ttlMs, capabilities)
       const sentMs = clock.monotonicMs()
-      if (heldBy(lease.name, lease.attemptId)) await session.ask(pingStatement)
-      const lock = heldBy(lease.name, lease.attemptId)
-      if (!lock) throw lostLease(lease)
+      if (findHeldLock(lease.name, lease.attemptId)) await session.query(pingStatement)
+      const lock = findHeldLock(lease.name, lease.attemptId)
+      if (!lock) throw lostLeaseError(lease)
       const validUntilMs = Math.max(lock.validUntilMs, validUntil(sentMs, ttlMs))
       held.set(lease.name, { ...lock, validUntilMs })
       return { ...lease, validUntilMs }
@@ -185,24 +185,24 @@ export async function advisoryLeases(
       requireLeaseName(lease.name)
       if (next) requireNext(lease, next, capabilities)
       const { name, attemptId } = lease
-      const on = await current()
-      if (!heldBy(name, attemptId)) {
+      const current = await getSession()
+      if (!findHeldLock(name, attemptId)) {
         return next ? { held: false, next: await acquire(next) } : { held: false }
       }
-      if (!next) return { held: await unlock(on, name) }
+      if (!next) return { held: await unlock(current, name) }
       const sentMs = clock.monotonicMs()
       const values = [keyOf(name), next.attemptId, next.holder ?? '']
-      const answer = await on.ask<Granted>(passStatement, values)
-      return { held: true, next: granted(next, sentMs, answer) }
+      const row = await current.query<TokenRow>(handOverStatement, values)
+      return { held: true, next: recordGrant(next, sentMs, row) }
     },
 
     async withdraw(name, attemptId) {
       requireLeaseName(name)
       requireAttempt(attemptId)
       polls.forget(attemptId)
-      const question = asking.get(name)
-      if (question?.attemptId === attemptId) question.isOver = true
-      if (heldBy(name, attemptId)) await unlock(session, name)
+      const pending = pendingAcquires.get(name)
+      if (pending?.attemptId === attemptId) pending.isWithdrawn = true
+      if (findHeldLock(name, attemptId)) await unlock(session, name)
     },
 
     async read(name) {
@@ -219,7 +219,7 @@ export async function advisoryLeases(
 const validUntil = (sentMs: number, ttlMs: number): number =>
   sentMs + ttlMs * (1 - leaseDriftMargin)
 
-const lostLease = ({ name, token }: Lease): LeaseLostError =>
+const lostLeaseError = ({ name, token }: Lease): LeaseLostError =>
   new LeaseLostError(`"${name}" is no longer held under token ${token}`, {
     details: { name, token },
   })

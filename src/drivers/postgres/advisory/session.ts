@@ -11,7 +11,7 @@ import { processHold } from '../../shared/connection/process-hold.ts'
 import { awaitResponse } from '../../shared/response-timeout.ts'
 import type { Session, SessionSource } from '../connection/sessions.ts'
 import { digest } from '../connection/statements.ts'
-import { connectError, postgresError } from '../server/errors.ts'
+import { toConnectError, toPostgresError } from '../server/errors.ts'
 import { pingStatement } from './tables.ts'
 
 export interface AdvisorySession {
@@ -20,7 +20,7 @@ export interface AdvisorySession {
    * @param text must also select `pg_backend_pid() as pid`.
    * @throws {UnavailableError | OutcomeUnknownError} if the session is lost, and its locks with it.
    */
-  ask<Row>(text: string, values?: readonly string[]): Promise<Row>
+  query<Row>(text: string, values?: readonly string[]): Promise<Row>
   /** Frees all its locks and closes the connection. */
   end(): Promise<void>
 }
@@ -32,7 +32,7 @@ export interface AdvisorySessionOptions {
   readonly probe: string
 }
 
-const answerWithinMs = 5_000
+const responseTimeoutMs = 5_000
 
 /** The session is the driver's alone, so its defaults can be changed. */
 const settingsStatement = `select pg_backend_pid() as pid,
@@ -40,7 +40,7 @@ const settingsStatement = `select pg_backend_pid() as pid,
   case when current_setting('synchronous_commit') = 'off' then set_config('synchronous_commit', 'on', false) end`
 
 /** @throws {ConfigurationError} behind a pooler in transaction mode, where clients share sessions. */
-export async function advisorySession(
+export async function openAdvisorySession(
   sessions: SessionSource,
   { timers, schema, probe }: AdvisorySessionOptions,
 ): Promise<AdvisorySession> {
@@ -48,47 +48,47 @@ export async function advisorySession(
   const hold = processHold(timers)
   let isLost = false
   let pid = 0
-  const lost = (): void => {
+  const markLost = (): void => {
     isLost = true
   }
   const connect = (onLoss: () => void): Promise<Session> => {
-    const opening = sessions.connect({ lost: onLoss })
-    const late = (): void => void opening.then((one) => one.close()).catch(() => {})
+    const opening = sessions.connect({ onLost: onLoss })
+    const closeLate = (): void => void opening.then((opened) => opened.close()).catch(() => {})
     return hold
-      .during(awaitResponse(timers, answerWithinMs, opening, late))
-      .catch((cause: unknown) => Promise.reject(connectError(cause)))
+      .during(awaitResponse(timers, responseTimeoutMs, opening, closeLate))
+      .catch((cause: unknown) => Promise.reject(toConnectError(cause)))
   }
-  const session = await connect(lost)
-  const lose = (): void => {
-    lost()
+  const session = await connect(markLost)
+  const abandon = (): void => {
+    markLost()
     session.close()
   }
-  async function send<Row>(on: Session, text: string, values: readonly string[] = []) {
+  async function send<Row>(target: Session, text: string, values: readonly string[] = []) {
     const qualified = inSchema(text, schema)
     // Unprepared, postgres.js needs two round trips for a statement with arguments.
     const prepared = values.length > 0 && { name: `holdfast_${digest(qualified)}` }
-    const sent = on.send({ text: qualified, values: [...values], ...prepared })
-    const giveUp = (): void => {
-      lost()
+    const sent = target.send({ text: qualified, values: [...values], ...prepared })
+    const onTimeout = (): void => {
+      markLost()
       void cancelUntilEnded(
         timers,
         sent,
-        async (attempt) => attempt === 0 && on.cancel(timers).then(() => true),
-      ).then(lose)
+        async (attempt) => attempt === 0 && target.cancel(timers).then(() => true),
+      ).then(abandon)
     }
-    const [row] = await hold.during(awaitResponse(timers, answerWithinMs, sent, giveUp))
+    const [row] = await hold.during(awaitResponse(timers, responseTimeoutMs, sent, onTimeout))
     return row as Row & { readonly pid: number }
   }
 
-  async function ask<Row>(text: string, values?: readonly string[]): Promise<Row> {
+  async function query<Row>(text: string, values?: readonly string[]): Promise<Row> {
     if (isLost) throw new UnavailableError('the session of the advisory locks is lost')
     const row = await send<Row>(session, text, values).catch((cause: unknown) => {
-      const error = postgresError(cause)
-      if (error.outcome !== 'invalid' && !isLost) lose()
+      const error = toPostgresError(cause)
+      if (error.outcome !== 'invalid' && !isLost) abandon()
       throw error
     })
     if (row.pid === pid) return row
-    lose()
+    abandon()
     throw new UnavailableError('the connection of the advisory locks came back as another session')
   }
 
@@ -96,7 +96,7 @@ export async function advisorySession(
   async function isShared(): Promise<boolean> {
     pid = (await send(session, pingStatement)).pid
     if (pid === session.announcedPid) return false
-    if (session.announcedPid === undefined && !(await sessions.isOwn())) return true
+    if (session.announcedPid === undefined && !(await sessions.isDedicated())) return true
     const text = `select pg_backend_pid() as pid, pg_try_advisory_lock(hashtextextended('${probe}', 0)) as got`
     const first = await send(session, text)
     const other = await connect(() => {})
@@ -110,21 +110,21 @@ export async function advisorySession(
           'give postgres() the option `direct`, use session mode, or leave `locks` out',
       )
     }
-    await ask(settingsStatement)
+    await query(settingsStatement)
   } catch (error) {
-    lose()
-    throw postgresError(error)
+    abandon()
+    throw toPostgresError(error)
   }
 
   return {
     get isLost() {
       return isLost
     },
-    ask,
+    query,
     async end() {
       // Closing would also release the locks, but only some time after this call returns.
-      if (!isLost) await ask(`${pingStatement}, pg_advisory_unlock_all()`).catch(() => {})
-      lose()
+      if (!isLost) await query(`${pingStatement}, pg_advisory_unlock_all()`).catch(() => {})
+      abandon()
     },
   }
 }

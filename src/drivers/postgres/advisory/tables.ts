@@ -13,17 +13,17 @@ create table if not exists holdfast_advisory_lock (
 );`
 
 /** Two names may hash to the same 64 bits. They then exclude each other, which costs time but is safe. */
-const keyOf = (name: string): string => `hashtextextended(${name}, 0)`
+const lockKey = (name: string): string => `hashtextextended(${name}, 0)`
 
 /** `pg_locks` shows the two halves of a key. */
 const isLocked = (name: string): string => `exists (
   select from pg_locks where locktype = 'advisory' and objsubid = 1 and granted
     and database = (select oid from pg_database where datname = current_database())
-    and classid::bigint = (${keyOf(name)} >> 32) & 4294967295 and objid::bigint = ${keyOf(name)} & 4294967295)`
+    and classid::bigint = (${lockKey(name)} >> 32) & 4294967295 and objid::bigint = ${lockKey(name)} & 4294967295)`
 
 /** Arguments: name, attempt, holder. An attempt that lost its session keeps its token if no other has held the lock since. */
 export const lockStatement: string = `
-with locked as materialized (select pg_try_advisory_lock(${keyOf('$1::text')}) as got),
+with locked as materialized (select pg_try_advisory_lock(${lockKey('$1::text')}) as got),
 written as (
   insert into holdfast_advisory_lock as l (name, token, attempt, holder)
     select $1::text, ${clockToken}, $2::text, $3::text from locked where got
@@ -33,14 +33,14 @@ written as (
 select pg_backend_pid() as pid, (select token::text from written) as token, (select got from locked) as got`
 
 /** Hands a held lock to another attempt of this process. Arguments: name, attempt, holder. */
-export const passStatement: string = `
+export const handOverStatement: string = `
 with written as (
   update holdfast_advisory_lock set token = greatest(token + 1, ${clockToken}), attempt = $2::text, holder = $3::text
     where name = $1::text returning token)
 select pg_backend_pid() as pid, (select token::text from written) as token`
 
 export const unlockStatement: string = `
-select pg_backend_pid() as pid, pg_advisory_unlock(${keyOf('$1::text')}) as held`
+select pg_backend_pid() as pid, pg_advisory_unlock(${lockKey('$1::text')}) as held`
 
 export const pingStatement = 'select pg_backend_pid() as pid'
 

@@ -6,7 +6,7 @@
  */
 import { CorruptDataError } from '../../../errors.ts'
 import type { Comparison } from '../../../ports/data/backup-engine.ts'
-import type { Column } from './refusals.ts'
+import type { QueryColumn } from './refusals.ts'
 
 /** By table: `rows:checksum` of each bucket, or `undefined` if the role cannot see all rows. */
 export type Checksums = ReadonlyMap<string, ReadonlyMap<string, string> | undefined>
@@ -36,8 +36,8 @@ const checksumsSql = (horizon: number): string => `
   from pg_class c join pg_namespace n on n.oid = c.relnamespace
   where c.relkind = 'r' and c.relpersistence = 'p' and n.nspname !~ '^pg_' and n.nspname <> 'information_schema'`
 
-export async function checksums(column: Column, horizon: number): Promise<Checksums> {
-  const tables = await column(checksumsSql(horizon))
+export async function readChecksums(queryColumn: QueryColumn, horizon: number): Promise<Checksums> {
+  const tables = await queryColumn(checksumsSql(horizon))
   return new Map(
     tables.map((text) => {
       const [name, xml]: [string, string | null] = JSON.parse(text)

@@ -24,31 +24,37 @@ import {
 } from '../../../ports/data/backup-engine.ts'
 import { inScratchFolder, syncFolder } from '../../shared/backup/file-system.ts'
 import { digest, type PostgresClient, postgresConnection } from '../client.ts'
-import { type Checksums, checksums, compareChecksums, horizonSql } from './comparison.ts'
-import { environmentOf, type Program, programFolder, run, start } from './programs.ts'
-import { clientsOf, type RecoveredServer, recover } from './recovery.ts'
+import { type Checksums, compareChecksums, horizonSql, readChecksums } from './comparison.ts'
 import {
-  type Column,
+  buildEnvironment,
+  findProgramFolder,
+  type Program,
+  runProgram,
+  startProgram,
+} from './programs.ts'
+import { createClients, type RecoveredServer, recover } from './recovery.ts'
+import {
+  type QueryColumn,
   refuseTablespaces,
   refuseUnlogged,
   requireEmpty,
   requirePortable,
   requireServer,
 } from './refusals.ts'
-import { serverMs, walReader } from './wal-reader.ts'
+import { openWalReader, serverMs } from './wal-reader.ts'
 
 const majorVersion = `(current_setting('server_version_num')::int / 10000)::text`
-const serverFacts = `select ${serverMs} as "endedMs", ${majorVersion} as version,
+const serverFactsSql = `select ${serverMs} as "endedMs", ${majorVersion} as version,
   current_database()::text as database, pg_get_userbyid(10)::text as superuser,
   current_setting('max_prepared_transactions') as "preparedMax"`
 
-const presentPosition = `select system_identifier || '/' || left(pg_walfile_name(pg_current_wal_lsn()), 8) from pg_control_system()`
+const currentTimelineSql = `select system_identifier || '/' || left(pg_walfile_name(pg_current_wal_lsn()), 8) from pg_control_system()`
 
 /**
  * A copy of a server lacks its slots. The slot is matched by pattern, so that this works whatever path a process uses for the
  * archive.
  */
-const relation = `select case when pg_current_wal_flush_lsn() - '0/0' < $1::numeric then 'behind'
+const relationSql = `select case when pg_current_wal_flush_lsn() - '0/0' < $1::numeric then 'behind'
   when exists (select from pg_replication_slots where slot_name like $2) then 'feeds' else 'apart' end as relation`
 
 /** A position begins with the server's system identifier and its timeline. */
@@ -64,41 +70,45 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
   const { runtime, id, scratchFolder, unloggedTables } = context
   const { timers } = runtime
   const connection = postgresConnection(pool, { timers, isPrepared: false, answerWithinMs: 60_000 })
-  const column: Column = async (sql) =>
-    (await connection.plain<object>(sql)).map((row) => String(Object.values(row)[0]))
-  const slotOf = (generation: number): string => `holdfast_backup_${digest(id)}_${generation}`
-  const programs = async () => programFolder((await column(`select ${majorVersion}`)).join())
+  const queryColumn: QueryColumn = async (sql) =>
+    (await connection.queryUnprepared<object>(sql)).map((row) => String(Object.values(row)[0]))
+  const slotName = (generation: number): string => `holdfast_backup_${digest(id)}_${generation}`
+  const findPrograms = async () =>
+    findProgramFolder((await queryColumn(`select ${majorVersion}`)).join())
 
   const copyBase: LogFollower['copyBase'] = (write, signal) =>
     inScratchFolder(scratchFolder, async (folder) => {
-      const env = await environmentOf(pool, folder)
+      const env = await buildEnvironment(pool, folder)
       const args = ['-w', '--pgdata=-', '--format=tar', '--wal-method=none', '--checkpoint=fast']
-      await inPieces(start(join(await programs(), 'pg_basebackup'), args, { env, signal }), write)
+      await writeInChunks(
+        startProgram(join(await findPrograms(), 'pg_basebackup'), args, { env, signal }),
+        write,
+      )
       const [{ endedMs, ...facts } = {}] =
-        await connection.plain<Record<string, string>>(serverFacts)
+        await connection.queryUnprepared<Record<string, string>>(serverFactsSql)
       return { sinceMs: Number(endedMs) + 1, facts }
     })
 
   async function follow(generation: number, position?: string): Promise<LogFollower | undefined> {
-    const checkRound = () => refuseTablespaces(column)
-    const reader = await walReader(connection, slotOf(generation), position, checkRound)
+    const checkRound = () => refuseTablespaces(queryColumn)
+    const reader = await openWalReader(connection, slotName(generation), position, checkRound)
     return reader && { ...reader, copyBase, close: async () => {} }
   }
 
   async function release(generation: number): Promise<void> {
     await connection.query(
       'select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_name = $1',
-      [slotOf(generation)],
+      [slotName(generation)],
     )
   }
 
-  async function intoFolder(recovery: Recovery, path: string): Promise<void> {
+  async function restoreIntoFolder(recovery: Recovery, path: string): Promise<void> {
     if (existsSync(path)) {
       throw new InvalidArgumentError(`"${path}" exists; expected a new folder to restore into`)
     }
     await inScratchFolder(dirname(path), async (folder) => {
       await recover(recovery, { folder, isKept: true }, (server) =>
-        refuseUnlogged(server.column, unloggedTables),
+        refuseUnlogged(server.queryColumn, unloggedTables),
       )
       await rename(join(folder, 'data'), path)
       await syncFolder(path)
@@ -106,18 +116,18 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
     })
   }
 
-  async function intoDatabase(recovery: Recovery): Promise<void> {
-    await requireEmpty(column)
+  async function restoreIntoDatabase(recovery: Recovery): Promise<void> {
+    await requireEmpty(queryColumn)
     // Only a superuser can repeat grants on the system catalogue, and the backup itself needs one of them.
-    const [superuser] = await column(`select current_setting('is_superuser')`)
+    const [superuser] = await queryColumn(`select current_setting('is_superuser')`)
     const omitted = superuser === 'on' ? [] : ['--exclude-schema=pg_catalog']
     await inScratchFolder(scratchFolder, async (folder) => {
       const { facts, signal } = recovery
       const dump = join(folder, 'dump')
       await recover(recovery, { folder, isKept: false }, async (server) => {
-        await refuseUnlogged(server.column, unloggedTables)
-        await requirePortable(server.column, column)
-        await server.client(
+        await refuseUnlogged(server.queryColumn, unloggedTables)
+        await requirePortable(server.queryColumn, queryColumn)
+        await server.runClient(
           'pg_dump',
           '--format=custom',
           '-Z1',
@@ -126,10 +136,10 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
           ...omitted,
         )
       })
-      const env = await environmentOf(pool, folder)
-      const program = join(await programFolder(facts.version ?? ''), 'pg_restore')
+      const env = await buildEnvironment(pool, folder)
+      const program = join(await findProgramFolder(facts.version ?? ''), 'pg_restore')
       const args = ['-w', '--single-transaction', '--dbname=', dump]
-      await run(program, args, { env, signal }).catch((cause: Error) => {
+      await runProgram(program, args, { env, signal }).catch((cause: Error) => {
         // After a server error the transaction has rolled back. After any other failure it may have committed.
         const Failure = /ERROR: /.test(errorMessage(cause))
           ? InvalidArgumentError
@@ -139,27 +149,35 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
     })
   }
 
-  const drill = (recovery: Recovery, more?: (server: RecoveredServer) => Promise<unknown>) =>
+  const drill = (recovery: Recovery, inspect?: (server: RecoveredServer) => Promise<unknown>) =>
     inScratchFolder(scratchFolder, async (folder) => {
       await recover(recovery, { folder, isKept: false }, async (server) => {
-        await refuseUnlogged(server.column, unloggedTables)
+        await refuseUnlogged(server.queryColumn, unloggedTables)
         // A prepared transaction keeps its locks for ever.
-        await server.client('pg_dump', '--lock-wait-timeout=60s', '--no-sync', '--file=/dev/null')
-        await more?.(server)
+        await server.runClient(
+          'pg_dump',
+          '--lock-wait-timeout=60s',
+          '--no-sync',
+          '--file=/dev/null',
+        )
+        await inspect?.(server)
       })
       return recovery.atMs
     })
 
   const compare: BackupEngine['compare'] = (archived, signal) =>
     inScratchFolder(scratchFolder, async (folder) => {
-      const live = clientsOf(await programs(), { env: await environmentOf(pool, folder), signal })
-      const horizon = Number(await column(horizonSql))
-      const before = await checksums(live.canonical, horizon)
+      const live = createClients(await findPrograms(), {
+        env: await buildEnvironment(pool, folder),
+        signal,
+      })
+      const horizon = Number(await queryColumn(horizonSql))
+      const before = await readChecksums(live.queryCanonical, horizon)
       const recovery = await archived()
-      const after = await checksums(live.canonical, horizon)
+      const after = await readChecksums(live.queryCanonical, horizon)
       let restored: Checksums = new Map()
       const reachedMs = await drill(recovery, async (server) => {
-        restored = await checksums(server.canonical, horizon)
+        restored = await readChecksums(server.queryCanonical, horizon)
       })
       return { reachedMs, ...compareChecksums(before, restored, after) }
     })
@@ -168,29 +186,29 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
     ...{ name: 'postgres', identityAt, drill, compare },
     async relationTo(generation, position) {
       const [system, timeline, byte] = position.split('/')
-      if ((await column(presentPosition)).join() !== `${system}/${timeline}`) return 'apart'
-      const [row] = await connection.query<{ relation: 'feeds' | 'behind' | 'apart' }>(relation, [
-        byte ?? '0',
-        `holdfast_backup_%\\_${generation}`,
-      ])
+      if ((await queryColumn(currentTimelineSql)).join() !== `${system}/${timeline}`) return 'apart'
+      const [row] = await connection.query<{ relation: 'feeds' | 'behind' | 'apart' }>(
+        relationSql,
+        [byte ?? '0', `holdfast_backup_%\\_${generation}`],
+      )
       return row?.relation ?? 'apart'
     },
     async identify() {
-      const identity = identityAt((await column(presentPosition)).join())
+      const identity = identityAt((await queryColumn(currentTimelineSql)).join())
       if (identity) return identity
       throw new UnavailableError('the server did not tell its system identifier')
     },
     async check() {
-      await requireServer(column)
-      await refuseTablespaces(column)
-      await refuseUnlogged(column, unloggedTables)
-      await programs()
+      await requireServer(queryColumn)
+      await refuseTablespaces(queryColumn)
+      await refuseUnlogged(queryColumn, unloggedTables)
+      await findPrograms()
       const setting = 'max_slot_wal_keep_size'
-      const [limit] = await column(`select current_setting('${setting}')`)
+      const [limit] = await queryColumn(`select current_setting('${setting}')`)
       if (limit === '-1') context.unbounded(setting)
     },
     async begin(generation) {
-      const slot = slotOf(generation)
+      const slot = slotName(generation)
       await release(generation) // An emptied archive numbers its generations from 1 again.
       await connection.query('select pg_create_physical_replication_slot($1, true)', [slot])
       const follower = await follow(generation)
@@ -200,15 +218,15 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
     resume: follow,
     release,
     async restore(recovery, path) {
-      await (path === undefined ? intoDatabase(recovery) : intoFolder(recovery, path))
+      await (path === undefined ? restoreIntoDatabase(recovery) : restoreIntoFolder(recovery, path))
       return recovery.atMs
     },
   }
 }
 
-async function inPieces(
+async function writeInChunks(
   { child, ended }: Program,
-  write: (piece: Uint8Array) => Promise<void>,
+  write: (chunk: Uint8Array) => Promise<void>,
 ): Promise<void> {
   const parts: Buffer[] = []
   let length = 0

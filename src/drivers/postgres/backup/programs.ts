@@ -11,7 +11,7 @@ import { rootCertificates } from 'node:tls'
 import { ConfigurationError, UnavailableError } from '../../../errors.ts'
 import type { PostgresClient } from '../client.ts'
 import { postgresSession } from '../database.ts'
-import { postgresError } from '../server/errors.ts'
+import { toPostgresError } from '../server/errors.ts'
 
 export type Environment = Readonly<Record<string, string>>
 
@@ -28,22 +28,26 @@ export interface Program {
   readonly ended: Promise<void>
 }
 
-export function start(file: string, args: readonly string[], options: ProgramOptions): Program {
+export function startProgram(
+  file: string,
+  args: readonly string[],
+  options: ProgramOptions,
+): Program {
   // A stray PGSERVICE or PGHOSTADDR would lead to another server.
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('PG'))
   const env = { ...Object.fromEntries(inherited), LC_ALL: 'C', ...options.env }
   const child = spawn(file, args, { ...options, env, cwd: '/' })
-  let complaints = ''
-  const complain = (more: unknown): void => {
-    complaints = (complaints + String(more)).slice(-1_000)
+  let stderrTail = ''
+  const appendStderr = (chunk: unknown): void => {
+    stderrTail = (stderrTail + String(chunk)).slice(-1_000)
   }
-  child.stderr.on('data', complain)
-  child.on('error', complain)
+  child.stderr.on('data', appendStderr)
+  child.on('error', appendStderr)
   child.stdin.on('error', () => {}) // The program has exited, and its exit code says why.
   const ended = new Promise<void>((resolve, reject) => {
     child.on('close', (code) => {
       if (code === 0) resolve()
-      else reject(new UnavailableError(`${file} failed: ${complaints.trim()}`))
+      else reject(new UnavailableError(`${file} failed: ${stderrTail.trim()}`))
     })
   })
   ended.catch(() => {}) // callers await it after they have used the streams
@@ -51,17 +55,17 @@ export function start(file: string, args: readonly string[], options: ProgramOpt
 }
 
 /** @returns the program's standard output. */
-export async function run(
+export async function runProgram(
   file: string,
   args: readonly string[],
   options: ProgramOptions = {},
 ): Promise<string> {
-  const { child, ended } = start(file, args, options)
+  const { child, ended } = startProgram(file, args, options)
   const [, output] = await Promise.all([ended, text(child.stdout)])
   return output.trim()
 }
 
-const needed = [
+const requiredPrograms = [
   'postgres',
   'pg_basebackup',
   'pg_verifybackup',
@@ -72,19 +76,20 @@ const needed = [
 ]
 
 /** The folder with the programs of a major version: on the PATH, or where Debian and Red Hat put them. */
-export async function programFolder(version: string): Promise<string> {
-  const usual = [`/usr/lib/postgresql/${version}/bin`, `/usr/pgsql-${version}/bin`]
-  for (const folder of [...(process.env.PATH ?? '').split(delimiter), ...usual]) {
-    if (!needed.every((name) => existsSync(join(folder, name)))) continue
-    if (/\d+/.exec(await run(join(folder, 'postgres'), ['-V']))?.[0] === version) return folder
+export async function findProgramFolder(version: string): Promise<string> {
+  const defaultFolders = [`/usr/lib/postgresql/${version}/bin`, `/usr/pgsql-${version}/bin`]
+  for (const folder of [...(process.env.PATH ?? '').split(delimiter), ...defaultFolders]) {
+    if (!requiredPrograms.every((name) => existsSync(join(folder, name)))) continue
+    if (/\d+/.exec(await runProgram(join(folder, 'postgres'), ['-V']))?.[0] === version)
+      return folder
   }
   throw new ConfigurationError(
-    `the programs of Postgres ${version} are missing; expected ${needed.join(', ')} on the PATH or in ${usual[0]}`,
+    `the programs of Postgres ${version} are missing; expected ${requiredPrograms.join(', ')} on the PATH or in ${defaultFolders[0]}`,
   )
 }
 
 /** The fields of a connected pg client that are used here. */
-interface Connected {
+interface ConnectionSettings {
   readonly host: string
   readonly port: number
   readonly user: string
@@ -97,9 +102,11 @@ interface Connected {
  * Converts the pool's settings to libpq environment variables, which keeps passwords off the command line.
  * @param folder receives the TLS files.
  */
-export async function environmentOf(pool: PostgresClient, folder: string): Promise<Environment> {
-  const session = await postgresSession(pool).catch((cause) => Promise.reject(postgresError(cause)))
-  const { host, port, user, database, password, ssl } = session.tx as unknown as Connected
+export async function buildEnvironment(pool: PostgresClient, folder: string): Promise<Environment> {
+  const session = await postgresSession(pool).catch((cause) =>
+    Promise.reject(toPostgresError(cause)),
+  )
+  const { host, port, user, database, password, ssl } = session.tx as unknown as ConnectionSettings
   session.release(true)
   const env: Record<string, string> = {
     ...{ PGHOST: host, PGPORT: String(port), PGUSER: user, PGDATABASE: database },
@@ -116,7 +123,7 @@ export async function environmentOf(pool: PostgresClient, folder: string): Promi
   const verifies = rejectUnauthorized !== false
   env.PGSSLMODE = verifies ? 'verify-full' : 'require'
   const texts = { PGSSLROOTCERT: verifies && ca, PGSSLCERT: cert, PGSSLKEY: key }
-  for (const [name, pem] of Object.entries(texts).filter(([, given]) => given)) {
+  for (const [name, pem] of Object.entries(texts).filter(([, value]) => value)) {
     env[name] = join(folder, name)
     await writeFile(join(folder, name), [pem].flat().join('\n'), { mode: 0o600 })
   }

@@ -9,14 +9,14 @@ import { createInterface } from 'node:readline'
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { CorruptDataError } from '../../../errors.ts'
 import type { Recovery } from '../../../ports/data/backup-engine.ts'
-import { start } from './programs.ts'
+import { startProgram } from './programs.ts'
 
 export interface RecoveryTarget {
   readonly recovery_target_lsn: string
   readonly recovery_target_inclusive: boolean
 }
 
-interface Scanned {
+interface ScanResult {
   /** The end time of the first transaction that was read. */
   readonly firstMs: number
   readonly lastLsn: string | undefined
@@ -24,16 +24,17 @@ interface Scanned {
 
 /** A commit gets its timestamp before its LSN, so the two orders differ slightly. */
 const reorderedMaxMs = 10_000
-const record = /^rmgr: Transaction .*? lsn: (\w+\/\w+), prev \S+ desc: (COMMIT|ABORT|PREPARE)(.*)/
-const time = /(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d\.\d{3})\d* (?:UTC|GMT)/
+const recordPattern =
+  /^rmgr: Transaction .*? lsn: (\w+\/\w+), prev \S+ desc: (COMMIT|ABORT|PREPARE)(.*)/
+const timePattern = /(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d\.\d{3})\d* (?:UTC|GMT)/
 
-function numberOf(lsn: string): bigint {
+function parseLsn(lsn: string): bigint {
   const [high, low] = lsn.split('/')
   return (BigInt(`0x${high}`) << 32n) + BigInt(`0x${low}`)
 }
 
 /** @param data an unpacked base backup, with its log in `pg_wal`. */
-export async function recoveryTarget(
+export async function findRecoveryTarget(
   programs: string,
   data: string,
   recovery: Recovery,
@@ -55,7 +56,7 @@ export async function recoveryTarget(
     })
     if (!scanned || (!isAll && scanned.firstMs > recovery.atMs - reorderedMaxMs)) continue
     const { lastLsn = baseEnd } = scanned
-    const isAfterBase = scanned.lastLsn !== undefined && numberOf(lastLsn) >= numberOf(baseEnd)
+    const isAfterBase = scanned.lastLsn !== undefined && parseLsn(lastLsn) >= parseLsn(baseEnd)
     return {
       recovery_target_lsn: isAfterBase ? lastLsn : baseEnd,
       recovery_target_inclusive: isAfterBase,
@@ -68,16 +69,19 @@ async function scan(
   folder: string,
   files: readonly string[],
   { atMs, signal }: Recovery,
-): Promise<Scanned> {
+): Promise<ScanResult> {
   const args = ['--rmgr=Transaction', `--path=${folder}`, files[0] ?? '', files.at(-1) ?? '']
-  const { child, ended } = start(join(programs, 'pg_waldump'), args, { env: { TZ: 'UTC' }, signal })
+  const { child, ended } = startProgram(join(programs, 'pg_waldump'), args, {
+    env: { TZ: 'UTC' },
+    signal,
+  })
   let firstMs = Infinity
   let lastLsn: string | undefined
   try {
     for await (const line of createInterface({ input: child.stdout })) {
-      const [, lsn, kind, rest = ''] = record.exec(line) ?? []
+      const [, lsn, kind, rest = ''] = recordPattern.exec(line) ?? []
       if (lsn === undefined) continue
-      const [, day, clock] = time.exec(rest) ?? []
+      const [, day, clock] = timePattern.exec(rest) ?? []
       const endedMs = Date.parse(`${day}T${clock}Z`)
       const isPrepare = kind === 'PREPARE'
       if (!isPrepare && firstMs === Infinity) firstMs = endedMs
@@ -86,8 +90,8 @@ async function scan(
     }
     signal.throwIfAborted()
     const cause = await ended.catch((error: unknown) => error)
-    const why = cause === undefined ? '' : `: ${errorMessage(cause)}`
-    throw new CorruptDataError(`the log ends before ${new Date(atMs).toISOString()}${why}`, {
+    const reason = cause === undefined ? '' : `: ${errorMessage(cause)}`
+    throw new CorruptDataError(`the log ends before ${new Date(atMs).toISOString()}${reason}`, {
       cause,
     })
   } finally {

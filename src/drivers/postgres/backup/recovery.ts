@@ -12,23 +12,29 @@ import { CorruptDataError, isHoldfastError } from '../../../errors.ts'
 import type { Recovery } from '../../../ports/data/backup-engine.ts'
 import { inScratchFolder } from '../../shared/backup/file-system.ts'
 import { comparisonOptions } from './comparison.ts'
-import { type Program, type ProgramOptions, programFolder, run, start } from './programs.ts'
-import { recoveryTarget } from './recovery-target.ts'
-import type { Column } from './refusals.ts'
-import type { WalHead } from './wal-reader.ts'
+import {
+  findProgramFolder,
+  type Program,
+  type ProgramOptions,
+  runProgram,
+  startProgram,
+} from './programs.ts'
+import { findRecoveryTarget } from './recovery-target.ts'
+import type { QueryColumn } from './refusals.ts'
+import type { WalHeader } from './wal-reader.ts'
 
 export interface RecoveredServer {
-  readonly column: Column
+  readonly queryColumn: QueryColumn
   /** Like `queryColumn`, but with settings under which a row has the same text on every server. */
-  readonly canonical: Column
+  readonly queryCanonical: QueryColumn
   /** Runs one of Postgres's client programs on the recovered database. */
-  client(name: string, ...args: string[]): Promise<string>
+  runClient(name: string, ...args: string[]): Promise<string>
 }
 
 type Owner = Pick<ProgramOptions, 'uid' | 'gid'>
 
 /** The server shuts down when stdin closes, so it never outlives this process. */
-const supervised = `exec 3<&0; "$@" & server=$!
+const supervisorScript = `exec 3<&0; "$@" & server=$!
 (read -r line <&3; kill -INT $server) >/dev/null 2>&1 & watcher=$!
 wait $server; status=$?; kill $watcher 2>/dev/null; exit $status`
 
@@ -43,18 +49,23 @@ export async function recover(
 ): Promise<void> {
   const { facts, signal } = recovery
   const { version = '', superuser = '', database = '' } = facts
-  const programs = await programFolder(version)
+  const programs = await findProgramFolder(version)
   const data = join(folder, 'data')
   await unpack(recovery, data)
-  await run(join(programs, 'pg_verifybackup'), ['--no-parse-wal', '--quiet', data], { signal })
-  for await (const piece of recovery.log) await writeWal(join(data, 'pg_wal'), piece)
-  const target = await recoveryTarget(programs, data, recovery)
-  const [altered, aside] = [join(data, 'postgresql.auto.conf'), join(folder, 'altered.conf')]
-  if (existsSync(altered)) await rename(altered, aside)
+  await runProgram(join(programs, 'pg_verifybackup'), ['--no-parse-wal', '--quiet', data], {
+    signal,
+  })
+  for await (const chunk of recovery.log) await writeWal(join(data, 'pg_wal'), chunk)
+  const target = await findRecoveryTarget(programs, data, recovery)
+  const [autoConf, savedAutoConf] = [
+    join(data, 'postgresql.auto.conf'),
+    join(folder, 'altered.conf'),
+  ]
+  if (existsSync(autoConf)) await rename(autoConf, savedAutoConf)
   await writeFile(join(data, 'recovery.signal'), '')
   await writeFile(join(folder, 'empty.conf'), '')
   await writeFile(join(folder, 'hba.conf'), 'local all all trust\n')
-  const owner = await handOver(folder)
+  const owner = await chownToPostgres(folder)
   // The path of a socket must be short. Only the owner of its folder can connect.
   await inScratchFolder('/tmp', async (sockets) => {
     await chown(sockets, owner.uid ?? -1, owner.gid ?? -1)
@@ -76,13 +87,13 @@ export async function recover(
     }).flatMap(([name, value]) => ['-c', `${name}=${value}`])
     signal.throwIfAborted()
     const command = [join(programs, 'postgres'), '-D', data, ...settings]
-    const server = start('sh', ['-c', supervised, 'sh', ...command], owner)
+    const server = startProgram('sh', ['-c', supervisorScript, 'sh', ...command], owner)
     const shutDown = (): void => void server.child.stdin.end()
     signal.addEventListener('abort', shutDown)
     try {
-      await promoted(server)
+      await waitForPromotion(server)
       const env = { PGHOST: sockets, PGUSER: superuser, PGDATABASE: database }
-      await work(clientsOf(programs, { env, signal }))
+      await work(createClients(programs, { env, signal }))
     } finally {
       signal.removeEventListener('abort', shutDown)
       shutDown()
@@ -90,41 +101,49 @@ export async function recover(
     }
     await server.ended
   })
-  if (existsSync(aside)) await rename(aside, altered)
+  if (existsSync(savedAutoConf)) await rename(savedAutoConf, autoConf)
 }
 
 async function unpack({ base, signal }: Recovery, data: string): Promise<void> {
   await mkdir(data, { mode: 0o700 })
-  const { child, ended } = start('tar', ['-xf', '-', '--no-same-owner', '-C', data], { signal })
-  const [fed] = await Promise.allSettled([pipeline(base, child.stdin), ended])
-  if (fed.status === 'rejected' && isHoldfastError(fed.reason)) throw fed.reason
+  const { child, ended } = startProgram('tar', ['-xf', '-', '--no-same-owner', '-C', data], {
+    signal,
+  })
+  const [piped] = await Promise.allSettled([pipeline(base, child.stdin), ended])
+  if (piped.status === 'rejected' && isHoldfastError(piped.reason)) throw piped.reason
   await ended
 }
 
-async function writeWal(folder: string, piece: Uint8Array): Promise<void> {
-  const lineEnd = piece.indexOf(10)
-  const head: WalHead = JSON.parse(new TextDecoder().decode(piece.subarray(0, lineEnd)))
-  if (!/^[0-9A-F]{24}$/.test(head.file)) {
-    throw new CorruptDataError(`"${head.file}" is not the name of a WAL file`)
+async function writeWal(folder: string, chunk: Uint8Array): Promise<void> {
+  const lineEnd = chunk.indexOf(10)
+  const header: WalHeader = JSON.parse(new TextDecoder().decode(chunk.subarray(0, lineEnd)))
+  if (!/^[0-9A-F]{24}$/.test(header.file)) {
+    throw new CorruptDataError(`"${header.file}" is not the name of a WAL file`)
   }
-  if (head.history) await writeFile(join(folder, `${head.file.slice(0, 8)}.history`), head.history)
-  const path = join(folder, head.file)
-  const place = { flags: head.offset === 0 ? 'w' : 'r+', start: head.offset, mode: 0o600 }
-  await pipeline([piece.subarray(lineEnd + 1)], createWriteStream(path, place))
-  if (head.offset === 0) await truncate(path, head.fileBytes)
+  if (header.history)
+    await writeFile(join(folder, `${header.file.slice(0, 8)}.history`), header.history)
+  const path = join(folder, header.file)
+  const writeOptions = {
+    flags: header.offset === 0 ? 'w' : 'r+',
+    start: header.offset,
+    mode: 0o600,
+  }
+  await pipeline([chunk.subarray(lineEnd + 1)], createWriteStream(path, writeOptions))
+  if (header.offset === 0) await truncate(path, header.fileBytes)
 }
 
 /** Postgres refuses to run as root, so there it runs as the user that its package has made. */
-async function handOver(folder: string): Promise<Owner> {
+async function chownToPostgres(folder: string): Promise<Owner> {
   if (process.getuid?.() !== 0) return {}
-  const id = async (flag: string): Promise<number> => Number(await run('id', [flag, 'postgres']))
+  const id = async (flag: string): Promise<number> =>
+    Number(await runProgram('id', [flag, 'postgres']))
   const [uid, gid] = await Promise.all([id('-u'), id('-g')])
-  await run('chown', ['-hR', `${uid}:${gid}`, folder])
+  await runProgram('chown', ['-hR', `${uid}:${gid}`, folder])
   return { uid, gid }
 }
 
 /** If the log ends before the target, Postgres fails. */
-function promoted({ child, ended }: Program): Promise<void> {
+function waitForPromotion({ child, ended }: Program): Promise<void> {
   return new Promise((resolve, reject) => {
     createInterface({ input: child.stderr }).on('line', (line) => {
       if (line.endsWith('database system is ready to accept connections')) resolve()
@@ -133,17 +152,17 @@ function promoted({ child, ended }: Program): Promise<void> {
   })
 }
 
-export function clientsOf(programs: string, options: ProgramOptions): RecoveredServer {
-  const columnWith =
-    (env: ProgramOptions['env']): Column =>
+export function createClients(programs: string, options: ProgramOptions): RecoveredServer {
+  const createQuery =
+    (env: ProgramOptions['env']): QueryColumn =>
     async (sql) => {
       const asJson = `select coalesce(json_agg(value), '[]') from (${sql}) found (value)`
-      const all = { ...options, env: { ...options.env, ...env } }
-      return JSON.parse(await run(join(programs, 'psql'), ['-wXAtc', asJson], all))
+      const runOptions = { ...options, env: { ...options.env, ...env } }
+      return JSON.parse(await runProgram(join(programs, 'psql'), ['-wXAtc', asJson], runOptions))
     }
   return {
-    client: (name, ...args) => run(join(programs, name), args, options),
-    column: columnWith({}),
-    canonical: columnWith({ PGOPTIONS: comparisonOptions }),
+    runClient: (name, ...args) => runProgram(join(programs, name), args, options),
+    queryColumn: createQuery({}),
+    queryCanonical: createQuery({ PGOPTIONS: comparisonOptions }),
   }
 }

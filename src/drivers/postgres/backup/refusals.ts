@@ -9,16 +9,16 @@ import {
 } from '../../../errors.ts'
 
 /** Runs a query for one text column, and returns its values. */
-export type Column = (sql: string) => Promise<readonly string[]>
+export type QueryColumn = (sql: string) => Promise<readonly string[]>
 
-const relations = `select format('%I.%I', n.nspname, c.relname) as name
+const relationsSql = `select format('%I.%I', n.nspname, c.relname) as name
   from pg_class c join pg_namespace n on n.oid = c.relnamespace
   where n.nspname !~ '^pg_' and n.nspname <> 'information_schema'`
 
-const listed = (names: readonly string[]): string =>
+const formatNames = (names: readonly string[]): string =>
   names.slice(0, 20).join(', ') + (names.length > 20 ? ` and ${names.length - 20} more` : '')
 
-const unmetNeeds = `select need from (values
+const unmetRequirementsSql = `select need from (values
   (current_setting('server_version_num')::int >= 130000, 'Postgres 13 or later'),
   (not pg_is_in_recovery(), 'the primary, not a standby'),
   (current_setting('wal_level') <> 'minimal', 'wal_level = replica or logical'),
@@ -28,36 +28,40 @@ const unmetNeeds = `select need from (values
     format('GRANT EXECUTE ON FUNCTION pg_read_binary_file(text, bigint, bigint, boolean) TO %I', current_user))
 ) needs (is_met, need) where not is_met`
 
-export async function requireServer(column: Column): Promise<void> {
-  const needs = await column(unmetNeeds)
+export async function requireServer(queryColumn: QueryColumn): Promise<void> {
+  const needs = await queryColumn(unmetRequirementsSql)
   if (needs.length > 0) throw new ConfigurationError(`a backup needs ${needs.join('; ')}`)
 }
 
 /** A replay would write into the tablespace folders, which on the same machine belong to the running server. */
-export async function refuseTablespaces(column: Column): Promise<void> {
-  const names = await column(`select spcname::text from pg_tablespace where spcname !~ '^pg_'`)
+export async function refuseTablespaces(queryColumn: QueryColumn): Promise<void> {
+  const names = await queryColumn(`select spcname::text from pg_tablespace where spcname !~ '^pg_'`)
   if (names.length === 0) return
   throw new CapabilityMissingError(
-    `tablespaces cannot be backed up: ${listed(names)}; expected all data in the data folder`,
+    `tablespaces cannot be backed up: ${formatNames(names)}; expected all data in the data folder`,
   )
 }
 
-export async function refuseUnlogged(column: Column, accepted: readonly string[]): Promise<void> {
+export async function refuseUnlogged(
+  queryColumn: QueryColumn,
+  accepted: readonly string[],
+): Promise<void> {
   // A sequence that belongs to a table is covered by the check of that table.
-  const found = await column(`${relations} and c.relpersistence = 'u' and (c.relkind = 'r' or
+  const unlogged =
+    await queryColumn(`${relationsSql} and c.relpersistence = 'u' and (c.relkind = 'r' or
     c.relkind = 'S' and not exists (select from pg_depend where objid = c.oid and deptype in ('a', 'i')))`)
-  const names = found.filter((name) => !accepted.includes(name))
+  const names = unlogged.filter((name) => !accepted.includes(name))
   if (names.length === 0) return
   throw new CapabilityMissingError(
-    `unlogged tables are restored empty: ${listed(names)}; make them logged, or name them in unloggedTables`,
+    `unlogged tables are restored empty: ${formatNames(names)}; make them logged, or name them in unloggedTables`,
   )
 }
 
-export async function requireEmpty(target: Column): Promise<void> {
-  const names = await target(`${relations} and c.relkind <> 'i'
+export async function requireEmpty(target: QueryColumn): Promise<void> {
+  const names = await target(`${relationsSql} and c.relkind <> 'i'
     and not exists (select from pg_depend where objid = c.oid and deptype = 'e')`)
   if (names.length === 0) return
-  throw new InvalidArgumentError(`into has ${listed(names)}; expected an empty database`)
+  throw new InvalidArgumentError(`into has ${formatNames(names)}; expected an empty database`)
 }
 
 const databaseSettings = `select unnest(array[
@@ -67,11 +71,11 @@ const databaseSettings = `select unnest(array[
   from pg_database d where datname = current_database()`
 
 /** Refuses what `pg_dump` cannot copy into another database. */
-export async function requirePortable(source: Column, target: Column): Promise<void> {
+export async function requirePortable(source: QueryColumn, target: QueryColumn): Promise<void> {
   const refuse = (what: string, names: readonly string[]): void => {
     if (names.length === 0) return
     throw new CapabilityMissingError(
-      `${what}: ${listed(names)}; a restore into a folder keeps them`,
+      `${what}: ${formatNames(names)}; a restore into a folder keeps them`,
     )
   }
   refuse(
@@ -84,7 +88,8 @@ export async function requirePortable(source: Column, target: Column): Promise<v
     (await source(databaseSettings)).filter((setting) => !settings.includes(setting)),
   )
   // Topics are ordered by transaction id, so on another server old entries would appear to be in the future.
-  const tables = await source(`${relations} and c.relkind = 'r' and exists (select from pg_attribute
+  const tables =
+    await source(`${relationsSql} and c.relkind = 'r' and exists (select from pg_attribute
     where attrelid = c.oid and attnum > 0 and atttypid = any ('{xid,xid8,pg_lsn,pg_snapshot}'::regtype[]))`)
   const used: string[] = []
   for (const table of tables) {

@@ -10,7 +10,7 @@ import type { PostgresConnection } from '../client.ts'
 export type WalReader = Pick<LogFollower, 'read' | 'confirm'>
 
 /** A WAL chunk consists of this header as a line of JSON, followed by bytes of the file. */
-export interface WalHead {
+export interface WalHeader {
   readonly file: string
   readonly offset: number
   readonly fileBytes: number
@@ -26,7 +26,7 @@ interface SlotState {
   readonly fileBytes: number
 }
 
-const slotState = `select (select system_identifier::text from pg_control_system()) as system,
+const slotStateSql = `select (select system_identifier::text from pg_control_system()) as system,
     left(pg_walfile_name(pg_current_wal_flush_lsn()), 8) as timeline,
     (restart_lsn - '0/0')::text as kept, (pg_current_wal_flush_lsn() - '0/0')::text as flushed,
     pg_size_bytes(current_setting('wal_segment_size'))::int as "fileBytes"
@@ -35,7 +35,7 @@ const slotState = `select (select system_identifier::text from pg_control_system
 export const serverMs = 'floor(extract(epoch from clock_timestamp()) * 1000)::text'
 
 /** Recovery stops only at a commit after its target, so each round makes one. It changes no table and waits for no standby. */
-const heartbeat = `select ${serverMs} as ms, set_config('synchronous_commit', 'local', true),
+const heartbeatSql = `select ${serverMs} as ms, set_config('synchronous_commit', 'local', true),
   pg_logical_emit_message(true, 'holdfast_backup', '')
   from pg_sleep(0.001) -- so that all earlier commits lie in earlier milliseconds`
 
@@ -46,13 +46,13 @@ const hex = (value: bigint): string => value.toString(16).toUpperCase().padStart
  * @param checkRound throws if the log up to now must not be archived.
  * @returns `undefined` if this server does not hold that log.
  */
-export async function walReader(
+export async function openWalReader(
   { query }: PostgresConnection,
   slot: string,
   position: string | undefined,
   checkRound: () => Promise<void>,
 ): Promise<WalReader | undefined> {
-  const [first] = await query<SlotState>(slotState, [slot])
+  const [first] = await query<SlotState>(slotStateSql, [slot])
   if (first === undefined) return undefined
   const { fileBytes } = first
   const size = BigInt(fileBytes)
@@ -68,8 +68,8 @@ export async function walReader(
     next <= BigInt(state.flushed)
   if (!holdsNext(first)) return undefined
 
-  async function checkedEnd(): Promise<bigint> {
-    const [state] = await query<SlotState>(slotState, [slot])
+  async function readFlushedLsn(): Promise<bigint> {
+    const [state] = await query<SlotState>(slotStateSql, [slot])
     if (state && holdsNext(state)) return BigInt(state.flushed)
     throw new CorruptDataError(`log archiving cannot continue: the slot ${slot} no longer holds it`)
   }
@@ -85,8 +85,8 @@ export async function walReader(
   return {
     async read() {
       if (round === undefined) {
-        const [beat] = await query<{ ms: string }>(heartbeat)
-        const end = await checkedEnd()
+        const [beat] = await query<{ ms: string }>(heartbeatSql)
+        const end = await readFlushedLsn()
         await checkRound()
         round = { end, untilMs: Number(beat?.ms) }
       }
@@ -98,16 +98,16 @@ export async function walReader(
       const history = needsHistory
         ? await readFile(`${timeline}.history`, 0, pieceBytes)
         : undefined
-      await checkedEnd() // Checks that the file was not recycled during the read.
+      await readFlushedLsn() // Checks that the file was not recycled during the read.
       if (bytes.length < length)
         throw new CorruptDataError(`log archiving cannot continue: ${file} is gone`)
-      const head: WalHead = { file, offset, fileBytes, history: history?.toString() }
+      const header: WalHeader = { file, offset, fileBytes, history: history?.toString() }
       needsHistory = false
       next += BigInt(length)
       const hasMore = next < end
       if (!hasMore) round = undefined
       return {
-        bytes: Buffer.concat([Buffer.from(`${JSON.stringify(head)}\n`), bytes]),
+        bytes: Buffer.concat([Buffer.from(`${JSON.stringify(header)}\n`), bytes]),
         position: `${system}/${timeline}/${next}`,
         untilMs: hasMore ? 0 : untilMs,
         hasMore,

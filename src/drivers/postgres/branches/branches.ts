@@ -10,7 +10,7 @@ import type { RunSql } from '../../shared/branches/branch-markers.ts'
 import { sqlBranches } from '../../shared/branches/sql-branches.ts'
 import type { PostgresClient } from '../client.ts'
 import { type PgTransaction, postgresSession } from '../database.ts'
-import { postgresError } from '../server/errors.ts'
+import { toPostgresError } from '../server/errors.ts'
 
 const gid = ({ key, label }: BranchId): string => `'${key}:${label}'`
 
@@ -31,25 +31,25 @@ export function postgresBranches(
     pool: client,
     poolSize: (client as { options?: { max?: number } }).options?.max ?? 10,
     connect: () => postgresSession(client),
-    error: postgresError,
+    error: toPostgresError,
     check,
-    begin: (ask, { key }) => ask(`BEGIN; SET LOCAL application_name = '${key}'`),
+    begin: (query, { key }) => query(`BEGIN; SET LOCAL application_name = '${key}'`),
     // The savepoint fails if the step has ended the transaction: PREPARE alone would only warn.
-    prepare: (ask, id, last) =>
-      ask(
+    prepare: (query, id, last) =>
+      query(
         `SAVEPOINT holdfast; RELEASE holdfast; ${inSchema(last, schema)}; PREPARE TRANSACTION ${gid(id)}`,
       ),
-    rollback: (ask) => ask('ROLLBACK'),
-    finish: (ask, id, outcome) =>
-      ask(`${outcome === 'committed' ? 'COMMIT' : 'ROLLBACK'} PREPARED ${gid(id)}`),
+    rollback: (query) => query('ROLLBACK'),
+    finish: (query, id, outcome) =>
+      query(`${outcome === 'committed' ? 'COMMIT' : 'ROLLBACK'} PREPARED ${gid(id)}`),
     isAbsent: (cause) => (cause as { code?: string } | undefined)?.code === '42704',
-    async evict(ask, { key }) {
+    async evict(query, { key }) {
       const text =
         'SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = ?'
-      return (await ask(text, key)).length > 0
+      return (await query(text, key)).length > 0
     },
-    async prepared(ask) {
-      const rows = await ask(
+    async prepared(query) {
+      const rows = await query(
         'SELECT gid FROM pg_prepared_xacts WHERE database = current_database()',
       )
       return rows.map((row) => {
@@ -60,8 +60,8 @@ export function postgresBranches(
   })
 }
 
-async function check(ask: RunSql): Promise<void> {
-  const [setting] = await ask(`SELECT current_setting('max_prepared_transactions') AS slots`)
+async function check(query: RunSql): Promise<void> {
+  const [setting] = await query(`SELECT current_setting('max_prepared_transactions') AS slots`)
   if (Number(setting?.slots) === 0) {
     throw new ConfigurationError(
       'this Postgres has max_prepared_transactions = 0; expected as many as max_connections for a two-phase commit: set it and restart the server',

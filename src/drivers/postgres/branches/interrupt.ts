@@ -3,8 +3,8 @@
  */
 import type { Interrupt } from '../../shared/transactions/pooled-database.ts'
 import type { PgPool, PostgresClient } from '../client.ts'
-import { sessionSource } from '../connection/sessions.ts'
-import { realPool } from '../server/url-pool.ts'
+import { createSessionSource } from '../connection/sessions.ts'
+import { unwrapPool } from '../server/url-pool.ts'
 
 interface Connection {
   query(text: string, values?: unknown[]): Promise<unknown>
@@ -14,11 +14,11 @@ interface Connection {
  * A query in the transaction itself would take its snapshot before the work can lock a table. So an empty transaction goes
  * first: in one message, both get the same backend and the same start time.
  */
-const identify = `BEGIN READ ONLY ISOLATION LEVEL READ COMMITTED;
+const identifySql = `BEGIN READ ONLY ISOLATION LEVEL READ COMMITTED;
   SELECT pg_backend_pid()::text AS pid, extract(epoch FROM now())::text AS start; COMMIT`
 
 /** The start time keeps it from hitting a later transaction, or a backend of another server. */
-const terminate = `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+const terminateSql = `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
   WHERE pid = $1::int AND extract(epoch FROM xact_start)::text = $2`
 
 export async function beginInterruptible(
@@ -26,12 +26,16 @@ export async function beginInterruptible(
   connection: Connection,
   begin: string,
 ): Promise<Interrupt> {
-  const results = await connection.query(`${identify}; ${begin}`)
-  const found = Array.isArray(results) ? results[1]?.rows?.[0] : undefined
+  const results = await connection.query(`${identifySql}; ${begin}`)
+  const backend = Array.isArray(results) ? results[1]?.rows?.[0] : undefined
   return async () => {
-    if (found === undefined) return
+    if (backend === undefined) return
     // This needs a new connection, because all of the pool's may be waiting for this transaction's locks.
-    const own = await sessionSource(await realPool(client as PgPool)).connect({ lost() {} })
-    await own.send({ text: terminate, values: [found.pid, found.start] }).finally(own.close)
+    const session = await createSessionSource(await unwrapPool(client as PgPool)).connect({
+      onLost() {},
+    })
+    await session
+      .send({ text: terminateSql, values: [backend.pid, backend.start] })
+      .finally(session.close)
   }
 }

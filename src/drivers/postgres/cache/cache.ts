@@ -21,7 +21,7 @@ const capabilities: CacheCapabilities = {
 const channel = 'holdfast_cache'
 
 /** A subquery with a limit is one index lookup for each key, also in a plan that was made while the table was small. */
-const lookStatement = `
+const readStatement = `
 select c.value, extract(epoch from c.ends - now())::float8 * 1000 as left_ms
 from unnest($1::text[], $2::text[]) with ordinality as asked (space, key, place)
 left join lateral (
@@ -58,7 +58,7 @@ export function postgresCache(
 ): CacheStore {
   const { timers, random } = runtime
   const scope = (space: string): string => scopeOf(namespace, space)
-  const made = openOnce(() =>
+  const ensureTables = openOnce(() =>
     ensure().catch((cause: unknown) => {
       if (outcomeOf(cause) !== 'unknown') throw cause
       const message = `the tables of the cache could not be made: ${errorMessage(cause)}`
@@ -66,7 +66,7 @@ export function postgresCache(
     }),
   )
   async function query<Row>(text: string, ...values: PostgresArgument[]): Promise<readonly Row[]> {
-    await made()
+    await ensureTables()
     return connection.query<Row>(text, values)
   }
   async function write(space: string, ...change: PostgresArgument[]): Promise<void> {
@@ -79,12 +79,14 @@ export function postgresCache(
     capabilities,
     async readMany(keys) {
       const columns = [keys.map(({ space }) => scope(space)), keys.map(({ key }) => key)]
-      return (await query<ValueRow>(lookStatement, ...columns)).map(answerOf)
+      return (await query<ValueRow>(readStatement, ...columns)).map(toCacheResult)
     },
     async claim({ space, key }, { ttlMs, staleMs }) {
       const token = random.id('cache-right')
       const [row] = await query<ValueRow>(claimStatement, scope(space), key, token, ttlMs, staleMs)
-      return row?.granted ? { ...answerOf(row), right: { space, key, token } } : answerOf(row)
+      return row?.granted
+        ? { ...toCacheResult(row), right: { space, key, token } }
+        : toCacheResult(row)
     },
     async fill({ space, key, token }, value, retainMs) {
       return (await query(fillStatement, scope(space), key, token, value, retainMs)).length === 1
@@ -98,10 +100,10 @@ export function postgresCache(
       type Row = { readonly position: string; readonly changes: string }
       const [row] = await query<Row>(changesStatement, scope(space), after ?? null)
       const { position, changes } = row as Row
-      const later = JSON.parse(changes) as string[][]
-      const isWhole =
-        after !== undefined && BigInt(position) - BigInt(after) === BigInt(later.length)
-      return { position, keys: isWhole ? later.flat() : 'all' }
+      const newChanges = JSON.parse(changes) as string[][]
+      const isComplete =
+        after !== undefined && BigInt(position) - BigInt(after) === BigInt(newChanges.length)
+      return { position, keys: isComplete ? newChanges.flat() : 'all' }
     },
     listen: (space, wake) =>
       subscribeWithRetry(timers, wake, (missed) =>
@@ -114,7 +116,7 @@ export function postgresCache(
   return cacheStore(engine, timers, connection.outages)
 }
 
-function answerOf(row: ValueRow | undefined): CacheAnswer {
+function toCacheResult(row: ValueRow | undefined): CacheAnswer {
   const leftMs = Math.floor(row?.left_ms ?? 0)
   return leftMs > 0 && typeof row?.value === 'string' ? { value: row.value, leftMs } : { leftMs: 0 }
 }

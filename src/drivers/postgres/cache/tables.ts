@@ -3,7 +3,7 @@
  * and a crash or a failover empties them, so it cannot bring a dropped value back.
  */
 import { changesMax } from '../../shared/cache/change-log.ts'
-import { planned } from '../queue/tables.ts'
+import { plannerSettings } from '../queue/tables.ts'
 
 export const cacheTables: string = `
 create unlogged table if not exists holdfast_cache (
@@ -28,7 +28,7 @@ create unlogged table if not exists holdfast_cache_change (
 );
 
 -- Removes more than a write adds. It comes last and skips locked rows, so it never waits while it holds one.
-create or replace function holdfast_cache_sweep() returns void language plpgsql ${planned} as $sweep$
+create or replace function holdfast_cache_sweep() returns void language plpgsql ${plannerSettings} as $sweep$
 begin
   delete from holdfast_cache c using (
     select o.space, o.key from holdfast_cache o where greatest(o.ends, o.token_ends) <= now()
@@ -37,7 +37,7 @@ begin
 end $sweep$;
 
 create or replace function holdfast_cache_claim(in_space text, in_key text, in_token text, ttl_ms float8, stale_ms float8)
-returns table (value text, left_ms float8, granted boolean) language plpgsql ${planned} as $claim$
+returns table (value text, left_ms float8, granted boolean) language plpgsql ${plannerSettings} as $claim$
 #variable_conflict use_column
 begin
   insert into holdfast_cache as c (space, key, token, token_ends)
@@ -52,7 +52,7 @@ end $claim$;
 
 -- Drops the keys, or with a value stores it under the one key. The row of the space orders the changes.
 create or replace function holdfast_cache_write(in_space text, in_keys text[], in_value text, retain_ms float8)
-returns void language plpgsql ${planned} as $write$
+returns void language plpgsql ${plannerSettings} as $write$
 declare
   place bigint;
 begin

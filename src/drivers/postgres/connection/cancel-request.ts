@@ -110,10 +110,10 @@ export async function sendPlainCancelRequest(
 ): Promise<void> {
   const { connect } = await import('node:net')
   const request = new DataView(new ArrayBuffer(16))
-  for (const [at, value] of [16, cancelRequestCode, pid, secret].entries())
-    request.setInt32(at * 4, value)
-  async function sendTo(host: string, at: number): Promise<void> {
-    const port = address.port[at] ?? 5432
+  for (const [index, value] of [16, cancelRequestCode, pid, secret].entries())
+    request.setInt32(index * 4, value)
+  async function sendTo(host: string, index: number): Promise<void> {
+    const port = address.port[index] ?? 5432
     const socket =
       (await address.socket?.(address, host, port)) ??
       connect(address.path ? { path: address.path } : { host, port })

@@ -109,7 +109,7 @@ for (const [name, clientFor] of Object.entries(postgresClients)) {
         "create table t (n int); create table u (n int); set deadlock_timeout = '1h'",
       )
       await admin.query('begin; lock table u')
-      const call = connection.plain('insert into t values (1); insert into u values (1)')
+      const call = connection.queryUnprepared('insert into t values (1); insert into u values (1)')
       await expect.poll(admin.blocked, { interval: 5 }).toBe(1)
       await admin.query('lock table t; commit')
       await call
@@ -145,9 +145,9 @@ for (const [name, clientFor] of Object.entries(postgresClients)) {
       const connection = await connect(server.url)
       await admin.query('create table t (n int)')
       await admin.query('begin; insert into t values (1)')
-      expect(await outcomeOf(connection.plain('create index concurrently i on t (n)'))).toBe(
-        'unknown',
-      )
+      expect(
+        await outcomeOf(connection.queryUnprepared('create index concurrently i on t (n)')),
+      ).toBe('unknown')
       await admin.query('commit')
       await expect
         .poll(() => admin.count("pg_index where indrelid = 't'::regclass and indisvalid"), {

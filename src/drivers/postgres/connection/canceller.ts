@@ -8,7 +8,7 @@ import { postgresMigrationLock } from '../../../runtime/migrations/sql-statement
 import { settledWithin } from '../../../runtime/sleep.ts'
 import { cancelUntilEnded, confirmTimeoutMs } from '../../shared/connection/cancellation.ts'
 import { awaitResponse } from '../../shared/response-timeout.ts'
-import { postgresError } from '../server/errors.ts'
+import { toPostgresError } from '../server/errors.ts'
 import type { Session, SessionSource } from './sessions.ts'
 import type { SessionTraits } from './statements.ts'
 
@@ -30,7 +30,7 @@ export interface Cancellation<Result> {
 export interface StatementCanceller {
   cancel<Result>(
     session: Omit<Session, 'close'>,
-    answer: Promise<Result>,
+    response: Promise<Result>,
     text: string,
   ): Cancellation<Result>
   /** Stops waiting for statements that are still running. */
@@ -50,12 +50,12 @@ const inspectWithinMs = 1_000
 const queryCanceled = '57014'
 
 /** A migration may take long, and has lock timeouts of its own. The migrator waits for it. */
-const migration = new RegExp(
+const migrationPattern = new RegExp(
   `^\\s*create (unique )?index concurrently|pg_advisory_xact_lock\\(${postgresMigrationLock}\\)`,
   'i',
 )
 
-export function statementCanceller(options: CancellerOptions): StatementCanceller {
+export function createStatementCanceller(options: CancellerOptions): StatementCanceller {
   const { sessions, directSessions, traits, timers, answerWithinMs } = options
   let inspecting: Promise<readonly Backend[] | undefined> | undefined
   let isClosed = false
@@ -64,9 +64,9 @@ export function statementCanceller(options: CancellerOptions): StatementCancelle
    * Uses one extra connection.
    * @returns `undefined` if the query fails or times out.
    */
-  function inspect(): Promise<readonly Backend[] | undefined> {
+  function listActiveBackends(): Promise<readonly Backend[] | undefined> {
     if (inspecting) return inspecting
-    const opening = (directSessions ?? sessions).connect({ lost() {} })
+    const opening = (directSessions ?? sessions).connect({ onLost() {} })
     const reading = opening.then(({ send }) => send({ text: activeBackends }))
     inspecting = awaitResponse(timers, inspectWithinMs, reading as Promise<Backend[]>, () => {})
       .catch(() => undefined)
@@ -77,36 +77,40 @@ export function statementCanceller(options: CancellerOptions): StatementCancelle
     return inspecting
   }
 
-  function cancel<Result>(session: Omit<Session, 'close'>, answer: Promise<Result>, text: string) {
-    const isMigration = migration.test(text)
+  function cancel<Result>(
+    session: Omit<Session, 'close'>,
+    response: Promise<Result>,
+    text: string,
+  ) {
+    const isMigration = migrationPattern.test(text)
     let isRequested = false
     let misses = 0
 
     async function attempt(number: number): Promise<boolean> {
       if (isClosed) return false
       const needsInspection = number > 0 || isMigration || traits.hasSynchronousStandby
-      const backends = needsInspection ? await inspect() : undefined
-      const own = backends?.find(({ pid }) => pid === session.announcedPid)
-      if (isMigration) return own !== undefined
+      const backends = needsInspection ? await listActiveBackends() : undefined
+      const backend = backends?.find(({ pid }) => pid === session.announcedPid)
+      if (isMigration) return backend !== undefined
       // Cancelling this wait would publish a commit that the standby lacks. A pooler hides which backend is ours.
-      if (own ? own.stalled : backends?.some(({ stalled }) => stalled)) return true
+      if (backend ? backend.stalled : backends?.some(({ stalled }) => stalled)) return true
       isRequested = true
       await session.cancel(timers)
       // The server gets the requests but shows no such statement, so the connection is dead or the pooler has not sent it.
-      misses = own ? 0 : misses + 1
+      misses = backend ? 0 : misses + 1
       return misses < (backends ? 2 : 4)
     }
 
-    async function outcome(): Promise<Result> {
+    async function resolveOutcome(): Promise<Result> {
       const timeout = `no answer within ${answerWithinMs} ms`
-      let hasAnswered = false
-      const answered = answer.finally(() => {
-        hasAnswered = true
+      let hasResponded = false
+      const tracked = response.finally(() => {
+        hasResponded = true
       })
-      await settledWithin(timers, confirmTimeoutMs, answered)
-      if (!hasAnswered) throw postgresError(new Error(timeout))
-      const result = await answered.catch((cause: unknown) => {
-        if (describeError(cause).code !== queryCanceled) throw postgresError(cause)
+      await settledWithin(timers, confirmTimeoutMs, tracked)
+      if (!hasResponded) throw toPostgresError(new Error(timeout))
+      const result = await tracked.catch((cause: unknown) => {
+        if (describeError(cause).code !== queryCanceled) throw toPostgresError(cause)
         const message = `Postgres gave ${timeout}, and the statement was cancelled; another transaction may hold a lock that it needs`
         throw new UnavailableError(message, { cause })
       })
@@ -116,7 +120,7 @@ export function statementCanceller(options: CancellerOptions): StatementCancelle
       )
     }
 
-    return { ended: cancelUntilEnded(timers, answer, attempt), outcome: outcome() }
+    return { ended: cancelUntilEnded(timers, response, attempt), outcome: resolveOutcome() }
   }
 
   return {

@@ -32,7 +32,7 @@ const ENDED = `
 const pauseMaxMs = 200
 
 /** Polls for the end of other sessions' transactions. A prepared one ends with `COMMIT PREPARED`. */
-export function transactionWatcher(options: TransactionWatcherOptions): TransactionWatcher {
+export function createTransactionWatcher(options: TransactionWatcherOptions): TransactionWatcher {
   const open = new Map<string, { readonly payloads: Set<string>; polls: number }>()
   let next: { readonly timer: Timer; readonly pauseMs: number } | undefined
   let isPolling = false
@@ -50,15 +50,15 @@ export function transactionWatcher(options: TransactionWatcherOptions): Transact
     next = undefined
     isPolling = true
     hasNew = false
-    const asked = [...open]
-    const ids = asked.map(([id]) => id)
+    const watched = [...open]
+    const ids = watched.map(([id]) => id)
     const ended = await options.query(ENDED, [ids]).then(
       (rows) => new Set(rows.map((row) => (row as { id: string }).id)),
       () => new Set(ids), // listeners poll, too
     )
     isPolling = false
     if (isClosed) return
-    for (const [id, transaction] of asked) {
+    for (const [id, transaction] of watched) {
       transaction.polls += 1
       if (!ended.has(id)) options.onOpen?.(id, transaction.payloads, transaction.polls)
       else if (open.delete(id)) options.onEnded(transaction.payloads)
@@ -95,14 +95,16 @@ export interface DeferredNotificationOptions {
 
 /** One timer serves all payloads, so that they share round trips. The first tick can come at once. */
 const ticks = { everyMs: 100, count: 4 } as const
-const deferred = /^~(?:poll|after (\d{1,18})) (.*)$/s
+const deferredPattern = /^~(?:poll|after (\d{1,18})) (.*)$/s
 
-export function deferredNotifications(options: DeferredNotificationOptions): DeferredNotifications {
+export function createDeferredNotifications(
+  options: DeferredNotificationOptions,
+): DeferredNotifications {
   const { timers, query, isWanted } = options
   /** Keyed by channel and payload. `isFresh` means that the payload arrived since the last tick, so its sender was alive. */
   const polled = new Map<string, { ticksLeft: number; isFresh: boolean }>()
   let timer: Timer | undefined
-  const transactions = transactionWatcher({
+  const transactions = createTransactionWatcher({
     ...{ timers, query, pauseMs: ticks.everyMs },
     onEnded(keys) {
       for (const key of keys) deliver(key)
@@ -115,11 +117,11 @@ export function deferredNotifications(options: DeferredNotificationOptions): Def
   }
 
   function tick(): void {
-    for (const [key, one] of polled) {
-      one.ticksLeft -= 1
-      if (one.ticksLeft === 0) polled.delete(key)
-      if (one.ticksLeft === 0 || !one.isFresh) deliver(key)
-      one.isFresh = false
+    for (const [key, state] of polled) {
+      state.ticksLeft -= 1
+      if (state.ticksLeft === 0) polled.delete(key)
+      if (state.ticksLeft === 0 || !state.isFresh) deliver(key)
+      state.isFresh = false
     }
     timer = polled.size > 0 ? scheduleTick() : undefined
   }
@@ -127,16 +129,16 @@ export function deferredNotifications(options: DeferredNotificationOptions): Def
 
   return {
     receive(channel, text) {
-      const [, id, payload] = deferred.exec(text) ?? []
+      const [, id, payload] = deferredPattern.exec(text) ?? []
       const key = `${channel}\0${payload ?? text}`
-      const known = polled.get(key)
+      const existing = polled.get(key)
       if (payload === undefined) {
-        if (known !== undefined) known.isFresh = true
+        if (existing !== undefined) existing.isFresh = true
         return options.deliver(channel, text)
       }
       if (!isWanted(channel, payload)) return
       if (id !== undefined) return transactions.watch(id, key)
-      polled.set(key, { ticksLeft: ticks.count, isFresh: known?.isFresh ?? false })
+      polled.set(key, { ticksLeft: ticks.count, isFresh: existing?.isFresh ?? false })
       timer ??= scheduleTick()
     },
     close() {

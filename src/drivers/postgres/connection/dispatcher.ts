@@ -16,9 +16,9 @@ import {
   overflowSlotsMax,
 } from '../../shared/connection/overflow.ts'
 import type { PostgresClient } from '../server/client-types.ts'
-import { connectError, postgresError } from '../server/errors.ts'
-import { statementCanceller } from './canceller.ts'
-import { type Borrowed, type Lane, ownLane, poolLane } from './lanes.ts'
+import { toConnectError, toPostgresError } from '../server/errors.ts'
+import { createStatementCanceller } from './canceller.ts'
+import { type BorrowedConnection, createDedicatedLane, createPoolLane, type Lane } from './lanes.ts'
 import { isCopyable, type SessionSource } from './sessions.ts'
 import type { SessionTraits } from './statements.ts'
 
@@ -42,7 +42,10 @@ export interface StatementKind {
 
 export interface Dispatcher {
   /** @throws {HoldfastError} */
-  run<Result>(work: (on: Borrowed) => Promise<Result>, kind: StatementKind): Promise<Result>
+  run<Result>(
+    work: (connection: BorrowedConnection) => Promise<Result>,
+    kind: StatementKind,
+  ): Promise<Result>
   /** Closes the driver's own idle connections. */
   closeIdle(): void
   /** Cancels the statements in flight. */
@@ -60,46 +63,50 @@ const reservedIdleMs = 60_000
 const tooManyConnections = '53300'
 const readOnly = '25006'
 /** A rejected value, a deadlock or a lock timeout does not mean that the connection is unhealthy. */
-const harmless = /^(2[23]...|40P01|55P03|P0001)$/
+const harmlessCodes = /^(2[23]...|40P01|55P03|P0001)$/
 
-interface Waiting {
+interface Waiter {
   lanes: readonly Lane[]
   start(lane: Lane): void
 }
 
-function overflowLanes(lane: Lane): (text: string) => Lane {
+function createOverflowLanes(lane: Lane): (text: string) => Lane {
   const slots = overflowSlots()
   return (text) => ({
     hasRoom: () => slots.isFree(text),
     async borrow() {
-      const free = slots.take(text)
+      const freeSlot = slots.take(text)
       try {
         const connection = await lane.borrow()
-        const giveBack = (isHealthy: boolean): void => {
-          free()
-          connection.giveBack(isHealthy)
+        const release = (isHealthy: boolean): void => {
+          freeSlot()
+          connection.release(isHealthy)
         }
-        return { ...connection, giveBack }
+        return { ...connection, release }
       } catch (error) {
-        free()
+        freeSlot()
         throw error
       }
     },
   })
 }
 
-function lanesOf({ client, sessions, directSessions, timers }: DispatcherOptions) {
-  const pool = 'unsafe' in client ? undefined : poolLane(client)
+function createLanes({ client, sessions, directSessions, timers }: DispatcherOptions) {
+  const pool = 'unsafe' in client ? undefined : createPoolLane(client)
   const size = pool ? spareConnections : postgresJsConnections
-  const spare = ownLane(sessions, { timers, size, idleMs })
-  const reserved = ownLane(directSessions ?? sessions, {
+  const spare = createDedicatedLane(sessions, { timers, size, idleMs })
+  const reserved = createDedicatedLane(directSessions ?? sessions, {
     timers,
     size: directSessions ? 2 : 1,
     idleMs: reservedIdleMs,
   })
-  const overflow = ownLane(directSessions ?? sessions, { timers, size: overflowSlotsMax, idleMs })
+  const overflow = createDedicatedLane(directSessions ?? sessions, {
+    timers,
+    size: overflowSlotsMax,
+    idleMs,
+  })
   const own = [spare, reserved, overflow]
-  const overflowFor = overflowLanes(overflow)
+  const overflowFor = createOverflowLanes(overflow)
   if (pool && !('unsafe' in client) && !isCopyable(client)) {
     const always: Lane = { ...pool, hasRoom: () => true }
     return { pool, own, overflowFor, usual: [always], urgent: [directSessions ? reserved : always] }
@@ -116,58 +123,58 @@ function lanesOf({ client, sessions, directSessions, timers }: DispatcherOptions
   }
 }
 
-export function dispatcher(options: DispatcherOptions): Dispatcher {
+export function createDispatcher(options: DispatcherOptions): Dispatcher {
   const { timers, answerWithinMs, outage } = options
-  const { pool, own, usual, urgent, overflowFor } = lanesOf(options)
-  const canceller = statementCanceller(options)
+  const { pool, own, usual, urgent, overflowFor } = createLanes(options)
+  const canceller = createStatementCanceller(options)
   const inFlight = trackStatements(timers)
   /** The wait queues by priority: overdue, urgent, normal. Each overdue statement has its own list of lanes. */
-  const [overdue, ...queues] = [new Set<Waiting>(), new Set<Waiting>(), new Set<Waiting>()] as const
+  const [overdue, ...queues] = [new Set<Waiter>(), new Set<Waiter>(), new Set<Waiter>()] as const
 
   /** Statements wait only while the driver's own connections are busy, so a release always calls this again. */
-  function startWaiting(): void {
-    for (const waiting of overdue) tryStart(waiting, overdue)
+  function startWaiters(): void {
+    for (const waiter of overdue) tryStart(waiter, overdue)
     for (const queue of queues) {
-      for (const waiting of queue) if (!tryStart(waiting, queue)) break
+      for (const waiter of queue) if (!tryStart(waiter, queue)) break
     }
   }
 
-  function tryStart(waiting: Waiting, queue: Set<Waiting>): boolean {
-    const lane = waiting.lanes.find((one) => one.hasRoom())
+  function tryStart(waiter: Waiter, queue: Set<Waiter>): boolean {
+    const lane = waiter.lanes.find((candidate) => candidate.hasRoom())
     if (lane === undefined) return false
-    queue.delete(waiting)
-    waiting.start(lane)
+    queue.delete(waiter)
+    waiter.start(lane)
     return true
   }
 
   /** @returns a function that takes the statement out of its queue. */
-  function enqueue({ text, isUrgent }: StatementKind, start: Waiting['start']): () => void {
+  function enqueue({ text, isUrgent }: StatementKind, start: Waiter['start']): () => void {
     let queue = queues[isUrgent ? 0 : 1]
-    const waiting: Waiting = { lanes: isUrgent ? urgent : usual, start }
-    queue.add(waiting)
-    startWaiting()
+    const waiter: Waiter = { lanes: isUrgent ? urgent : usual, start }
+    queue.add(waiter)
+    startWaiters()
     function promote(): void {
-      if (!queue.delete(waiting)) return
-      waiting.lanes = [...urgent, overflowFor(text)]
-      queue = overdue.add(waiting)
-      startWaiting()
+      if (!queue.delete(waiter)) return
+      waiter.lanes = [...urgent, overflowFor(text)]
+      queue = overdue.add(waiter)
+      startWaiters()
     }
     const timer =
-      isUrgent && queue.has(waiting) ? timers.schedule(overflowAfterMs, promote) : undefined
+      isUrgent && queue.has(waiter) ? timers.schedule(overflowAfterMs, promote) : undefined
     return () => {
       timer?.cancel()
-      queue.delete(waiting)
+      queue.delete(waiter)
     }
   }
 
-  async function borrow(lane: Lane): Promise<Borrowed> {
+  async function borrow(lane: Lane): Promise<BorrowedConnection> {
     try {
       return await lane.borrow()
     } catch (cause) {
       if (pool && lane !== pool && describeError(cause).code === tooManyConnections) {
         return borrow(pool)
       }
-      throw connectError(cause)
+      throw toConnectError(cause)
     }
   }
 
@@ -175,40 +182,45 @@ export function dispatcher(options: DispatcherOptions): Dispatcher {
     for (const lane of own) lane.closeIdle()
   }
   /** The idle connections lead to the same server, while new ones follow the address to the new primary. */
-  function distrust(error: unknown): void {
+  function discardIdle(error: unknown): void {
     closeIdle()
     outage.failed(error)
   }
 
-  function run<Result>(work: (on: Borrowed) => Promise<Result>, kind: StatementKind) {
+  function run<Result>(
+    work: (connection: BorrowedConnection) => Promise<Result>,
+    kind: StatementKind,
+  ) {
     return new Promise<Result>((resolve, reject) => {
-      let running: { readonly connection: Borrowed; readonly answer: Promise<Result> } | undefined
+      let running:
+        | { readonly connection: BorrowedConnection; readonly response: Promise<Result> }
+        | undefined
       let isExpired = false
-      function end(connection: Borrowed | undefined, isHealthy: boolean): void {
+      function end(connection: BorrowedConnection | undefined, isHealthy: boolean): void {
         timer.cancel()
         dequeue()
-        forget()
-        connection?.giveBack(isHealthy)
-        startWaiting()
+        untrack()
+        connection?.release(isHealthy)
+        startWaiters()
       }
       async function start(lane: Lane): Promise<void> {
-        let connection: Borrowed | undefined
+        let connection: BorrowedConnection | undefined
         try {
           connection = await borrow(lane)
           if (isExpired) return end(connection, true)
-          running = { connection, answer: work(connection) }
-          const result = await running.answer
+          running = { connection, response: work(connection) }
+          const result = await running.response
           if (isExpired) return
           resolve(result)
           outage.recovered()
           end(connection, true)
         } catch (cause) {
           if (isExpired && running) return
-          const error = postgresError(cause)
+          const error = toPostgresError(cause)
           const { code = '' } = describeError(cause)
-          if (code === readOnly) distrust(error)
+          if (code === readOnly) discardIdle(error)
           reject(error)
-          end(connection, harmless.test(code))
+          end(connection, harmlessCodes.test(code))
         }
       }
       function expire(): void {
@@ -219,10 +231,10 @@ export function dispatcher(options: DispatcherOptions): Dispatcher {
           end(undefined, false)
           return
         }
-        const { connection, answer } = running
-        const { outcome, ended } = canceller.cancel(connection, answer, kind.text)
+        const { connection, response } = running
+        const { outcome, ended } = canceller.cancel(connection, response, kind.text)
         outcome.then(resolve, (error: HoldfastError) => {
-          if (error.outcome === 'unknown') distrust(error)
+          if (error.outcome === 'unknown') discardIdle(error)
           else outage.failed(error)
           reject(error)
         })
@@ -230,7 +242,7 @@ export function dispatcher(options: DispatcherOptions): Dispatcher {
       }
       // The timer also keeps the process alive, which the driver's own sockets do not.
       const timer = timers.schedule(answerWithinMs, expire)
-      const forget = inFlight.add(expire)
+      const untrack = inFlight.add(expire)
       const dequeue = enqueue(kind, start)
     })
   }

@@ -5,20 +5,20 @@ import type { Timer, Timers } from '../../../runtime/clock.ts'
 import type { PgPool } from '../server/client-types.ts'
 import { pgSession, type Session, type SessionSource } from './sessions.ts'
 
-export interface Borrowed extends Omit<Session, 'close'> {
+export interface BorrowedConnection extends Omit<Session, 'close'> {
   /** The same object whenever this connection is borrowed. */
   readonly identity: object
   /** Call it once. @param isHealthy `false` closes the connection. */
-  giveBack(isHealthy: boolean): void
+  release(isHealthy: boolean): void
 }
 
 export interface Lane {
   /** Whether `borrow` would get a connection without waiting for another statement. */
   hasRoom(): boolean
-  borrow(): Promise<Borrowed>
+  borrow(): Promise<BorrowedConnection>
 }
 
-export interface OwnLane extends Lane {
+export interface DedicatedLane extends Lane {
   /** Closes the connections that are not in use. */
   closeIdle(): void
   /** Closes the idle connections now, and the others when they are released. */
@@ -35,8 +35,8 @@ interface PoolCounts {
 /** Without a listener, a connection that is lost during a statement ends the process. The statement reports it. */
 const ignore = (): void => {}
 
-export function poolLane(pool: PgPool & PoolCounts): Lane {
-  const known = new WeakMap<object, Borrowed>()
+export function createPoolLane(pool: PgPool & PoolCounts): Lane {
+  const wrappers = new WeakMap<object, BorrowedConnection>()
   return {
     hasRoom() {
       const { totalCount = 0, idleCount = 0, waitingCount = 0, options } = pool
@@ -45,21 +45,21 @@ export function poolLane(pool: PgPool & PoolCounts): Lane {
     async borrow() {
       const client = await pool.connect()
       client.on('error', ignore)
-      const borrowed: Borrowed = known.get(client) ?? {
+      const borrowed: BorrowedConnection = wrappers.get(client) ?? {
         ...pgSession(pool, client),
         identity: client,
-        giveBack(isHealthy) {
+        release(isHealthy) {
           if (isHealthy) client.off?.('error', ignore)
           client.release(!isHealthy)
         },
       }
-      known.set(client, borrowed)
+      wrappers.set(client, borrowed)
       return borrowed
     },
   }
 }
 
-export interface OwnLaneOptions {
+export interface DedicatedLaneOptions {
   readonly timers: Timers
   readonly size: number
   /** A connection is closed after one to two times this long without a statement. Default: never. */
@@ -73,56 +73,59 @@ interface Slot {
 }
 
 /** Opens its connections when they are first needed. */
-export function ownLane(source: SessionSource, { timers, size, idleMs }: OwnLaneOptions): OwnLane {
+export function createDedicatedLane(
+  source: SessionSource,
+  { timers, size, idleMs }: DedicatedLaneOptions,
+): DedicatedLane {
   let idle: Slot[] = []
-  let borrowed = 0
+  let borrowedCount = 0
   let isClosed = false
-  let trimming: Timer | undefined
+  let trimTimer: Timer | undefined
 
   function closeIdle(isKept: (slot: Slot) => boolean = () => false): void {
     for (const slot of idle) if (!isKept(slot)) slot.session?.close()
     idle = idle.filter(isKept)
   }
-  function planTrim(): void {
-    if (idleMs === undefined || trimming !== undefined || idle.length === 0) return
+  function scheduleTrim(): void {
+    if (idleMs === undefined || trimTimer !== undefined || idle.length === 0) return
     const trim = (): void => {
-      trimming = undefined
+      trimTimer = undefined
       closeIdle(({ wasUsed }) => wasUsed)
       for (const slot of idle) slot.wasUsed = false
-      planTrim()
+      scheduleTrim()
     }
-    trimming = timers.schedule(idleMs, trim, { background: true })
+    trimTimer = timers.schedule(idleMs, trim, { background: true })
   }
 
   return {
-    hasRoom: () => borrowed < size,
+    hasRoom: () => borrowedCount < size,
     async borrow() {
-      borrowed += 1
+      borrowedCount += 1
       const slot: Slot = idle.pop() ?? { isLost: false, wasUsed: true }
-      const lost = (): void => {
+      const onLost = (): void => {
         slot.isLost = true
         idle = idle.filter((other) => other !== slot)
       }
       try {
-        slot.session ??= await source.connect({ lost })
+        slot.session ??= await source.connect({ onLost })
       } catch (error) {
-        borrowed -= 1
+        borrowedCount -= 1
         throw error
       }
       const { send, cancel, announcedPid, close } = slot.session
-      const giveBack = (isHealthy: boolean): void => {
-        borrowed -= 1
+      const release = (isHealthy: boolean): void => {
+        borrowedCount -= 1
         slot.wasUsed = true
         if (isHealthy && !isClosed && !slot.isLost) idle.push(slot)
         else close()
-        planTrim()
+        scheduleTrim()
       }
-      return { send, cancel, announcedPid, identity: slot, giveBack }
+      return { send, cancel, announcedPid, identity: slot, release }
     },
     closeIdle: () => closeIdle(),
     close() {
       isClosed = true
-      trimming?.cancel()
+      trimTimer?.cancel()
       closeIdle()
     },
   }

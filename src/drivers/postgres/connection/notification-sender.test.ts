@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { deferredNotifications } from './deferred-notifications.ts'
-import { notificationSender } from './notification-sender.ts'
+import { createDeferredNotifications } from './deferred-notifications.ts'
+import { createNotificationSender } from './notification-sender.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -15,7 +15,7 @@ function connected(responseMs = 1) {
   }
   const state = { isFrozen: false, statements: 0, open: new Set(), delivered: [] }
   const ended = async (_, [ids]) => ids.filter((id) => !state.open.has(id)).map((id) => ({ id }))
-  const listener = deferredNotifications({
+  const listener = createDeferredNotifications({
     ...{ timers, query: ended },
     isWanted: (_, payload) => payload !== 'unwanted',
     deliver: (_, payload) => state.delivered.push(payload),
@@ -28,7 +28,7 @@ function connected(responseMs = 1) {
     for (const payload of values[1]) listener.receive(values[0], payload)
   }
   const clock = { monotonicMs: () => Date.now() }
-  const sender = notificationSender({ query }, { timers, clock }, 'channel')
+  const sender = createNotificationSender({ query }, { timers, clock }, 'channel')
   /** @returns how long the call had to wait. */
   async function waitedMs(waiting) {
     const beganMs = Date.now()

@@ -4,15 +4,15 @@
  */
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { PostgresStatements } from '../client.ts'
-import { afterTransaction, pollPrefix, transactionWatcher } from './deferred-notifications.ts'
-import { wakeUpGuard } from './wake-up-guard.ts'
+import { afterTransaction, createTransactionWatcher, pollPrefix } from './deferred-notifications.ts'
+import { createWakeUpGuard } from './wake-up-guard.ts'
 
 export interface NotificationSender {
   /** A statement is in flight, or has ended less than 5 ms ago. */
-  readonly isResting: boolean
+  readonly isThrottled: boolean
   /** See `WakeUpGuard`. */
   readonly isBusy: boolean
-  count(): void
+  recordCall(): void
   /** Sends in the background. If a crash loses a notification, the listeners' polling makes up for it. */
   send(payloads: Iterable<string>): void
   /** Once the result has settled, listeners wake even if this process stops. It never rejects. */
@@ -31,7 +31,7 @@ const pauseMs = 5
 /** A busy sender announces only the transactions that are still open at this poll. The others end while listeners are polling. */
 const announcedAtPoll = 3
 
-export function notificationSender(
+export function createNotificationSender(
   { query }: PostgresStatements,
   runtime: Pick<Runtime, 'clock' | 'timers'>,
   channel: string,
@@ -39,39 +39,42 @@ export function notificationSender(
   const { timers } = runtime
   const pending = new Set<string>()
   let sending: Promise<unknown> = Promise.resolve()
-  let isResting = false
+  let isThrottled = false
   const notify = (payloads: readonly string[]): Promise<unknown> =>
     query(NOTIFY, [channel, payloads])
-  const guard = wakeUpGuard<string>(runtime, (keys) => notify(keys.map((key) => pollPrefix + key)))
-  const transactions = transactionWatcher({
+  const guard = createWakeUpGuard<string>(runtime, (keys) =>
+    notify(keys.map((key) => pollPrefix + key)),
+  )
+  const transactions = createTransactionWatcher({
     ...{ timers, query, pauseMs, onEnded: send },
     onOpen(id, payloads, polls) {
-      if (polls === announcedAtPoll) send([...payloads].map((one) => afterTransaction(id, one)))
+      if (polls === announcedAtPoll)
+        send([...payloads].map((payload) => afterTransaction(id, payload)))
     },
   })
 
   function flush(): void {
-    isResting = pending.size > 0
-    if (!isResting) return
-    const rest = (): unknown => timers.schedule(pauseMs, flush, { background: true })
+    isThrottled = pending.size > 0
+    if (!isThrottled) return
+    const scheduleFlush = (): unknown => timers.schedule(pauseMs, flush, { background: true })
     // A failure is ignored, because the previous or the next statement reports the outage.
-    sending = notify([...pending]).then(rest, rest)
+    sending = notify([...pending]).then(scheduleFlush, scheduleFlush)
     pending.clear()
   }
 
   function send(payloads: Iterable<string>): void {
     for (const payload of payloads) pending.add(payload)
-    if (!isResting) flush()
+    if (!isThrottled) flush()
   }
 
   return {
-    get isResting() {
-      return isResting
+    get isThrottled() {
+      return isThrottled
     },
     get isBusy() {
       return guard.isBusy
     },
-    count: guard.count,
+    recordCall: guard.recordCall,
     send,
     ensure: (payloads, inBackground) =>
       guard.wake(payloads, { atOnce: () => notify(payloads), inBackground }),
@@ -82,9 +85,9 @@ export function notificationSender(
     },
     async close() {
       for (const payload of transactions.close()) pending.add(payload)
-      const before = sending
+      const inFlight = sending
       if (pending.size > 0) flush()
-      await Promise.all([before, sending])
+      await Promise.all([inFlight, sending])
     },
   }
 }

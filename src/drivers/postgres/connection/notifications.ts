@@ -8,12 +8,12 @@ import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { processHold } from '../../shared/connection/process-hold.ts'
 import type { PostgresListener } from '../server/client-types.ts'
-import { connectError } from '../server/errors.ts'
-import { deferredNotifications, type Query } from './deferred-notifications.ts'
-import { type Listening, openListening } from './listening.ts'
+import { toConnectError } from '../server/errors.ts'
+import { createDeferredNotifications, type Query } from './deferred-notifications.ts'
+import { type ListenConnection, openListenConnection } from './listening.ts'
 import type { SessionSource } from './sessions.ts'
 
-export interface NotificationOptions {
+export interface SubscriberOptions {
   readonly sessions: SessionSource
   readonly timers: Timers
   readonly outage: Outage
@@ -22,43 +22,43 @@ export interface NotificationOptions {
   notify(text: string): Promise<unknown>
   readonly query: Query
   /** The connection was lost, so others that were opened at the time may be dead, too. */
-  lost(): void
+  onLost(): void
   /** Reports the result of the delivery test for a connection through a proxy. */
-  tested(isHeard: boolean): void
+  onTested(isDelivered: boolean): void
 }
 
-export interface Notifications {
+export interface Subscriber {
   listen(channel: string, listener: PostgresListener): Promise<() => void>
   end(): void
 }
 
 const retryMs = 1_000
-const proofWithinMs = 3_000
+const deliveryTimeoutMs = 3_000
 
 /** Whether notifications arrive on a new connection, and `LISTEN` is allowed. */
-export function hearsNotifications(
-  listening: Listening,
-  notify: NotificationOptions['notify'],
-  withinMs: number = proofWithinMs,
+export function canReceiveNotifications(
+  connection: ListenConnection,
+  notify: SubscriberOptions['notify'],
+  withinMs: number = deliveryTimeoutMs,
 ): Promise<boolean> {
-  return listening.hears(notify, withinMs).catch((error: unknown) => {
+  return connection.testDelivery(notify, withinMs).catch((error: unknown) => {
     if (describeError(error).code === '0A000') return false // feature_not_supported
     throw error
   })
 }
 
-export function postgresNotifications(options: NotificationOptions): Notifications {
+export function createSubscriber(options: SubscriberOptions): Subscriber {
   const { sessions, timers, outage, pollMs } = options
   const listeners = new Map<string, Set<PostgresListener>>()
   const hold = processHold(timers)
   /** The connection, from the moment at which new channels must be added to it. */
-  let active: Listening | undefined
-  let current: Listening | undefined
-  let retry: Timer | undefined
-  let polling: Timer | undefined
+  let active: ListenConnection | undefined
+  let current: ListenConnection | undefined
+  let retryTimer: Timer | undefined
+  let pollTimer: Timer | undefined
   let isEnded = false
   let hasGap = false
-  const deferred = deferredNotifications({
+  const deferred = createDeferredNotifications({
     timers,
     query: options.query,
     isWanted: (channel, payload) =>
@@ -68,88 +68,93 @@ export function postgresNotifications(options: NotificationOptions): Notificatio
     },
   })
 
-  const tellMissed = (): void => {
-    for (const all of listeners.values()) for (const one of all) one.missed?.()
+  const notifyMissed = (): void => {
+    for (const channelListeners of listeners.values())
+      for (const listener of channelListeners) listener.missed?.()
   }
-  function poll(): void {
+  function schedulePoll(): void {
     if (isEnded) return
-    const look = (): void => {
-      poll()
-      tellMissed()
+    const poll = (): void => {
+      schedulePoll()
+      notifyMissed()
     }
-    polling?.cancel()
-    polling = timers.schedule(pollMs, look, { background: true })
+    pollTimer?.cancel()
+    pollTimer = timers.schedule(pollMs, poll, { background: true })
   }
 
-  function failed(listening: Listening | undefined, error: unknown): void {
-    listening?.close()
-    if (isEnded || listening !== current) return
+  function onFailure(connection: ListenConnection | undefined, error: unknown): void {
+    connection?.close()
+    if (isEnded || connection !== current) return
     active = current = undefined
     hasGap = true
     outage.failed(error)
-    if (listening !== undefined) options.lost()
-    retry?.cancel()
-    const reconnect = (): void => void connected().catch(() => {}) // `connected` reports it
-    retry = timers.schedule(retryMs, reconnect, { background: true })
-    connected.forget()
+    if (connection !== undefined) options.onLost()
+    retryTimer?.cancel()
+    const reconnect = (): void => void connect().catch(() => {}) // `connect` reports it
+    retryTimer = timers.schedule(retryMs, reconnect, { background: true })
+    connect.forget()
   }
 
-  async function subscribe(listening: Listening): Promise<void> {
-    active = listening
-    listening.watch()
-    for (const channel of [...listeners.keys()]) await listening.run(`listen "${channel}"`)
-    if (listening !== current) return
-    polling?.cancel()
+  async function subscribe(connection: ListenConnection): Promise<void> {
+    active = connection
+    connection.startHealthCheck()
+    for (const channel of [...listeners.keys()]) await connection.run(`listen "${channel}"`)
+    if (connection !== current) return
+    pollTimer?.cancel()
     outage.recovered()
-    if (hasGap) tellMissed()
+    if (hasGap) notifyMissed()
     hasGap = false
   }
 
   /** Runs in the background. Listeners poll until it succeeds. */
-  async function test(listening: Listening): Promise<void> {
-    poll()
+  async function testAndSubscribe(connection: ListenConnection): Promise<void> {
+    schedulePoll()
     hasGap = true
-    const isHeard =
-      (await sessions.isOwn()) && (await hearsNotifications(listening, options.notify))
-    if (isEnded || listening !== current) return
-    options.tested(isHeard)
-    if (isHeard) return subscribe(listening)
-    listening.close()
+    const isDelivered =
+      (await sessions.isDedicated()) && (await canReceiveNotifications(connection, options.notify))
+    if (isEnded || connection !== current) return
+    options.onTested(isDelivered)
+    if (isDelivered) return subscribe(connection)
+    connection.close()
     outage.recovered()
   }
 
-  const connected = openOnce(async () => {
-    let listening: Listening | undefined
+  const connect = openOnce(async () => {
+    let connection: ListenConnection | undefined
     try {
-      listening = await openListening(sessions, timers, {
-        lost: (error) => listening && failed(listening, error),
-        notified: deferred.receive,
+      connection = await openListenConnection(sessions, timers, {
+        onLost: (error) => connection && onFailure(connection, error),
+        onNotification: deferred.receive,
       })
-      current = listening
-      if (isEnded) listening.close()
-      else if (listening.isDirect) await subscribe(listening)
-      else test(listening).catch((error: unknown) => failed(listening, error))
+      current = connection
+      if (isEnded) connection.close()
+      else if (connection.isDirect) await subscribe(connection)
+      else testAndSubscribe(connection).catch((error: unknown) => onFailure(connection, error))
     } catch (error) {
-      failed(listening, error)
+      onFailure(connection, error)
       throw error
     }
   })
 
   return {
     async listen(channel, listener) {
-      const known = listeners.get(channel)
-      const all = known ?? new Set()
-      listeners.set(channel, all.add(listener))
+      const existing = listeners.get(channel)
+      const channelListeners = existing ?? new Set()
+      listeners.set(channel, channelListeners.add(listener))
       const remove = (): boolean => {
-        all.delete(listener)
-        return all.size === 0 && listeners.get(channel) === all && listeners.delete(channel)
+        channelListeners.delete(listener)
+        return (
+          channelListeners.size === 0 &&
+          listeners.get(channel) === channelListeners &&
+          listeners.delete(channel)
+        )
       }
       hold.begin()
       try {
-        await Promise.all([known ? undefined : active?.run(`listen "${channel}"`), connected()])
+        await Promise.all([existing ? undefined : active?.run(`listen "${channel}"`), connect()])
       } catch (error) {
         remove()
-        throw connectError(error)
+        throw toConnectError(error)
       } finally {
         hold.end()
       }
@@ -161,8 +166,8 @@ export function postgresNotifications(options: NotificationOptions): Notificatio
     end() {
       isEnded = true
       deferred.close()
-      retry?.cancel()
-      polling?.cancel()
+      retryTimer?.cancel()
+      pollTimer?.cancel()
       current?.close()
     },
   }

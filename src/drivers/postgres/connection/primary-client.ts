@@ -4,7 +4,7 @@
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { UnavailableError } from '../../../errors.ts'
-import { connectError } from '../server/errors.ts'
+import { toConnectError } from '../server/errors.ts'
 
 /** The part of pg's `Client` used here. */
 interface PgClient {
@@ -35,9 +35,12 @@ const timelineIfWritable = `SELECT ('x' || left(pg_walfile_name(pg_current_wal_l
   WHERE current_setting('transaction_read_only') = 'off'`
 
 /** @returns the option `Client` of a pool. */
-export function primaryClient(Client: PgClientClass, servers: readonly Candidate[]): PgClientClass {
+export function createPrimaryClient(
+  Client: PgClientClass,
+  servers: readonly Candidate[],
+): PgClientClass {
   const connected = new Set<PgClient>()
-  const find = primaryFinder(Client, servers, ({ host, port }) => {
+  const findPrimary = createPrimaryFinder(Client, servers, ({ host, port }) => {
     // A former primary may be silent, or still accept writes that nothing replicates.
     for (const client of connected) {
       if (client.host === host && client.port === port) continue
@@ -46,7 +49,7 @@ export function primaryClient(Client: PgClientClass, servers: readonly Candidate
   })
   return class extends Client {
     /** For a connection that another library opens. */
-    static primaryUrl = async (): Promise<string> => (await find()).href
+    static primaryUrl = async (): Promise<string> => (await findPrimary()).href
 
     override connect(callback: (error?: unknown) => void): void {
       const connectTo = ({ host, port }: Candidate): void => {
@@ -55,32 +58,32 @@ export function primaryClient(Client: PgClientClass, servers: readonly Candidate
         this.on('end', () => connected.delete(this))
         super.connect(callback)
       }
-      find().then(connectTo).catch(callback)
+      findPrimary().then(connectTo).catch(callback)
     }
   }
 }
 
 /** Probes all servers. If several accept writes, the one with the newest timeline was promoted last. */
-function primaryFinder(
+function createPrimaryFinder(
   Client: PgClientClass,
   servers: readonly Candidate[],
-  found: (primary: Candidate) => void,
+  onFound: (primary: Candidate) => void,
 ): () => Promise<Candidate> {
   const unreachable = new Set<Candidate>()
   let lastTimeline = 0
-  let finding: Promise<Candidate> | undefined
+  let pendingSearch: Promise<Candidate> | undefined
 
   function search(): Promise<Primary> {
     const awaited = new Set(servers.filter((server) => !unreachable.has(server)))
     const failures = new Map<Candidate, unknown>()
     let best: Primary | undefined
-    let answers = 0
+    let responses = 0
     return new Promise((resolve, reject) => {
-      async function ask(server: Candidate): Promise<void> {
+      async function checkServer(server: Candidate): Promise<void> {
         try {
           const timeline = await probe(Client, server)
           unreachable.delete(server)
-          answers += 1
+          responses += 1
           if (timeline > (best?.timeline ?? 0)) best = { ...server, timeline }
         } catch (error) {
           unreachable.add(server)
@@ -90,24 +93,27 @@ function primaryFinder(
         if (best === undefined) return
         const isPromoted = lastTimeline > 0 && best.timeline > lastTimeline
         // An older timeline is a deposed primary, unless all servers agree that the cluster was replaced.
-        const isCurrent = best.timeline >= lastTimeline || answers === servers.length
+        const isCurrent = best.timeline >= lastTimeline || responses === servers.length
         if (isPromoted || (isCurrent && awaited.size === 0)) resolve(best)
       }
-      Promise.all(servers.map(ask)).then(() => reject(noPrimary(servers, failures)), reject)
+      Promise.all(servers.map(checkServer)).then(
+        () => reject(noPrimaryError(servers, failures)),
+        reject,
+      )
     })
   }
 
   return () => {
-    finding ??= search()
+    pendingSearch ??= search()
       .then((primary) => {
         lastTimeline = primary.timeline
-        found(primary)
+        onFound(primary)
         return primary
       })
       .finally(() => {
-        finding = undefined
+        pendingSearch = undefined
       })
-    return finding
+    return pendingSearch
   }
 }
 
@@ -126,12 +132,12 @@ async function probe(Client: PgClientClass, { href }: Candidate): Promise<number
   }
 }
 
-function noPrimary(servers: readonly Candidate[], failures: Map<Candidate, unknown>): Error {
-  const errors = [...failures.values()].map(connectError)
+function noPrimaryError(servers: readonly Candidate[], failures: Map<Candidate, unknown>): Error {
+  const errors = [...failures.values()].map(toConnectError)
   // Standbys share the primary's users and databases, so a refused login is a configuration error only if no server accepts
   // it.
-  const mistake = errors.find(({ outcome }) => outcome === 'invalid')
-  if (mistake !== undefined && failures.size === servers.length) return mistake
+  const configError = errors.find(({ outcome }) => outcome === 'invalid')
+  if (configError !== undefined && failures.size === servers.length) return configError
   const states = servers.map(
     (server) =>
       `${server.host}:${server.port} (${failures.has(server) ? errorMessage(failures.get(server)) : 'read-only or deposed'})`,

@@ -38,19 +38,19 @@ export interface Session {
 
 export interface SessionEvents {
   /** Called at most once, and not after `close`. */
-  lost(error: unknown): void
-  notified?(channel: string, payload: string): void
+  onLost(error: unknown): void
+  onNotification?(channel: string, payload: string): void
 }
 
 export interface SessionSource {
   connect(events: SessionEvents): Promise<Session>
   /** `false`: the client cannot be copied, so its sessions are the user's connections. */
-  isOwn(): Promise<boolean>
+  isDedicated(): Promise<boolean>
 }
 
 const connectWithinMs = 5_000
 
-export const sessionSource = (client: PostgresClient): SessionSource =>
+export const createSessionSource = (client: PostgresClient): SessionSource =>
   'unsafe' in client ? postgresJsSessions(client) : pgSessions(client)
 
 interface PgClientDetails {
@@ -91,7 +91,7 @@ interface CopyablePool extends PgPool {
 export const isCopyable = (pool: PgPool): pool is CopyablePool =>
   typeof (pool as CopyablePool).options === 'object' && 'listeners' in pool
 
-function copyOf(pool: CopyablePool): PgPool {
+function clonePool(pool: CopyablePool): PgPool {
   const { options } = pool
   const Pool = pool.constructor as new (options: object) => CopyablePool
   const copy = new Pool({
@@ -113,16 +113,16 @@ function copyOf(pool: CopyablePool): PgPool {
 function pgSessions(pool: PgPool): SessionSource {
   let factory: PgPool | undefined
   return {
-    isOwn: async () => isCopyable(pool),
+    isDedicated: async () => isCopyable(pool),
     async connect(events) {
-      factory ??= isCopyable(pool) ? copyOf(pool) : pool
+      factory ??= isCopyable(pool) ? clonePool(pool) : pool
       const client = await factory.connect()
-      const { close, lose } = ending(events, () => client.release(true))
+      const { close, lose } = createCloser(events, () => client.release(true))
       client.on('error', lose)
       client.on('end', lose)
       client.on('notification', (event) => {
         const { channel, payload = '' } = event as { channel: string; payload?: string }
-        events.notified?.(channel, payload)
+        events.onNotification?.(channel, payload)
       })
       unref(client)
       return { ...pgSession(pool, client), close }
@@ -130,7 +130,7 @@ function pgSessions(pool: PgPool): SessionSource {
   }
 }
 
-function ending(events: SessionEvents, end: () => void) {
+function createCloser(events: SessionEvents, end: () => void) {
   let isClosed = false
   const close = (): void => {
     if (isClosed) return
@@ -140,7 +140,7 @@ function ending(events: SessionEvents, end: () => void) {
   const lose = (error?: unknown): void => {
     if (isClosed) return
     close()
-    events.lost(error ?? new Error('the server closed the connection'))
+    events.onLost(error ?? new Error('the server closed the connection'))
   }
   return { close, lose }
 }
@@ -188,24 +188,27 @@ function postgresJsSessions(client: PostgresJs): SessionSource {
     try {
       return options && ((await import('postgres' as string)).default as PostgresJsFactory)
     } catch {
-      return undefined // The package is installed under another name, which `isOwn` reports.
+      return undefined // The package is installed under another name, which `isDedicated` reports.
     }
   })
   return {
-    isOwn: async () => (await load()) !== undefined,
+    isDedicated: async () => (await load()) !== undefined,
     async connect(events) {
       const create = await load()
       if (create === undefined) return sharedSession(client)
       let isOpen = false
-      const { close, lose } = ending(events, () => void sql.end({ timeout: 0 }).catch(() => {}))
-      const given = copiedOptions.filter((name) => options?.[name] !== undefined)
+      const { close, lose } = createCloser(
+        events,
+        () => void sql.end({ timeout: 0 }).catch(() => {}),
+      )
+      const setOptions = copiedOptions.filter((name) => options?.[name] !== undefined)
       const sql = create({
-        ...Object.fromEntries(given.map((name) => [name, options?.[name]])),
+        ...Object.fromEntries(setOptions.map((name) => [name, options?.[name]])),
         ...{ max: 1, idle_timeout: null, max_lifetime: null, unref_sockets: true },
         connect_timeout: connectWithinMs / 1_000,
         cancel_timeout: 0, // it would close a connection whose server process is still working
         onnotice() {},
-        onnotify: (channel: string, payload: string) => events.notified?.(channel, payload),
+        onnotify: (channel: string, payload: string) => events.onNotification?.(channel, payload),
         onclose: (_: unknown, error: unknown) => isOpen && lose(error),
       })
       try {
@@ -226,7 +229,7 @@ function postgresJsSessions(client: PostgresJs): SessionSource {
 
 function sharedSession(client: PostgresJs): Session {
   const { transform = {} } = (client as PostgresJsInstance).options ?? {}
-  if (Object.values(transform).some((one) => one?.from)) {
+  if (Object.values(transform).some((rule) => rule?.from)) {
     throw new ConfigurationError(
       'this postgres.js client has a `transform`, and the package "postgres" cannot be imported to open connections ' +
         'without it; install the package under that name, or give postgres() a client without `transform`',

@@ -22,38 +22,41 @@ export interface SessionTraits {
   hasSynchronousStandby: boolean
 }
 
-export type FormStatement = (text: string, values?: readonly PostgresArgument[]) => Statement
+export type BuildStatement = (text: string, values?: readonly PostgresArgument[]) => Statement
 
 const outsideTransaction = /^\s*(create (unique )?index concurrently|vacuum)\b/i
 
-export function statementForms(traits: SessionTraits, schema: string | undefined): FormStatement {
-  const known = new Map<string, { readonly text: string; readonly name: string }>()
-  return (given, values) => {
+export function createStatementBuilder(
+  traits: SessionTraits,
+  schema: string | undefined,
+): BuildStatement {
+  const cache = new Map<string, { readonly text: string; readonly name: string }>()
+  return (source, values) => {
     const settings =
       (traits.setsIsolation ? 'set transaction isolation level read committed; ' : '') +
       (traits.setsDurability ? 'set local synchronous_commit = on; ' : '')
     if (values === undefined) {
-      return { text: (outsideTransaction.test(given) ? '' : settings) + inSchema(given, schema) }
+      return { text: (outsideTransaction.test(source) ? '' : settings) + inSchema(source, schema) }
     }
-    let form = known.get(given)
+    let form = cache.get(source)
     if (form === undefined) {
-      const text = inSchema(given, schema)
+      const text = inSchema(source, schema)
       form = { text, name: `holdfast_${digest(text)}` }
-      known.set(given, form)
+      cache.set(source, form)
     }
     const { text, name } = form
-    const sent = values.map(argument)
+    const encoded = values.map(encodeArgument)
     // One message is one transaction, on one session of a pooler, and holds no lock while it waits for this process.
     // But a message with several statements takes no parameters.
     if (settings !== '' && !outsideTransaction.test(text)) {
-      return { text: settings + withLiterals(text, sent) }
+      return { text: settings + withLiterals(text, encoded) }
     }
-    return traits.isPrepared ? { text, name, values: sent } : { text, values: sent }
+    return traits.isPrepared ? { text, name, values: encoded } : { text, values: encoded }
   }
 }
 
 /** Encodes an array in Postgres's text form, which both clients pass on unchanged. */
-function argument(value: PostgresArgument): unknown {
+function encodeArgument(value: PostgresArgument): unknown {
   if (typeof value === 'bigint') return String(value)
   if (!Array.isArray(value)) return value
   const items = value.map((item) =>
@@ -66,12 +69,12 @@ const withLiterals = (text: string, values: readonly unknown[]): string =>
   mapSqlCode(text, 'postgres', (code) =>
     code.replaceAll(
       /(?<![\w$])\$(\d+)/g,
-      (_, number: string) => ` ${literal(values[Number(number) - 1])}`,
+      (_, number: string) => ` ${toLiteral(values[Number(number) - 1])}`,
     ),
   )
 
 /** The literal is untyped, like a parameter. `E''` means the same whatever `standard_conforming_strings` is. */
-function literal(value: unknown): string {
+function toLiteral(value: unknown): string {
   if (value === null || value === undefined) return 'null'
   const text =
     value instanceof Uint8Array

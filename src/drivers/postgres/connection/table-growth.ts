@@ -3,7 +3,7 @@
  * autovacuum analyzes the table, which can be minutes after a burst. A new plan uses the table's actual size.
  */
 import type { Timers } from '../../../runtime/clock.ts'
-import type { Borrowed } from './lanes.ts'
+import type { BorrowedConnection } from './lanes.ts'
 import { withLockTimeout } from './local-settings.ts'
 
 export interface TableGrowthOptions {
@@ -14,7 +14,7 @@ export interface TableGrowthOptions {
 
 export interface TableGrowth {
   /** Call it before each statement. @returns a promise if the connection must discard its plans first. */
-  beforeStatement(connection: Borrowed): Promise<unknown> | undefined
+  beforeStatement(connection: BorrowedConnection): Promise<unknown> | undefined
 }
 
 /** A check is due only after both thresholds, so it is cheap for idle and busy nodes alike. */
@@ -27,10 +27,10 @@ const sizesStatement = `select c.oid::text as id,
   where c.relname like 'holdfast%' and c.relkind = 'r' and c.relpages < 512
     and coalesce(n.nspname = $1::text, pg_table_is_visible(c.oid))`
 
-export function tableGrowth({ timers, schema, query }: TableGrowthOptions): TableGrowth {
+export function watchTableGrowth({ timers, schema, query }: TableGrowthOptions): TableGrowth {
   const plannedAt = new WeakMap<object, number>()
   let classes = new Map<string, number>()
-  let growths = 0
+  let generation = 0
   let statements = 0
   let isPaused = false
 
@@ -42,7 +42,7 @@ export function tableGrowth({ timers, schema, query }: TableGrowthOptions): Tabl
       readonly id: string
       readonly class: number
     }[]
-    if (rows.some((row) => row.class > (classes.get(row.id) ?? 0))) growths += 1
+    if (rows.some((row) => row.class > (classes.get(row.id) ?? 0))) generation += 1
     if (rows.length > 0) classes = new Map(rows.map((row) => [row.id, row.class]))
     const resume = (): void => {
       isPaused = false
@@ -55,8 +55,8 @@ export function tableGrowth({ timers, schema, query }: TableGrowthOptions): Tabl
       statements += 1
       if (statements >= checkEvery.statements && !isPaused) void check()
       const last = plannedAt.get(identity)
-      if (last === growths) return undefined
-      plannedAt.set(identity, growths)
+      if (last === generation) return undefined
+      plannedAt.set(identity, generation)
       return last === undefined ? undefined : send({ text: 'discard plans' })
     },
   }

@@ -9,15 +9,15 @@ import { settledWithin } from '../../../runtime/sleep.ts'
 export interface WakeUpGuard<Key> {
   readonly isBusy: boolean
   /** Records a call that has sent its own notification. */
-  count(): void
+  recordCall(): void
   /**
    * Records a call, and wakes the listeners of these keys.
    * @returns a promise that the call must await, if any. It never rejects.
    */
-  wake(keys: readonly Key[], ways: WakeUpWays): Promise<void> | undefined
+  wake(keys: readonly Key[], senders: WakeUpSenders): Promise<void> | undefined
 }
 
-export interface WakeUpWays {
+export interface WakeUpSenders {
   atOnce(): Promise<unknown>
   /** Absent if these keys are rare, so that polling for them would cost more than the wait. */
   readonly inBackground: (() => void) | undefined
@@ -39,7 +39,7 @@ interface PollRequest {
   sending: Promise<unknown> | undefined
 }
 
-export function wakeUpGuard<Key>(
+export function createWakeUpGuard<Key>(
   { clock, timers }: Pick<Runtime, 'clock' | 'timers'>,
   requestPolls: (keys: readonly Key[]) => Promise<unknown>,
 ): WakeUpGuard<Key> {
@@ -50,29 +50,29 @@ export function wakeUpGuard<Key>(
   let calls = 0
   let waitsFromMs = Number.NEGATIVE_INFINITY
 
-  function count(nowMs: number): void {
+  function recordCall(nowMs: number): void {
     calls = nowMs - calledAtMs < busy.withinMs ? calls + 1 : 1
     calledAtMs = nowMs
   }
 
   async function waitFor(sending: Promise<unknown>): Promise<void> {
-    const beganMs = clock.monotonicMs()
+    const startMs = clock.monotonicMs()
     await settledWithin(timers, wait.maxMs, sending)
     calledAtMs = clock.monotonicMs()
-    if (calledAtMs - beganMs >= 0.9 * wait.maxMs) waitsFromMs = calledAtMs + wait.suspendedMs
+    if (calledAtMs - startMs >= 0.9 * wait.maxMs) waitsFromMs = calledAtMs + wait.suspendedMs
   }
 
   /** A key keeps its earlier request until the server has the new one. */
   function request(keys: readonly Key[], nowMs: number): void {
-    const made: PollRequest = { untilMs: nowMs + pollRequest.trustedMs, sending: undefined }
-    const sent = (): void => {
-      made.sending = undefined
+    const newRequest: PollRequest = { untilMs: nowMs + pollRequest.trustedMs, sending: undefined }
+    const onSent = (): void => {
+      newRequest.sending = undefined
       for (const key of keys)
-        if ((requests.get(key)?.untilMs ?? 0) < made.untilMs) requests.set(key, made)
+        if ((requests.get(key)?.untilMs ?? 0) < newRequest.untilMs) requests.set(key, newRequest)
     }
     // A failure is ignored, because the previous or the next statement reports the outage.
-    made.sending = requestPolls(keys).then(sent, sent)
-    for (const key of keys) if (!isPolled(key, nowMs)) requests.set(key, made)
+    newRequest.sending = requestPolls(keys).then(onSent, onSent)
+    for (const key of keys) if (!isPolled(key, nowMs)) requests.set(key, newRequest)
   }
 
   const isPolled = (key: Key, nowMs: number): boolean => nowMs < (requests.get(key)?.untilMs ?? 0)
@@ -94,10 +94,10 @@ export function wakeUpGuard<Key>(
     get isBusy() {
       return calls >= busy.calls && clock.monotonicMs() - calledAtMs < busy.withinMs
     },
-    count: () => count(clock.monotonicMs()),
+    recordCall: () => recordCall(clock.monotonicMs()),
     wake(keys, { atOnce, inBackground }) {
       const nowMs = clock.monotonicMs()
-      count(nowMs)
+      recordCall(nowMs)
       const mayWait = nowMs >= waitsFromMs
       if (inBackground === undefined || (calls <= busy.calls && mayWait)) return waitFor(atOnce())
       inBackground()

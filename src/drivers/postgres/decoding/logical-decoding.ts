@@ -12,7 +12,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import { guardClient } from '../../shared/connection/client-errors.ts'
 import { noClientError } from '../../shared/connection/url.ts'
 import { type PgPool, type PostgresConnection, postgresConnection } from '../client.ts'
-import { realPool, urlPool } from '../server/url-pool.ts'
+import { createUrlPool, unwrapPool } from '../server/url-pool.ts'
 
 export interface LogicalDecodingOptions {
   /**
@@ -24,7 +24,7 @@ export interface LogicalDecodingOptions {
   readonly walBytesMax?: number
 }
 
-const names = optionNames<LogicalDecodingOptions>({ walBytesMax: true })
+const knownOptions = optionNames<LogicalDecodingOptions>({ walBytesMax: true })
 
 /**
  * Lets an outbox relay read commits from the write-ahead log (change data capture). Needs Postgres 14 or newer with
@@ -38,7 +38,7 @@ export function logicalDecoding(
   server: string | PgPool,
   options: LogicalDecodingOptions = {},
 ): CommitStream {
-  const pool = typeof server === 'string' ? urlPool('logicalDecoding()', server) : server
+  const pool = typeof server === 'string' ? createUrlPool('logicalDecoding()', server) : server
   if (typeof pool?.connect !== 'function' || !('options' in pool)) {
     throw noClientError('pool of logicalDecoding()', server, 'a pool of pg, or a postgres:// URL')
   }
@@ -61,33 +61,34 @@ export function logicalDecoding(
     async prepare(runtime, identity, outboxSchema) {
       schema = outboxSchema
       const { connection, publication } = await open(runtime)
-      const same = await connection
+      const rowsOrError = await connection
         .query('select from holdfast_database where id = $1', [identity])
-        .catch(invalidOnly)
-      if (!Array.isArray(same) || same.length === 0) {
-        const reason = Array.isArray(same) ? '' : `: ${errorMessage(same)}`
+        .catch(catchInvalid)
+      if (!Array.isArray(rowsOrError) || rowsOrError.length === 0) {
+        const reason = Array.isArray(rowsOrError) ? '' : `: ${errorMessage(rowsOrError)}`
         throw new ConfigurationError(
           `the pool of logicalDecoding() does not read the database of the outbox${reason}`,
         )
       }
-      await publish(connection, publication)
+      await ensurePublication(connection, publication)
     },
     async follow(runtime, listener) {
       const { follow } = await import('./follow.ts')
       const opened = await open(runtime)
-      await publish(opened.connection, opened.publication)
-      const made = Object(Reflect.get(await realPool(pool), 'options'))
+      await ensurePublication(opened.connection, opened.publication)
+      const poolOptions = Object(Reflect.get(await unwrapPool(pool), 'options'))
       // The pool's password is not enumerable, so the spread does not copy it.
-      const client = { ...made, password: made.password }
-      client.connectionString = (await made.Client?.primaryUrl?.()) ?? made.connectionString
+      const client = { ...poolOptions, password: poolOptions.password }
+      client.connectionString =
+        (await poolOptions.Client?.primaryUrl?.()) ?? poolOptions.connectionString
       await follow({ ...opened, client, walBytesMax }, listener)
     },
   }
-  return deferUnknownOptions('logicalDecoding()', options, names, stream)
+  return deferUnknownOptions('logicalDecoding()', options, knownOptions, stream)
 }
 
 /** Each requirement, with the SQL condition that checks it. */
-const needs = {
+const requirements = {
   'Postgres 14 or later': `current_setting('server_version_num')::int >= 140000`,
   'wal_level = logical': `current_setting('wal_level') = 'logical'`,
   'a role with REPLICATION': `exists (select from pg_roles
@@ -97,27 +98,27 @@ const needs = {
 }
 
 async function checkServer(connection: PostgresConnection): Promise<void> {
-  const [row] = await connection.plain<{ met: boolean[] }>(
-    `select array[${Object.values(needs)}] as met`,
+  const [row] = await connection.queryUnprepared<{ met: boolean[] }>(
+    `select array[${Object.values(requirements)}] as met`,
   )
-  const missing = Object.keys(needs).filter((_, index) => !row?.met[index])
+  const missing = Object.keys(requirements).filter((_, index) => !row?.met[index])
   if (missing.length > 0)
     throw new ConfigurationError(`logical decoding needs ${missing.join('; ')}`)
 }
 
 /** Updates are published because a redrive moves a row back. An outbox table of another schema joins the publication. */
-async function publish(connection: PostgresConnection, name: string): Promise<void> {
-  const [found] = await connection.query<{ has: boolean }>(
+async function ensurePublication(connection: PostgresConnection, name: string): Promise<void> {
+  const [row] = await connection.query<{ has: boolean }>(
     `select exists (select from pg_publication_rel
       where prpubid = p.oid and prrelid = 'holdfast_outbox'::regclass) as has
     from pg_publication p where pubname = $1`,
     [name],
   )
-  if (found?.has) return
-  const statement = found
+  if (row?.has) return
+  const statement = row
     ? `ALTER PUBLICATION ${name} ADD TABLE holdfast_outbox`
     : `CREATE PUBLICATION ${name} FOR TABLE holdfast_outbox WITH (publish = 'insert, update')`
-  const cause = await connection.migrate(statement).catch(invalidOnly)
+  const cause = await connection.migrate(statement).catch(catchInvalid)
   // 42710: another process was faster.
   if (!cause || (cause.cause as { code?: string } | undefined)?.code === '42710') return
   throw new ConfigurationError(
@@ -128,7 +129,7 @@ async function publish(connection: PostgresConnection, name: string): Promise<vo
   )
 }
 
-function invalidOnly(error: Error): Error {
+function catchInvalid(error: Error): Error {
   if (outcomeOf(error) === 'invalid') return error
   throw error
 }

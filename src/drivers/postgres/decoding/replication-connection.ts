@@ -30,7 +30,7 @@ export interface ReplicationLibrary {
   ) => {
     on(event: string, listener: (...values: never[]) => void): unknown
     subscribe(plugin: Plugin, slot: string): Promise<unknown>
-    acknowledge(lsn: string, wantsAnswer: boolean): Promise<unknown>
+    acknowledge(lsn: string, wantsReply: boolean): Promise<unknown>
     stop(): Promise<unknown>
   }
 }
@@ -39,9 +39,9 @@ export interface ReplicationOptions {
   /** The options of a pg client. */
   readonly client: object
   readonly slot: string
-  started(): void
-  changed(change: Change): void
-  failed(error: unknown): void
+  onStart(): void
+  onChange(change: Change): void
+  onError(error: unknown): void
 }
 
 export const publication = 'holdfast_outbox'
@@ -66,31 +66,33 @@ export interface ReplicationConnection {
   close(): void
 }
 
-export function replicationConnection(
+export function openReplication(
   library: ReplicationLibrary,
-  { client, slot, started, changed, failed }: ReplicationOptions,
+  { client, slot, onStart, onChange, onError }: ReplicationOptions,
 ): ReplicationConnection {
   const service = new library.LogicalReplicationService(
     { ...client, application_name: slot, query_timeout: 0 },
     { acknowledge: { auto: false, timeoutSeconds: 0 } },
   )
   const pgoutput = new library.PgoutputPlugin({ protoVersion: 1, publicationNames: [publication] })
-  let received: string | undefined
-  let hasHeard = false
-  const acknowledge = (wantsAnswer: boolean): void =>
-    void service.acknowledge(received ? lsnBefore(received) : '0/0', wantsAnswer).catch(failed)
+  let receivedLsn: string | undefined
+  let hasReceived = false
+  const acknowledge = (wantsReply: boolean): void =>
+    void service
+      .acknowledge(receivedLsn ? lsnBefore(receivedLsn) : '0/0', wantsReply)
+      .catch(onError)
 
-  service.on('start', started)
-  service.on('error', failed)
+  service.on('start', onStart)
+  service.on('error', onError)
   service.on('data', (lsn: string, change: Change) => {
-    hasHeard = true
-    if (change.tag === 'commit') received = lsn
-    changed(change)
+    hasReceived = true
+    if (change.tag === 'commit') receivedLsn = lsn
+    onChange(change)
   })
-  service.on('heartbeat', (lsn: string, _atMs: number, wantsAnswer: boolean) => {
-    hasHeard = true
-    received = lsn
-    if (wantsAnswer) acknowledge(false)
+  service.on('heartbeat', (lsn: string, _atMs: number, wantsReply: boolean) => {
+    hasReceived = true
+    receivedLsn = lsn
+    if (wantsReply) acknowledge(false)
   })
   const plugin: Plugin = {
     parse: (bytes) => pgoutput.parse(bytes),
@@ -104,14 +106,14 @@ export function replicationConnection(
       return pgoutput.start(session, ...from)
     },
   }
-  service.subscribe(plugin, slot).then(() => failed(new Error('the stream has ended')), failed)
+  service.subscribe(plugin, slot).then(() => onError(new Error('the stream has ended')), onError)
 
   return {
     acknowledge() {
-      const hadHeard = hasHeard
-      hasHeard = false
+      const hadReceived = hasReceived
+      hasReceived = false
       acknowledge(true)
-      return hadHeard
+      return hadReceived
     },
     close: () => void service.stop().catch(() => {}), // it was closed already
   }

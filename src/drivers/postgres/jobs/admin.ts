@@ -11,7 +11,7 @@ import {
 } from '../../shared/jobs/history-rows.ts'
 import { optionalText } from '../../shared/jobs/job-rows.ts'
 import type { PostgresArgument } from '../client.ts'
-import { vacuumed } from '../queue/tables.ts'
+import { vacuumSettings } from '../queue/tables.ts'
 import type { ScopeOf } from './encoding.ts'
 import { ADD_HISTORY, historyTable } from './history.ts'
 import { defineReadFunction, isRetained } from './read-functions.ts'
@@ -49,7 +49,7 @@ export const adminTables: string = `
 create table if not exists holdfast_job_announcement (
   stored bigint not null, expires bigint not null, namespace text not null, id text collate "C" not null, value text not null,
   primary key (namespace, id)
-) with (${vacuumed});
+) with (${vacuumSettings});
 -- expires: until when maintenance deletes the expired jobs of this scope late
 create table if not exists holdfast_job_linger (scope text collate "C" primary key, expires bigint not null);
 -- lowest: the lowest seq that holdfast move has reserved

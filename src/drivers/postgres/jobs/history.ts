@@ -9,7 +9,7 @@ import {
   bucketWidthsMs,
 } from '../../../ports/jobs/job-history.ts'
 import { addCountsSql, bucketColumns, countColumns } from '../../shared/jobs/history-rows.ts'
-import { vacuumed } from '../queue/tables.ts'
+import { vacuumSettings } from '../queue/tables.ts'
 import { nowMs, plannerSettings } from './tables.ts'
 
 const columns = bucketColumns.join(', ')
@@ -23,7 +23,7 @@ export const historyTable: string = `
 create table if not exists holdfast_job_history (
   width bigint not null, start_ms bigint not null, ${countColumns.map((column) => `${column} bigint not null`).join(', ')},
   namespace text collate "C" not null, name text collate "C" not null, primary key (namespace, width, start_ms, name)
-) with (${vacuumed});
+) with (${vacuumSettings});
 create index if not exists holdfast_job_history_name on holdfast_job_history (namespace, name, width, start_ms);
 create or replace function holdfast_job_add_history(p_namespace text, p_buckets text) returns void
 language plpgsql ${plannerSettings} as $history$

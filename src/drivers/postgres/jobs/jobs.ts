@@ -24,7 +24,7 @@ import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
 import { possibleNotifications } from '../../shared/jobs/write-rules.ts'
 import type { PostgresArgument, PostgresConnection } from '../client.ts'
 import { watchHorizon } from '../positions/horizon.ts'
-import { scanPositions } from '../positions/scan-positions.ts'
+import { createScanPositions } from '../positions/scan-positions.ts'
 import { sqlStateOf } from '../server/errors.ts'
 import type { StoredState } from '../server/stored-state.ts'
 import { postgresJobAdmin, type Query } from './admin.ts'
@@ -164,7 +164,7 @@ export function postgresJobs(
   }
 
   const { clock } = context.runtime
-  const beginScan = scanPositions(watchHorizon(connection, clock, 'holdfast_job'), clock)
+  const beginScan = createScanPositions(watchHorizon(connection, clock, 'holdfast_job'), clock)
   const countJobs = createJobCounter(query, clock)
   const kindOf = (name: string): JobKind => kinds.get(name) ?? 'job'
   /** Declarations are batched, so that a node with many names does not open its whole pool at startup. */
@@ -209,7 +209,7 @@ export function postgresJobs(
       if (expectsNew && row?.result !== '[]') slowAddsLeft = addsAfterConflict
       if (areFrequent) await notifier.ensure(scopes.map((scope) => [scope, 'ready']))
       else if (row?.notified == null) await notifier.sender.ensure(payloads)
-      else notifier.sender.count()
+      else notifier.sender.recordCall()
       return parseAddResults(jobs, row?.result)
     },
     async exchange(requests, { waitsForLocks = false, isHeartbeat } = {}) {
@@ -273,7 +273,7 @@ export function postgresJobs(
       const { rows } = yield notifier.sender.isBusy
         ? { text: ADD_IN, values: [jobsJson] }
         : { text: ADD_IN_AND_NOTIFY, values: [jobsJson, payload] }
-      if (rows[0]?.notified != null) notifier.sender.count()
+      if (rows[0]?.notified != null) notifier.sender.recordCall()
       else {
         const sending = notifier.sender.ensureAfter(String(rows[0]?.transaction), payload)
         if (sending !== undefined) waitFor?.(sending)

@@ -7,7 +7,10 @@ import { topicSubscribers } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { subscribeWithRetry } from '../../shared/subscribe-with-retry.ts'
 import { digest, type PostgresConnection } from '../client.ts'
-import { type NotificationSender, notificationSender } from '../connection/notification-sender.ts'
+import {
+  createNotificationSender,
+  type NotificationSender,
+} from '../connection/notification-sender.ts'
 import { jobChannel } from './tables.ts'
 
 export type ScopedNotification = readonly [scope: string, hint: JobHint]
@@ -52,7 +55,7 @@ export function createJobNotifier(
   runtime: Pick<Runtime, 'clock' | 'timers'>,
 ): JobNotifier {
   const { timers } = runtime
-  const sender = notificationSender(connection, runtime, jobChannel)
+  const sender = createNotificationSender(connection, runtime, jobChannel)
   const digests = new Map<string, string>()
   const lastAddAtMs = new Map<string, number>()
   const backlogged = new Set<string>()
@@ -104,7 +107,7 @@ export function createJobNotifier(
     },
     onBacklog(scope) {
       if (backlogged.size === 0) {
-        if (!sender.isResting) return
+        if (!sender.isThrottled) return
         timers.schedule(backlogPauseMs, endBacklogPause, { background: true })
       }
       backlogged.add(scope)

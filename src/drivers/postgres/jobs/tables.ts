@@ -5,7 +5,7 @@
  * its own expression, so that no query can pick the wrong index. No `scope` is a prefix of another.
  */
 import { scopeOf } from '../../shared/names.ts'
-import { vacuumed } from '../queue/tables.ts'
+import { vacuumSettings } from '../queue/tables.ts'
 
 export function toJobScope(namespace: string, name: string): string {
   const scope = scopeOf(namespace, name)
@@ -31,7 +31,7 @@ create table if not exists holdfast_job (
   key text collate "C" primary key, scope text collate "C" not null, id text collate "C" not null, grp text collate "C" not null,
   state text collate "C" not null, status text collate "C" not null, debounce text collate "C",
   lease text, receipt text, meta text not null, progress text, result text, input text not null
-) with (fillfactor = 80, ${vacuumed});
+) with (fillfactor = 80, ${vacuumSettings});
 create index if not exists holdfast_job_ready on holdfast_job ((scope || grp), priority desc, seq) where state = 'waiting';
 create index if not exists holdfast_job_resumable on holdfast_job ((scope || '')) where state = 'waiting' and status <> 'waiting';
 create index if not exists holdfast_job_due on holdfast_job ((scope || state), due);
@@ -40,7 +40,7 @@ create unique index if not exists holdfast_job_debounce on holdfast_job ((scope 
 -- name: the job's seq, a colon, and the key of the entry
 create table if not exists holdfast_job_entry (
   job bigint not null, position int not null, name text collate "C", value text not null, primary key (job, position)
-) with (${vacuumed});
+) with (${vacuumSettings});
 create unique index if not exists holdfast_job_entry_name on holdfast_job_entry (name) where name is not null;
 create table if not exists holdfast_job_rate (
   name text collate "C" primary key, scope text collate "C" not null, rate text not null, expires bigint not null);

@@ -2,7 +2,7 @@
  * The tables for the tags, output and unique keys of jobs. Triggers keep them consistent, even when release 0.3 changes or
  * deletes a job. A job that uses none of these fires no trigger.
  */
-import { vacuumed } from '../queue/tables.ts'
+import { vacuumSettings } from '../queue/tables.ts'
 
 /** The key is a digest, because the longest scope, tag and id would not fit in an index entry. */
 export const tagKey = (scope: string, name: string, value: string): string =>
@@ -21,13 +21,13 @@ export const tagsAndOutput: string = `
 create table if not exists holdfast_job_tag (
   changed bigint not null, tag bytea not null, status text collate "C" not null, id text collate "C" not null,
   primary key (tag, status, changed, id)
-) with (${vacuumed});
+) with (${vacuumSettings});
 -- job: its key, which unlike its seq never changes
 create table if not exists holdfast_job_output (
   position int not null, job text collate "C" not null, value text not null, primary key (job, position)
-) with (${vacuumed});
+) with (${vacuumSettings});
 -- key: scope and unique key; id: the last job that was added with it, if that job's unique_key is still this one
-create table if not exists holdfast_job_unique (key text collate "C" primary key, id text collate "C" not null) with (${vacuumed});
+create table if not exists holdfast_job_unique (key text collate "C" primary key, id text collate "C" not null) with (${vacuumSettings});
 create or replace function holdfast_job_sync() returns trigger
 language plpgsql as $sync$
 begin

@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest'
 import { sleep } from '../../../runtime/sleep.ts'
 import { inVirtualTime } from '../../../testing/world.ts'
-import { appendNotifier } from './append-notifier.ts'
+import { createAppendNotifier } from './append-notifier.ts'
 
 it('merges the notifications of frequent batches, and does not delay those of single entries', () =>
   inVirtualTime(async (_, runtime) => {
     const sent = []
     const query = async (_text, [channel, payload]) => payload && sent.push(`${channel} ${payload}`)
-    const notify = appendNotifier({ query }, runtime)
+    const notify = createAppendNotifier({ query }, runtime)
     for (let count = 0; count < 10; count++) await notify('a', [0])
     expect(sent.splice(0)).toHaveLength(10)
 

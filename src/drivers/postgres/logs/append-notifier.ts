@@ -5,7 +5,7 @@
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { PostgresStatements } from '../client.ts'
 import { pollPrefix } from '../connection/deferred-notifications.ts'
-import { wakeUpGuard } from '../connection/wake-up-guard.ts'
+import { createWakeUpGuard } from '../connection/wake-up-guard.ts'
 
 const NOTIFY = 'select pg_notify($1, $2)::text as told'
 const REQUEST_POLLS = `select count(pg_notify(channel, '${pollPrefix}e'))::int from unnest($1::text::text[]) as channel`
@@ -24,11 +24,11 @@ export type NotifyAppended = (
   partitions: readonly number[],
 ) => Promise<void> | undefined
 
-export function appendNotifier(
+export function createAppendNotifier(
   { query }: PostgresStatements,
   runtime: Pick<Runtime, 'clock' | 'timers'>,
 ): NotifyAppended {
-  const guard = wakeUpGuard<string>(runtime, (channels) => query(REQUEST_POLLS, [channels]))
+  const guard = createWakeUpGuard<string>(runtime, (channels) => query(REQUEST_POLLS, [channels]))
   /** The partitions that wait for the end of their channel's pause. */
   const paused = new Map<string, Set<number>>()
   const notify = (channel: string, partitions: readonly number[]): Promise<unknown> =>
@@ -42,11 +42,11 @@ export function appendNotifier(
     }
     const sending = notify(channel, partitions)
     if (partitions.length === 1) return
-    const later = new Set<number>()
-    paused.set(channel, later)
+    const pending = new Set<number>()
+    paused.set(channel, pending)
     function resume(): void {
       paused.delete(channel)
-      if (later.size > 0) notifySoon(channel, [...later])
+      if (pending.size > 0) notifySoon(channel, [...pending])
     }
     void sending.then(() => runtime.timers.schedule(pauseMs, resume, { background: true }))
   }

@@ -8,7 +8,7 @@ import type { LogEntries } from '../../shared/logs/log-engine.ts'
 import { parseNotifications } from '../../shared/logs/log-notifications.ts'
 import { subscribeWithRetry } from '../../shared/subscribe-with-retry.ts'
 import type { PostgresConnection } from '../client.ts'
-import { appendNotifier } from './append-notifier.ts'
+import { createAppendNotifier } from './append-notifier.ts'
 import type { PostgresLogNames } from './names.ts'
 import type { LogStatements } from './statements.ts'
 
@@ -18,11 +18,15 @@ export function postgresLogEntries(
   names: PostgresLogNames,
   statements: LogStatements,
 ): LogEntries {
-  const notify = appendNotifier(connection, runtime)
+  const notify = createAppendNotifier(connection, runtime)
 
-  async function place(log: string, text: string, values: readonly number[]): Promise<Position> {
-    const [row] = await names.query<PlaceRow>(log, text, values)
-    return positionOf(row as PlaceRow)
+  async function queryPosition(
+    log: string,
+    text: string,
+    values: readonly number[],
+  ): Promise<Position> {
+    const [row] = await names.query<PositionRow>(log, text, values)
+    return formatPosition(row as PositionRow)
   }
   return {
     isMoveTarget: true,
@@ -32,36 +36,36 @@ export function postgresLogEntries(
     appendsInFlight: 1, // Concurrent appends could use different connections.
     async append(log, entries) {
       const rows = entries.map(({ partition, entry: { id: name, key, headers, body } }, index) => {
-        const head = headers && JSON.stringify(headers)
-        return { n: index, p: partition, i: name, k: key, h: head, b: body }
+        const headersJson = headers && JSON.stringify(headers)
+        return { n: index, p: partition, i: name, k: key, h: headersJson, b: body }
       })
-      const stored = await names.query<PlaceRow>(log, statements.append, [JSON.stringify(rows)])
+      const stored = await names.query<PositionRow>(log, statements.append, [JSON.stringify(rows)])
       const partitions = entries.map(({ partition }) => partition)
       await notify(await names.channel(log), partitions)
       // Numbers are assigned in row order.
-      return stored.map(positionOf).sort()
+      return stored.map(formatPosition).sort()
     },
-    async read(log, questions) {
-      const asked = questions.map(({ partition, after, limit }, index) => {
-        return { n: index, p: partition, ...placeOf(after), l: limit }
+    async read(log, requests) {
+      const requestRows = requests.map(({ partition, after, limit }, index) => {
+        return { n: index, p: partition, ...parsePosition(after), l: limit }
       })
-      const rows = await names.query<EntryRow>(log, statements.read, [JSON.stringify(asked)])
-      return questions.map(({ after, limit }, index) => {
-        const own = rows.filter(({ question }) => question === index)
-        const entries = own.filter(({ xid }) => xid !== null).map(entryOf)
-        entries.sort((one, other) => (one.position < other.position ? -1 : 1))
-        const isHeldBack = own.some((row) => row.is_held_back)
+      const rows = await names.query<EntryRow>(log, statements.read, [JSON.stringify(requestRows)])
+      return requests.map(({ after, limit }, index) => {
+        const pageRows = rows.filter(({ question }) => question === index)
+        const entries = pageRows.filter(({ xid }) => xid !== null).map(parseEntry)
+        entries.sort((a, b) => (a.position < b.position ? -1 : 1))
+        const isHeldBack = pageRows.some((row) => row.is_held_back)
         return {
           entries,
           next: entries.at(-1)?.position ?? after,
-          missed: own[0]?.missed ?? false,
+          missed: pageRows[0]?.missed ?? false,
           isHeldBack,
           isLast: entries.length < limit && !isHeldBack,
         }
       })
     },
-    newest: (log) => place(log, statements.newest, []),
-    at: (log, partition, timeMs) => place(log, statements.at, [partition, timeMs]),
+    newest: (log) => queryPosition(log, statements.newest, []),
+    at: (log, partition, timeMs) => queryPosition(log, statements.at, [partition, timeMs]),
     async sweep(log) {
       await names.query(log, statements.sweep, [])
     },
@@ -71,24 +75,24 @@ export function postgresLogEntries(
         subscribeWithRetry(runtime.timers, anything, async (missed) =>
           connection.listen(await names.channel(log), { message, missed }),
         )
-      let end = subscribe()
-      const stopWatching = names.moved.add(log, () => {
-        end()
-        end = subscribe()
+      let unsubscribe = subscribe()
+      const stopWatching = names.idChanges.add(log, () => {
+        unsubscribe()
+        unsubscribe = subscribe()
       })
       return () => {
         stopWatching()
-        end()
+        unsubscribe()
       }
     },
   }
 }
 
-interface PlaceRow {
+interface PositionRow {
   readonly xid: string
   readonly number: string
 }
-interface EntryRow extends PlaceRow {
+interface EntryRow extends PositionRow {
   readonly question: number
   readonly is_held_back: boolean
   readonly missed: boolean
@@ -99,23 +103,23 @@ interface EntryRow extends PlaceRow {
   readonly body: string
 }
 
-const positionOf = ({ xid, number }: PlaceRow): Position =>
+const formatPosition = ({ xid, number }: PositionRow): Position =>
   `${xid.padStart(20, '0')}-${number.padStart(19, '0')}`
 
 /** Strips leading zeros, which would make Postgres read a number as octal. */
-function placeOf(position: Position): { readonly x: string; readonly m: string } {
+function parsePosition(position: Position): { readonly x: string; readonly m: string } {
   const [xid = '0', number = '0'] = position.split('-')
   return { x: String(BigInt(xid)), m: String(BigInt(number)) }
 }
 
-function entryOf(row: EntryRow): StoredEntry {
+function parseEntry(row: EntryRow): StoredEntry {
   const { id, key, headers, body, appended_ms } = row
   return {
     id,
     body,
     ...(key === null ? {} : { key }),
     ...(headers === null ? {} : { headers: JSON.parse(headers) as Record<string, string> }),
-    position: positionOf(row),
+    position: formatPosition(row),
     appendedAtMs: Math.floor(appended_ms),
   }
 }

@@ -4,7 +4,7 @@
  * The group's row is locked while a member claims partitions. Claims and checkpoints are committed asynchronously, so a server
  * crash can lose the latest ones, and entries are then read again.
  */
-import { planned } from '../queue/tables.ts'
+import { plannerSettings } from '../queue/tables.ts'
 
 const tables = `
 create table if not exists holdfast_log_group (
@@ -34,10 +34,10 @@ create table if not exists holdfast_log_claim (
  * In the JSON, `p` is the partition and `e` the epoch.
  * @returns the member's share, the numbers of the partitions it keeps, and `[number, epoch, position]` for each new one.
  */
-const attend = `
+const heartbeatFunction = `
 create or replace function holdfast_log_attend(
   in_log int, in_group text, me text, ttl_ms float8, is_newest boolean, keeps json, ends json, channel text
-) returns json language plpgsql ${planned} as $attend$
+) returns json language plpgsql ${plannerSettings} as $attend$
 declare
   own holdfast_log_group;
   partitions int := (select l.partitions from holdfast_log l where l.id = in_log);
@@ -93,10 +93,10 @@ begin
 end $attend$;
 `
 
-const others = `
+const otherFunctions = `
 -- Returns the partitions whose epoch is not over. 'q': the position.
 create or replace function holdfast_log_commit(in_log int, in_group text, checkpoints json)
-returns int[] language plpgsql ${planned} as $commit$
+returns int[] language plpgsql ${plannerSettings} as $commit$
 declare
   moved int[];
 begin
@@ -112,7 +112,7 @@ begin
 end $commit$;
 
 create or replace function holdfast_log_release(in_log int, in_group text, holdings json, channel text)
-returns void language plpgsql ${planned} as $release$
+returns void language plpgsql ${plannerSettings} as $release$
 begin
   perform set_config('synchronous_commit', 'off', true);
   update holdfast_log_claim c set epoch = c.epoch + 1, member = null, until = '-infinity'
@@ -123,7 +123,7 @@ begin
 end $release$;
 
 create or replace function holdfast_log_leave(in_log int, in_group text, me text, channel text)
-returns void language plpgsql ${planned} as $leave$
+returns void language plpgsql ${plannerSettings} as $leave$
 begin
   delete from holdfast_log_member m using holdfast_log_group g
     where g.log = in_log and g.name = in_group and m.group_id = g.id and m.name = me;
@@ -132,7 +132,7 @@ end $leave$;
 
 -- A number with zeros in front would be read as octal.
 create or replace function holdfast_log_stats(in_log int, in_group text)
-returns table (waiting int, oldest_ms float8, members int) language plpgsql stable ${planned} as $stats$
+returns table (waiting int, oldest_ms float8, members int) language plpgsql stable ${plannerSettings} as $stats$
 begin
   return query with parts as (
     select p as partition,
@@ -155,4 +155,4 @@ begin
 end $stats$;
 `
 
-export const groupTables: string = tables + attend + others
+export const groupTables: string = tables + heartbeatFunction + otherFunctions

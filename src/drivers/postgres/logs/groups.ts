@@ -11,17 +11,21 @@ import type { LogStatements } from './statements.ts'
 export function postgresLogGroups(
   names: PostgresLogNames,
   statements: LogStatements,
-  memberMark: string,
+  memberSuffix: string,
 ): LogGroups {
-  async function urgent<Answer>(log: string, text: string, ...values: PostgresArgument[]) {
+  async function queryUrgent<Result>(log: string, text: string, ...values: PostgresArgument[]) {
     const [row] = await names.query<{ answer: string }>(log, text, values, true)
-    return JSON.parse(row?.answer || 'null') as Answer
+    return JSON.parse(row?.answer || 'null') as Result
   }
   return {
     async heartbeat(log, group, { member, ttlMs, begin, keeps, ends }) {
-      const own = [group, member + memberMark, ttlMs, begin === 'newest']
-      const values = [...own, jsonOf(keeps), jsonOf(ends)]
-      const [share, kept, taken] = await urgent<AttendedRow>(log, statements.attend, ...values)
+      const memberValues = [group, member + memberSuffix, ttlMs, begin === 'newest']
+      const values = [...memberValues, encodeClaims(keeps), encodeClaims(ends)]
+      const [share, kept, taken] = await queryUrgent<HeartbeatRow>(
+        log,
+        statements.attend,
+        ...values,
+      )
       return {
         share,
         kept,
@@ -34,14 +38,19 @@ export function postgresLogGroups(
       const rows = checkpoints.map(({ number, epoch, position }) => {
         return { p: number, e: epoch, q: position }
       })
-      const moved = await urgent<number[]>(log, statements.commit, group, JSON.stringify(rows))
-      return checkpoints.map(({ number }) => moved.includes(number))
+      const committed = await queryUrgent<number[]>(
+        log,
+        statements.commit,
+        group,
+        JSON.stringify(rows),
+      )
+      return checkpoints.map(({ number }) => committed.includes(number))
     },
-    async release(log, group, holdings) {
-      await urgent(log, statements.release, group, jsonOf(holdings))
+    async release(log, group, claims) {
+      await queryUrgent(log, statements.release, group, encodeClaims(claims))
     },
     async leave(log, group, member) {
-      await urgent(log, statements.leave, group, member + memberMark)
+      await queryUrgent(log, statements.leave, group, member + memberSuffix)
     },
     async stats(log, group) {
       const [row] = await names.query<StatsRow>(log, statements.stats, [group])
@@ -51,12 +60,12 @@ export function postgresLogGroups(
   }
 }
 
-type AttendedRow = [number, number[], [number, number, Position | null][]]
+type HeartbeatRow = [number, number[], [number, number, Position | null][]]
 interface StatsRow {
   readonly waiting: number
   readonly oldest_ms: number
   readonly members: number
 }
 
-const jsonOf = (holdings: readonly PartitionClaim[]): string =>
-  JSON.stringify(holdings.map(({ number, epoch }) => ({ p: number, e: epoch })))
+const encodeClaims = (claims: readonly PartitionClaim[]): string =>
+  JSON.stringify(claims.map(({ number, epoch }) => ({ p: number, e: epoch })))

@@ -16,7 +16,7 @@ import { postgresLogEntries } from './entries.ts'
 import { groupTables } from './group-tables.ts'
 import { postgresLogGroups } from './groups.ts'
 import { postgresLogNames } from './names.ts'
-import { memberMark, positionMigration } from './position-tables.ts'
+import { memberSuffix, positionMigration } from './position-tables.ts'
 import { readMigration } from './read-function.ts'
 import { logStatements } from './statements.ts'
 import { entryTables } from './tables.ts'
@@ -28,7 +28,7 @@ export interface PostgresLogsOptions {
   /** The prefix of every log's name. */
   readonly namespace: string
   /** Called when the row of a log is gone. */
-  readonly emptied?: () => void
+  readonly onEmptied?: () => void
   /** The migrations that the tables lack. Default: none. */
   readonly pending?: readonly string[]
 }
@@ -42,12 +42,12 @@ const capabilities: LogCapabilities = {
 /** Requires the tables of `postgresStoreSchema`. */
 export function postgresLogs(
   connection: PostgresConnection,
-  { runtime, namespace, emptied, pending = [] }: PostgresLogsOptions,
+  { runtime, namespace, onEmptied, pending = [] }: PostgresLogsOptions,
 ): ClosableLogStore {
   const hasOffsets = !pending.includes(positionMigration.name)
   const statements = logStatements(hasOffsets, pending.includes(readMigration.name) ? 2 : 3)
-  const names = postgresLogNames(connection, namespace, emptied)
+  const names = postgresLogNames(connection, namespace, onEmptied)
   const entries = postgresLogEntries(connection, runtime, names, statements)
-  const groups = postgresLogGroups(names, statements, hasOffsets ? memberMark : '')
+  const groups = postgresLogGroups(names, statements, hasOffsets ? memberSuffix : '')
   return logStore({ capabilities, ...entries, ...groups }, runtime)
 }

@@ -10,7 +10,7 @@ import { isStaleId } from '../server/row-ids.ts'
 import { channelPrefix } from './statements.ts'
 
 export interface PostgresLogNames {
-  declare(log: string, wanted: Partial<LogShape>): Promise<LogShape>
+  declare(log: string, requested: Partial<LogShape>): Promise<LogShape>
   /**
    * Runs one of `logStatements`.
    * @param values the parameters between the log's id and its name.
@@ -24,7 +24,7 @@ export interface PostgresLogNames {
   /** Returns the log's notification channel. */
   channel(log: string): Promise<string>
   /** Notifies a log's subscribers when it gets a new id, and with it a new channel. */
-  readonly moved: TopicSubscribers
+  readonly idChanges: TopicSubscribers
 }
 
 /** The update comes first, because even an insert that meets a conflict uses up an id. */
@@ -48,7 +48,7 @@ interface ShapeRow {
   readonly length_max: number
 }
 
-interface Declared {
+interface DeclaredLog {
   readonly id: number
   readonly shape: LogShape
 }
@@ -56,43 +56,43 @@ interface Declared {
 export function postgresLogNames(
   connection: PostgresConnection,
   namespace: string,
-  emptied?: () => void,
+  onEmptied?: () => void,
 ): PostgresLogNames {
-  const declared = new Map<string, Declared>()
-  const moved = topicSubscribers()
+  const declared = new Map<string, DeclaredLog>()
+  const idChanges = topicSubscribers()
   const nameOf = (log: string): string => `${namespace}:${log}`
 
-  async function stored(log: string, wanted: Partial<LogShape>): Promise<Declared> {
-    const { partitions = null, retainMs = null, lengthMax = null } = wanted
+  async function upsert(log: string, requested: Partial<LogShape>): Promise<DeclaredLog> {
+    const { partitions = null, retainMs = null, lengthMax = null } = requested
     const values = [nameOf(log), partitions, retainMs, lengthMax]
     const [row] = await connection.query<ShapeRow>(declareStatement, values)
     const { id, partitions: count, retain_ms, length_max } = row as ShapeRow
     return { id, shape: { partitions: count, retainMs: Number(retain_ms), lengthMax: length_max } }
   }
-  function remember(log: string, found: Declared): Declared {
-    const before = declared.get(log)
-    declared.set(log, found)
-    if (before !== undefined && before.id !== found.id) moved.notify(log)
-    return found
+  function remember(log: string, current: DeclaredLog): DeclaredLog {
+    const previous = declared.get(log)
+    declared.set(log, current)
+    if (previous !== undefined && previous.id !== current.id) idChanges.notify(log)
+    return current
   }
-  const find = async (log: string): Promise<Declared> =>
-    declared.get(log) ?? remember(log, await stored(log, {}))
+  const find = async (log: string): Promise<DeclaredLog> =>
+    declared.get(log) ?? remember(log, await upsert(log, {}))
 
-  async function declareAgain(log: string, stale: Declared): Promise<Declared> {
-    const found = await stored(log, stale.shape)
+  async function redeclare(log: string, stale: DeclaredLog): Promise<DeclaredLog> {
+    const current = await upsert(log, stale.shape)
     const { partitions } = stale.shape
-    if (found.shape.partitions !== partitions) {
+    if (current.shape.partitions !== partitions) {
       throw new UnavailableError(
-        `the topic "${log}" was created again with ${found.shape.partitions} partitions, and this process uses ${partitions}; restart it`,
+        `the topic "${log}" was created again with ${current.shape.partitions} partitions, and this process uses ${partitions}; restart it`,
       )
     }
-    if (declared.get(log) === stale) emptied?.()
-    return remember(log, found)
+    if (declared.get(log) === stale) onEmptied?.()
+    return remember(log, current)
   }
 
   return {
-    moved,
-    declare: async (log, wanted) => remember(log, await stored(log, wanted)).shape,
+    idChanges,
+    declare: async (log, requested) => remember(log, await upsert(log, requested)).shape,
     channel: async (log) => `${channelPrefix}${(await find(log)).id}`,
     async query<Row>(
       log: string,
@@ -100,14 +100,14 @@ export function postgresLogNames(
       values: readonly PostgresArgument[],
       isUrgent = false,
     ) {
-      const send = ({ id }: Declared) =>
+      const send = ({ id }: DeclaredLog) =>
         (isUrgent ? connection.urgent : connection).query<Row>(text, [id, ...values, nameOf(log)])
-      const known = await find(log)
+      const cached = await find(log)
       try {
-        return await send(known)
+        return await send(cached)
       } catch (error) {
         if (!isStaleId(error)) throw error
-        return send(await declareAgain(log, known))
+        return send(await redeclare(log, cached))
       }
     },
   }

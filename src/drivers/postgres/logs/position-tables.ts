@@ -10,17 +10,17 @@
  * beyond a jump. While it has consumers on a log, only a restore causes one.
  */
 import type { SqlMigration } from '../../../runtime/migrations/sql-schema.ts'
-import { planned } from '../queue/tables.ts'
+import { plannerSettings } from '../queue/tables.ts'
 
 /** The suffix in the name of every group member that can read beyond a jump. */
-export const memberMark = '+'
+export const memberSuffix = '+'
 
 /** Adds a bigint to a transaction id, which has no arithmetic of its own. */
-export const shifted = (xid: string, offset: string): string =>
+export const shiftXid = (xid: string, offset: string): string =>
   `((${xid})::text::bigint + ${offset})::text::xid8`
 /** Entries below this transaction id are either committed or never will be. */
 export const horizon = (offset: string): string =>
-  shifted('pg_snapshot_xmin(pg_current_snapshot())', offset)
+  shiftXid('pg_snapshot_xmin(pg_current_snapshot())', offset)
 
 /** `server_start` and `history` (system identifier and timeline) identify the server on which the offset was last checked. */
 const columns = `
@@ -30,7 +30,7 @@ alter table holdfast_log add column if not exists xid_offset bigint not null def
 
 /** The first caller after a start of the server checks the offset, and all others wait for it. */
 const offset = `
-create or replace function holdfast_log_offset(in_log int) returns bigint language plpgsql ${planned} as $offset$
+create or replace function holdfast_log_offset(in_log int) returns bigint language plpgsql ${plannerSettings} as $offset$
 declare
   own holdfast_log;
   here text;
@@ -58,7 +58,7 @@ begin
         join holdfast_log_group g on g.id = c.group_id where g.log = in_log)) into next_xid, stored;
     if stored >= next_xid or own.history <> here and not exists (
       select from holdfast_log_member m join holdfast_log_group g on g.id = m.group_id
-      where g.log = in_log and m.name not like '%${memberMark}' and m.until > clock_timestamp() - interval '1 hour')
+      where g.log = in_log and m.name not like '%${memberSuffix}' and m.until > clock_timestamp() - interval '1 hour')
     then
       own.xid_offset := greatest(stored + 2, next_xid, floor(extract(epoch from clock_timestamp()) * 1000000)::numeric)
         - pg_snapshot_xmin(pg_current_snapshot())::text::numeric;
@@ -77,7 +77,7 @@ declare
   shift bigint := coalesce(holdfast_log_offset(new.log), 0);
 begin
   perform set_config('holdfast.has_offset', '', true); -- the next row needs it, too
-  new.xid := ${shifted('new.xid', 'shift')};
+  new.xid := ${shiftXid('new.xid', 'shift')};
   new.horizon := ${horizon('shift')};
   return new;
 end $shift$`,
@@ -90,11 +90,11 @@ end if`,
 ]
 
 /** In the JSON, `n` is the request's index, `p` the partition, and `x` and `m` the transaction and number after which to read. */
-const read = `
+const readFunction = `
 create or replace function holdfast_log_read_v2(in_log int, questions json, shift bigint) returns table (
   question int, is_held_back boolean, missed boolean, xid text, number text, appended_ms float8,
   id text, key text, headers text, body text
-) language plpgsql stable ${planned} as $read$
+) language plpgsql stable ${plannerSettings} as $read$
 #variable_conflict use_column
 declare
   seen xid8 := ${horizon('shift')};
@@ -115,9 +115,9 @@ begin
 end $read$`
 
 /** A transaction that appends after another entry began at that entry's horizon or later. So the search begins there. */
-const at = `
+const positionAtFunction = `
 create or replace function holdfast_log_at_v2(in_log int, in_partition int, time_ms float8, shift bigint)
-returns table (xid text, number text) language plpgsql stable ${planned} as $at$
+returns table (xid text, number text) language plpgsql stable ${plannerSettings} as $at$
 declare
   seen xid8 := ${horizon('shift')};
   wanted timestamptz := to_timestamp(time_ms / 1000);
@@ -134,9 +134,9 @@ begin
 end $at$`
 
 /** Deletes only entries that have been counted, so that the stored length stays correct. */
-const sweep = `
+const sweepFunction = `
 create or replace function holdfast_log_sweep_v2(in_log int, shift bigint) returns void
-language plpgsql ${planned} as $sweep$
+language plpgsql ${plannerSettings} as $sweep$
 declare
   shape holdfast_log;
   part holdfast_log_partition;
@@ -183,11 +183,11 @@ end $sweep$`
  * In the JSON, `p` is the partition and `e` the epoch.
  * @returns the member's share, the numbers of the partitions it keeps, and `[number, epoch, position]` for each new one.
  */
-const attend = `
+const heartbeatFunction = `
 create or replace function holdfast_log_attend_v2(
   in_log int, in_group text, me text, ttl_ms float8, is_newest boolean, keeps json, ends json, channel text,
   shift bigint
-) returns json language plpgsql ${planned} as $attend$
+) returns json language plpgsql ${plannerSettings} as $attend$
 declare
   own holdfast_log_group;
   partitions int := (select l.partitions from holdfast_log l where l.id = in_log);
@@ -256,5 +256,14 @@ end if`
 
 export const positionMigration: SqlMigration = {
   name: 'topic-positions',
-  postgres: [columns, offset, ...trigger, read, at, sweep, attend, reclaimGroupIds],
+  postgres: [
+    columns,
+    offset,
+    ...trigger,
+    readFunction,
+    positionAtFunction,
+    sweepFunction,
+    heartbeatFunction,
+    reclaimGroupIds,
+  ],
 }

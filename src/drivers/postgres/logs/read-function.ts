@@ -3,18 +3,18 @@
  * index on time instead, and then visited the whole partition. Here the order admits no other plan.
  */
 import type { SqlMigration } from '../../../runtime/migrations/sql-schema.ts'
-import { planned } from '../queue/tables.ts'
+import { plannerSettings } from '../queue/tables.ts'
 import { horizon } from './position-tables.ts'
 
 /**
  * In the JSON, `n` is the request's index, `p` the partition, `x` and `m` the transaction and number after which to read, and
  * `l` the limit. A request gets a row without an entry if its page is empty, or stops at an entry that is held back.
  */
-const read = `
+const readFunction = `
 create or replace function holdfast_log_read_v3(in_log int, questions json, shift bigint) returns table (
   question int, is_held_back boolean, missed boolean, xid text, number text, appended_ms float8,
   id text, key text, headers text, body text
-) language plpgsql stable ${planned}
+) language plpgsql stable ${plannerSettings}
 set enable_bitmapscan = off set enable_sort = off set plan_cache_mode = force_generic_plan as $read$
 #variable_conflict use_column
 declare
@@ -34,4 +34,4 @@ begin
     where e.xid < seen) visible on true;
 end $read$`
 
-export const readMigration: SqlMigration = { name: 'topic-reads', postgres: [read] }
+export const readMigration: SqlMigration = { name: 'topic-reads', postgres: [readFunction] }

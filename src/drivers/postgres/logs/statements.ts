@@ -1,15 +1,15 @@
 /**
  * The statements of logs in Postgres. In each, `$1` is the id of the log and the last parameter its name.
  */
-import { checkingId } from '../server/row-ids.ts'
-import { horizon, shifted } from './position-tables.ts'
+import { withIdCheck } from '../server/row-ids.ts'
+import { horizon, shiftXid } from './position-tables.ts'
 
 export type LogStatements = Readonly<Record<keyof ReturnType<typeof uncheckedStatements>, string>>
 
 /** @param hasOffsets `false` selects the functions of release 0.2. */
 export function logStatements(hasOffsets: boolean, readVersion: 2 | 3): LogStatements {
   const entries = Object.entries(uncheckedStatements(hasOffsets, readVersion))
-  const checked = entries.map(([name, text]) => [name, checkingId('holdfast_log', text)])
+  const checked = entries.map(([name, text]) => [name, withIdCheck('holdfast_log', text)])
   return Object.fromEntries(checked) as LogStatements
 }
 
@@ -20,12 +20,12 @@ function uncheckedStatements(hasOffsets: boolean, readVersion: number) {
   const call = (name: string, values: string, version = 2): string =>
     hasOffsets ? `${name}_v${version}($1::int${values}, ${offset})` : `${name}($1::int${values})`
   const channel = `'${channelPrefix}' || $1::int`
-  const attendance = `, $2, $3, $4::float8, $5::boolean, $6::text::json, $7::text::json, ${channel}`
+  const heartbeatArguments = `, $2, $3, $4::float8, $5::boolean, $6::text::json, $7::text::json, ${channel}`
   return {
     append: `
 with shift as materialized (select ${offset} as amount),
 own as materialized (
-  select ${shifted('pg_current_xact_id()', 'shift.amount')} as xid, ${horizon('shift.amount')} as horizon from shift)
+  select ${shiftXid('pg_current_xact_id()', 'shift.amount')} as xid, ${horizon('shift.amount')} as horizon from shift)
 insert into holdfast_log_entry (log, partition, xid, horizon, id, key, headers, body)
 select $1::int, e.p, own.xid, own.horizon, e.i, e.k, e.h, e.b
 from own, json_to_recordset($2::text::json) as e (n int, p int, i text, k text, h text, b text) order by e.n
@@ -34,7 +34,7 @@ returning xid::text, number::text`,
     newest: `select ${horizon(offset)}::text as xid, '0' as number`,
     at: `select * from ${call('holdfast_log_at', ', $2::int, $3::float8')}`,
     sweep: `select ${call('holdfast_log_sweep', '')}::text as swept`,
-    attend: `select ${call('holdfast_log_attend', attendance)}::text as answer`,
+    attend: `select ${call('holdfast_log_attend', heartbeatArguments)}::text as answer`,
     commit:
       'select array_to_json(holdfast_log_commit($1::int, $2, $3::text::json))::text as answer',
     release: `select holdfast_log_release($1::int, $2, $3::text::json, ${channel})::text as answer`,

@@ -5,7 +5,7 @@
  * commits. Entries are therefore ordered by transaction id, and a reader sees only those older than every transaction that is
  * still open on the server.
  */
-import { planned } from '../queue/tables.ts'
+import { plannerSettings } from '../queue/tables.ts'
 
 const tables = `
 create table if not exists holdfast_log (
@@ -42,11 +42,11 @@ create table if not exists holdfast_log_partition (
 `
 
 /** In the JSON, `n` is the request's index, `p` the partition, and `x` and `m` the transaction and number after which to read. */
-const read = `
+const readFunctions = `
 create or replace function holdfast_log_read(in_log int, questions json) returns table (
   question int, is_held_back boolean, missed boolean, xid text, number text, appended_ms float8,
   id text, key text, headers text, body text
-) language plpgsql stable ${planned} as $read$
+) language plpgsql stable ${plannerSettings} as $read$
 #variable_conflict use_column
 declare
   seen xid8 := pg_snapshot_xmin(pg_current_snapshot());
@@ -68,7 +68,7 @@ end $read$;
 
 -- Whoever appends later than another entry has begun at that entry's horizon or later. So the search begins there.
 create or replace function holdfast_log_at(in_log int, in_partition int, time_ms float8)
-returns table (xid text, number text) language plpgsql stable ${planned} as $at$
+returns table (xid text, number text) language plpgsql stable ${plannerSettings} as $at$
 declare
   seen xid8 := pg_snapshot_xmin(pg_current_snapshot());
   wanted timestamptz := to_timestamp(time_ms / 1000);
@@ -86,9 +86,9 @@ end $at$;
 `
 
 /** Deletes only entries that have been counted, so that the stored length stays correct. */
-const sweep = `
+const sweepFunction = `
 create or replace function holdfast_log_sweep(in_log int) returns void
-language plpgsql ${planned} as $sweep$
+language plpgsql ${plannerSettings} as $sweep$
 declare
   shape holdfast_log;
   part holdfast_log_partition;
@@ -132,4 +132,4 @@ begin
 end $sweep$;
 `
 
-export const entryTables: string = tables + read + sweep
+export const entryTables: string = tables + readFunctions + sweepFunction

@@ -13,7 +13,7 @@ export interface Horizon {
 }
 
 /** Call it once for each statement. It never waits. @returns `undefined` while old row versions can be removed. */
-export type WatchHorizon = () => Horizon | undefined
+export type GetHorizon = () => Horizon | undefined
 
 interface CheckRow {
   readonly now_ms: number
@@ -30,7 +30,7 @@ const heldAfterMs = 1_000
 /** A function may read the clock just before it locks the table. */
 const marginMs = 50
 
-const lockersOf = (table: string): string => `case when is_held then (
+const selectLockers = (table: string): string => `case when is_held then (
     select json_agg(locker)::text from (
       select json_build_array(virtualtransaction, bool_or(pid is null),
         array_agg(transactionid::text::bigint) filter (where locktype = 'transactionid' and mode = 'ExclusiveLock')) as locker
@@ -40,20 +40,20 @@ const lockersOf = (table: string): string => `case when is_held then (
 /** Every role sees these columns for all sessions. Only autovacuum has a snapshot and no user. */
 const checkStatement = (table?: string): string => `
 select floor(extract(epoch from statement_timestamp()) * 1000)::float8 as now_ms,
-  txid_snapshot_xmax(txid_current_snapshot())::float8 as next_xid, is_held, ${table ? lockersOf(table) : 'null::text'} as lockers
+  txid_snapshot_xmax(txid_current_snapshot())::float8 as next_xid, is_held, ${table ? selectLockers(table) : 'null::text'} as lockers
 from (
   select greatest(max(age(backend_xmin)), (select max(age(xmin)) from pg_replication_slots)) > age($1::text::xid) as is_held
   from pg_stat_activity where usesysid is not null and coalesce(datname = current_database(), true)) snapshots`
 
 /** Locks name a transaction by the low 32 bits of its id. */
-const widen = (xid: number, near: number): number => near + ((xid - near) | 0)
+const widenXid = (xid: number, near: number): number => near + ((xid - near) | 0)
 
 /** @param table the table whose writers are tracked. Without it, only the presence of a horizon is meaningful. */
 export function watchHorizon(
   connection: Pick<PostgresConnection, 'query' | 'outages'>,
   clock: Clock,
   table?: string,
-): WatchHorizon {
+): GetHorizon {
   const statement = checkStatement(table)
   let horizon: Horizon | undefined
   let calls = 0
@@ -63,7 +63,7 @@ export function watchHorizon(
   /** When the lockers were last listed, and a time before each of them got its lock. */
   let listed = { atMs: 0, sinceMs: new Map<string, number>() }
 
-  function horizonOf(row: CheckRow): Horizon {
+  function computeHorizon(row: CheckRow): Horizon {
     const lockers: Locker[] = JSON.parse(row.lockers ?? '[]')
     const previous = listed
     const writers: Record<string, number> = {}
@@ -75,7 +75,7 @@ export function watchHorizon(
       listed.sinceMs.set(id, sinceMs)
       if (xids === null) settledMs = Math.min(settledMs, sinceMs)
       // The higher ids are those of subtransactions.
-      else writers[Math.min(...xids.map((xid) => widen(xid, row.next_xid)))] = sinceMs
+      else writers[Math.min(...xids.map((xid) => widenXid(xid, row.next_xid)))] = sinceMs
     }
     return { settledMs, writers }
   }
@@ -88,7 +88,7 @@ export function watchHorizon(
       const values = [old === undefined ? null : String(old.xid % 2 ** 32)]
       const [row] = (await connection.query<CheckRow>(statement, values)) as [CheckRow]
       samples = [...samples.slice(old ? samples.indexOf(old) : 0), { atMs, xid: row.next_xid }]
-      horizon = row.is_held ? horizonOf(row) : undefined
+      horizon = row.is_held ? computeHorizon(row) : undefined
     } catch (error) {
       // Scans start at the front again, which is always right. The other statements report an outage.
       horizon = undefined

@@ -4,13 +4,13 @@
 import type { SqlMigration } from '../../../runtime/migrations/sql-schema.ts'
 import { clockToken, leaseTables } from '../lease-tables.ts'
 import { sharedLeaseFunctions } from '../shared-lease-tables.ts'
-import { functionIn } from './derive-function.ts'
+import { extractFunction } from './derive-function.ts'
 import { inIndexOrder, newestVersion } from './newest-version.ts'
 
-const derived = ['lock', 'acquire', 'share', 'release', 'renew', 'withdraw']
-const calls = new RegExp(`\\b(holdfast_lease_(?:write|${derived.join('|')}))\\(`, 'g')
+const derivedNames = ['lock', 'acquire', 'share', 'release', 'renew', 'withdraw']
+const callPattern = new RegExp(`\\b(holdfast_lease_(?:write|${derivedNames.join('|')}))\\(`, 'g')
 
-const rowOf = (name: string): string =>
+const selectRow = (name: string): string =>
   `select l.ctid from holdfast_lease l where ${newestVersion('l.name', name)}`
 
 const writeFunction = `
@@ -18,17 +18,17 @@ create or replace function holdfast_lease_write_v2(r holdfast_lease) returns voi
 begin
   update holdfast_lease set token = r.token, attempt = r.attempt, holder = r.holder, until = r.until,
     turn = r.turn, line = r.line, holders = r.holders, told = r.told, told_until = r.told_until
-  where ctid = (${rowOf('r.name')});
+  where ctid = (${selectRow('r.name')});
 end $write$;
 `
 
-const derivedFunctions = derived
-  .map((name) => functionIn(leaseTables + sharedLeaseFunctions, `holdfast_lease_${name}`))
+const derivedFunctions = derivedNames
+  .map((name) => extractFunction(leaseTables + sharedLeaseFunctions, `holdfast_lease_${name}`))
   .join('')
-  .replaceAll(calls, '$1_v2(')
+  .replaceAll(callPattern, '$1_v2(')
   .replace('as $lock$', (start) => `${inIndexOrder} ${start}`)
   .replace('l.name = n for update', `${newestVersion('l.name', 'n')} for update`)
-  .replace('r.until where name = n', `r.until where ctid = (${rowOf('n')})`)
+  .replace('r.until where name = n', `r.until where ctid = (${selectRow('n')})`)
 
 /** The equivalents of `acquireLocksStatement` and `releaseLocksStatement`. */
 const batchFunctions = `
@@ -39,7 +39,7 @@ declare
   place tid;
 begin
   for asked in select * from unnest(names, attempts, owners, ttls) as given (n, a, h, ttl) order by n collate "C" loop
-    ${rowOf('asked.n')} for no key update into place;
+    ${selectRow('asked.n')} for no key update into place;
     if found then
       update holdfast_lease l set token = greatest(l.token + 1, ${clockToken}), attempt = asked.a, holder = asked.h,
         until = clock_timestamp() + asked.ttl * interval '1 ms', turn = false, holders = null
@@ -59,7 +59,7 @@ returns table (name text) language plpgsql ${inIndexOrder} as $free$
 begin
   for i in 1..cardinality(names) loop
     update holdfast_lease freed set attempt = null, until = clock_timestamp() where freed.ctid = (
-      select mine.ctid from holdfast_lease mine where mine.ctid = (${rowOf('names[i]')})
+      select mine.ctid from holdfast_lease mine where mine.ctid = (${selectRow('names[i]')})
         and mine.attempt = attempts[i] and mine.token = tokens[i] and mine.until > clock_timestamp()
         and not mine.turn and mine.line = '{}' for update skip locked)
     returning freed.name into name;

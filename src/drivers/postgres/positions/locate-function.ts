@@ -9,7 +9,7 @@
  * - The exception are the rows of `writers`, which were open. When one of them ends, the search goes back to its start.
  */
 
-export interface LocateFunction {
+export interface LocateFunctionSpec {
   readonly name: string
   /** The parameter that names the job or queue. */
   readonly owner: string
@@ -43,7 +43,7 @@ export const openRange = (group: string, priority: string, low: string): string 
 const hasEnded = 'txid_visible_in_snapshot(key::bigint, txid_current_snapshot())'
 
 /** The function returns the new position, or null if the clock was set back. It is stable, so all its queries share a snapshot. */
-export function locateFunction(spec: LocateFunction): string {
+export function buildLocateFunction(spec: LocateFunctionSpec): string {
   const eachFloor = (text: (name: string) => string): string =>
     Object.keys(spec.floors).map(text).join('')
   const advance = (name: string): string => `

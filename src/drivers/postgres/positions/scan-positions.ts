@@ -2,7 +2,7 @@
  * Remembers the scan positions of one table between statements. `locate-function.ts` says what a position is.
  */
 import type { Clock } from '../../../runtime/clock.ts'
-import type { WatchHorizon } from './horizon.ts'
+import type { GetHorizon } from './horizon.ts'
 
 /** The positions of one statement. */
 export interface Scan {
@@ -31,33 +31,38 @@ interface Entry {
   readonly expiresAtMs: number
 }
 
-export function scanPositions(watch: WatchHorizon, clock: Clock): BeginScan {
-  const known = new Map<string, Entry>()
+export function createScanPositions(getHorizon: GetHorizon, clock: Clock): BeginScan {
+  const entries = new Map<string, Entry>()
   return () => {
-    const horizon = watch()
+    const horizon = getHorizon()
     if (horizon === undefined) {
-      if (known.size > 0) known.clear()
+      if (entries.size > 0) entries.clear()
       return undefined
     }
-    const beganMs = clock.monotonicMs()
-    const used: typeof known = new Map()
+    const startMs = clock.monotonicMs()
+    const used: typeof entries = new Map()
     return {
       argumentFor(key) {
-        const entry = known.get(key)
-        if (entry === undefined || entry.expiresAtMs <= beganMs) return horizon
+        const entry = entries.get(key)
+        if (entry === undefined || entry.expiresAtMs <= startMs) return horizon
         used.set(key, entry)
-        const isBusy = ++entry.scans >= busy.scans && beganMs - entry.usedAtMs < busy.withinMs
-        entry.usedAtMs = beganMs
+        const isBusy = ++entry.scans >= busy.scans && startMs - entry.usedAtMs < busy.withinMs
+        entry.usedAtMs = startMs
         return { ...horizon, position: entry.position, isBusy }
       },
       remember(key, position) {
         const entry = used.get(key)
         if (entry !== undefined) entry.position = position
         else {
-          const earnedMs = (clock.monotonicMs() - beganMs) / lifetime.share
-          const forMs = Math.min(lifetime.maxMs, Math.max(lifetime.minMs, earnedMs))
-          const scans = known.get(key)?.scans ?? 0
-          known.set(key, { position, scans, usedAtMs: beganMs, expiresAtMs: beganMs + forMs })
+          const amortizedMs = (clock.monotonicMs() - startMs) / lifetime.share
+          const lifetimeMs = Math.min(lifetime.maxMs, Math.max(lifetime.minMs, amortizedMs))
+          const scans = entries.get(key)?.scans ?? 0
+          entries.set(key, {
+            position,
+            scans,
+            usedAtMs: startMs,
+            expiresAtMs: startMs + lifetimeMs,
+          })
         }
       },
     }

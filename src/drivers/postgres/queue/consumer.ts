@@ -7,35 +7,35 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { AlignedWait } from '../../shared/sql-queue/aligned-waits.ts'
 import type { SqlConsumerEngine } from '../../shared/sql-queue/engine.ts'
 import type { PostgresConnection } from '../client.ts'
-import { checkingId } from '../server/row-ids.ts'
+import { withIdCheck } from '../server/row-ids.ts'
 import type { SendExchange } from './exchanges.ts'
-import { beginStatement } from './statements.ts'
+import { addConsumerStatement } from './statements.ts'
 import type { WakeUps } from './wake-ups.ts'
 
 export interface PostgresConsumerOptions {
   readonly connection: PostgresConnection
   readonly runtime: Runtime
   readonly ttlMs: number
-  readonly sleepers: WakeUps
+  readonly wakeUps: WakeUps
   readonly send: SendExchange
   readonly wait: AlignedWait
 }
 
-const checkedBegin = checkingId('holdfast_queue', beginStatement)
+const checkedBegin = withIdCheck('holdfast_queue', addConsumerStatement)
 // The channel is compared too, because after the tables were emptied or restored, this id may belong to another consumer.
 const leaveStatement = `select holdfast_queue_leave(c.id)::text from holdfast_queue_consumer c
   where c.id = $1::bigint and c.channel = $2::text`
 
 export function postgresConsumer(options: PostgresConsumerOptions): SqlConsumerEngine {
-  const { connection, runtime, ttlMs, sleepers, send, wait } = options
+  const { connection, runtime, ttlMs, wakeUps, send, wait } = options
   const woken = notifier(runtime.timers)
   let channel = ''
   return {
     async begin({ id, name }) {
-      channel = await sleepers.listen('', () => {})
+      channel = await wakeUps.listen('', () => {})
       const [row] = await connection.query<{ id: string }>(checkedBegin, [id, channel, ttlMs, name])
       const consumer = row?.id ?? ''
-      await sleepers.listen(consumer, () => woken.notify())
+      await wakeUps.listen(consumer, () => woken.notify())
       return consumer
     },
     async exchange(queue, request) {
@@ -51,6 +51,6 @@ export function postgresConsumer(options: PostgresConsumerOptions): SqlConsumerE
     },
     waitForWork: (maxMs, signal) => wait(woken, maxMs, signal),
     leave: (consumer) => connection.urgent.query(leaveStatement, [consumer, channel]),
-    forget: sleepers.forget,
+    forget: wakeUps.forget,
   }
 }

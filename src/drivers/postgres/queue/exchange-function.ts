@@ -3,19 +3,19 @@
  * with `scan` it starts from a position and returns the next one in `located`.
  */
 import type { SqlMigration } from '../../../runtime/migrations/sql-schema.ts'
-import { functionIn } from '../positions/derive-function.ts'
+import { extractFunction } from '../positions/derive-function.ts'
 import { rangesIn } from '../positions/locate-function.ts'
 import { inIndexOrder, newestVersion } from '../positions/newest-version.ts'
 import { queueTables } from './functions.ts'
-import { positionFunctions, readyIn, timeOf } from './position-functions.ts'
+import { positionFunctions, readyIn, toTimestamp } from './position-functions.ts'
 
-const isMine = "m.consumer = me and m.state = 'f'"
+const isHeldByCaller = "m.consumer = me and m.state = 'f'"
 /** In this form no plan uses the index of messages in flight, which has an entry for each delivery since the last vacuum. */
-const isStillMine = `(${isMine}) is true`
+const isStillHeld = `(${isHeldByCaller}) is true`
 
-const settleFunction = functionIn(queueTables, 'holdfast_queue_settle')
+const settleFunction = extractFunction(queueTables, 'holdfast_queue_settle')
   .replace('holdfast_queue_settle', 'holdfast_queue_settle_v2')
-  .replaceAll(isMine, isStillMine)
+  .replaceAll(isHeldByCaller, isStillHeld)
 
 const readOthers = (consumers: string): string => `
     select min(c.alive_until), min(c.alive_until) filter (where c.has_messages) into first_expiry, first_busy_expiry
@@ -48,7 +48,7 @@ const readFirstDue = `select l.since into first_due from ${delayed} order by l.s
 const promoteDue = `
   if scan is not null then
     place := holdfast_queue_locate(in_queue, scan);
-    first_due := coalesce(${timeOf("place ->> 'ready'")}, first_due);
+    first_due := coalesce(${toTimestamp("place ->> 'ready'")}, first_due);
   end if;
   ${readFirstDue}
   if first_due <= began then
@@ -108,13 +108,13 @@ begin
   into own from holdfast_queue_consumer c where ${newestVersion('c.id', 'me')} for update;
   if own.is_mine is not true then return; end if;
   if done <> '{}' then
-    delete from holdfast_queue_message m where m.row_id = any(done) and ${isStillMine};
+    delete from holdfast_queue_message m where m.row_id = any(done) and ${isStillHeld};
   end if;
   if settlements is not null then perform holdfast_queue_settle_v2(in_queue, me, settlements); end if;
   if known is not null then
     update holdfast_queue_message m
       set state = 'r', consumer = null, attempts = m.attempts - 1, since = clock_timestamp()
-      where ${isMine} and m.row_id <> all(known);
+      where ${isHeldByCaller} and m.row_id <> all(known);
   end if;
   began := clock_timestamp();${expireOthers}${promoteDue}${claim}
 

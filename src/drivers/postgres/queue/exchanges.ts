@@ -7,7 +7,7 @@ import type { PostgresConnection } from '../client.ts'
 import { withLockTimeout } from '../connection/local-settings.ts'
 import type { BeginScan, Scan } from '../positions/scan-positions.ts'
 import { isPausedSql } from './admin-statements.ts'
-import { sharedStatement } from './shared-statement.ts'
+import { createSharedStatement } from './shared-statement.ts'
 
 export interface Exchange extends SqlExchange {
   readonly queue: SqlQueue
@@ -26,22 +26,22 @@ interface StateRow {
 type ExchangeRow = TakenRow | StateRow
 export type SendExchange = (exchange: Exchange) => Promise<readonly ExchangeRow[]>
 
-const ownArguments = `$1::int, $2::bigint, ${withLockTimeout('$3::int', '$11')},
+const singleArguments = `$1::int, $2::bigint, ${withLockTimeout('$3::int', '$11')},
   case when ${isPausedSql('$1::int')} then 0 else $4::int end, $5::int, $6::bigint[], $7::text::json, $8::bigint[]`
 const sharedRows = `json_to_recordset(${withLockTimeout('$1::text::json', '$2')})
   as a (n int, queue int, name text, consumer bigint, channel text, ttl int, take int, held int,
     done bigint[], others text, known bigint[], scan jsonb)`
 const sharedArguments = `a.ttl, case when ${isPausedSql('a.queue')} then 0 else a.take end, a.held, a.done, a.others::json, a.known`
 
-const current = {
-  alone: `select * from holdfast_queue_exchange_v2(${ownArguments}, $9::text, $10::text, $12::text::jsonb)`,
+const migratedStatements = {
+  alone: `select * from holdfast_queue_exchange_v2(${singleArguments}, $9::text, $10::text, $12::text::jsonb)`,
   shared: `select a.n, e.* from ${sharedRows},
   lateral holdfast_queue_exchange_v2(a.queue, a.consumer, ${sharedArguments}, a.channel, a.name, a.scan) e`,
 }
 
 // These check the channel and queue, because after the tables were emptied or restored, an id may belong to another consumer.
-const unmigrated = {
-  alone: `select * from holdfast_queue_exchange(${ownArguments})
+const unmigratedStatements = {
+  alone: `select * from holdfast_queue_exchange(${singleArguments})
   where exists (select from holdfast_queue_consumer c join holdfast_queue q on q.id = c.queue
     where c.id = $2::bigint and c.channel = $9::text and q.id = $1::int and q.name = $10::text)`,
   shared: `select a.n, e.* from ${sharedRows},
@@ -57,59 +57,66 @@ const isIdle = ({ left, done, others }: Exchange): boolean =>
 
 /** The weight is in messages. An idle consumer's poll usually finds none, and 100 characters of settlements count as one. */
 const weight = {
-  of: (one: Exchange): number =>
-    isIdle(one) ? 1 : one.take + one.done.length + (one.others?.length ?? 0) / 100,
+  of: (exchange: Exchange): number =>
+    isIdle(exchange)
+      ? 1
+      : exchange.take + exchange.done.length + (exchange.others?.length ?? 0) / 100,
   max: 2_000,
 }
 
-function remember(scan: Scan | undefined, { queue }: Exchange, rows: readonly ExchangeRow[]): void {
+function rememberPosition(
+  scan: Scan | undefined,
+  { queue }: Exchange,
+  rows: readonly ExchangeRow[],
+): void {
   const located = scan && rows.findLast((row) => row.row_id === null)?.located
   scan?.remember(String(queue.id), JSON.parse(located ?? 'null'))
 }
 
 /** @param beginScan is absent while a migration is pending. */
-export function exchanges(
+export function createExchangeSender(
   connection: PostgresConnection,
   timers: Timers,
   countConsumers: () => number,
   beginScan: BeginScan | undefined,
 ): SendExchange {
-  const statements = beginScan ? current : unmigrated
-  return sharedStatement<Exchange, readonly ExchangeRow[]>({
+  const statements = beginScan ? migratedStatements : unmigratedStatements
+  return createSharedStatement<Exchange, readonly ExchangeRow[]>({
     timers,
     weight,
-    sharesWithinQueue: (one) => isIdle(one) && countConsumers() > 1,
+    sharesWithinQueue: (exchange) => isIdle(exchange) && countConsumers() > 1,
     // A queue's keys are locked in order, and before its row. So only its first exchange in a statement may settle keys.
     keyOf: ({ queue, consumer, others }) => (others === null ? consumer : `queue ${queue.id}`),
     rankOf: ({ others }) => (others === null ? 1 : 0),
-    async sendAlone(one) {
-      const { queue, consumer, ttlMs, take, left, done, others, known, channel } = one
+    async sendAlone(exchange) {
+      const { queue, consumer, ttlMs, take, left, done, others, known, channel } = exchange
       const scan = beginScan?.()
       const position = scan ? JSON.stringify(scan.argumentFor(String(queue.id))) : null
-      const on = isIdle(one) ? connection : connection.urgent
-      const rows = await on.query<ExchangeRow>(statements.alone, [
+      const target = isIdle(exchange) ? connection : connection.urgent
+      const rows = await target.query<ExchangeRow>(statements.alone, [
         ...[queue.id, consumer, ttlMs, take, left, done, others, known],
-        ...[channel, queue.name, one.lockTimeoutMs],
+        ...[channel, queue.name, exchange.lockTimeoutMs],
         ...(beginScan ? [position] : []),
       ])
-      remember(scan, one, rows)
+      rememberPosition(scan, exchange, rows)
       return rows
     },
-    async sendShared(all, lockTimeoutMs) {
+    async sendShared(batch, lockTimeoutMs) {
       const scan = beginScan?.()
-      const asked = all.map(
+      const requestRows = batch.map(
         ({ queue, consumer, channel, ttlMs, take, left, done, others, known }, n) => ({
           ...{ n, queue: queue.id, name: queue.name, consumer, channel },
           ...{ ttl: ttlMs, take, held: left, done, others, known },
           scan: scan?.argumentFor(String(queue.id)),
         }),
       )
-      const rows = await (all.every(isIdle) ? connection : connection.urgent).query<
+      const rows = await (batch.every(isIdle) ? connection : connection.urgent).query<
         ExchangeRow & { readonly n: number }
-      >(statements.shared, [JSON.stringify(asked), lockTimeoutMs])
-      const responses = all.map((): ExchangeRow[] => [])
+      >(statements.shared, [JSON.stringify(requestRows), lockTimeoutMs])
+      const responses = batch.map((): ExchangeRow[] => [])
       for (const row of rows) responses[row.n]?.push(row)
-      for (const [n, one] of all.entries()) remember(scan, one, responses[n] ?? [])
+      for (const [n, exchange] of batch.entries())
+        rememberPosition(scan, exchange, responses[n] ?? [])
       return responses
     },
   })

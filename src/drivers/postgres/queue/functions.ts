@@ -4,15 +4,15 @@
  * Deliveries and settlements are committed asynchronously. A server crash may therefore redeliver the latest messages and lose
  * attempt counts, which at-least-once delivery allows. Publishing always waits for the disk.
  */
-import { planned, publishFunctions } from './tables.ts'
+import { plannerSettings, publishFunctions } from './tables.ts'
 
 /** With stale statistics, Postgres would read and sort all waiting messages to find the first. */
 const inIndexOrder = 'set enable_bitmapscan = off set enable_sort = off'
 
-const keys = `
+const keyFunctions = `
 -- The message of this key that was on its way is gone: the next one may go. The key's row is locked.
 create or replace function holdfast_queue_release(in_queue int, in_key text) returns void
-language plpgsql ${planned} as $release$
+language plpgsql ${plannerSettings} as $release$
 begin
   update holdfast_queue_message m set state = 'r', since = clock_timestamp() where m.row_id = (
     select b.row_id from holdfast_queue_message b
@@ -24,7 +24,7 @@ begin
 end $release$;
 
 create or replace function holdfast_queue_park(in_queue int, in_key text, why text) returns void
-language plpgsql ${planned} as $park$
+language plpgsql ${plannerSettings} as $park$
 begin
   update holdfast_queue_key k set parked = why where k.queue = in_queue and k.key = in_key;
   update holdfast_queue_message m
@@ -41,9 +41,9 @@ end $park$;
  * In the JSON, `i` is the row id, `o` the outcome, `d` the delay, `c` whether the attempt counts, `r` the reason, and `p`
  * whether to park the key.
  */
-const settle = `
+const settleFunction = `
 create or replace function holdfast_queue_settle(in_queue int, me bigint, settlements json) returns void
-language plpgsql ${planned} as $settle$
+language plpgsql ${plannerSettings} as $settle$
 declare
   one record;
 begin
@@ -74,11 +74,11 @@ begin
 end $settle$;
 `
 
-const exchange = `
+const exchangeFunctions = `
 -- What is due and what silent consumers had becomes ready. The caller is not silent, however late it comes:
 -- without its row, nobody would ever return the messages that it takes next.
 create or replace function holdfast_queue_tick(in_queue int, me bigint) returns void
-language plpgsql ${planned} as $tick$
+language plpgsql ${plannerSettings} as $tick$
 declare
   silent bigint;
   began timestamptz := clock_timestamp(); -- an index cannot be searched for a clock that runs
@@ -106,7 +106,7 @@ create or replace function holdfast_queue_exchange(
 ) returns table (
   row_id text, id text, key text, headers text, body text, published_ms float8, attempts int,
   look_in_ms float8, has_more boolean
-) language plpgsql ${planned} ${inIndexOrder} as $exchange$
+) language plpgsql ${plannerSettings} ${inIndexOrder} as $exchange$
 declare
   was_idle boolean;
   taken int := 0;
@@ -166,7 +166,7 @@ begin
 end $exchange$;
 
 create or replace function holdfast_queue_leave(me bigint) returns void
-language plpgsql ${planned} as $leave$
+language plpgsql ${plannerSettings} as $leave$
 declare
   left_queue int;
 begin
@@ -179,9 +179,9 @@ begin
 end $leave$;
 `
 
-const operation = `
+const adminFunctions = `
 create or replace function holdfast_queue_cancel(in_queue int, in_id text) returns boolean
-language plpgsql ${planned} as $cancel$
+language plpgsql ${plannerSettings} as $cancel$
 declare
   one record;
 begin
@@ -199,7 +199,7 @@ end $cancel$;
 
 -- \`ids\`, or without them up to 500 letters that are not above \`up_to\`.
 create or replace function holdfast_queue_redrive(in_queue int, ids text[], up_to bigint) returns int
-language plpgsql ${planned} as $redrive$
+language plpgsql ${plannerSettings} as $redrive$
 declare
   chosen bigint[];
   one_key text;
@@ -243,4 +243,5 @@ end $redrive$;
 `
 
 /** The tables and functions of queues in the baseline schema. */
-export const queueTables: string = publishFunctions + keys + settle + exchange + operation
+export const queueTables: string =
+  publishFunctions + keyFunctions + settleFunction + exchangeFunctions + adminFunctions

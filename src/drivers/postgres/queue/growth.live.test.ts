@@ -6,7 +6,7 @@ import { schemaStatements } from '../../../runtime/migrations/sql-statements.ts'
 import { engineSuiteWith, postgresServer } from '../../../testing/engines/index.ts'
 import { postgres } from '../index.ts'
 import { postgresStoreSchema } from '../server/schema.ts'
-import { beginStatement, isFullStatement } from './statements.ts'
+import { addConsumerStatement, isFullStatement } from './statements.ts'
 
 const rowsRead = `select (seq_tup_read + idx_tup_fetch)::int as rows from pg_stat_xact_user_tables
   where relname = 'holdfast_queue_message'`
@@ -37,7 +37,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'a long queue in Pos
     })
     await client.query('select holdfast_queue_publish(1, $1)', [JSON.stringify(messages)])
     await client.query("insert into holdfast_queue (name) values ('long')")
-    const [{ id }] = (await client.query(beginStatement, [1, '', 60_000])).rows
+    const [{ id }] = (await client.query(addConsumerStatement, [1, '', 60_000])).rows
     await client.query('begin')
     const exchange =
       "select id from holdfast_queue_exchange_v2(1, $1, 60000, 64, 0, '{}', null, null, '', 'long', null)"

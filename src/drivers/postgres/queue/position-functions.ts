@@ -1,11 +1,11 @@
 /**
  * The scan positions of queues. Ordinary messages have the priority 0, and urgent ones 1.
  */
-import { locateFunction, rangesIn } from '../positions/locate-function.ts'
+import { buildLocateFunction, rangesIn } from '../positions/locate-function.ts'
 import { inIndexOrder } from '../positions/newest-version.ts'
 import { hasArrivalsIndex, isArrival } from './arrivals-index.ts'
 
-export const timeOf = (ms: string): string => `to_timestamp((${ms})::float8 / 1000)`
+export const toTimestamp = (ms: string): string => `to_timestamp((${ms})::float8 / 1000)`
 
 /** With `urgent =`, the primary key would give this order too, and a plan could walk through all other queues. */
 export const readyIn = (range: string): string =>
@@ -13,25 +13,25 @@ export const readyIn = (range: string): string =>
     and m.urgent >= (${range}.priority = 1) and m.urgent <= (${range}.priority = 1)
     and m.row_id between ${range}.low and ${range}.high order by m.urgent desc, m.row_id`
 
-const end = (order: string): string =>
+const firstRowId = (order: string): string =>
   `(select m.row_id from holdfast_queue_message m where m.queue = in_queue and m.state = 'r'
       and m.urgent between class.urgent and class.urgent order by ${order} limit 1)`
 
-const locate = locateFunction({
+const locate = buildLocateFunction({
   name: 'holdfast_queue_locate',
   owner: 'in_queue int',
   epoch: "pg_relation_filenode('holdfast_queue_message'::regclass)",
   allRanges: `case when ${hasArrivalsIndex} then (
     select coalesce(jsonb_agg(jsonb_build_object('grp', '', 'priority', class.urgent::int, 'low', head.row_id,
-      'high', ${end('m.urgent, m.row_id desc')})), '[]')
-    from (values (true), (false)) class (urgent), lateral ${end('m.urgent desc, m.row_id')} head) end`,
+      'high', ${firstRowId('m.urgent, m.row_id desc')})), '[]')
+    from (values (true), (false)) class (urgent), lateral ${firstRowId('m.urgent desc, m.row_id')} head) end`,
   firstInRange: `select m.row_id from ${readyIn('r')}`,
   arrivals: `select text '', urgent::int, row_id from holdfast_queue_message
-    where queue = in_queue and ${isArrival} and since >= ${timeOf('v_ready')} order by since`,
+    where queue = in_queue and ${isArrival} and since >= ${toTimestamp('v_ready')} order by since`,
   floors: {
     ready: (fromMs, toMs) => `(
       select floor(extract(epoch from since) * 1000) from holdfast_queue_message
-      where queue = in_queue and state = 'l' and since >= ${timeOf(fromMs)} and since < ${timeOf(toMs)} order by since limit 1)`,
+      where queue = in_queue and state = 'l' and since >= ${toTimestamp(fromMs)} and since < ${toTimestamp(toMs)} order by since limit 1)`,
   },
 })
 

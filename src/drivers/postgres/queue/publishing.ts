@@ -7,8 +7,8 @@ import type { SqlQueue, SqlQueueEngine } from '../../shared/sql-queue/engine.ts'
 import type { PostgresConnection } from '../client.ts'
 import { withLockTimeout } from '../connection/local-settings.ts'
 import type { BeginScan, Scan } from '../positions/scan-positions.ts'
-import { checkingId } from '../server/row-ids.ts'
-import { sharedStatement } from './shared-statement.ts'
+import { withIdCheck } from '../server/row-ids.ts'
+import { createSharedStatement } from './shared-statement.ts'
 import { hasRoomStatement, isFullStatement, locatedRoomStatement } from './statements.ts'
 
 interface Insert {
@@ -20,12 +20,12 @@ interface Insert {
 
 type NamedQueue = Pick<SqlQueue, 'id' | 'name'>
 
-const checked = (text: string): string => checkingId('holdfast_queue', text)
+const withQueueCheck = (text: string): string => withIdCheck('holdfast_queue', text)
 
 const statements = {
-  isFull: checked(isFullStatement),
-  publish: checked('select holdfast_queue_publish($1::int, $2::text::json)::text'),
-  publishChecked: checked(
+  isFull: withQueueCheck(isFullStatement),
+  publish: withQueueCheck('select holdfast_queue_publish($1::int, $2::text::json)::text'),
+  publishChecked: withQueueCheck(
     `select array_to_json(holdfast_queue_publish_checked($1::int, ${withLockTimeout('$2::text::json', '$3')}))::text as stored`,
   ),
   // `stored` is null for a stale id.
@@ -50,7 +50,7 @@ const mayShare = ({ json, lockTimeoutMs = lockTimeoutsMs.batch }: Insert): boole
   json.length <= sharedLengthMax.insert &&
   !json.includes('"o":"while-waiting"')
 
-export function publishing(
+export function createPublisher(
   connection: PostgresConnection,
   timers: Timers,
   beginScan: BeginScan | undefined,
@@ -64,20 +64,20 @@ export function publishing(
     return JSON.parse(row?.stored ?? '[]') as number[]
   }
 
-  const insert = sharedStatement<Insert, readonly number[]>({
+  const insert = createSharedStatement<Insert, readonly number[]>({
     timers,
     mayShare,
     keyOf: ({ queue }) => String(queue.id),
     weight: { of: ({ json }) => json.length, max: sharedLengthMax.statement },
     sendAlone: insertAlone,
-    async sendShared(all, lockTimeoutMs) {
+    async sendShared(batch, lockTimeoutMs) {
       const rows = await connection.query<{ n: number; stored: string | null }>(
         statements.publishShared,
         [
-          all.map(({ queue }) => queue.id),
-          all.map(({ queue }) => queue.name),
-          all.map((one) => Number(one.lockTimeoutMs !== undefined)),
-          all.map(({ json }) => json),
+          batch.map(({ queue }) => queue.id),
+          batch.map(({ queue }) => queue.name),
+          batch.map((request) => Number(request.lockTimeoutMs !== undefined)),
+          batch.map(({ json }) => json),
           lockTimeoutMs,
         ],
       )
@@ -88,7 +88,10 @@ export function publishing(
   })
 
   /** Returns the queues that are certainly not full. */
-  async function withRoom(ids: readonly number[], scan?: Scan): Promise<readonly NamedQueue[]> {
+  async function findQueuesWithRoom(
+    ids: readonly number[],
+    scan?: Scan,
+  ): Promise<readonly NamedQueue[]> {
     if (scan === undefined) return connection.query<NamedQueue>(hasRoomStatement, [ids])
     type Row = NamedQueue & { readonly has_room: boolean; readonly located: string | null }
     const scans = Object.fromEntries(ids.map((id) => [id, scan.argumentFor(String(id))]))
@@ -97,21 +100,21 @@ export function publishing(
     return rows.filter((row) => row.has_room)
   }
 
-  const isFull = sharedStatement<{ readonly queue: SqlQueue }, boolean>({
+  const isFull = createSharedStatement<{ readonly queue: SqlQueue }, boolean>({
     timers,
     async sendAlone({ queue: { id, name } }) {
       const scan = beginScan?.()
-      if (scan && (await withRoom([id], scan))[0]?.name === name) return false
+      if (scan && (await findQueuesWithRoom([id], scan))[0]?.name === name) return false
       const [row] = await connection.query<{ is_full: boolean }>(statements.isFull, [id, name])
       return row?.is_full ?? false
     },
-    async sendShared(all) {
-      const rows = await withRoom(
-        all.map(({ queue }) => queue.id),
+    async sendShared(batch) {
+      const rows = await findQueuesWithRoom(
+        batch.map(({ queue }) => queue.id),
         beginScan?.(),
       )
       const names = new Map(rows.map(({ id, name }) => [id, name]))
-      return all.map(({ queue }) => (names.get(queue.id) === queue.name ? false : undefined))
+      return batch.map(({ queue }) => (names.get(queue.id) === queue.name ? false : undefined))
     },
   })
 

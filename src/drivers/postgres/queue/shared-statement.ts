@@ -43,7 +43,7 @@ const isRefused = (error: unknown): boolean =>
   outcomeOf(error) === 'invalid' ||
   (outcomeOf(error) === 'not-applied' && sqlStateOf(error)?.length === 5)
 
-export function sharedStatement<Request extends QueueRequest, Response>(
+export function createSharedStatement<Request extends QueueRequest, Response>(
   options: SharedStatementOptions<Request, Response>,
 ): (request: Request) => Promise<Response> {
   const { timers, sendShared, rankOf = () => 0, mayShare = () => true, sharesWithinQueue } = options
@@ -67,7 +67,7 @@ export function sharedStatement<Request extends QueueRequest, Response>(
     const sorted = requests.toSorted((a, b) => a.queue.id - b.queue.id || rankOf(a) - rankOf(b))
     try {
       const responses = await sendShared(sorted, lockTimeoutsMs.part)
-      return new Map(sorted.map((request, at) => [request, responses[at]]))
+      return new Map(sorted.map((request, index) => [request, responses[index]]))
     } catch (error) {
       if (isRefused(error)) return new Map()
       for (const { queue } of requests) failing.add(queue.id)
@@ -99,7 +99,9 @@ export function sharedStatement<Request extends QueueRequest, Response>(
     const { id } = request.queue
     firstQueue ??= id
     hasSeveralQueues ||= id !== firstQueue
-    const hasCompany = hasSeveralQueues || sharesWithinQueue?.(request)
-    return hasCompany && !failing.has(id) && mayShare(request) ? batch(request) : sendAlone(request)
+    const shouldBatch = hasSeveralQueues || sharesWithinQueue?.(request)
+    return shouldBatch && !failing.has(id) && mayShare(request)
+      ? batch(request)
+      : sendAlone(request)
   }
 }

@@ -20,20 +20,20 @@ select * from known union all select * from made`
  * The ready messages of one class. Only their own index gives this order; with `urgent = false`, the primary key would too,
  * and a plan could walk through all other queues.
  */
-const ready = (queue: string, isUrgent: boolean, order = 'm.urgent desc, m.row_id'): string =>
+const readyRows = (queue: string, isUrgent: boolean, order = 'm.urgent desc, m.row_id'): string =>
   `holdfast_queue_message m where m.queue = ${queue} and m.state = 'r'
     and m.urgent ${isUrgent ? '> false' : '< true'} order by ${order}`
 
 /** There are no more ordinary ready messages than row ids from the first to the last, so they are counted only if those could fill the queue. */
 export const isFullStatement: string = `
 select case when room <= 0 then true
-  when (select m.row_id from ${ready('q.id', false, 'm.urgent, m.row_id desc')} limit 1)
-      - (select m.row_id from ${ready('q.id', false)} limit 1) + 1 >= room
-    then exists (select from ${ready('q.id', false)} offset room - 1 limit 1)
+  when (select m.row_id from ${readyRows('q.id', false, 'm.urgent, m.row_id desc')} limit 1)
+      - (select m.row_id from ${readyRows('q.id', false)} limit 1) + 1 >= room
+    then exists (select from ${readyRows('q.id', false)} offset room - 1 limit 1)
   else false end as is_full
 from holdfast_queue q, lateral (
   select q.length_max - count(*) as room from (
-    (select from ${ready('q.id', true)} limit q.length_max)
+    (select from ${readyRows('q.id', true)} limit q.length_max)
     union all select from holdfast_queue_message m where m.queue = q.id and m.state = 'b'
     limit q.length_max) others) counted
 where q.id = $1::int`
@@ -44,17 +44,17 @@ const countedMax = 100
 export const hasRoomStatement: string = `
 select q.id, q.name from holdfast_queue q, lateral (
   select count(*) as count from (
-    (select from ${ready('q.id', true)} limit ${countedMax})
+    (select from ${readyRows('q.id', true)} limit ${countedMax})
     union all (select from holdfast_queue_message m where m.queue = q.id and m.state = 'b'
       order by m.key, m.row_id limit ${countedMax})) others) counted
 where q.id = any($1::int[]) and counted.count < ${countedMax} and q.length_max > counted.count + coalesce(
-  (select m.row_id from ${ready('q.id', false, 'm.urgent, m.row_id desc')} limit 1)
-    - (select m.row_id from ${ready('q.id', false)} limit 1) + 1, 0)`
+  (select m.row_id from ${readyRows('q.id', false, 'm.urgent, m.row_id desc')} limit 1)
+    - (select m.row_id from ${readyRows('q.id', false)} limit 1) + 1, 0)`
 
 export type WakeStatements = Readonly<Record<'alone' | 'shared' | 'pollRequest', string>>
 
 /** These run after the commit that they announce. A consumer that becomes idle at that moment polls once more. */
-const wakeStatementsOn = (consumers: (queue: string) => string): WakeStatements => ({
+const buildWakeStatements = (consumers: (queue: string) => string): WakeStatements => ({
   alone: `
 select pg_notify(one.channel, one.id::text)::text from (
   select c.channel, c.id from ${consumers('$1::int')} c where c.queue = $1::int and c.is_idle
@@ -70,9 +70,9 @@ select pg_notify(one.channel, '${pollPrefix}' || one.id)::text from unnest($1::i
   order by c.is_idle desc, c.alive_until desc limit 3) one`,
 })
 
-export const wakeStatements: WakeStatements = wakeStatementsOn(() => 'holdfast_queue_consumer')
+export const wakeStatements: WakeStatements = buildWakeStatements(() => 'holdfast_queue_consumer')
 /** These skip the old row versions that an open transaction keeps. */
-export const skippingWakeStatements: WakeStatements = wakeStatementsOn(
+export const skippingWakeStatements: WakeStatements = buildWakeStatements(
   (queue) => `holdfast_queue_consumers(${queue})`,
 )
 
@@ -82,16 +82,16 @@ select q.id, q.name, room.has_room, room.located::text from jsonb_each($1::text:
   lateral (select * from holdfast_queue q where q.id = asked.key::int limit 1) q,
   holdfast_queue_room(q.id, q.length_max, asked.value) room`
 
-export const beginStatement = `
+export const addConsumerStatement = `
 insert into holdfast_queue_consumer (queue, channel, alive_until)
 values ($1::int, $2, clock_timestamp() + $3::int * interval '1 ms') returning id::text`
 
-const countOf = (state: string): string =>
+const countInState = (state: string): string =>
   `(select count(*)::int from holdfast_queue_message m where m.queue = $1::int and m.state = '${state}')`
 
 /** Requeued messages are at the front, so the oldest need not be the first. */
-const frontOf = (urgent: boolean): string =>
-  `(select m.since from ${ready('$1::int', urgent)} limit 100)`
+const frontTimes = (urgent: boolean): string =>
+  `(select m.since from ${readyRows('$1::int', urgent)} limit 100)`
 
 const delayedRows = `holdfast_queue_message m where m.queue = $1::int and m.state = 'l'`
 const heldRows = `holdfast_queue_consumer c join holdfast_queue_message m on m.consumer = c.id and m.state = 'f'
@@ -103,11 +103,11 @@ with due as (select count(*)::int as count, min(m.since) as since
     from ${delayedRows} and m.since <= statement_timestamp()),
   abandoned as (select count(*)::int as count, min(c.alive_until) as since
     from ${heldRows} and c.alive_until < statement_timestamp())
-select ${countOf('r')} + due.count + abandoned.count as ready, ${countOf('l')} - due.count as delayed,
-  ${countOf('b')} as blocked, ${countOf('d')} as dead,
+select ${countInState('r')} + due.count + abandoned.count as ready, ${countInState('l')} - due.count as delayed,
+  ${countInState('b')} as blocked, ${countInState('d')} as dead,
   (select count(*)::int from ${heldRows}) - abandoned.count as "inFlight",
   greatest(0, extract(epoch from clock_timestamp() - least(due.since, abandoned.since,
-    (select min(front.since) from (${frontOf(true)} union all ${frontOf(false)}) front))) * 1000
+    (select min(front.since) from (${frontTimes(true)} union all ${frontTimes(false)}) front))) * 1000
   )::bigint::float8 as "oldestMs"
 from due, abandoned`
 
@@ -144,7 +144,7 @@ where q.id = $1::int and s.queue = -$1::int and s.id = $2::text and s.until > cl
  * Deletes the expired ids of all queues, as `holdfast_queue_publish_checked` does. `now()` is stable, so the index on `until`
  * is used.
  */
-export const forgetIdsStatement = `
+export const purgeIdsStatement = `
 delete from holdfast_queue_seen s where s.ctid = any (array(
   select o.ctid from holdfast_queue_seen o where o.until <= now()
   order by o.until limit $1::int for update skip locked))`

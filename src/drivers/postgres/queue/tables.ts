@@ -11,13 +11,13 @@ import type { SqlMigration } from '../../../runtime/migrations/sql-schema.ts'
  * A plan made for an empty queue would scan the whole table, and be kept when it is full. With sequential scans disabled, a
  * query without an index looks so expensive that Postgres JIT-compiles it, at 100 ms a statement, so JIT is off too.
  */
-export const planned = 'set enable_seqscan = off set jit = off'
+export const plannerSettings = 'set enable_seqscan = off set jit = off'
 
 /**
  * Every take passes the index entries of what was taken since the last vacuum. By default, autovacuum waits until a fifth
  * of the table is dead, and skips the indexes if the dead rows lie on few pages, as those at the front of a queue do.
  */
-export const vacuumed =
+export const vacuumSettings =
   'autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_cost_delay = 0, vacuum_index_cleanup = true'
 
 /** The migration keeps any settings that an operator has given the table. Its lock blocks neither reads nor writes. */
@@ -25,7 +25,7 @@ export const vacuumMigration: SqlMigration = {
   name: 'queue-vacuum',
   postgres: [
     `if (select reloptions from pg_class where oid = 'holdfast_queue_message'::regclass) is null then
-  alter table holdfast_queue_message set (${vacuumed});
+  alter table holdfast_queue_message set (${vacuumSettings});
 end if`,
   ],
 }
@@ -107,7 +107,7 @@ const messageRows = `json_to_recordset(messages) as
 
 const publish = `
 create or replace function holdfast_queue_publish(in_queue int, messages json) returns void
-language plpgsql ${planned} as $publish$ -- which keeps its plan, as a function in SQL does not
+language plpgsql ${plannerSettings} as $publish$ -- which keeps its plan, as a function in SQL does not
 begin
   insert into holdfast_queue_message (queue, state, urgent, since, id, headers, body, published_ms)
   select in_queue, case when m.d > 0 then 'l' else 'r' end::"char", m.u,
@@ -117,7 +117,7 @@ end $publish$;
 
 -- With keys, or with ids that are stored once. Returns the numbers of those that were stored.
 create or replace function holdfast_queue_publish_checked(in_queue int, messages json)
-returns int[] language plpgsql ${planned} as $publish$
+returns int[] language plpgsql ${plannerSettings} as $publish$
 declare
   began timestamptz := clock_timestamp();
   retain interval;

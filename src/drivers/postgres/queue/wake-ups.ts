@@ -3,13 +3,13 @@
  */
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { PostgresConnection } from '../client.ts'
-import { wakeUpGuard } from '../connection/wake-up-guard.ts'
-import type { WatchHorizon } from '../positions/horizon.ts'
-import { type QueueRequest, sharedStatement } from './shared-statement.ts'
+import { createWakeUpGuard } from '../connection/wake-up-guard.ts'
+import type { GetHorizon } from '../positions/horizon.ts'
+import { createSharedStatement, type QueueRequest } from './shared-statement.ts'
 import { skippingWakeStatements, type WakeStatements, wakeStatements } from './statements.ts'
 
 export interface WakeUps {
-  listen(consumer: string, woken: () => void): Promise<string>
+  listen(consumer: string, onWake: () => void): Promise<string>
   forget(consumer: string): void
   countConsumers(): number
   wake(queueId: number): void
@@ -19,26 +19,27 @@ export interface WakeUps {
 }
 
 /** All consumers of this store share one channel. Wake-ups that are requested while one is in flight are merged into the next. */
-export function wakeUps(
+export function createWakeUps(
   connection: PostgresConnection,
   runtime: Runtime,
   channel: string,
-  watch: WatchHorizon | undefined,
+  getHorizon: GetHorizon | undefined,
 ): WakeUps {
-  const statements = (): WakeStatements => (watch?.() ? skippingWakeStatements : wakeStatements)
-  const sleepers = new Map<string, () => void>()
+  const statements = (): WakeStatements =>
+    getHorizon?.() ? skippingWakeStatements : wakeStatements
+  const callbacks = new Map<string, () => void>()
   const waking = new Map<number, 'once' | 'again'>()
   let listening: Promise<() => void> | undefined
-  const send = sharedStatement<QueueRequest, unknown>({
+  const send = createSharedStatement<QueueRequest, unknown>({
     timers: runtime.timers,
     sendAlone: ({ queue }) => connection.query(statements().alone, [queue.id]),
-    async sendShared(all) {
-      await connection.query(statements().shared, [all.map(({ queue }) => queue.id)])
-      return all.map(() => true)
+    async sendShared(batch) {
+      await connection.query(statements().shared, [batch.map(({ queue }) => queue.id)])
+      return batch.map(() => true)
     },
   })
 
-  const guard = wakeUpGuard<number>(runtime, (ids) =>
+  const guard = createWakeUpGuard<number>(runtime, (ids) =>
     connection.query(statements().pollRequest, [ids]),
   )
 
@@ -56,12 +57,12 @@ export function wakeUps(
   }
 
   return {
-    async listen(consumer, woken) {
-      if (consumer !== '') sleepers.set(consumer, woken)
+    async listen(consumer, onWake) {
+      if (consumer !== '') callbacks.set(consumer, onWake)
       listening ??= connection.listen(channel, {
-        message: (sleeper) => sleepers.get(sleeper)?.(),
+        message: (consumerId) => callbacks.get(consumerId)?.(),
         missed() {
-          for (const wakeOne of sleepers.values()) wakeOne()
+          for (const wakeOne of callbacks.values()) wakeOne()
         },
       })
       await listening.catch((error: unknown) => {
@@ -70,8 +71,8 @@ export function wakeUps(
       })
       return channel
     },
-    forget: (consumer) => void sleepers.delete(consumer),
-    countConsumers: () => sleepers.size,
+    forget: (consumer) => void callbacks.delete(consumer),
+    countConsumers: () => callbacks.size,
     wake: (queueId) => void wake(queueId),
     ensureWake: (id) =>
       guard.wake([id], {

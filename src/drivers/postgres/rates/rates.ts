@@ -16,7 +16,7 @@ const capabilities: RateCapabilities = {
     'a crash of the server takes back the last moments; so does a failover to an asynchronous replica',
 }
 
-const letterOf = { bucket: 'b', 'fixed-window': 'f', 'sliding-window': 's' } as const
+const algorithmCodes = { bucket: 'b', 'fixed-window': 'f', 'sliding-window': 's' } as const
 
 interface RateOptions {
   readonly namespace: string
@@ -32,20 +32,20 @@ export function postgresRates(
 ): RateStore {
   const take = isMigrated ? 'holdfast_rate_take_v2' : 'holdfast_rate_take'
   const takeStatement = `select ${take}(${withLockTimeout('$1::text::json', '$2')})::text as answer`
-  const rowOf = (ask: RateAsk, index: number): object => {
-    const { key, algorithm, count, everyMs, cost } = ask
-    const own = { n: index, k: scopeOf(namespace, key), a: letterOf[algorithm] }
-    return { ...own, c: count, e: everyMs, m: capacityOf(ask), t: cost }
+  const encodeLimit = (limit: RateAsk, index: number): object => {
+    const { key, algorithm, count, everyMs, cost } = limit
+    const identity = { n: index, k: scopeOf(namespace, key), a: algorithmCodes[algorithm] }
+    return { ...identity, c: count, e: everyMs, m: capacityOf(limit), t: cost }
   }
-  async function send(questions: readonly (readonly RateAsk[])[], lockTimeoutMs: number) {
-    const asked = JSON.stringify(questions.map((asks) => asks.map(rowOf)))
-    const [row] = await connection.query<{ answer: string }>(takeStatement, [asked, lockTimeoutMs])
-    const [nowMs, answers] = JSON.parse(row?.answer ?? '[0,[]]') as Answer
-    return answers.map(([allowed, ...states]): RateTakeResult => {
+  async function send(requests: readonly (readonly RateAsk[])[], lockTimeoutMs: number) {
+    const json = JSON.stringify(requests.map((limits) => limits.map(encodeLimit)))
+    const [row] = await connection.query<{ answer: string }>(takeStatement, [json, lockTimeoutMs])
+    const [nowMs, results] = JSON.parse(row?.answer ?? '[0,[]]') as Reply
+    return results.map(([allowed, ...states]): RateTakeResult => {
       return { allowed, states: states.map(([used, previous]) => ({ nowMs, used, previous })) }
     })
   }
-  const keyOf = (asks: readonly RateAsk[]): string => asks.map(({ key }) => key).join(' ')
+  const keyOf = (limits: readonly RateAsk[]): string => limits.map(({ key }) => key).join(' ')
   const engine: RateEngine = {
     capabilities,
     take: isolateBlocked({ timers, send, isLockTimeout, keyOf }),
@@ -53,4 +53,4 @@ export function postgresRates(
   return rateStore(engine, timers)
 }
 
-type Answer = [nowMs: number, answers: [allowed: boolean, ...[used: number, previous: number][]][]]
+type Reply = [nowMs: number, answers: [allowed: boolean, ...[used: number, previous: number][]][]]

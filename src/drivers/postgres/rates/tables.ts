@@ -4,14 +4,14 @@
  * A statement first creates and locks all its rows in key order, so that no row is missing and no two callers deadlock.
  */
 import type { SqlMigration } from '../../../runtime/migrations/sql-schema.ts'
-import { planned } from '../queue/tables.ts'
+import { plannerSettings } from '../queue/tables.ts'
 
 /** @param convert statements that may change the row `old` before it is read. */
 const takeFunction = (
   name: string,
   convert: string,
 ): string => `create or replace function ${name}(questions json) returns json
-language plpgsql ${planned} as $take$
+language plpgsql ${plannerSettings} as $take$
 declare
   keys text[] := array(select distinct a ->> 'k' from json_array_elements(questions) q,
     json_array_elements(q) a order by 1);

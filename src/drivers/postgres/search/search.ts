@@ -54,8 +54,8 @@ export function postgresSearch(
       const name = scopeOf(namespace, index)
       const [stored] = await connection.query<{ layout: string }>(DEFINE_INDEX, [name, layout])
       requireLayout(definition, stored?.layout)
-      const drawn = runtime.random.id('search-shard').slice(0, 10)
-      const [row] = await connection.query<{ id: string }>(DEFINE_SHARD, [drawn, name, shard, copy])
+      const newId = runtime.random.id('search-shard').slice(0, 10)
+      const [row] = await connection.query<{ id: string }>(DEFINE_SHARD, [newId, name, shard, copy])
       return postgresShard(connection, String(row?.id), runtime.timers)
     },
   }
@@ -63,15 +63,18 @@ export function postgresSearch(
 
 function postgresShard(connection: PostgresConnection, id: string, timers: Timers): SearchShard {
   /** Throws if the shard's row is gone, so that an emptied database does not look like a shard without matches. */
-  async function ask<Answer>(expression: string, ...values: PostgresArgument[]): Promise<Answer> {
+  async function selectJson<Result>(
+    expression: string,
+    ...values: PostgresArgument[]
+  ): Promise<Result> {
     const text = `select (${expression})::text as json from holdfast_search_shard where id = $1::text`
     const [row] = await connection.query<{ json: string | null }>(text, [id, ...values])
     if (!row?.json)
       throw new UnavailableError(`the search shard ${id} is no longer in this database`)
     return JSON.parse(row.json)
   }
-  const prefixed = (texts: readonly string[]) => texts.map((text) => id + text)
-  function rowOf(document: IndexedDocument): object {
+  const addShardPrefix = (texts: readonly string[]) => texts.map((text) => id + text)
+  function toRow(document: IndexedDocument): object {
     const { id, version, body, words, values } = document
     const { repeats, terms } = buildPostings(document)
     return {
@@ -82,29 +85,29 @@ function postgresShard(connection: PostgresConnection, id: string, timers: Timer
       length: words.length,
       words: wordsColumn(document),
       repeats: Object.fromEntries(repeats),
-      terms: prefixed(terms),
+      terms: addShardPrefix(terms),
     }
   }
   return {
     apply: batchedApply(timers, async (documents) => {
-      const rows = JSON.stringify(documents.map(rowOf))
-      return new Map(await ask<[string, number][]>(APPLY, rows, tombstoneHorizon(documents)))
+      const rows = JSON.stringify(documents.map(toRow))
+      return new Map(await selectJson<[string, number][]>(APPLY, rows, tombstoneHorizon(documents)))
     }),
-    statistics: (words) => ask(STATISTICS, words),
+    statistics: (words) => selectJson(STATISTICS, words),
     query(query) {
-      const values: PostgresArgument[] = queryTerms(query).map(prefixed)
+      const values: PostgresArgument[] = queryTerms(query).map(addShardPrefix)
       const expression = queryExpression(
         query,
         (value, type) => `$${values.push(value) + 1}::${type}`,
       )
-      return ask(expression, ...values)
+      return selectJson(expression, ...values)
     },
-    fetch: (ids) => ask(FETCH, prefixed(ids)),
+    fetch: (ids) => selectJson(FETCH, addShardPrefix(ids)),
     replication: {
       id,
       changes: async (after, limit) =>
-        (await ask<Record<string, unknown>[]>(CHANGES, after, limit)).map(toShardChange),
-      checkpoints: () => ask('checkpoints'),
+        (await selectJson<Record<string, unknown>[]>(CHANGES, after, limit)).map(toShardChange),
+      checkpoints: () => selectJson('checkpoints'),
       async setCheckpoint(name, position) {
         await connection.query(SET_CHECKPOINT, [id, name, position])
       },
@@ -132,10 +135,10 @@ function queryExpression(query: ShardQuery, bind: Bind): string {
       ${bind(JSON.stringify({ min, max }), 'text')}::jsonb)`,
   )
   const phrases = (query.phrases ?? []).map((spellings) => {
-    const found = spellings.map(
-      (one) => `strpos(' ' || words || ' ' collate "C", ${bind(` ${one} `, 'text')}) > 0`,
+    const conditions = spellings.map(
+      (spelling) => `strpos(' ' || words || ' ' collate "C", ${bind(` ${spelling} `, 'text')}) > 0`,
     )
-    return `and (${found.join(' or ')})`
+    return `and (${conditions.join(' or ')})`
   })
   const otherTerms = query.otherWords ? 'or terms @> (select $3::text::text[])' : ''
   const facets = query.facets.map(

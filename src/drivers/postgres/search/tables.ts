@@ -5,7 +5,7 @@
  * rare a word is, so the counts for BM25 are kept here. The writers of a shard lock its row, so positions become visible in
  * order and updates of word counts cannot deadlock.
  */
-import { planned } from '../queue/tables.ts'
+import { plannerSettings } from '../queue/tables.ts'
 
 export const searchTables: string = `
 create table if not exists holdfast_search_index (name text primary key, layout text not null);
@@ -30,7 +30,7 @@ create index if not exists holdfast_search_tombstones on holdfast_search_documen
 
 -- Gives the ids and versions that are newer than what came, or null if there is no such shard.
 create or replace function holdfast_search_apply(in_shard text, writes json, horizon bigint) returns jsonb
-language plpgsql ${planned} as $apply$
+language plpgsql ${plannerSettings} as $apply$
 declare
   totals holdfast_search_shard;
   sent holdfast_search_document;

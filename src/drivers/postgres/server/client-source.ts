@@ -6,7 +6,7 @@ import { guardClient } from '../../shared/connection/client-errors.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { noClientError } from '../../shared/connection/url.ts'
 import type { PgPool, PostgresClient, PostgresJs } from '../client.ts'
-import { urlPool } from './url-pool.ts'
+import { createUrlPool } from './url-pool.ts'
 
 export interface ClientSource {
   /** The client for features that need no node: transactions, two-phase commit branches and backups. */
@@ -21,14 +21,14 @@ export interface ClientSource {
 const task = 'the Postgres pool'
 
 /** @throws {InvalidArgumentError} */
-export function clientSource(
+export function createClientSource(
   server: string | PostgresClient,
   name = 'client of postgres()',
 ): ClientSource {
-  if (typeof server === 'string') return ownedSource(server)
+  if (typeof server === 'string') return createUrlSource(server)
   // postgres.js is a function.
-  const known = server as Partial<PgPool & PostgresJs> | null | undefined
-  if (typeof (known?.unsafe ?? known?.connect) !== 'function') {
+  const candidate = server as Partial<PgPool & PostgresJs> | null | undefined
+  if (typeof (candidate?.unsafe ?? candidate?.connect) !== 'function') {
     const expected = 'a pool of pg, what postgres() of postgres.js gives, or a postgres:// URL'
     throw noClientError(name, server, expected)
   }
@@ -36,23 +36,23 @@ export function clientSource(
   return {
     client: server,
     async open(_, outages) {
-      const unguard = reportErrors(outages(task))
-      return { client: server, release: async () => unguard() }
+      const stopErrorReports = reportErrors(outages(task))
+      return { client: server, release: async () => stopErrorReports() }
     },
   }
 }
 
-function ownedSource(url: string): ClientSource {
-  const owned = urlPool('postgres()', url)
+function createUrlSource(url: string): ClientSource {
+  const owned = createUrlPool('postgres()', url)
   return {
     client: owned,
     async open(timers, outages) {
       const { pool, release } = await owned.retain(timers)
-      const unguard = guardClient(pool, 'acquire')(outages(task))
+      const stopErrorReports = guardClient(pool, 'acquire')(outages(task))
       return {
         client: pool,
         release() {
-          unguard()
+          stopErrorReports()
           return release()
         },
       }

@@ -29,7 +29,7 @@ export interface PostgresJs {
   ): PromiseLike<readonly unknown[]>
   listen(
     channel: string,
-    hear: (text: string) => void,
+    onNotify: (text: string) => void,
     onListen?: () => void,
   ): PromiseLike<{ unlisten(): Promise<void> }>
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { connectError, postgresError } from './errors.ts'
+import { toConnectError, toPostgresError } from './errors.ts'
 
 const ofServer = (code: string, severity: string) =>
   Object.assign(new Error('said'), { code, severity })
@@ -20,12 +20,14 @@ test.each([
   ['54000', 'ERROR', 'invalid'], // program_limit_exceeded
   ['42501', 'ERROR', 'invalid'],
 ])('%s as %s is %s', (code, severity, outcome) => {
-  expect(postgresError(ofServer(code, severity)).outcome).toBe(outcome)
+  expect(toPostgresError(ofServer(code, severity)).outcome).toBe(outcome)
 })
 
 test('no failure to connect has an unknown outcome', () => {
-  expect(connectError(new Error('Connection terminated unexpectedly')).outcome).toBe('not-applied')
-  expect(connectError(ofServer('28P01', 'FATAL')).code).toBe('configuration')
+  expect(toConnectError(new Error('Connection terminated unexpectedly')).outcome).toBe(
+    'not-applied',
+  )
+  expect(toConnectError(ofServer('28P01', 'FATAL')).code).toBe('configuration')
 })
 
 const ofPooler = (message: string) => Object.assign(ofServer('08P01', 'FATAL'), { message })
@@ -36,14 +38,14 @@ test.each([
   ['query_timeout', 'unknown'],
   ['server conn crashed?', 'unknown'],
 ])('"%s" of PgBouncer is %s', (message, outcome) => {
-  expect(postgresError(ofPooler(message)).outcome).toBe(outcome)
+  expect(toPostgresError(ofPooler(message)).outcome).toBe(outcome)
 })
 
 test('a failed login that PgBouncer has cached is a configuration error', () => {
   const cached = 'server login has been failing, cached error: password authentication failed'
-  expect(connectError(ofPooler(cached)).code).toBe('configuration')
+  expect(toConnectError(ofPooler(cached)).code).toBe('configuration')
 })
 
 test('the remedy for a missing privilege mentions --schema', () => {
-  expect(postgresError(ofServer('42501', 'ERROR')).message).toContain('--schema')
+  expect(toPostgresError(ofServer('42501', 'ERROR')).message).toContain('--schema')
 })

@@ -19,12 +19,12 @@ const neverSent =
 /** PgBouncer sends these, as 08P01, only to a client without a server connection, so the statement was never forwarded. */
 const neverForwarded = /^(server login has been failing|query_wait_timeout$)/
 /** The statement or its data is at fault, so a retry fails too unless something changes. */
-const mistakes = /^(0A|21|22|23|2B|2F|42|44|54|P0)...$/
+const invalidStatementCodes = /^(0A|21|22|23|2B|2F|42|44|54|P0)...$/
 /** The connection ended, or the server says itself that it does not know. */
-const undecided = /^(08...|40003|57P0.)$/
+const unknownOutcomeCodes = /^(08...|40003|57P0.)$/
 
 /** The remedies for errors that an operator must fix, by SQLSTATE or its class. */
-const settings: Readonly<Record<string, string>> = {
+const configurationErrors: Readonly<Record<string, string>> = {
   '28': "check the user and the password of the pool, and the server's pg_hba.conf",
   '3D': 'check the name of the database, or create it',
   '3F': 'check the option `schema` and the search_path of the role',
@@ -35,7 +35,7 @@ const settings: Readonly<Record<string, string>> = {
 /** The SQLSTATE behind an error of the driver. */
 export const sqlStateOf = (error: unknown): string | undefined => describeError(error).cause?.code
 
-export function postgresError(cause: unknown): HoldfastError {
+export function toPostgresError(cause: unknown): HoldfastError {
   if (cause instanceof HoldfastError) return cause
   const { code = '' } = describeError(cause)
   const message = errorMessage(cause)
@@ -56,19 +56,22 @@ export function postgresError(cause: unknown): HoldfastError {
     const remedy = 'check the password and the TLS settings (`sslmode`, `sslrootcert`)'
     return new ConfigurationError(`postgres() cannot log in: ${message}; ${remedy}`, { cause })
   }
-  const remedy = settings[code] ?? (code.length === 5 ? settings[code.slice(0, 2)] : undefined)
+  const remedy =
+    configurationErrors[code] ??
+    (code.length === 5 ? configurationErrors[code.slice(0, 2)] : undefined)
   if (remedy) return new ConfigurationError(`Postgres refused: ${message}; ${remedy}`, { cause })
-  if (mistakes.test(code)) return new InvalidArgumentError(`Postgres: ${message}`, { cause })
+  if (invalidStatementCodes.test(code))
+    return new InvalidArgumentError(`Postgres: ${message}`, { cause })
   // ERROR aborts the transaction, unlike FATAL, which can also end a session after its commit.
-  if (severity === 'ERROR' && !undecided.test(code)) {
+  if (severity === 'ERROR' && !unknownOutcomeCodes.test(code)) {
     return new UnavailableError(`Postgres failed: ${message}`, { cause })
   }
   return new OutcomeUnknownError(`Postgres did not answer: ${message}`, { cause })
 }
 
 /** Classifies a failure to get a connection, when no statement has been sent. */
-export function connectError(cause: unknown): HoldfastError {
-  const error = postgresError(cause)
+export function toConnectError(cause: unknown): HoldfastError {
+  const error = toPostgresError(cause)
   const message = errorMessage(cause)
   if (error.outcome !== 'unknown' && !neverForwarded.test(message)) return error
   // PgBouncer reports these as protocol violations.
@@ -80,7 +83,7 @@ export function connectError(cause: unknown): HoldfastError {
 }
 
 /** Turns a missing table into an outage, for a store whose tables existed when it opened. They are missing during a restore. */
-export function unlessDropped(error: unknown): unknown {
+export function mapMissingTable(error: unknown): unknown {
   const isMissing = /^(42P01|42883|3F000)$/.test(sqlStateOf(error) ?? '')
   if (!isMissing || !(error instanceof HoldfastError)) return error
   return new UnavailableError(

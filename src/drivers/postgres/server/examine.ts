@@ -4,12 +4,12 @@
 import type { ExamineContext, ServerFinding } from '../../../ports/data/server-findings.ts'
 import { sqlTarget } from '../../../runtime/migrations/sql-target.ts'
 import type { PostgresConnection } from '../client.ts'
-import { openListening } from '../connection/listening.ts'
-import { hearsNotifications } from '../connection/notifications.ts'
+import { openListenConnection } from '../connection/listening.ts'
+import { canReceiveNotifications } from '../connection/notifications.ts'
 import { postgresDatabase } from '../database.ts'
 import { arrivalsFindings } from '../queue/arrivals-index.ts'
-import { connectError } from './errors.ts'
-import { finding, serverFacts, serverFindings } from './preflight.ts'
+import { toConnectError } from './errors.ts'
+import { finding, readServerFacts, serverFindings } from './preflight.ts'
 import { postgresStoreSchema } from './schema.ts'
 
 export async function examineServer(
@@ -17,10 +17,10 @@ export async function examineServer(
   context: ExamineContext,
   schema: string | undefined,
 ): Promise<ServerFinding[]> {
-  const facts = await serverFacts(connection)
+  const facts = await readServerFacts(connection)
   const findings = serverFindings(facts, schema)
   if (facts.is_replica) return findings
-  const [prepared] = await connection.plain<{ slots: string }>(
+  const [prepared] = await connection.queryUnprepared<{ slots: string }>(
     "select current_setting('max_prepared_transactions') as slots",
   )
   const slots = prepared?.slots === '0' ? '0 (no two-phase commit)' : String(prepared?.slots)
@@ -39,11 +39,16 @@ async function poolerFinding(
 ): Promise<ServerFinding> {
   if (isDirect) return finding('pooler', 'none', false)
   const events = { lost() {}, notified() {} }
-  const listening = await openListening(connection.sessions, runtime.timers, events).catch(
-    (cause: unknown) => Promise.reject(connectError(cause)),
-  )
-  const isHeard = await hearsNotifications(listening, connection.plain).finally(listening.close)
-  return isHeard
+  const listenConnection = await openListenConnection(
+    connection.sessions,
+    runtime.timers,
+    events,
+  ).catch((cause: unknown) => Promise.reject(toConnectError(cause)))
+  const isDelivered = await canReceiveNotifications(
+    listenConnection,
+    connection.queryUnprepared,
+  ).finally(listenConnection.close)
+  return isDelivered
     ? finding('pooler', 'one that notifications pass', false)
     : finding('pooler', 'in transaction mode', [
         'warning',

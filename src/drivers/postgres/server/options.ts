@@ -51,7 +51,7 @@ export interface PostgresSettings {
 }
 
 /** @throws {InvalidArgumentError} */
-export function postgresSettings(options: PostgresOptions): PostgresSettings {
+export function resolveSettings(options: PostgresOptions): PostgresSettings {
   requireOptions('options of postgres()', options)
   const { locks = 'lease', schema, pollMs = pollMsDefault } = options
   requireOneOf('locks', locks, ['lease', 'advisory'])

@@ -1,6 +1,6 @@
 /** What Postgres servers tell of themselves, and what is said to each. The live ones are in `tests/drivers`. */
 import { expect, test } from 'vitest'
-import { serverFault } from './preflight.ts'
+import { findServerError } from './preflight.ts'
 
 const good = {
   version: 130_000,
@@ -11,8 +11,8 @@ const good = {
 }
 
 test('the oldest version that works, and the one before it', () => {
-  expect(serverFault(good)).toBeUndefined()
-  expect(serverFault({ ...good, version: 120_022 })).toMatchObject({
+  expect(findServerError(good)).toBeUndefined()
+  expect(findServerError({ ...good, version: 120_022 })).toMatchObject({
     code: 'configuration',
     outcome: 'invalid',
     message: 'this Postgres is version 12; expected 13 or newer: upgrade the server',

@@ -44,27 +44,31 @@ const factColumns = `current_setting('server_version_num')::int as version,
   (select string_agg(proname, ' ') from pg_proc where proname like 'holdfast%' and pg_function_is_visible(oid)) as functions`
 
 /** Also adapts the connection to the server. */
-export async function serverFacts(connection: PostgresConnection): Promise<ServerFacts> {
+export async function readServerFacts(connection: PostgresConnection): Promise<ServerFacts> {
   const facts = { ...(await connection.adapt<ServerFacts>([factColumns])), has_primary: false }
   if (!facts.is_replica) return facts
   // Aurora does not support this view. Either way the driver does not open.
-  const receivers = await connection.plain('select 1 from pg_stat_wal_receiver').catch(() => [])
+  const receivers = await connection
+    .queryUnprepared('select 1 from pg_stat_wal_receiver')
+    .catch(() => [])
   return { ...facts, has_primary: receivers.length > 0 }
 }
 
-type Fatal = Pick<ServerFacts, 'version' | 'read_only' | 'is_replica' | 'has_primary'>
+type StartupFacts = Pick<ServerFacts, 'version' | 'read_only' | 'is_replica' | 'has_primary'>
 
 /** Returns the error with which the driver refuses this server, if any. */
-export function serverFault(facts: Fatal): HoldfastError | undefined {
+export function findServerError(facts: StartupFacts): HoldfastError | undefined {
   const { version, read_only, is_replica, has_primary } = facts
   const details = { version, read_only, is_replica, has_primary }
-  const wrong = (message: string) => new ConfigurationError(message, { details })
+  const toError = (message: string) => new ConfigurationError(message, { details })
   if (version < versionMin) {
-    const [own, needed] = [version, versionMin].map(majorOf)
-    return wrong(`this Postgres is version ${own}; expected ${needed} or newer: upgrade the server`)
+    const [actual, needed] = [version, versionMin].map(majorOf)
+    return toError(
+      `this Postgres is version ${actual}; expected ${needed} or newer: upgrade the server`,
+    )
   }
   if (is_replica && has_primary) {
-    return wrong(
+    return toError(
       'this Postgres is a replica, which takes no writes: give postgres() a pool that connects to the primary',
     )
   }
@@ -75,7 +79,7 @@ export function serverFault(facts: Fatal): HoldfastError | undefined {
     )
   }
   if (read_only === 'on') {
-    return wrong(
+    return toError(
       'the transactions of this pool are read-only: set `default_transaction_read_only = off` for its user or database',
     )
   }

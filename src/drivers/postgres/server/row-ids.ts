@@ -11,7 +11,7 @@ const marker = 'the remembered id is stale'
  * Makes a statement fail unless `$1::int` is the id of the name in an extra, last parameter. It fails in a cast, because plain
  * SQL cannot raise an error, and a function would need a migration.
  */
-export function checkingId(table: 'holdfast_queue' | 'holdfast_log', text: string): string {
+export function withIdCheck(table: 'holdfast_queue' | 'holdfast_log', text: string): string {
   const last = Math.max(...[...text.matchAll(/\$(\d+)/g)].map(([, number]) => Number(number)))
   const checked = `(select coalesce(max(known.id)::text, '${marker}')::int from ${table} known
     where known.name = $${last + 1}::text and known.id = $1::int)`

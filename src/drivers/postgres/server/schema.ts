@@ -84,15 +84,18 @@ async function requireFormat(run: RunSql): Promise<void> {
   const [row] = tables.length === 0 ? [] : await run('select format from holdfast_format')
   const found = Number(row?.format ?? format)
   if (found === format) return
-  const is = `the tables of Holdfast in this Postgres have format ${found}`
+  const description = `the tables of Holdfast in this Postgres have format ${found}`
   const details = { found, expected: format }
   if (found < format) {
-    throw new ConfigurationError(`${is}, which no release has written. Nothing was changed`, {
-      details,
-    })
+    throw new ConfigurationError(
+      `${description}, which no release has written. Nothing was changed`,
+      {
+        details,
+      },
+    )
   }
   throw new FormatTooNewError(
-    `${is}, of a newer version; this one reads format ${format}. Nothing was changed: upgrade this process`,
+    `${description}, of a newer version; this one reads format ${format}. Nothing was changed: upgrade this process`,
     { details },
   )
 }

@@ -44,21 +44,22 @@ const columns: readonly { readonly table: string; readonly column: string }[] = 
   },
 ]
 
-const setOf = (names: string | null | undefined): ReadonlySet<string> => new Set(names?.split(' '))
+const parseNames = (names: string | null | undefined): ReadonlySet<string> =>
+  new Set(names?.split(' '))
 
-export async function storedState(
+export async function readStoredState(
   connection: PostgresConnection,
   facts: Pick<ServerFacts, 'tables' | 'functions'>,
   namespace: string,
 ): Promise<StoredState> {
-  const [tables, functions] = [setOf(facts.tables), setOf(facts.functions)]
+  const [tables, functions] = [parseNames(facts.tables), parseNames(facts.functions)]
   const selected = columns.filter(({ table }) => tables.has(table)).map(({ column }) => column)
   const values = tables.has('holdfast_record') ? [scopeOf(namespace, '')] : []
   const [row] =
     selected.length === 0
       ? []
       : await connection.query<StateRow>(`select ${selected.join(', ')}`, values)
-  const applied = setOf(row?.migrations)
+  const applied = parseNames(row?.migrations)
   return {
     hadArrivalsIndex: row?.has_arrivals === true,
     moveMark: row?.move ?? undefined,

@@ -21,7 +21,7 @@ import {
   type PostgresStatements,
   postgresConnection,
 } from '../client.ts'
-import { notificationSender } from '../connection/notification-sender.ts'
+import { createNotificationSender } from '../connection/notification-sender.ts'
 import { databaseChannel, postgresDatabase } from '../database.ts'
 import { postgresJobs } from '../jobs/jobs.ts'
 import { postgresLeases } from '../leases.ts'
@@ -37,17 +37,17 @@ import { postgresRates } from '../rates/rates.ts'
 import { rateChangeMigration } from '../rates/tables.ts'
 import { postgresRecords } from '../records.ts'
 import { postgresRegistry } from '../registry.ts'
-import { unlessDropped } from './errors.ts'
+import { mapMissingTable } from './errors.ts'
 import type { PostgresSettings } from './options.ts'
 import {
   finding,
-  serverFacts,
-  serverFault,
+  findServerError,
+  readServerFacts,
   serverFindings,
   sharedClientFinding,
 } from './preflight.ts'
 import { advisoryLockSchema, cacheSchema, postgresStoreSchema, searchSchema } from './schema.ts'
-import { type StoredState, storedState } from './stored-state.ts'
+import { readStoredState, type StoredState } from './stored-state.ts'
 
 export type PostgresPort =
   | 'leases'
@@ -67,7 +67,7 @@ export interface PostgresClients {
 }
 
 /** These ports have their own tables, which are created on first use. */
-const onDemand: readonly Port[] = ['database', 'search', 'cache', 'jobs']
+const lazyPorts: readonly Port[] = ['database', 'search', 'cache', 'jobs']
 
 export async function openStores(
   { client, direct }: PostgresClients,
@@ -76,55 +76,55 @@ export async function openStores(
 ): Promise<DriverStores<PostgresPort>> {
   const { runtime, namespace, ports, observer, outages } = context
   const { timers } = runtime
-  const opened = postgresConnection(client, {
+  const rawConnection = postgresConnection(client, {
     ...{ timers, outages, direct, schema, pollMs },
     isPrepared: ports?.some((port) => port !== 'database') ?? true,
-    polls: () => observer.event('notificationsUnavailable', { driver: 'postgres', pollMs }),
+    onPolling: () => observer.event('notificationsUnavailable', { driver: 'postgres', pollMs }),
   })
-  const connection = forStores(opened)
-  const commits = notificationSender(opened, runtime, databaseChannel)
+  const connection = withMissingTableErrors(rawConnection)
+  const commitNotifier = createNotificationSender(rawConnection, runtime, databaseChannel)
   const database = {
-    ...postgresDatabase(opened, timers, schema),
+    ...postgresDatabase(rawConnection, timers, schema),
     migrate,
-    notifyAfter: commits.ensureAfter,
+    notifyAfter: commitNotifier.ensureAfter,
   }
   const ensure = (tables: SqlSchema) => ensureSchema(context, database, tables)
   let advisory: Awaited<ReturnType<typeof advisoryLeases>> | undefined
   let pending: readonly string[] = []
   let state: StoredState
   try {
-    const facts = await serverFacts(opened)
-    const fault = serverFault(facts)
-    if (fault) throw fault
-    const shared = (await opened.sessions.isOwn()) ? [] : [sharedClientFinding]
-    reportFindings(observer, 'postgres', [...serverFindings(facts, schema), ...shared])
-    if (direct !== undefined) await requireSameDatabase(opened)
-    state = await storedState(opened, facts, namespace)
-    if (ports?.some((port) => !onDemand.includes(port)) ?? true) {
+    const facts = await readServerFacts(rawConnection)
+    const serverError = findServerError(facts)
+    if (serverError) throw serverError
+    const clientFindings = (await rawConnection.sessions.isDedicated()) ? [] : [sharedClientFinding]
+    reportFindings(observer, 'postgres', [...serverFindings(facts, schema), ...clientFindings])
+    if (direct !== undefined) await requireSameDatabase(rawConnection)
+    state = await readStoredState(rawConnection, facts, namespace)
+    if (ports?.some((port) => !lazyPorts.includes(port)) ?? true) {
       if (!state.wasUpToDate(postgresStoreSchema))
         pending = await ensureStoreTables(context, database)
       if (!state.hadArrivalsIndex)
-        reportFindings(observer, 'postgres', await arrivalsFindings(opened, pending, schema))
+        reportFindings(observer, 'postgres', await arrivalsFindings(rawConnection, pending, schema))
       if (locks === 'advisory') {
         await ensure(advisoryLockSchema)
         advisory = await advisoryLeases(connection, { runtime, namespace, schema })
       }
     }
   } catch (error) {
-    await opened.close()
+    await rawConnection.close()
     throw error
   }
-  const emptied = () => observer.event('storeEmptied', { driver: 'postgres', namespace })
-  const after = ({ name }: SqlMigration) => ({
+  const onEmptied = () => observer.event('storeEmptied', { driver: 'postgres', namespace })
+  const optionsFor = ({ name }: SqlMigration) => ({
     runtime,
     namespace,
     isMigrated: !pending.includes(name),
   })
-  const queues = postgresQueues(connection, { ...after(exchangeMigration), emptied })
-  const logs = postgresLogs(connection, { runtime, namespace, emptied, pending })
+  const queues = postgresQueues(connection, { ...optionsFor(exchangeMigration), onEmptied })
+  const logs = postgresLogs(connection, { runtime, namespace, onEmptied, pending })
   const jobs = postgresJobs(connection, database, context, state)
   attachStoredValues({ queues, logs, jobs }, database, namespace)
-  const withdraw = publishPool(observer, 'postgres', () => {
+  const unpublishPool = publishPool(observer, 'postgres', () => {
     const { totalCount, idleCount, waitingCount, options } = Object(client)
     return {
       open: totalCount,
@@ -134,38 +134,38 @@ export async function openStores(
     }
   })
   return {
-    leases: advisory ?? postgresLeases(connection, after(leaseLookupMigration)),
+    leases: advisory ?? postgresLeases(connection, optionsFor(leaseLookupMigration)),
     registry: postgresRegistry(connection, { runtime, namespace }),
     records: postgresRecords(connection, { timers, namespace }),
     queues,
     database,
     logs,
     jobs,
-    rates: postgresRates(connection, { ...after(rateChangeMigration), timers }),
+    rates: postgresRates(connection, { ...optionsFor(rateChangeMigration), timers }),
     search: searchOnDemand(connection, { runtime, namespace }, () => ensure(searchSchema)),
     cache: postgresCache(connection, { runtime, namespace, ensure: () => ensure(cacheSchema) }),
     moveMark: state.moveMark,
     async close() {
-      withdraw()
+      unpublishPool()
       await Promise.all([
         queues.close(),
         logs.close(),
         jobs.close(),
-        commits.close(),
+        commitNotifier.close(),
         advisory?.close(),
       ])
-      await opened.close()
+      await rawConnection.close()
     },
   }
 }
 
 /** To a store, a missing table is an outage and not a mistake of its caller. */
-function forStores(connection: PostgresConnection): PostgresConnection {
-  const on = ({ query }: PostgresStatements): PostgresStatements => ({
+function withMissingTableErrors(connection: PostgresConnection): PostgresConnection {
+  const wrap = ({ query }: PostgresStatements): PostgresStatements => ({
     query: <Row>(...statement: Parameters<typeof query>) =>
-      query<Row>(...statement).catch((error: unknown) => Promise.reject(unlessDropped(error))),
+      query<Row>(...statement).catch((error: unknown) => Promise.reject(mapMissingTable(error))),
   })
-  return { ...connection, ...on(connection), urgent: on(connection.urgent) }
+  return { ...connection, ...wrap(connection), urgent: wrap(connection.urgent) }
 }
 
 /** Heartbeats that went to another database would renew nothing. */
@@ -183,7 +183,7 @@ async function requireSameDatabase(connection: PostgresConnection): Promise<void
 }
 
 /** What a node risks while one of these migrations is pending. */
-const risksWithout = new Map([
+const pendingMigrationRisks = new Map([
   [
     positionMigration.name,
     'consumer groups of topics can skip messages after a failover or a restore',
@@ -215,7 +215,7 @@ async function ensureStoreTables(
     if (!isHoldfastError(error) || !['configuration', 'busy'].includes(error.code)) throw error
     const pending = await sqlTarget(context, database, postgresStoreSchema).pending()
     const findings = pending.map((name) => {
-      const risk = risksWithout.get(name)
+      const risk = pendingMigrationRisks.get(name)
       if (risk === undefined) throw error
       return finding(`the migration stores/${name}`, 'pending', [
         'warning',

@@ -9,19 +9,23 @@ import { missingPackageError, unwrapExports } from '../../shared/connection/clie
 import { type OwnedPool, ownedPool } from '../../shared/connection/owned-pool.ts'
 import { type ConnectionUrl, parseConnectionUrl } from '../../shared/connection/url.ts'
 import type { PgPool } from '../client.ts'
-import { type Candidate, type PgClientClass, primaryClient } from '../connection/primary-client.ts'
+import {
+  type Candidate,
+  createPrimaryClient,
+  type PgClientClass,
+} from '../connection/primary-client.ts'
 
-interface EndingPool extends PgPool {
+interface ClosablePool extends PgPool {
   readonly waitingCount: number
   end(): Promise<void>
   on(event: 'acquire' | 'remove', listener: () => void): unknown
 }
 interface Pg {
-  readonly Pool: new (options: object) => EndingPool
+  readonly Pool: new (options: object) => ClosablePool
   readonly Client: PgClientClass
 }
 
-export interface UrlPool extends PgPool, OwnedPool<EndingPool> {
+export interface UrlPool extends PgPool, OwnedPool<ClosablePool> {
   readonly options: { readonly max: number }
 }
 
@@ -30,7 +34,7 @@ const connectionsMax = 10
 const connectWithinMs = 10_000
 
 /** @throws {InvalidArgumentError} */
-export function urlPool(driver: string, url: string): UrlPool {
+export function createUrlPool(driver: string, url: string): UrlPool {
   const parsed = parseConnectionUrl(url, {
     driver,
     schemes: ['postgres', 'postgresql'],
@@ -38,18 +42,18 @@ export function urlPool(driver: string, url: string): UrlPool {
     isHostOptional: true,
     hostsMax: 9,
   })
-  const servers = parsed.hosts.length > 1 ? candidatesOf(driver, parsed) : undefined
-  const { pool, retain } = ownedPool<EndingPool>(async () => {
+  const servers = parsed.hosts.length > 1 ? parseCandidates(driver, parsed) : undefined
+  const { pool, retain } = ownedPool<ClosablePool>(async () => {
     const { Pool, Client } = await loadPg(driver)
-    const made = new Pool({
+    const newPool = new Pool({
       connectionString: servers?.[0]?.href ?? parsed.href,
-      ...(servers && { Client: primaryClient(Client, servers) }),
+      ...(servers && { Client: createPrimaryClient(Client, servers) }),
       max: connectionsMax,
       connectionTimeoutMillis: connectWithinMs,
       allowExitOnIdle: true,
     })
-    guardClient(made, 'acquire')
-    return endingAfterWaiters(made)
+    guardClient(newPool, 'acquire')
+    return withGracefulEnd(newPool)
   })
   return {
     options: { max: connectionsMax },
@@ -60,7 +64,10 @@ export function urlPool(driver: string, url: string): UrlPool {
   }
 }
 
-function candidatesOf(driver: string, { href, hosts, query }: ConnectionUrl): readonly Candidate[] {
+function parseCandidates(
+  driver: string,
+  { href, hosts, query }: ConnectionUrl,
+): readonly Candidate[] {
   if (!/^(primary|read-write)$/.test(query.get('target_session_attrs') ?? 'primary')) {
     throw new InvalidArgumentError(
       `the URL of ${driver} has several hosts, and Holdfast connects to the primary among them; expected target_session_attrs=primary, read-write or none. Give each replica a URL of its own`,
@@ -74,7 +81,7 @@ function candidatesOf(driver: string, { href, hosts, query }: ConnectionUrl): re
 }
 
 /** Delays `end()` until no caller is waiting, because a pg pool that is ending never settles a queued `connect()`. */
-function endingAfterWaiters(pool: EndingPool): EndingPool {
+function withGracefulEnd(pool: ClosablePool): ClosablePool {
   const end = pool.end.bind(pool)
   pool.end = async () => {
     await new Promise<void>((resolve) => {
@@ -92,7 +99,7 @@ function endingAfterWaiters(pool: EndingPool): EndingPool {
 }
 
 /** Returns the pg pool behind a `UrlPool`, or any other pool unchanged. */
-export async function realPool(pool: PgPool): Promise<PgPool> {
+export async function unwrapPool(pool: PgPool): Promise<PgPool> {
   return 'retain' in pool ? (pool as UrlPool).pool() : pool
 }
 

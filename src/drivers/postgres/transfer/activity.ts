@@ -5,7 +5,7 @@ import type { Activity } from '../../../ports/transfer/transfer.ts'
 import { type ActivitySearch, sqlActivity } from '../../shared/transfer/sql-activity.ts'
 import { listNamespaces } from '../../shared/transfer/sql-owners.ts'
 import type { SqlStore } from '../../shared/transfer/sql-store.ts'
-import { msOf } from './records.ts'
+import { toEpochMs } from './records.ts'
 
 /** Prefixes the statements of a move, so that it does not mistake its own connections for a running service. */
 export const moveComment = '/* move */'
@@ -26,7 +26,7 @@ const searches: readonly ActivitySearch[] = [
     from: `holdfast_job_name n join holdfast_job j on j.scope || j.state = n.scope || 'running' where n.namespace = ?`,
   },
   {
-    ...{ what: 'a held lock', table: 'holdfast_lease', id: 'name', endsAtMs: msOf('until') },
+    ...{ what: 'a held lock', table: 'holdfast_lease', id: 'name', endsAtMs: toEpochMs('until') },
     ...{ from: 'holdfast_lease where name >= ? and name < ?', by: 'scope' },
   },
   {
@@ -34,7 +34,7 @@ const searches: readonly ActivitySearch[] = [
       what: 'a registered process',
       table: 'holdfast_registry_session',
       id: 'incarnation::text',
-      endsAtMs: msOf('ends'),
+      endsAtMs: toEpochMs('ends'),
     },
     ...{ from: 'holdfast_registry_session where registry >= ? and registry < ?', by: 'scope' },
   },
@@ -43,7 +43,7 @@ const searches: readonly ActivitySearch[] = [
       what: 'a consumer of a queue',
       table: 'holdfast_queue_consumer',
       id: 'c.id::text',
-      endsAtMs: msOf('c.alive_until'),
+      endsAtMs: toEpochMs('c.alive_until'),
       by: 'joined',
       name: 'q.name',
     },
@@ -54,7 +54,7 @@ const searches: readonly ActivitySearch[] = [
       what: 'a consumer of a topic',
       table: 'holdfast_log_member',
       id: 'm.group_id || m.name',
-      endsAtMs: msOf('m.until'),
+      endsAtMs: toEpochMs('m.until'),
       by: 'joined',
       name: 'l.name',
     },

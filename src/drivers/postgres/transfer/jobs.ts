@@ -28,20 +28,20 @@ const NAME = `
 const hasRoom = `items < ${pageItemsMax} and bytes < ${pageBytesMax}`
 
 /** The rows `part` of the row `job`. */
-const partsOf: Readonly<Record<PartType, string>> = {
+const partRows: Readonly<Record<PartType, string>> = {
   entry: 'holdfast_job_entry part where part.job = job.seq and position <= job.entries',
   output: 'holdfast_job_output part where part.job = job.key and position <= job.outputs',
 }
 const partAt = (type: PartType, position: string): string => `
   select position, value, ${type === 'entry' ? "substr(name, strpos(name, ':') + 1)" : 'null::text'} as name
-  from ${partsOf[type]} and position = ${position} limit 1`
+  from ${partRows[type]} and position = ${position} limit 1`
 const counts: Readonly<Record<PartType, string>> = { entry: 'job.entries', output: 'job.outputs' }
 /** The planner expects few elements of an array that it cannot see, and so spends no time on JIT compilation. */
 const allParts = (type: PartType): string =>
   `unnest(array(select generate_series(1, ${counts[type]}))) as wanted, lateral (${partAt(type, 'wanted')}) part`
 const partBytes = (type: PartType): string =>
   `case when ${counts[type]} > 0 then (select coalesce(sum(octet_length(value)), 0) from ${allParts(type)}) else 0 end`
-const jobWith = (id: string): string =>
+const jobById = (id: string): string =>
   `lateral (select key, id, seq, entries, outputs from holdfast_job where key = $1::text || (${id}) limit 1) job`
 
 const JOBS = `
@@ -64,14 +64,14 @@ const JOBS = `
   where items > 0 order by items`
 
 const partsSql = (type: PartType): string => `
-  select job.id, part.* from unnest((select $2::text::text[])) as given, ${jobWith('given')}, ${allParts(type)} order by position`
+  select job.id, part.* from unnest((select $2::text::text[])) as given, ${jobById('given')}, ${allParts(type)} order by position`
 
 const partsAfterSql = (type: PartType): string => `
   with recursive page (position, value, name, items, bytes) as (
     select $3::int, null::text, null::text collate "C", 0, 0
     union all
     select part.*, items + 1, bytes + octet_length(part.value)
-    from page, ${jobWith('$2::text')}, lateral (${partAt(type, 'page.position + 1')}) part where ${hasRoom})
+    from page, ${jobById('$2::text')}, lateral (${partAt(type, 'page.position + 1')}) part where ${hasRoom})
   select $2::text as id, position, value, name from page where items > 0 order by position`
 
 /**
@@ -87,25 +87,25 @@ const WRITE_NAME = `
   insert into holdfast_job_reserved as reserved (id, lowest) values (1, -1 - $6::bigint)
   on conflict (id) do update set lowest = reserved.lowest + excluded.lowest returning lowest::text`
 
-const typed = `seq bigint, id text, state text, status text, pinned boolean, grp text, priority int, attempt int, lease text,
+const typedColumns = `seq bigint, id text, state text, status text, pinned boolean, grp text, priority int, attempt int, lease text,
   receipt text, entries int, child boolean, retain bigint, debounce text, latest bigint, created bigint, started bigint,
   changed bigint, due bigint, meta text, progress text, result text, input text, tags text, unique_key text`
-const written = typed.replace(/(\w+) \w+/g, '$1')
+const columnNames = typedColumns.replace(/(\w+) \w+/g, '$1')
 /** A trigger indexes the tags. */
 const WRITE_JOBS = `
   with added as (
-    insert into holdfast_job (key, scope, ${written})
-    select $1::text || id, $1::text, ${written} from json_to_recordset($2::text::json) as given (${typed})
+    insert into holdfast_job (key, scope, ${columnNames})
+    select $1::text || id, $1::text, ${columnNames} from json_to_recordset($2::text::json) as given (${typedColumns})
     on conflict (key) do nothing returning id, unique_key)
   insert into holdfast_job_unique (key, id) select $1::text || unique_key, id from added where unique_key is not null
   on conflict (key) do update set id = excluded.id`
-const GIVEN_PARTS = `json_to_recordset($2::text::json) as given (id text, position int, name text, value text), ${jobWith('given.id')}`
+const PART_RECORDSET = `json_to_recordset($2::text::json) as given (id text, position int, name text, value text), ${jobById('given.id')}`
 const WRITE_ENTRIES = `
-  insert into holdfast_job_entry (job, position, name, value) select seq, position, seq || ':' || name, value from ${GIVEN_PARTS}
+  insert into holdfast_job_entry (job, position, name, value) select seq, position, seq || ':' || name, value from ${PART_RECORDSET}
   on conflict (job, position) do nothing`
 const WRITE_OUTPUT = `
   with added as (
-    insert into holdfast_job_output (job, position, value) select key, position, value from ${GIVEN_PARTS}
+    insert into holdfast_job_output (job, position, value) select key, position, value from ${PART_RECORDSET}
     on conflict (job, position) do update set value = excluded.value returning job, position),
   counted as (select jsonb_object_agg(job, last) as lasts, array_agg(job) as keys from (select job, max(position) as last from added group by job) one)
   update holdfast_job set outputs = greatest(outputs, ((select lasts from counted) ->> key)::int)

@@ -13,21 +13,21 @@ import {
 } from '../../shared/transfer/message-tables.ts'
 import { postgresLogNames } from '../logs/names.ts'
 import type { PostgresTransferContext } from './context.ts'
-import { messageTables, msOf, timeOf } from './messages.ts'
+import { messageTables, toEpochMs, toTimestamp } from './messages.ts'
 
-const partsOf = (position: Position) => position.split('-').map(BigInt) as [bigint, bigint]
-const positionOf = (xid: bigint, number: bigint): Position =>
+const parsePosition = (position: Position) => position.split('-').map(BigInt) as [bigint, bigint]
+const formatPosition = (xid: bigint, number: bigint): Position =>
   `${String(xid).padStart(20, '0')}-${String(number).padStart(19, '0')}`
 
 const format: PositionFormat = {
-  zero: positionOf(0n, 0n),
+  zero: formatPosition(0n, 0n),
   next(previous, appendedAtMs) {
-    const [xid, number] = partsOf(previous)
+    const [xid, number] = parsePosition(previous)
     const timeUs = BigInt(appendedAtMs) * 1_000n
-    return positionOf(timeUs > xid ? timeUs : xid, number + 1n)
+    return formatPosition(timeUs > xid ? timeUs : xid, number + 1n)
   },
-  before: (first) => positionOf(partsOf(first)[0], partsOf(first)[1] - 1n),
-  floor: (timeMs) => positionOf(BigInt(timeMs) * 1_000n, 0n),
+  before: (first) => formatPosition(parsePosition(first)[0], parsePosition(first)[1] - 1n),
+  floor: (timeMs) => formatPosition(BigInt(timeMs) * 1_000n, 0n),
   isBehind: (checkpoint, removed) => checkpoint < removed,
 }
 
@@ -41,7 +41,7 @@ const queries: LogQueries = {
   checkpoints: `select g.name, c.position from holdfast_log_group g join holdfast_log_claim c on c.group_id = g.id
     where g.log = ?::int and c.partition = ?::int`,
   entries: {
-    columns: `${position('xid', 'number')}, ${msOf('appended')} as appended_ms, id, key as lane, headers, body`,
+    columns: `${position('xid', 'number')}, ${toEpochMs('appended')} as appended_ms, id, key as lane, headers, body`,
     from: `from holdfast_log_entry where log = ?::int and partition = ?::int
       and (xid, number) > (?::text::xid8, ?::text::bigint) order by xid, number`,
   },
@@ -63,7 +63,7 @@ const entriesStatement = `
 with unshifted as materialized (select set_config('holdfast.has_offset', 'on', true))
 insert into holdfast_log_entry (log, partition, xid, horizon, number, appended, id, key, headers, body)
 overriding system value
-select $1::int, $2::int, e.xid::xid8, e.xid::xid8, e.number::bigint, ${timeOf('e.ms')}, e.id, e.key, e.headers, e.body
+select $1::int, $2::int, e.xid::xid8, e.xid::xid8, e.number::bigint, ${toTimestamp('e.ms')}, e.id, e.key, e.headers, e.body
 from unshifted, json_to_recordset($3::text::json)
   as e (xid text, number text, ms bigint, id text, key text, headers text, body text)
 on conflict do nothing`
@@ -91,10 +91,11 @@ export function postgresLogTransfer(context: PostgresTransferContext): Collectio
       const run = (text: string, ...values: string[]) =>
         connection.query(text, [id, partition, ...values])
       const rows = entries.map(({ position, appendedAtMs: ms, headers, ...entry }) => {
-        const [xid, number] = partsOf(position).map(String)
+        const [xid, number] = parsePosition(position).map(String)
         return { ...entry, xid, number, ms, headers: headers && JSON.stringify(headers) }
       })
-      if (start?.hasRemoved) await run(removedStatement, ...partsOf(start.position).map(String))
+      if (start?.hasRemoved)
+        await run(removedStatement, ...parsePosition(start.position).map(String))
       if (rows.length > 0) await run(entriesStatement, JSON.stringify(rows))
       if (checkpoints.length > 0) await run(checkpointsStatement, JSON.stringify(checkpoints))
     },

@@ -11,7 +11,7 @@ export const messageTables = ({ database, namespace }: PostgresTransferContext):
 })
 
 /** Before Postgres 14, `extract` gives a float, which can lie just below the millisecond. */
-export const msOf = (time: string): string =>
+export const toEpochMs = (time: string): string =>
   `floor(round(extract(epoch from ${time}) * 1000000) / 1000)::float8`
 
-export const timeOf = (ms: string): string => `(timestamptz 'epoch' + ${ms} * interval '1 ms')`
+export const toTimestamp = (ms: string): string => `(timestamptz 'epoch' + ${ms} * interval '1 ms')`

@@ -16,14 +16,14 @@ import { postgresDatabase } from '../database.ts'
 import { postgresJobSchema } from '../jobs/schema.ts'
 import type { ClientSource } from '../server/client-source.ts'
 import type { PostgresSettings } from '../server/options.ts'
-import { serverFacts, serverFault } from '../server/preflight.ts'
+import { findServerError, readServerFacts } from '../server/preflight.ts'
 import { postgresStoreSchema } from '../server/schema.ts'
 import { moveComment, postgresActivity } from './activity.ts'
 import { postgresCollections } from './index.ts'
-import { msOf, postgresRecordItems } from './records.ts'
+import { postgresRecordItems, toEpochMs } from './records.ts'
 
 /** Triggers delete the tags, the output and the unique key of a job. */
-const ofJobs: Deletions = [
+const jobDeletions: Deletions = [
   ['job_entry', 'job in (select seq from holdfast_job where scope = ?)'],
   ...['job', 'job_rate', 'job_linger'].map((table) => [table, 'scope = ?'] as const),
 ]
@@ -45,30 +45,30 @@ export async function postgresTransfer(
   const { runtime, namespace } = context
   const { timers } = runtime
   const { client, release } = await source.open(timers, unreported)
-  const plain = postgresConnection(client, {
+  const rawConnection = postgresConnection(client, {
     timers,
     schema,
     isPrepared: false,
     answerWithinMs: 120_000,
   })
-  const close = (): Promise<void> => plain.close().finally(release)
+  const close = (): Promise<void> => rawConnection.close().finally(release)
   const query: PostgresConnection['query'] = (text, values) =>
-    plain.query(`${moveComment} ${text}`, values)
-  const connection = { ...plain, query, urgent: { query } }
+    rawConnection.query(`${moveComment} ${text}`, values)
+  const connection = { ...rawConnection, query, urgent: { query } }
   const database = { ...postgresDatabase(connection, timers, schema), migrate }
-  const ask: SqlStore['query'] = async (text, values = []) =>
+  const queryRows: SqlStore['query'] = async (text, values = []) =>
     (await database.run({ text, values })).rows
   const store = sqlStore(database, namespace, {
-    query: ask,
-    change: async (text, values) => (await ask(`${text} returning 1`, values)).length,
+    query: queryRows,
+    change: async (text, values) => (await queryRows(`${text} returning 1`, values)).length,
   })
   const nowMs = async (): Promise<number> =>
-    Number((await ask(`select ${msOf('clock_timestamp()')} as now`))[0]?.now)
+    Number((await queryRows(`select ${toEpochMs('clock_timestamp()')} as now`))[0]?.now)
   async function identify(): Promise<string> {
-    const facts = await serverFacts(plain)
-    const fault = serverFault(facts)
-    if (fault) throw fault
-    const [row] = await ask(SERVER)
+    const facts = await readServerFacts(rawConnection)
+    const error = findServerError(facts)
+    if (error) throw error
+    const [row] = await queryRows(SERVER)
     return `postgres ${row?.server} ${schema ?? facts.found_schema ?? facts.first_schema}`
   }
   const identity = await identify().catch(async (error: unknown) => {
@@ -86,19 +86,19 @@ export async function postgresTransfer(
     activity: async () => postgresActivity(store, schema, await nowMs()),
     async highestNumber() {
       const range = prefixRange(scopeOf(namespace, ''))
-      const all = numberColumns.map(([table, number, name]) => {
+      const requests = numberColumns.map(([table, number, name]) => {
         const text = `select max(${number})::text as number from ${table} where ${name} >= ? and ${name} < ?`
         return store.queryIfExists(table, text, range)
       })
-      return highestOf((await Promise.all(all)).flat())
+      return highestOf((await Promise.all(requests)).flat())
     },
-    additions: sqlAdditions(store, 'holdfast_record_addition', msOf('forget')),
+    additions: sqlAdditions(store, 'holdfast_record_addition', toEpochMs('forget')),
     leftovers: () => sqlLeftovers(store),
     ...sqlMark(store, 'holdfast_record'),
     async prepare(kinds) {
       await ensureSchema(context, database, postgresStoreSchema)
       if (kinds.includes('jobs')) await ensureSchema(context, database, postgresJobSchema)
     },
-    clear: (kind) => clearSql(store, kind, ofJobs),
+    clear: (kind) => clearSql(store, kind, jobDeletions),
   }
 }

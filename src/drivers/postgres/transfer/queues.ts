@@ -15,7 +15,7 @@ import { type QueueWriter, queueCollection } from '../../shared/transfer/queues.
 import { pauseStatement } from '../queue/admin-statements.ts'
 import { declareStatement } from '../queue/statements.ts'
 import type { PostgresTransferContext } from './context.ts'
-import { messageTables, msOf, timeOf } from './messages.ts'
+import { messageTables, toEpochMs, toTimestamp } from './messages.ts'
 
 /** Each state has a partial index of its own. */
 const rowsOfQueue = [
@@ -34,15 +34,15 @@ from holdfast_queue q, lateral (
 where q.id = ?::int`,
   messages: {
     columns: `m.row_id::text as place, m.id, m.key as lane, m.headers, m.body, m.published_ms::text,
-      m.urgent::int, m.attempts, m.position::text, m.reason, m.state::text, ${msOf('m.since')} as since_ms,
+      m.urgent::int, m.attempts, m.position::text, m.reason, m.state::text, ${toEpochMs('m.since')} as since_ms,
       (select k.parked from holdfast_queue_key k where k.queue = m.queue and k.key = m.key) as parked`,
     // `coalesce` hides the filter's selectivity from the planner. For a queue that it believes short, each page would sort the
     // whole table.
     from: `from holdfast_queue_message m
       where coalesce(m.queue = ?::int, false) and m.row_id > ?::text::bigint order by m.row_id`,
   },
-  ids: `select id, ${msOf('until')} as ends_ms from holdfast_queue_seen
-    where queue = ?::int and id > ?::text and ${msOf('until')} > ?::float8 order by id`,
+  ids: `select id, ${toEpochMs('until')} as ends_ms from holdfast_queue_seen
+    where queue = ?::int and id > ?::text and ${toEpochMs('until')} > ?::float8 order by id`,
 }
 
 /** Later dead letters must sort after the moved ones. The margin covers what other sessions take between the two calls. */
@@ -63,7 +63,7 @@ with keys as (
 added as (
   insert into holdfast_queue_message
     (queue, state, urgent, attempts, since, id, key, headers, body, published_ms, reason, position)
-  select $1::int, m.state::"char", m.urgent = 1, m.attempts, ${timeOf('m.since')}, m.id, m.lane, m.headers, m.body,
+  select $1::int, m.state::"char", m.urgent = 1, m.attempts, ${toTimestamp('m.since')}, m.id, m.lane, m.headers, m.body,
     m.published, m.reason, m.place
   from json_to_recordset($2::text::json) as m (n int, state text, urgent int, attempts int, since bigint, id text,
     lane text, headers text, body text, published bigint, reason text, place bigint)
@@ -72,34 +72,35 @@ select max(row_id)::text as last from added`
 
 const idsStatement = `
 insert into holdfast_queue_seen (queue, id, until)
-select case when s."isCancelled" then -$1::int else $1::int end, s.id, ${timeOf('s."expiresAtMs"')}
+select case when s."isCancelled" then -$1::int else $1::int end, s.id, ${toTimestamp('s."expiresAtMs"')}
 from json_to_recordset($2::text::json) as s (id text, "isCancelled" boolean, "expiresAtMs" bigint)
 on conflict do nothing`
 
 export function postgresQueueTransfer(context: PostgresTransferContext): Collection<QueueItem> {
   const { connection, namespace } = context
   const tables = messageTables(context)
-  const idOf = async (queue: string) => (await readOwnerRow(tables, 'queue', queue)).id
-  const last = async (text: string, values: (string | number)[] = []): Promise<string> =>
+  const readQueueId = async (queue: string) => (await readOwnerRow(tables, 'queue', queue)).id
+  const queryLast = async (text: string, values: (string | number)[] = []): Promise<string> =>
     String((await connection.query<{ last: string }>(text, values))[0]?.last)
   const writer: QueueWriter = {
     async create(queue, { lengthMax, retainMs, isPaused, positionMax }) {
       await connection.query(declareStatement, [`${namespace}:${queue}`, lengthMax, retainMs])
-      if (isPaused) await connection.query(pauseStatement, [await idOf(queue)])
+      if (isPaused) await connection.query(pauseStatement, [await readQueueId(queue)])
       if (positionMax > 0) await connection.query(raiseStatement, [positionMax])
-      return last(lastStatement)
+      return queryLast(lastStatement)
     },
     async addMessages(queue, messages, state) {
-      const id = await idOf(queue)
+      const id = await readQueueId(queue)
       await connection.query(undoStatement, [id, state])
       const rows = [messages.map(toMessageRow), toKeyRows(messages)].map((list) =>
         JSON.stringify(list),
       )
-      return last(messagesStatement, [id, ...rows])
+      return queryLast(messagesStatement, [id, ...rows])
     },
     addIds: async (queue, ids) =>
-      connection.query(idsStatement, [await idOf(queue), JSON.stringify(ids)]),
+      connection.query(idsStatement, [await readQueueId(queue), JSON.stringify(ids)]),
   }
-  const nowMs = async () => Number(await last(`select ${msOf('clock_timestamp()')} as last`))
+  const nowMs = async () =>
+    Number(await queryLast(`select ${toEpochMs('clock_timestamp()')} as last`))
   return queueCollection(sqlQueueReader(tables, { ...queries, nowMs }), writer)
 }

@@ -7,8 +7,9 @@ import { scopeOf } from '../../shared/names.ts'
 import { sqlRecordReader } from '../../shared/transfer/sql-records.ts'
 import type { SqlStore } from '../../shared/transfer/sql-store.ts'
 
-export const msOf = (time: string): string => `round(extract(epoch from ${time}) * 1000)::float8`
-const timeOf = (ms: string): string => `'epoch'::timestamptz + ${ms} * interval '1 ms'`
+export const toEpochMs = (time: string): string =>
+  `round(extract(epoch from ${time}) * 1000)::float8`
+const toTimestamp = (ms: string): string => `'epoch'::timestamptz + ${ms} * interval '1 ms'`
 
 const columns = {
   ...{
@@ -17,11 +18,15 @@ const columns = {
     value: 'r.value',
     valueBytes: 'octet_length(r.value)',
   },
-  ...{ version: 'r.version::text', dueAtMs: msOf('r.due'), expiresAtMs: msOf('r.expires') },
+  ...{
+    version: 'r.version::text',
+    dueAtMs: toEpochMs('r.due'),
+    expiresAtMs: toEpochMs('r.expires'),
+  },
 }
 
 const WRITE = `insert into holdfast_record (space, key, version, value, due, expires)
-  select ?::text, key, version, value, ${timeOf('due')}, ${timeOf('expires')}
+  select ?::text, key, version, value, ${toTimestamp('due')}, ${toTimestamp('expires')}
     from json_to_recordset(?::text::json) as given (key text, version bigint, value text, due float8, expires float8)
   on conflict (space, key) do update
     set version = excluded.version, value = excluded.value, due = excluded.due, expires = excluded.expires`

@@ -7,7 +7,7 @@
  */
 import { endStatuses } from '../../../../ports/jobs/stored-job.ts'
 import { unfinishedStatuses, watermarkLagMs } from '../../../shared/jobs/counts.ts'
-import { vacuumed } from '../../queue/tables.ts'
+import { vacuumSettings } from '../../queue/tables.ts'
 import { nowMs, plannerSettings } from '../tables.ts'
 
 const toSqlArray = (statuses: readonly string[]): string => `'{${statuses.join(',')}}'::text[]`
@@ -29,12 +29,12 @@ create table if not exists holdfast_job_count (
   watermark bigint not null, jobs bigint not null, counted bigint not null default ${nowMs},
   scope text collate "C" not null, status text collate "C" not null,
   primary key (scope, status)
-) with (${vacuumed});
+) with (${vacuumSettings});
 -- removed: null if ended jobs were inserted, which voids the stored count
 create table if not exists holdfast_job_correction (
   changed bigint, removed bigint, id uuid not null default gen_random_uuid(),
   scope text collate "C" not null, status text collate "C" not null, primary key (scope, status, id)
-) with (${vacuumed});`
+) with (${vacuumSettings});`
 
 /** The triggers run with the privileges of the role that changes a job, which may have only the grants for release 0.3. */
 const grants = `

@@ -1,7 +1,12 @@
 /**
  * The scan positions of jobs, and the searches that use them. Without `p_ranges`, a search starts at the front of the index.
  */
-import { locateFunction, openRange, rangesIn, rangesMax } from '../../positions/locate-function.ts'
+import {
+  buildLocateFunction,
+  openRange,
+  rangesIn,
+  rangesMax,
+} from '../../positions/locate-function.ts'
 import { newestVersion } from '../../positions/newest-version.ts'
 import { waitingJobsByGroup } from '../shared-functions.ts'
 
@@ -51,7 +56,7 @@ function earliestDue(states: readonly string[], fromMs: string, toMs: string): s
   return `least(${subqueries.join(',')})`
 }
 
-const locateOneFunction = locateFunction({
+const locateOneFunction = buildLocateFunction({
   name: 'holdfast_job_locate',
   owner: 'p_scope text',
   epoch: `(select epoch from holdfast_job_epoch where ${newestVersion('scope', 'p_scope')})`,
