@@ -13,13 +13,13 @@ import { inSchema } from '../../runtime/text/sql-schema-names.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import { createDispatcher } from './connection/dispatcher.ts'
 import type { BorrowedConnection } from './connection/lanes.ts'
-import { createSubscriber } from './connection/notifications.ts'
 import { createSessionSource, type SessionSource } from './connection/sessions.ts'
 import {
   createStatementBuilder,
   type PostgresArgument,
   type SessionTraits,
 } from './connection/statements.ts'
+import { createSubscriber } from './connection/subscriber.ts'
 import { watchTableGrowth } from './connection/table-growth.ts'
 import type { PostgresClient, PostgresListener } from './server/client-types.ts'
 import { sqlStateOf } from './server/errors.ts'

@@ -30,7 +30,7 @@ import {
 } from './queue/admin-statements.ts'
 import { postgresConsumer } from './queue/consumer.ts'
 import { createExchangeSender } from './queue/exchanges.ts'
-import { createPublisher } from './queue/publishing.ts'
+import { createPublisher } from './queue/publisher.ts'
 import {
   cancelledStatement,
   cancelStatement,

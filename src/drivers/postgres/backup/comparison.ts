@@ -6,7 +6,7 @@
  */
 import { CorruptDataError } from '../../../errors.ts'
 import type { Comparison } from '../../../ports/data/backup-engine.ts'
-import type { QueryColumn } from './refusals.ts'
+import type { QueryColumn } from './preflight.ts'
 
 /** By table: `rows:checksum` of each bucket, or `undefined` if the role cannot see all rows. */
 export type Checksums = ReadonlyMap<string, ReadonlyMap<string, string> | undefined>

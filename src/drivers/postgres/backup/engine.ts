@@ -26,6 +26,14 @@ import { inScratchFolder, syncFolder } from '../../shared/backup/file-system.ts'
 import { digest, type PostgresClient, postgresConnection } from '../client.ts'
 import { type Checksums, compareChecksums, horizonSql, readChecksums } from './comparison.ts'
 import {
+  type QueryColumn,
+  refuseTablespaces,
+  refuseUnlogged,
+  requireEmpty,
+  requirePortable,
+  requireServer,
+} from './preflight.ts'
+import {
   buildEnvironment,
   findProgramFolder,
   type Program,
@@ -33,14 +41,6 @@ import {
   startProgram,
 } from './programs.ts'
 import { createClients, type RecoveredServer, recover } from './recovery.ts'
-import {
-  type QueryColumn,
-  refuseTablespaces,
-  refuseUnlogged,
-  requireEmpty,
-  requirePortable,
-  requireServer,
-} from './refusals.ts'
 import { openWalReader, serverMs } from './wal-reader.ts'
 
 const majorVersion = `(current_setting('server_version_num')::int / 10000)::text`

@@ -12,6 +12,7 @@ import { CorruptDataError, isHoldfastError } from '../../../errors.ts'
 import type { Recovery } from '../../../ports/data/backup-engine.ts'
 import { inScratchFolder } from '../../shared/backup/file-system.ts'
 import { comparisonOptions } from './comparison.ts'
+import type { QueryColumn } from './preflight.ts'
 import {
   findProgramFolder,
   type Program,
@@ -20,7 +21,6 @@ import {
   startProgram,
 } from './programs.ts'
 import { findRecoveryTarget } from './recovery-target.ts'
-import type { QueryColumn } from './refusals.ts'
 import type { WalHeader } from './wal-reader.ts'
 
 export interface RecoveredServer {

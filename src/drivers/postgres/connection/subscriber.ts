@@ -10,7 +10,7 @@ import { processHold } from '../../shared/connection/process-hold.ts'
 import type { PostgresListener } from '../server/client-types.ts'
 import { toConnectError } from '../server/errors.ts'
 import { createDeferredNotifications, type Query } from './deferred-notifications.ts'
-import { type ListenConnection, openListenConnection } from './listening.ts'
+import { type ListenConnection, openListenConnection } from './listen-connection.ts'
 import type { SessionSource } from './sessions.ts'
 
 export interface SubscriberOptions {
