@@ -11,7 +11,7 @@ import { exponentialMs } from '../../runtime/backoff.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { answerWithinMs } from '../queue/consumer.ts'
+import { answerWithinMs } from '../dispatch/engine-timeout.ts'
 import { batchMax, outboxRelay, type Relay } from './relay.ts'
 import { streamedRelay } from './streamed-relay.ts'
 

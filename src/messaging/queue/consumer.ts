@@ -11,14 +11,13 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { type Outage, trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
+import { answerWithinMs } from '../dispatch/engine-timeout.ts'
 import { type ConsumerPlan, type InFlight, inFlight } from './in-flight.ts'
 import { requireSupport } from './support.ts'
 
 const openPause = { baseMs: 200, capMs: 60_000, jitter: 'equal' } as const
 /** How long the last settlements may take when the consumer stops. What they miss comes again elsewhere. */
 const lastAnswersMs = 2_000
-/** An idle consumer polls about every five seconds, so an engine that hangs is reported within ten. */
-export const answerWithinMs = 3_500
 
 export function consumer(plan: ConsumerPlan): Pausable {
   const { queue, ttlMs } = plan

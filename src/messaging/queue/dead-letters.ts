@@ -4,18 +4,13 @@
  */
 
 import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
-import {
-  requireInteger,
-  requireOptions,
-  requirePage,
-  requireText,
-  shownValue,
-} from '../../ports/arguments.ts'
+import { requireInteger, requireOptions, requireText, shownValue } from '../../ports/arguments.ts'
 import type { Page } from '../../ports/node.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { QueueInspection, DeadLetter as StoredLetter } from '../../ports/queue-store.ts'
 import { sleep } from '../../runtime/index.ts'
+import { checkPage } from '../dispatch/dead-letter-page.ts'
 import type { OpenedQueue } from './opened-queue.ts'
 import type { Payloads } from './payloads.ts'
 
@@ -54,16 +49,6 @@ const redriveMax = 1_000
 const chosenMax = 100_000
 
 const paceNames = optionNames<RedriveOptions>({ count: true, everyMs: true })
-const pageNames = optionNames<Page>(
-  { after: true, limit: true, signal: true },
-  { cursor: 'after', count: 'limit' },
-)
-
-/** For every `deadLetters()`. @throws {InvalidArgumentError} */
-export function checkPage(context: MisuseContext, page: Page | undefined): void {
-  requirePage(page)
-  checkOptionNames(context, 'deadLetters()', page, pageNames)
-}
 
 async function inspectionOf(queue: OpenedQueue): Promise<QueueInspection> {
   const { inspection } = (await queue.open()).store

@@ -9,7 +9,7 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
-import { answerWithinMs } from '../queue/consumer.ts'
+import { answerWithinMs } from '../dispatch/engine-timeout.ts'
 import type { GroupPlace, GroupPlan } from './contract.ts'
 import { partitionWorker } from './partition-worker.ts'
 
