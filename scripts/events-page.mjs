@@ -30,11 +30,23 @@ async function catalogue() {
   }
 }
 
-const plain = (sentence) =>
-  sentence
-    .replace(/[[\]]/g, '')
-    .replace(/\{(\w+)(?:\|\w+)?\}/g, '*$1*')
-    .replaceAll('|', '\\|')
+/** A list item with the fields of each member of the interface `Events`. */
+function listenerEvents() {
+  const path = join(root, 'src/ports/node.ts')
+  const { statements } = ts.createSourceFile(
+    path,
+    readFileSync(path, 'utf8'),
+    ts.ScriptTarget.ES2023,
+  )
+  const { members } = statements.find(({ name }) => name?.text === 'Events')
+  const types = new Map(members.map(({ name, type }) => [name.text, type]))
+  return [...types].map(([event, type]) => {
+    const fields = type.members ?? types.get(type.indexType.literal.text).members
+    return `- \`${event}\`: ${fields.map(({ name }) => `*${name.text}*`).join(', ')}`
+  })
+}
+
+const plain = (sentence) => sentence.replace(/[[\]]/g, '').replace(/\{(\w+)(?:\|\w+)?\}/g, '*$1*')
 
 const levels = ({ level, except }) =>
   except === undefined ? level : `${level}; ${except.level} if *${except.field}* is ${except.value}`
@@ -42,17 +54,16 @@ const levels = ({ level, except }) =>
 const { eventSections } = await catalogue()
 const sections = Object.entries(eventSections).map(([title, events]) => {
   const rows = Object.entries(events).map(
-    ([name, event]) => `| \`${name}\` | ${levels(event)} | ${plain(event.sentence)} |`,
+    ([name, event]) => `- \`${name}\` (${levels(event)}): ${plain(event.sentence)}`,
   )
-  return [`## ${title}`, '', '| event | level | message |', '| --- | --- | --- |', ...rows].join(
-    '\n',
-  )
+  return [`## ${title}`, '', ...rows].join('\n')
 })
 const page = `# Events
 
 <!-- Written by \`node scripts/events-page.mjs\` from src/observability/event-catalogue.ts. -->
 
-These are the events that a node logs. Words in *italics* are fields of the event, and a part whose field is missing is left out.
+These are the events that a node logs, with their levels and messages.
+Words in *italics* are fields of the event, and a part whose field is missing is left out.
 *next* is the retry and its delay, or what happens instead. The level \`error\` means that an operator must act or work is lost;
 \`warn\` means that the node continues, but something is wrong.
 
@@ -62,6 +73,15 @@ These are the events that a node logs. Words in *italics* are fields of the even
 - An observer that throws affects neither the work nor the other observers.
 - Regardless of \`observe\`, each event is published on \`node:diagnostics_channel\` as \`holdfast:EVENT\`, and each span on the
   \`TracingChannel\` \`holdfast:SPAN\`.
+
+## Events for listeners
+
+\`node.on(name, listener)\` receives only the following events, in the process where they happen. They are separate from the log events below.
+
+${listenerEvents().join('\n')}
+
+For a listener, \`jobFailed\` means that a background job has failed its last attempt or was refused. In the log, that is \`jobGivenUp\`;
+the log event \`jobFailed\` belongs to MapReduce and other batch computations.
 
 ${sections.join('\n\n')}
 `

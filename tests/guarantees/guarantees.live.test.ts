@@ -31,10 +31,17 @@ async function printed(into: string, ...flags: string[]): Promise<string> {
 function cellsOf(page: string): Map<string, string> {
   const cells = new Map<string, string>()
   for (const section of page.split('\n## ')) {
-    for (const [, verdict = '', run] of section.matchAll(
-      /\[([^\]]+)\]\(\S+?results\/(\S+)\.jsonl/g,
-    )) {
-      cells.set(`${section.split('\n')[0]} ${run}`, verdict)
+    const [title] = section.split('\n')
+    const [head = [], , ...rows] = (section.match(/(?<=^\| ).*(?= \|$)/gm) ?? []).map((row) =>
+      row.split(' | '),
+    )
+    if (head[1] !== 'kill') continue
+    for (const [engines = '', ...verdicts] of rows) {
+      for (const engine of engines.split(', ')) {
+        for (const [index, verdict] of verdicts.entries()) {
+          if (verdict !== '–') cells.set(`${title} ${engine}/${head[index + 1]}`, verdict)
+        }
+      }
     }
   }
   return cells
@@ -73,8 +80,11 @@ for (const [needs, ...names] of deployments) {
   engineSuiteWith(describe, { controlled: true })(needs, `the rows of ${names.join(', ')}`, () => {
     it.each(names)('LK-1, LK-2, LK-6, LK-8, EL-1: %s keeps what the page says', async (engine) => {
       const faults = isFull ? [] : ['--faults', 'pause,failover']
-      const cells = cellsOf(await printed(engine, '--engines', engine, ...faults))
-      expect(cells.size).toBeGreaterThan(8)
+      const page = await printed(engine, '--engines', engine, ...faults)
+      const cells = cellsOf(page)
+      // Four features under at least two faults, and the cost of waiting.
+      expect(cells.size).toBeGreaterThanOrEqual(8)
+      expect(page).toMatch(new RegExp(`\\| ${engine} \\| (polling|notification) `))
       for (const [cell, verdict] of cells) {
         for (const loss of verdict.match(/\*\*.+?\*\*|refused|no token/g) ?? []) {
           expect(cellsOf(published).get(cell), cell).toContain(loss)

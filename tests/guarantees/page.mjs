@@ -38,6 +38,16 @@ function verdictOf(history, feature, fault) {
 const table = (head, rows) =>
   [head, head.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n')
 
+/** Engines with equal results share a row. */
+function mergeEqualRows(rows) {
+  const merged = new Map()
+  for (const [name, ...cells] of rows) {
+    const key = cells.join('|')
+    merged.set(key, [merged.has(key) ? `${merged.get(key)[0]}, ${name}` : name, ...cells])
+  }
+  return [...merged.values()]
+}
+
 export const resultsPath = 'tests/guarantees/results'
 export const pagePath = 'docs/engines/guarantees.md'
 
@@ -52,19 +62,18 @@ export function pageOf(folder) {
   const names = Object.keys(engines).filter((name) => has(`${resultsPath}/${name}`))
   function cell(name, feature, fault) {
     const path = `${resultsPath}/${name}/${fault}.jsonl`
-    return has(path) ? `[${verdictOf(read(path), feature, fault)}](../../${path})` : '–'
+    return has(path) ? verdictOf(read(path), feature, fault) : '–'
   }
   const matrices = features.map((feature) => {
-    const rows = names.map((name) => [name, ...faults.map((fault) => cell(name, feature, fault))])
+    const rows = mergeEqualRows(
+      names.map((name) => [name, ...faults.map((fault) => cell(name, feature, fault))]),
+    )
     return `## ${feature[0].toUpperCase()}${feature.slice(1)}\n\n${table(['engine', ...faults], rows)}`
   })
   const costs = names.flatMap((name) => {
     const path = `${resultsPath}/${name}/waiters.jsonl`
     return (has(path) ? read(path) : []).map(({ line, questions, ttlMinMs }) => [
-      ...[
-        `[${name}](../../${path})`,
-        line === 'none' || name.endsWith('-pgbouncer') ? 'polling' : 'notification',
-      ],
+      ...[name, line === 'none' || name.endsWith('-pgbouncer') ? 'polling' : 'notification'],
       ...[questions.one, questions.many, ttlMinMs],
     ])
   })
@@ -72,10 +81,10 @@ export function pageOf(folder) {
 
 This page shows what locks, semaphores and leader election did on each engine under crashes, pauses, network partitions and failovers.
 \`node tests/guarantees/matrix.mjs --into .\` generates it from real servers and processes. For messages on a Redis Cluster, see
-[resharding and failover](redis.md#resharding-and-failover).
+[resharding and failover](redis-cluster.md#resharding-and-failover).
 
 In each test, process A holds a lease, a fault is injected, and process B asks for the same lease. B then writes through
-[a fence](../guides/fence.md), and A attempts a late write. Each cell links to its history, in which \`claimed\` is the last time that
+[a fence](../guides/fence.md), and A attempts a late write. The histories are in \`${resultsPath}\`, where \`claimed\` is the last time that
 \`isHeld()\` returned true. A cell is one run: it shows what can happen, and does not prove that nothing worse can.
 
 | fault | what happens |
@@ -102,7 +111,7 @@ ${matrices.join('\n\n')}
 
 The table counts the calls that one process made to its driver in ${waitersMs} ms while another held the key. Polls have jitter.
 
-${table(['engine', 'waits by', '1 waiter', '10,000 waiters', 'shortest `ttlMs`'], costs)}
+${table(['engine', 'waits by', '1 waiter', '10,000 waiters', 'shortest `ttlMs`'], mergeEqualRows(costs))}
 
 ## Deployments
 
