@@ -41,15 +41,20 @@ function sectionsOf(group: readonly Command[]): string[] {
     const rows = own(argumentsOf(command))
     const base = group.slice(0, index).find((earlier) => {
       const theirs = own(argumentsOf(earlier))
-      return theirs.length > 3 && theirs.every((row) => rows.includes(row))
+      return (
+        theirs.length > 1 &&
+        theirs.every((row) => rows.includes(row)) &&
+        earlier.notes === command.notes
+      )
     })
     const inherited = base === undefined ? [] : argumentsOf(base)
     return [
       `${group.length > 1 ? '###' : '##'} holdfast ${command.name}`,
-      `\`${usageOf(command)}\``,
-      command.about + (base === undefined ? '' : ` It takes all arguments of ${linkTo(base)}.`),
+      command.operands.length > 0 ? `\`${usageOf(command)}\`` : '',
+      command.about +
+        (base === undefined ? '' : ` The arguments and notes of ${linkTo(base)} apply.`),
       rows.filter((row) => !inherited.includes(row)).join('\n'),
-      escaped(own(sentencesOf(command)).join(' ')),
+      base === undefined ? escaped(own(sentencesOf(command)).join(' ')) : '',
     ]
   })
 }
