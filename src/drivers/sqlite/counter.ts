@@ -1,9 +1,9 @@
 /**
- * The clock and the counter of one SQLite file: a single row that each writing batch moves on first, and from
- * which the statements behind it read the time and their numbers.
+ * The clock and the counter of one SQLite file. They are a single row that a write batch advances first, and from which its
+ * later statements read the time and their sequence numbers.
  *
- * Numbers are never used twice and only grow. They start at the file's time, so those of a new file are above those
- * of the one before it. 1,024 of them fit a millisecond, and they are safe integers until the year 2248.
+ * Numbers only grow, and are never reused. They start from the file's time, so those of a new file are above those of its
+ * predecessor. There are 1,024 per millisecond, and they are safe integers until the year 2248.
  */
 import type { SqlStatement } from '../../runtime/sql.ts'
 import {
@@ -27,7 +27,7 @@ export const counterTable: string = `
 /** The file's time, in a batch that began with `advanced`. */
 export const now = '(SELECT clock_ms FROM holdfast_counter)'
 
-/** The file's time for those who only look. It takes the first three parameters. */
+/** The file's time in a read-only statement. It uses the first three parameters. */
 export const nowToReaders: string = `
   (SELECT ${clockNow('?1', '?2', '?3')} FROM holdfast_counter)`
 
@@ -37,12 +37,12 @@ const ADVANCE = `
     ${clockAdvance('?1', '?2', '?3')}`
 const ADVANCE_RETURNING = `${ADVANCE} RETURNING next_number`
 
-/** Takes `count` numbers: those below `next_number` after it. */
+/** Advances the clock and reserves `count` numbers, which are those just below the new `next_number`. */
 export function advanced(reading: ClockReading, count = 0): SqlStatement {
   return { sql: ADVANCE, parameters: [...clockParameters(reading), count] }
 }
 
-/** As `advanced`, and returns `next_number`. For that SQLite builds a temporary table, which costs as much as the update. */
+/** Like `advanced`, but returns `next_number`. For that SQLite builds a temporary table, which costs as much as the update. */
 export function advancedReturning(reading: ClockReading, count: number): SqlStatement {
   return { ...advanced(reading, count), sql: ADVANCE_RETURNING }
 }

@@ -30,18 +30,17 @@ export function databaseOfFile(file: SqlFile): DatabaseStore {
     listen: (topic, wake) => file.listen(`database/${topic}`, wake),
     notify(topic) {
       const hints = [`database/${topic}`]
-      // Who waits for it looks by itself, too.
       file.run({ statements: [{ sql: 'SELECT 1' }], hints, durability: 'relaxed' }).catch(() => {}) // listeners poll, too
     },
   }
 }
 
-/** Asked again after so long while the user's own transaction is open on the connection. */
+/** How often a statement checks again while the user's transaction is open on the connection. */
 const pauseMs = 2
-/** A transaction that stays open for so long was forgotten. */
+/** A transaction that stays open for this long is assumed to be forgotten. */
 const openMaxMs = 5_000
 
-/** @param topics of all nodes of this process that share the connection. */
+/** @param topics shared by all nodes of this process that use the connection. */
 export function databaseOfConnection(
   connection: SyncSqlite,
   topics: TopicSubscribers,
@@ -80,7 +79,7 @@ export function databaseOfConnection(
   }
 }
 
-/** The libraries say it in different fields, and all of them in words. */
+/** The libraries put the error code in different fields, so the message is tested instead. */
 function connectionError(cause: unknown): StoreBusyError | InvalidArgumentError {
   const message = errorMessage(cause)
   return /locked|busy/i.test(message)

@@ -1,18 +1,16 @@
 /**
- * The clock of due times. Delays must outlive a reboot, so they are kept on wall time; but a wall clock
- * may be set back, and then what was due would be due no longer. So the file remembers the latest time
- * it has acted on, with the monotonic reading that belongs to it, and its time is the later of two: the
- * wall clock, and the remembered time plus what the monotonic clock has counted since.
+ * The clock for due times. Delays must survive a reboot, so they are stored in wall time. But a wall clock can be set back,
+ * and due items would then stop being due. The file therefore stores the latest time it has used, with the matching monotonic
+ * reading. Its time is the later of the wall clock and the stored time plus the monotonic time since then.
  *
- * - A step back changes nothing: time goes on at the rate of the monotonic clock.
- * - A step forward is believed: what falls due within the step is due at once, too early by the step.
- *   Nothing can tell a wrong step from a machine that has slept. Later delays run as usual, because
- *   they are counted from the file's time. Expiries and dedup horizons shrink by the step likewise.
- * - After a reboot the monotonic clock has begun anew. Whoever opens the file first gives every row an
- *   anchor in the new boot, so time goes on from where it was, even if the wall clock has meanwhile been
- *   set back. What passed while the machine was off counts as far as the wall clock shows it.
+ * - A step back changes nothing, because time continues at the rate of the monotonic clock.
+ * - A step forward is trusted, because it cannot be told from a machine that was asleep. Items that fall due within the step
+ *   are due at once, and expiries and deduplication windows shrink by the step. Later delays are unaffected, because they
+ *   count from the file's time.
+ * - After a reboot the monotonic clock restarts. The first write anchors the stored time in the new boot, so time continues
+ *   from where it was even if the wall clock was set back. Downtime counts as far as the wall clock shows it.
  *
- * A reading is taken before the batch is sent and may be old when it runs: late again, never early.
+ * A reading is taken before its batch is sent, and may be stale when the batch runs. That makes items due late, never early.
  */
 import type { Clock } from '../../runtime/clock.ts'
 import type { SqlValue } from '../../runtime/sql.ts'
@@ -36,7 +34,7 @@ export function clockNow(wall: string, monotonic: string, boot: string): string 
     THEN max(0, ${monotonic} - clock_monotonic_ms) ELSE 0 END)`
 }
 
-/** Assignments that make the row remember its time. */
+/** The SQL assignments that store the current time in the row. */
 export function clockAdvance(wall: string, monotonic: string, boot: string): string {
   return `clock_ms = ${clockNow(wall, monotonic, boot)},
     clock_monotonic_ms = CASE WHEN clock_boot = ${boot}
@@ -44,7 +42,10 @@ export function clockAdvance(wall: string, monotonic: string, boot: string): str
     clock_boot = ${boot}`
 }
 
-/** Readings of one process: they hide a step back even from those who only look. */
+/**
+ * Returns a function that reads this process's clock. Its wall time never steps back, which also protects read-only
+ * statements.
+ */
 export function dueClock(clock: Clock): () => ClockReading {
   let latestMs = 0
   let latestMonotonicMs = 0
@@ -56,7 +57,7 @@ export function dueClock(clock: Clock): () => ClockReading {
   }
 }
 
-/** In the order that statements expect them. */
+/** Returns the reading as parameters, in the order that statements expect. */
 export function clockParameters(reading: ClockReading): readonly SqlValue[] {
   return [reading.wallMs, reading.monotonicMs, reading.bootId]
 }

@@ -4,7 +4,11 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
-/** Checks a URL at once. @returns finds the path. @throws {InvalidArgumentError} */
+/**
+ * Validates a URL immediately.
+ * @returns a function that resolves the path.
+ * @throws {InvalidArgumentError}
+ */
 export function pathOf(given: string): (runtime: Pick<Runtime, 'disk'>) => Promise<string> {
   const text = given.trim()
   if (!/^(file:|[a-z][a-z\d+.-]+:\/\/)/i.test(text)) return async () => given
@@ -22,7 +26,7 @@ function decodedPath(url: string): string {
   } catch {
     // Refused below.
   }
-  // Not shown: the URL of another engine has a password.
+  // The message omits the URL, because that of another engine may contain a password.
   throw new InvalidArgumentError(
     'the URL of sqlite() names no local file; expected a path, file:data/shop.db or file:///var/data/shop.db, without query parameters',
   )

@@ -14,7 +14,7 @@ export interface KeyRange {
 
 const codePointMax = 0x10ffff
 
-// Every text sorts before every blob: the end of a range that has none.
+// Every text sorts before every blob, so this is the end of an unbounded range.
 const afterAllText = new Uint8Array(0)
 
 export function keyRange(prefix: string): KeyRange {

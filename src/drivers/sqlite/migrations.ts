@@ -18,8 +18,8 @@ import { recordTables } from './records/record-tables.ts'
 import { registryTables } from './registry/registry-statements.ts'
 
 /**
- * Files of version 0.1 have one script applied, and other tables under the names that are used here. So the first
- * script leaves a mark that theirs did not, and the second one needs it.
+ * Files of release 0.1 have one script applied, and different tables under the names used here. The first script therefore
+ * creates a marker table that they lack, and the second fails without it.
  */
 const mark = `
   CREATE TABLE holdfast_format (since TEXT NOT NULL) STRICT;
@@ -67,7 +67,7 @@ export async function openFile(
   return open()
 }
 
-/** A large file takes longer to upgrade than an opening waits. Only a file of 0.1 opens with one script and no lock. */
+/** Upgrading a large file takes longer than an open waits for the lock. Only a file of 0.1 opens with one script and no lock. */
 function isBeingUpgraded({ sql }: Runtime, path: string): Promise<boolean> {
   return sql.open({ path, migrations: [mark], busyMs: 1 }).then(
     (file) => file.close().then(() => true),

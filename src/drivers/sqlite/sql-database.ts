@@ -1,6 +1,6 @@
 /**
- * The user's own data in a SQLite file of their own, asked in batches that are undone unless each statement met the
- * rows it expects.
+ * The user's own data in a separate SQLite file. Statements run in batches, which are rolled back unless each statement
+ * matches the expected number of rows.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
@@ -40,7 +40,7 @@ export async function sqliteDatabase(
 ): Promise<SqlDatabase> {
   requireNode(node)
   checkDatabase(options)
-  // A part's name is short, and it is the end of a path that tells files apart.
+  // A part's name must be short, and the end of a path is what tells files apart.
   const name = options.path.slice(-200)
   return node.part('database', name, options, () => databasePart(node.runtime, options)).opened()
 }

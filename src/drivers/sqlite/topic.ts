@@ -1,7 +1,6 @@
 /**
- * The topic of a hint is a short fixed-size name for a long one: topics are limited to 200 characters,
- * names are not, and a name may hold any character. Two names may meet in one topic; then a hint is
- * spurious, which hints may be anyway.
+ * A notification topic is a fixed-size hash of a name, because topics are limited to 200 characters, while names can be longer
+ * and hold any character. A collision only causes a spurious notification, which listeners must tolerate anyway.
  */
 
 /** FNV-1a over UTF-16 units, twice with different starts: 64 bits in 16 hex digits. */

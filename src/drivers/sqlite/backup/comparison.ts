@@ -1,6 +1,6 @@
 /**
- * Compares a restore with the live SQLite file. Writers are kept out for a few samples of the log, so that one snapshot
- * and one moment of the archive are the same state.
+ * Compares a restore with the live SQLite file. Writers are blocked for a few WAL samples, so that a snapshot of the file and
+ * a point in the archive hold the same state.
  */
 import { join } from 'node:path'
 import { CorruptDataError, UnavailableError } from '../../../errors.ts'
@@ -9,7 +9,7 @@ import { inScratchFolder } from '../../shared/backup/file-system.ts'
 import { withReader } from './reader-process.ts'
 import { restoreFile } from './restore.ts'
 
-/** A longer pause follows if no sample fell into the shorter one. */
+/** How long writers are blocked. If no sample fell within a pause, the next longer one is tried. */
 const pausesMs = [50, 250, 1_000]
 
 export async function compareFile(

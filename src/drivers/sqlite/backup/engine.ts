@@ -1,9 +1,9 @@
 /**
  * Physical backup of SQLite: a copy of the file, and the pages of its write-ahead log. The database gains one table,
- * `holdfast_backup_source`, with a random id: a file has no identity of its own that survives a restore.
+ * `holdfast_backup_source`, with a random id, because a file has no identity that survives a restore.
  *
- * Weaker than on Postgres: SQLite keeps no log for an absent reader. Each start of the backup begins a new generation, and
- * the moments since its last end cannot be restored.
+ * Unlike Postgres, SQLite keeps no log for an absent reader. Each start of the backup therefore begins a new generation, and
+ * the time during which no backup ran cannot be restored.
  */
 
 import { realpath, stat } from 'node:fs/promises'
@@ -19,7 +19,7 @@ import { compareFile } from './comparison.ts'
 import { type ReaderProcess, readerProcess, withReader } from './reader-process.ts'
 import { restoreFile } from './restore.ts'
 
-/** @param mayCreate `false`: no table is created, and a file without an id is known by its path. */
+/** @param mayCreate if `false`, no table is created, and a file without an id is identified by its path. */
 export function sqliteBackup(
   source: string | SyncSqlite,
   context: BackupContext,
@@ -110,7 +110,7 @@ function logFollower({ call, close }: ReaderProcess): LogFollower {
   }
 }
 
-/** The file of the user's connection, if a backup can follow it faithfully and without harm. */
+/** Returns the file of the user's connection. It throws unless a backup can follow that file correctly and safely. */
 function checkedPath(connection: SyncSqlite): string {
   const ask = (sql: string) => String(Object.values(connection.prepare(sql).all()[0] ?? {})[0])
   const refuse = (reason: string): never => {

@@ -1,6 +1,6 @@
 /**
- * The page log is the format of SQLite's archived log. SQLite's own log has no times, so it is sampled, and a record holds
- * the pages that were committed between two samples. A large sample has several records with the same head.
+ * The page log is the archive format for SQLite's WAL. The WAL has no timestamps, so it is sampled, and a record holds the
+ * pages that were committed between two samples. A large sample is split into several records with the same `Sample` fields.
  */
 import { Buffer } from 'node:buffer'
 
@@ -15,7 +15,7 @@ export interface Sample {
 }
 
 export interface PageRecord extends Sample {
-  /** By their numbers, which begin at 1. */
+  /** Each page with its number. Numbers start at 1. */
   readonly pages: readonly (readonly [number, Uint8Array])[]
 }
 

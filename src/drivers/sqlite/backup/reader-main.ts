@@ -23,7 +23,10 @@ import { readAt } from './wal-files.ts'
 import { walFollower } from './wal-follower.ts'
 
 interface Following {
-  /** Empty at the end of the file. Pages may be torn or of different ages: the log repairs that. */
+  /**
+   * Reads a chunk of the database file, which is empty at its end. Pages may be torn or of different ages, which the log
+   * repairs.
+   */
   base(position: number): Uint8Array
   mark(): number
   read(): LogPiece
@@ -32,21 +35,24 @@ interface Following {
 export interface ReaderCalls extends Following {
   follow(scratchFolder: string): void
   checkIntegrity(): void
-  /** The id that the file holds. With `mayCreate`, it gets one if it has none. */
+  /** Returns the id stored in the file. With `mayCreate`, it stores one if there is none. */
   identify(mayCreate: boolean): string | undefined
-  /** Notes the inode of a restored file in it, so that the note does not hold for a copy. */
+  /** Marks the file as restored. The marker contains the inode, so it is not valid in a copy. */
   markRestored(): void
   isRestored(): boolean
-  /** Begins a snapshot, and keeps writers out for so long. @returns the times between which it was the latest state. */
+  /**
+   * Begins a snapshot, and blocks writers for `quietMs`.
+   * @returns the interval in which the snapshot was the latest state.
+   */
   snapshot(quietMs: number): { readonly fromMs: number; readonly untilMs: number }
-  /** Of the snapshot, if there is one. */
+  /** Computes the table digests, from the snapshot if there is one. */
   digests(): TableDigests
 }
 
 /** The resolution of a restore. */
 const sampleEveryMs = 10
 const [, , path = ''] = process.argv
-/** The collector must close none of them. */
+/** These references keep the garbage collector from closing any connection. */
 const connections: SyncDatabase[] = []
 let frozen: SyncDatabase | undefined
 const calls: Partial<ReaderCalls> = {
@@ -121,7 +127,7 @@ function markRestored(): void {
       REPLACE INTO holdfast_backup_source VALUES (2, '${restoreMark()}');
       PRAGMA wal_checkpoint(TRUNCATE)`)
   } catch (error) {
-    // A file without an id needs no note, and a damaged database must still be restorable.
+    // A file without an id needs no marker, and a damaged database must still be restorable.
     if (!/no such table|malformed|not a database/.test((error as Error).message)) throw error
   }
 }

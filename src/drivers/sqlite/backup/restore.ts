@@ -1,5 +1,5 @@
 /**
- * Restore of an SQLite file: writes the base backup, then the pages of each sample before the moment.
+ * Restores an SQLite file. It writes the base backup, and then the pages of each sample before the target time.
  */
 import { existsSync } from 'node:fs'
 import { link, open } from 'node:fs/promises'
@@ -9,7 +9,7 @@ import type { Recovery } from '../../../ports/data/backup-engine.ts'
 import { inScratchFolder, syncFolder } from '../../shared/backup/file-system.ts'
 import { decodeRecords } from './page-log.ts'
 
-/** Samples are 10 ms apart. After a stall this long, the one before a moment is no longer taken for it. */
+/** Samples are normally 10 ms apart. After a stall this long, the previous sample no longer stands in for the target time. */
 const blurMaxMs = 5_000
 
 function unsampled(afterMs: number, beforeMs: number): Error {
@@ -20,7 +20,10 @@ function unsampled(afterMs: number, beforeMs: number): Error {
   )
 }
 
-/** The file appears whole or not at all. @returns the moment reached. */
+/**
+ * The file appears atomically.
+ * @returns the time that the restore reached.
+ */
 export async function restoreFile(
   recovery: Recovery,
   path: string,

@@ -1,5 +1,5 @@
 /**
- * The spool holds the page log until the archive has it: one piece in memory, the others in files without a name, which
+ * The spool buffers the page log until the archive has it. One chunk is in memory, and the others are in unlinked files, which
  * vanish with the process.
  */
 import { Buffer } from 'node:buffer'
@@ -12,9 +12,9 @@ import { encodeRecord, type PageRecord } from './page-log.ts'
 import { readAt } from './wal-files.ts'
 
 export interface Spool {
-  /** @throws {LimitExceededError} about 2 GiB wait. */
+  /** @throws {LimitExceededError} if about 2 GiB are already buffered. */
   write(record: PageRecord): void
-  /** How many calls of `take` give all that was written so far. */
+  /** Returns how many calls of `take` it needs to drain everything written so far. */
   pieces(): number
   take(): Pick<LogPiece, 'bytes' | 'untilMs'>
 }

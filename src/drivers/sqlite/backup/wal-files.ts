@@ -19,7 +19,7 @@ export interface WalIndex {
 }
 
 export interface WalFiles {
-  /** `undefined` while a writer changes it. */
+  /** Returns `undefined` while a writer is changing the index. */
   index(): WalIndex | undefined
   /** The last version of each page in these frames. */
   pages(salt: bigint, after: number, count: number): Map<number, Uint8Array>

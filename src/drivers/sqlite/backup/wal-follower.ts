@@ -1,9 +1,9 @@
 /**
  * Log shipping for SQLite: copies each committed frame of the write-ahead log before SQLite can overwrite it.
  *
- * SQLite overwrites no frame that was committed after an open read transaction began. So one is open at all times, and it
- * ends only after the next has begun and all frames up to then are copied. The log can begin again once a checkpoint has
- * reached its end. On a database that is never quiet, that takes the write lock for the time of one checkpoint.
+ * SQLite overwrites no frame that was committed after an open read transaction began. The follower therefore keeps one open at
+ * all times, and ends it only after the next has begun and all frames up to then are copied. The log can restart once a
+ * checkpoint has reached its end. On a database that is never idle, that requires the write lock for one checkpoint.
  */
 import { StoreBusyError } from '../../../errors.ts'
 import { primaryCode } from '../../../runtime/sqlite/sql-failure.ts'
@@ -14,7 +14,10 @@ import { type WalIndex, walFiles } from './wal-files.ts'
 export interface WalFollower {
   /** Copies what was committed since the last sample, and keeps the log short. */
   poll(): void
-  /** Copies it, and writes a record even if there is nothing. @returns the moment of that record. */
+  /**
+   * Copies the new commits, and writes a record even if there are none.
+   * @returns the time of that record.
+   */
   mark(): number
 }
 
@@ -97,8 +100,8 @@ export function walFollower(
   return {
     poll() {
       sample()
-      // A checkpoint of the user waits for readers: first to reach the end of the log, and to restart it, to leave the log.
-      // A reader that begins after a complete checkpoint reads only the database file.
+      // A user's checkpoint waits for readers to reach the end of the log. To restart the log, it also waits for them to stop
+      // using it. A reader that begins after a complete checkpoint reads only the database file.
       if (logState !== readerState) advanceReader()
       if (copied - lastCheckpoint < checkpointFrames) return
       checkpoint()

@@ -1,6 +1,6 @@
 /**
- * CacheStore in one SQLite file: a row for each key, with its value and its right to fill, and a short log of changed
- * keys. The tables are made at the first use and are no part of the file's format, since they hold only copies.
+ * `CacheStore` in one SQLite file. Each key is a row with its value and its fill lease, and a short log lists the changed
+ * keys. The tables are created on first use. They hold only cached data, so they are not part of the file's format.
  */
 
 import { outcomeOf, UnavailableError } from '../../../errors.ts'
@@ -59,7 +59,7 @@ const PUT = `
   INSERT OR REPLACE INTO holdfast_cache (space, key, value, ends_ms) VALUES (?1, ?2, ?3, ${now} + ?4)`
 const DROP = `
   DELETE FROM holdfast_cache WHERE space = ?1 AND key IN (SELECT value FROM json_each(?2))`
-/** More than a write adds, so that what is over leaves faster than it comes. */
+/** Deletes more rows than a write adds, so that expired rows cannot pile up. */
 const FORGET = `
   DELETE FROM holdfast_cache WHERE rowid IN (
     SELECT rowid FROM holdfast_cache WHERE max(ends_ms, token_ends_ms) <= ${now} + 0 LIMIT 4)`
@@ -74,7 +74,7 @@ const CHANGES = 'SELECT keys FROM holdfast_cache_change WHERE space = ?1 AND pos
 export interface SqliteCacheOptions {
   readonly runtime: Runtime
   readonly namespace: string
-  /** Of `drop` and `put`. A fill never waits for the disk: losing it costs one load. */
+  /** Applies to `drop` and `put`. A fill never waits for the disk, because losing it costs only one load. */
   readonly durability: 'full' | 'relaxed'
 }
 

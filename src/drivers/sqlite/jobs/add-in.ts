@@ -1,5 +1,5 @@
 /**
- * Adding a job within the user's transaction, on their own connection to the same file.
+ * Adds a job within the user's transaction, on the user's own connection to the same file.
  */
 import type { AddResult, NewJob } from '../../../ports/jobs/job-store.ts'
 import type { TransactionPart } from '../../../ports/transaction.ts'
@@ -31,7 +31,7 @@ export function* addingIn(scope: string, job: NewJob, wallMs: number): Transacti
 
 function* storing(scope: string, job: NewJob, wallMs: number): TransactionPart<AddResult> {
   const { id, input, meta, debounce, unique, dueAtMs } = job
-  // A write, so that the transaction has the lock before it reads.
+  // This is a write, so that the transaction holds the write lock before it reads.
   const clock = yield {
     text: 'UPDATE holdfast_counter SET id = 1 RETURNING CAST(clock_ms AS TEXT) AS now',
     values: [],

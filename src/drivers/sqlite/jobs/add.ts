@@ -1,5 +1,5 @@
 /**
- * The statements that add jobs. All jobs of a call travel as one JSON array.
+ * The statements that add jobs. All jobs of a call are passed as one JSON array.
  */
 import type { AddResult, NewJob } from '../../../ports/jobs/job-store.ts'
 import type { SqlStatement } from '../../../runtime/sql.ts'
@@ -22,7 +22,7 @@ const DEBOUNCE = `
   FROM found WHERE seq IN (SELECT target FROM found) AND seq = target
   RETURNING holdfast_job.id, debounce`
 
-/** The id of the job that a repeat of this unique key joins. */
+/** Selects the id of the job that a duplicate with this unique key joins. */
 export const holderSql = (scope: string, key: string, until: string): string => `
   SELECT job.id FROM holdfast_job_unique own CROSS JOIN holdfast_job job ON job.scope = own.scope AND job.id = own.job
   WHERE own.scope = ${scope} AND own.name = ${key} AND +state NOT IN ('reporting', 'ended') AND (${until} = 'ended' OR started IS NULL)`
@@ -41,7 +41,10 @@ const insert = (delay: string, condition: string): string => `
     value ->> 9 IS NOT NULL, ${stateAfter(delay)}, ${stateAfter(delay)}, ${now}, ${now}, ${now} + ${delay}, ?3
   FROM json_each(?2) ${condition} ORDER BY key`
 const INSERT = insert('(value ->> 5)', '')
-/** With `dueAtMs` and `unique`. It reads the table that it writes, so SQLite copies the rows to a temporary one first. */
+/**
+ * The insert for jobs with `dueAtMs` or `unique`. It reads the table that it writes, so SQLite first copies the rows to a
+ * temporary table.
+ */
 const INSERT_WITH_OPTIONS = insert(
   `coalesce(max(0, (value ->> 11) - ${now}), value ->> 5)`,
   `WHERE NOT EXISTS (${HOLDER})`,
@@ -50,7 +53,7 @@ const FIRST_ENTRIES = `
   INSERT INTO holdfast_job_entry (job, position, name, value)
   SELECT seq, 1, one.value ->> 10, one.value ->> 9 FROM json_each(?2) one CROSS JOIN holdfast_job
   WHERE scope = ?1 AND holdfast_job.id = one.value ->> 0 AND mark = ?3 AND entries = 1`
-/** For the jobs that were added, and those whose input was replaced. ?2 has the id, the debounce key and the tags of each. */
+/** Tags the jobs that were added, and those whose input was replaced. ?2 has the id, debounce key and tags of each. */
 const TAGS = `
   ${insertTags} SELECT ${tagRow}
   FROM json_each(?2) one CROSS JOIN holdfast_job CROSS JOIN json_each(one.value, '$[2]') tag

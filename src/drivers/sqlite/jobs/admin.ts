@@ -51,7 +51,7 @@ const DELETE_ANNOUNCEMENTS = `DELETE FROM holdfast_job_announcement WHERE expire
 const ANNOUNCEMENTS = `
   SELECT value, max(0, ${nowToReaders} - changed) AS age FROM holdfast_job_announcement WHERE namespace = ?4 AND expires > ${nowToReaders}`
 
-/** Deletes at once what need not linger, so that the next call does not read those jobs again. */
+/** The plan also deletes the jobs that `keepExpired` does not retain, so that the next call does not read them again. */
 export function trimming(scope: string, status: EndStatus, newest: SqlRow): Plan<boolean> {
   return {
     statements: [
@@ -79,7 +79,7 @@ export function sqliteJobAdmin(
   { tables, opensTables, read, change }: JobTables,
 ): JobAdmin {
   const scope = (name: string): string => scopeOf(namespace, name)
-  // A power cut also ends the processes that these writes speak for.
+  // These writes need no sync, because a power cut also ends the processes that they describe.
   const note = (...statements: SqlStatement[]): Promise<void> =>
     change({ statements, answer: () => undefined }, [], 'relaxed')
 
@@ -103,7 +103,7 @@ export function sqliteJobAdmin(
         progress: optionalText(row.progress),
       })),
     async trim(name, status, keep) {
-      // Counting `keep` jobs takes time, so it does not hold the file's write lock.
+      // Counting `keep` jobs is slow, so it happens in a read, without the file's write lock.
       const [newest] = await read(newestExcessSql, scope(name), status, keep)
       return newest !== undefined && change(trimming(scope(name), status, newest), [])
     },

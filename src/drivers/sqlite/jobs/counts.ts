@@ -1,6 +1,6 @@
 /**
- * Stored counts on SQLite. For each name and status with many jobs, one row has the number of those whose status changed before
- * a watermark. Triggers keep it exact, also for release 0.3, and write nothing for a job after the watermark.
+ * Stored job counts on SQLite. For each name and status with many jobs, one row holds the number of jobs whose status changed
+ * before a watermark. Triggers keep it exact, even under release 0.3, and write nothing for a job after the watermark.
  */
 import { endStatuses } from '../../../ports/jobs/stored-job.ts'
 import { type Outages, unreported } from '../../shared/connection/outages.ts'
@@ -8,11 +8,11 @@ import { unfinishedStatuses } from '../../shared/jobs/counts.ts'
 import { nowToReaders } from '../counter.ts'
 import { expiredCounts, type JobTables } from './admin.ts'
 
-/** Fewer jobs after a watermark are counted every time. */
+/** A watermark advances only past at least this many jobs. Fewer are counted on every read. */
 export const storedMin = 1_000
-/** The jobs that are counted under one write lock. */
+/** The most jobs that are counted under one write lock. */
 const stepMax = 10_000
-/** Most jobs leave a status sooner, and so never touch its row. */
+/** How far watermarks stay behind the clock. Most jobs leave a status sooner, and so never touch its count. */
 const lagMs = 10_000
 const task = 'storing the counts of jobs in SQLite'
 
@@ -41,7 +41,7 @@ const statuses = [...unfinishedStatuses, ...endStatuses]
 const eachStatus = `json_each('${JSON.stringify(statuses)}') AS one`
 
 // Reads take the clock as ?1 to ?3, and the scope as ?4.
-/** `live` is how many jobs it had to count. */
+/** Selects the count of each status. `live` is the number of jobs that were not covered by a stored count. */
 export const statusesSql: string = `
   SELECT status, sum(stored + live) AS count, sum(live) AS live FROM (
     SELECT one.value AS status, 0 AS stored, (SELECT count(*) FROM ${afterWatermark('?4', 'one.value')}) AS live FROM ${eachStatus}
@@ -70,7 +70,7 @@ async function advance({ read, change }: Statements, scope: string): Promise<voi
   }
 }
 
-/** The result works in the background, because a reader must not wait for the write lock. */
+/** The returned function works in the background, because a reader must not wait for the write lock. */
 export function countAdvancer(
   statements: Statements,
   outages: Outages = unreported,
@@ -80,7 +80,7 @@ export function countAdvancer(
     if (advancing.has(scope)) return
     advancing.add(scope)
     const done = advance(statements, scope).finally(() => advancing.delete(scope))
-    // The task is named late, so that a call that the driver's closing cuts off is no outage.
+    // `outages` is called only at the end, so that a call that is cut off by closing the driver is not reported.
     done.then(
       () => outages(task).recovered(),
       (error: unknown) => outages(task).failed(error),

@@ -1,5 +1,5 @@
 /**
- * The history of names on SQLite.
+ * Job counts per name and time bucket on SQLite.
  */
 import { tendedMax } from '../../../ports/jobs/job-exchange.ts'
 import {

@@ -103,7 +103,7 @@ export function sqliteJobs(
 
   const advanceCounts = countAdvancer({ read, change }, options.outages)
 
-  // The file has one lock, so no item is locked alone.
+  // The file has a single write lock, so no item can have the outcome `locked`.
   const batch: JobBatchStore = {
     async add(jobs) {
       const { names, groups, inOrder } = groupByName(jobs)
@@ -118,7 +118,7 @@ export function sqliteJobs(
       const hints = requests.flatMap(({ name, exchange }) =>
         [...possibleNotifications(exchange.writes)].map((hint) => topic(name, hint)),
       )
-      // A power cut ends the leases of this machine anyway.
+      // Takes and renewals need no sync, because a power cut ends this machine's leases anyway.
       const isOnlyLeases = requests.every(({ exchange }) =>
         exchange.writes.every(({ move }) => move?.to === 'renew'),
       )

@@ -1,5 +1,5 @@
 /**
- * A part of a batch: its statements, and what their results mean.
+ * A plan is a part of a batch: its statements, and a function that parses their results.
  */
 import type { SqlResult, SqlStatement } from '../../../runtime/sql.ts'
 

@@ -1,8 +1,8 @@
 /**
- * Tables of jobs and workflows in SQLite. They are created when the first name is declared.
+ * The tables of jobs and workflows in SQLite. They are created when the first name is declared.
  *
- * A batch cannot decide in JavaScript, so a statement that changes a row sets its `mark`, and the statements that depend on
- * that change look for the mark.
+ * A batch cannot branch in JavaScript. A statement that changes a row therefore writes a unique value to its `mark`, and the
+ * statements that depend on that change test for the value.
  */
 import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
 import { countTable } from './counts.ts'
@@ -11,8 +11,8 @@ import { historyTable } from './history.ts'
 const ofJob = (row: 'OLD' | 'NEW'): string => `scope = ${row}.scope AND job = ${row}.id`
 
 /**
- * Triggers keep these tables right, also when release 0.3 moves or deletes a job. There is no new column in `holdfast_job`, because
- * SQLite reads all of a strict table to add one.
+ * Triggers keep these tables consistent, even when release 0.3 changes or deletes a job. `holdfast_job` gets no new column,
+ * because SQLite reads a whole strict table to add one.
  */
 const tagsAndOutput = [
   ...historyTable,
@@ -23,7 +23,7 @@ const tagsAndOutput = [
     scope TEXT NOT NULL, job TEXT NOT NULL, place INTEGER NOT NULL, name TEXT NOT NULL, value TEXT NOT NULL,
     job_status TEXT NOT NULL, job_changed INTEGER NOT NULL, PRIMARY KEY (scope, job, place)) STRICT, WITHOUT ROWID`,
   'CREATE INDEX IF NOT EXISTS holdfast_job_tag_listed ON holdfast_job_tag (scope, name, value, job_status, job_changed, job)',
-  // The last job that was added with each key. Its state says whether a repeat joins it.
+  // The last job that was added with each unique key. Its state decides whether a duplicate joins it.
   `CREATE TABLE IF NOT EXISTS holdfast_job_unique (
     scope TEXT NOT NULL, job TEXT NOT NULL, name TEXT NOT NULL, PRIMARY KEY (scope, job)) STRICT, WITHOUT ROWID`,
   'CREATE UNIQUE INDEX IF NOT EXISTS holdfast_job_unique_name ON holdfast_job_unique (scope, name)',
@@ -34,7 +34,8 @@ const tagsAndOutput = [
   `CREATE TRIGGER IF NOT EXISTS holdfast_job_moved AFTER UPDATE OF status ON holdfast_job
     WHEN (NEW.status <> OLD.status OR NEW.changed <> OLD.changed) AND EXISTS (SELECT 1 FROM holdfast_job_tag WHERE ${ofJob('NEW')})
     BEGIN UPDATE holdfast_job_tag SET job_status = NEW.status, job_changed = NEW.changed WHERE ${ofJob('NEW')}; END`,
-  // A debounce assigns `latest` to itself in order to drop the old tags. That of release 0.3 keeps them.
+  // A debounce assigns `latest` to itself to fire this trigger, which drops the old tags. A debounce by release 0.3 keeps
+  // them.
   `CREATE TRIGGER IF NOT EXISTS holdfast_job_debounced AFTER UPDATE OF latest ON holdfast_job
     BEGIN DELETE FROM holdfast_job_tag WHERE ${ofJob('NEW')}; END`,
   `CREATE TRIGGER IF NOT EXISTS holdfast_job_removed AFTER DELETE ON holdfast_job

@@ -8,7 +8,7 @@ import { nowToReaders } from '../counter.ts'
 const OF_JOB = `holdfast_job_tag own INDEXED BY sqlite_autoindex_holdfast_job_tag_1
   WHERE own.scope = holdfast_job.scope AND own.job = holdfast_job.id`
 
-/** All that `storedJobOf` reads. */
+/** All columns that `toStoredJob` reads. */
 export const taggedJobColumns: string = `${jobColumns}, receipt, (SELECT nullif(json_group_object(name, value), '{}') FROM ${OF_JOB}) AS tags`
 
 /** Followed by a `SELECT` of `tagRow`. */

@@ -1,5 +1,5 @@
 /**
- * The statements with which a worker finds and leases jobs. Groups are found by skipping through the index of waiting jobs, so
+ * The statements with which a worker finds and leases jobs. Groups are found by a skip scan over the index of waiting jobs, so
  * there is no table of groups, and the cost does not grow with the backlog.
  */
 import {
@@ -57,7 +57,7 @@ export function maintaining(
 }
 
 const WAITING = "holdfast_job INDEXED BY holdfast_job_ready WHERE scope = ?1 AND state = 'waiting'"
-/** The first ?3 groups after ?2, going on from the first group at the end. */
+/** The first ?3 groups after ?2, wrapping around at the end. */
 const GROUPS = `
   later (grp, place) AS (
     SELECT (SELECT min(grp) FROM ${WAITING} AND grp > ?2), 1
@@ -71,9 +71,9 @@ const GROUPS = `
     SELECT * FROM (SELECT * FROM later UNION ALL SELECT * FROM earlier) WHERE grp IS NOT NULL AND place <= ?3)`
 
 /**
- * Leases up to ?3 of the jobs that `shares` offer. ?4 is the lease, ?5 its duration, ?6 says whether it pins, and ?7 is
- * `countedAttemptsMax`. The mark has the job's place, 1 if its attempt was not counted, and its old `due`, which `RETURNING`
- * cannot see. Without the `IN`, SQLite scans the whole table for the join.
+ * Leases up to ?3 of the jobs that `shares` select. ?4 is the lease, ?5 its duration, ?6 whether it pins the status, and ?7
+ * `countedAttemptsMax`. `mark` receives the job's position, 1 if its attempt was not counted, and its old `due`, which
+ * `RETURNING` cannot see. Without the `IN`, SQLite scans the whole table for the join.
  */
 const lease = (shares: string, condition: string): string => `
   WITH RECURSIVE ${shares},
@@ -122,7 +122,7 @@ function takeResultOf(results: readonly SqlResult[]): TakeResult {
     })
     .sort((a, b) => a.place - b.place)
     .map(({ job }) => job)
-  // A character has up to three bytes.
+  // A UTF-16 code unit takes up to three bytes in UTF-8.
   const bytesMax = 3 * taken.reduce((sum, { input }) => sum + input.length, 0)
   return { taken, isTruncated: bytesMax >= takeLengthMax }
 }

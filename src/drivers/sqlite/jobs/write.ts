@@ -1,5 +1,6 @@
 /**
- * The statements of one `JobWrite`: a conditional change, a look at why it did not apply, and the journal, output and tags.
+ * The statements of one `JobWrite`: a conditional update, a read that shows why it did not apply, and the changes to the
+ * journal, output and tags.
  */
 import {
   type JobMove,
@@ -26,7 +27,7 @@ import { insertTags, tagRow } from './tags.ts'
 const JOB = `scope = ?1 AND id = ?2 AND NOT (state = 'ended' AND due <= ${now})`
 const HAS_KEY =
   '(?3 IS NOT NULL AND EXISTS (SELECT 1 FROM holdfast_job_entry WHERE job = seq AND name = ?3))'
-/** The last one always holds: a statement must name every parameter. */
+/** The last condition is always true. It exists because a statement must mention every parameter. */
 const conditions = (states: readonly JobState[]): string => `
   ${JOB} AND +state IN (${states.map((state) => `'${state}'`).join(', ')}) AND NOT ${HAS_KEY}
   AND (?4 IS NULL OR lease = ?4) AND (?5 IS NULL OR receipt IS NOT ?5)
@@ -35,7 +36,7 @@ const conditions = (states: readonly JobState[]): string => `
 
 const WOKEN = "state = 'delayed' AND pinned"
 const RELEASED = "iif(?14 = 0, 'waiting', 'delayed')"
-/** Null if the time stays. */
+/** Null if the due time is unchanged. */
 const NEW_DUE = `min(${neverMs}, max(${now}, coalesce(?17, ${now} + ?14)))`
 const RESCHEDULED = `CASE ${NEW_DUE} > ${now} WHEN 1 THEN 'delayed' WHEN 0 THEN 'waiting' ELSE state END`
 /** The assignments of each move, and the status after it. */
@@ -82,7 +83,7 @@ const EXPLAIN = `SELECT state, status, entries, lease, receipt, ${HAS_KEY} AS ke
 const MARKED = 'scope = ?1 AND holdfast_job.id = ?2 AND mark = ?3'
 const JOURNAL = `job = (SELECT seq FROM holdfast_job WHERE ${MARKED})`
 const CLEAR = `DELETE FROM holdfast_job_entry WHERE ${JOURNAL} AND (?4 IS NULL OR position <= ?4)`
-/** By way of negative numbers, because positions must be unique after each row. */
+/** Positions are shifted through negative numbers, because uniqueness is checked after each row. */
 const SHIFT = [
   `UPDATE holdfast_job_entry SET position = -position WHERE ${JOURNAL}`,
   `UPDATE holdfast_job_entry SET position = ?4 - position WHERE ${JOURNAL}`,

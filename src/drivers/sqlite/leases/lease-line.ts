@@ -1,6 +1,7 @@
 /**
- * Wake-ups of those who stand in line for a lease. Each listens for its own attempt, so that a release wakes one
- * process and not all. Whoever wakes somebody looks again when that turn is over: the first in line can be dead.
+ * Wakes the waiters of leases. Each listens on the topic of its own attempt, so that a release wakes only one process. A woken
+ * waiter has a turn: a short time in which it must retry. The waker checks again when that time is over, because the waiter
+ * may be dead.
  */
 import { isHoldfastError } from '../../../errors.ts'
 import type { LeaseRequest } from '../../../ports/lease-store.ts'
@@ -9,12 +10,12 @@ import type { SqlFile, SqlResult } from '../../../runtime/sql.ts'
 import { beginTurns, dropDead, pendingTurn, probeWaiters } from './lease-statements.ts'
 
 export interface LeaseLine {
-  /** Hears of wakes for this attempt from now on, if it wants to stand in line. */
+  /** Starts listening for this attempt's wake-ups, if the request wants to join the wait queue. */
   join(request: LeaseRequest): void
   isWaiting(attemptId: string): boolean
-  /** It got its lease or went away: no wake comes afterwards. */
+  /** Stops listening, because the attempt has its lease or was withdrawn. */
   leave(attemptId: string): void
-  /** Wakes those whose turns have begun, by what `beginTurns` gave. */
+  /** Wakes the waiters in a result of `beginTurns`. */
   wake(begun: SqlResult | undefined): void
 }
 
@@ -23,7 +24,7 @@ interface Waiting {
   stopListening(): void
 }
 
-/** A batch can carry so many hints. */
+/** The most notifications that one batch can carry. */
 const hintsMax = 64
 
 const topicOf = (attemptId: string): string => `lease-turn:${attemptId}`
@@ -33,10 +34,10 @@ export function leaseLine(
   { clock, timers, tasks }: Pick<Runtime, 'clock' | 'timers' | 'tasks'>,
 ): LeaseLine {
   const waiting = new Map<string, Waiting>()
-  /** Names of which somebody was woken from here. */
+  /** The keys for which this process has woken a waiter and scheduled a check. */
   const watched = new Set<string>()
 
-  /** A wake is only a hint: whoever does not hear it asks by itself. */
+  /** Wake-ups are best effort, because waiters also poll. */
   function inBackground(work: () => Promise<void>): void {
     tasks.spawn('lease-line', () =>
       work().catch((error: unknown) => {

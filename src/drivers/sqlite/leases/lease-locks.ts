@@ -1,6 +1,6 @@
 /**
- * Group commit of plain locks: all that are taken and freed in one turn of the event loop are one batch, with one
- * statement for each of the two.
+ * Group commit for exclusive locks. The acquires and releases of one event loop tick are one batch, with one statement for
+ * each kind.
  */
 import type { Lease, LeaseRequest } from '../../../ports/lease-store.ts'
 import type { Clock } from '../../../runtime/clock.ts'
@@ -16,9 +16,12 @@ import {
 import type { Granted, LeaseTokens } from './lease-tokens.ts'
 
 export interface LockBatch {
-  /** @returns the token; nothing if somebody holds the name or has a right to it, or it is this very attempt's. */
+  /** @returns the token, or `undefined` if the lock is held (even by this attempt) or has a fair waiter. */
   take(request: LeaseRequest): Promise<number | undefined>
-  /** Frees a lease of any kind. @returns `false` if it was gone. */
+  /**
+   * Releases a lease of any kind.
+   * @returns `false` if it was no longer held.
+   */
   free(lease: Lease): Promise<boolean>
 }
 
@@ -27,7 +30,7 @@ export interface LockBatchOptions {
   readonly clock: Clock
   readonly tokens: LeaseTokens
   keyOf(name: string): string
-  /** Told whose turns began because names were freed. */
+  /** Called with the waiters whose turns began because of a release. */
   wake(begun: SqlResult | undefined): void
 }
 
@@ -38,11 +41,11 @@ export function lockBatch({ file, clock, tokens, keyOf, wake }: LockBatchOptions
     (result?.rows ?? []).map(({ token }) => Number(token))
 
   async function ask(questions: readonly Question[]): Promise<readonly (number | undefined)[]> {
-    // Few leases end before they are freed: only then it must be known which.
+    // Leases rarely expire before their release, so the first try assumes that all are held.
     return (await attempt(questions, true)) ?? (await attempt(questions, false)) ?? []
   }
 
-  /** @returns nothing if not all leases were held; then nothing happened. */
+  /** @returns `undefined` if `allHeld` was wrong, in which case the batch had no effect. */
   async function attempt(
     questions: readonly Question[],
     allHeld: boolean,
@@ -90,7 +93,7 @@ export function lockBatch({ file, clock, tokens, keyOf, wake }: LockBatchOptions
   const answer = createBatcher<Question, number | undefined>({
     sizeMax: 256,
     inFlightMax: 2,
-    // Answers arrive together, and who was answered asks again a few microtasks later.
+    // Results arrive together, and their callers send their next requests a few microtasks later.
     defer: (flush) => queueMicrotask(() => queueMicrotask(flush)),
     send: splitOnRefusal(ask),
   })

@@ -1,21 +1,21 @@
 /**
- * What is asked about leases, in SQL. Locks that nobody waits for are taken and freed many in one statement. Whatever
- * that refuses is asked again by itself, with all that a line, a semaphore or a reader needs.
+ * The statements for leases in SQLite. Uncontended locks are acquired and released many to a statement. A request that this
+ * fast path refuses is retried alone, with full support for wait queues, semaphores and readers.
  *
- * A reading of the clock is taken before the batch is sent, and an old one errs on the safe side: it refuses a name
- * that has just expired, and ends a new lease earlier.
+ * The clock is read before the batch is sent. A stale reading is safe: it refuses a name that has just expired, and ends a new
+ * lease earlier.
  */
 import type { LeaseRequest } from '../../../ports/lease-store.ts'
 import type { SqlStatement } from '../../../runtime/sql.ts'
 import { keyRange } from '../key-range.ts'
 import { lineMax, placeTtlMs, readersMax, turnMs } from './lease-tables.ts'
 
-/** Names in a page of the list, and in one look for what is over. */
+/** The number of names in one page of a listing, and in one sweep. */
 export const pageMax = 1_000
 
 /**
- * Entries: key, attempt, holder, time to live; each gets its own token. It changes a row for each that is granted:
- * rows that come back cost as much as the lock, so `grantedLocks` tells which, and only if it is not all of them.
+ * Each request is key, attempt, holder and time to live, and gets its own token. The statement changes one row per grant.
+ * Returning rows would cost as much as the locks, so `grantedLocks` lists the grants, and only if some were refused.
  */
 export function takeLocks(
   asked: readonly (readonly [string, string, string, number])[],
@@ -38,7 +38,7 @@ export function takeLocks(
   }
 }
 
-/** Right behind `takeLocks`: the tokens that it gave, unless it granted everything. */
+/** Must directly follow `takeLocks`. It returns the granted tokens, or no rows if all requests were granted. */
 export function grantedLocks(asked: readonly (readonly [string, ...unknown[]])[]): SqlStatement {
   return {
     sql: `SELECT token FROM (SELECT 1 WHERE changes() < ?2) CROSS JOIN holdfast_lease_holder
@@ -55,19 +55,19 @@ const FREE = `
 
 type HeldKey = readonly [key: string, token: number]
 
-/** Gives the tokens that were still held. */
+/** Returns the tokens that were still held. */
 export function freeLeases(leases: readonly HeldKey[], nowMs: number): SqlStatement {
   return { sql: `${FREE} RETURNING token`, parameters: [JSON.stringify(leases), nowMs] }
 }
 
-/** Undoes the batch unless all of them were held, which costs half as much to know. */
+/** Rolls the batch back unless all leases were held. That costs half as much as returning their tokens. */
 export function freeAllLeases(leases: readonly HeldKey[], nowMs: number): SqlStatement {
   return { sql: FREE, parameters: [JSON.stringify(leases), nowMs], expect: leases.length }
 }
 
 /**
- * The first in line of each name has its turn, if there is room for it. Entries begin with the key. Gives key,
- * attempt and end of the turn of those to be woken.
+ * Gives the first waiter of each name its turn, if there is room for it. Each entry starts with the key. Returns the key,
+ * attempt and turn deadline of the waiters to wake.
  */
 export function beginTurns(
   entries: readonly (readonly [string, ...unknown[]])[],
@@ -96,8 +96,8 @@ export interface Ask extends LeaseRequest {
 }
 
 /**
- * After a missed turn, all other waiters get a turn at once. The living answer by asking and keep their places, and the
- * dead lose theirs together. Gives the same as `beginTurns`.
+ * After a missed turn, all other waiters get a turn at once. Live ones retry and keep their positions, while the dead are all
+ * removed together. Returns the same rows as `beginTurns`.
  */
 export function probeWaiters(key: string, nowMs: number): SqlStatement {
   return {
@@ -109,7 +109,7 @@ export function probeWaiters(key: string, nowMs: number): SqlStatement {
   }
 }
 
-/** The last result is what `outlook` says. The first and the last but one say who is to be woken. */
+/** The last result is that of `outlookSql`. The first and the second to last list the waiters to wake. */
 export function acquireStatements(ask: Ask, nowMs: number): readonly SqlStatement[] {
   const { key, attemptId, ttlMs, holder = '', shared, line } = ask
   const capacity = shared ? readersMax : (ask.capacity ?? 1)
@@ -155,7 +155,7 @@ const takeSql = `
       WHERE ahead.key = ?1 AND fair = 1 AND ahead.attempt <> ?2
         AND ahead.place < coalesce((${ownPlace}), 9223372036854775807))`
 
-// Who asks is alive. If it had its turn and was refused all the same, another turn will come.
+// Adds a waiter, or renews it, since a retry shows that it is alive. If it was refused during its turn, it gets another later.
 const standSql = `
   INSERT INTO holdfast_lease_place (key, attempt, fair, capacity, until_ms)
   SELECT ?1, ?2, ?3, ?4, ?5
@@ -172,13 +172,13 @@ const outlookSql = `
     (SELECT min(turn_ms) FROM holdfast_lease_place WHERE key = ?1 AND turn_ms > ?3) AS turn_ms,
     EXISTS (${ownPlace}) AS stands`
 
-/** When the turn of somebody who was woken ends, if anybody has one. */
+/** Selects the earliest turn deadline among the woken waiters, if there are any. */
 export function pendingTurn(key: string): SqlStatement {
   const sql = 'SELECT min(turn_ms) AS turn_ms FROM holdfast_lease_place WHERE key = ?1'
   return { sql, parameters: [key] }
 }
 
-/** Whoever did not use its turn, or has not been heard of, loses its place. */
+/** Removes the waiters that have missed their turn or have expired. */
 export function dropDead(key: string, nowMs: number): SqlStatement {
   return {
     sql: `DELETE FROM holdfast_lease_place
@@ -227,7 +227,7 @@ export function listKeys(prefix: string, after: string, nowMs: number): SqlState
   }
 }
 
-/** Forgets leases and places that are over, among the next names after `after`. The first result says where to go on. */
+/** Deletes the expired leases among the next names after `after`, and all expired waiters. The first result is the next cursor. */
 export function sweepStatements(after: string, nowMs: number): readonly SqlStatement[] {
   const last = `SELECT max(key) FROM (
     SELECT key FROM holdfast_lease_holder WHERE key > ?1 ORDER BY key LIMIT ${pageMax})`

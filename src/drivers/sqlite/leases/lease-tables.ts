@@ -1,9 +1,9 @@
 /**
- * Tables of leases in SQLite. A name that nobody holds or waits for has no row at all: its next token comes from one
- * counter for the whole file.
+ * The tables for leases in SQLite. `holdfast_lease_place` is the wait queue. A name without a holder or waiter has no row,
+ * because tokens come from one counter for the whole file.
  *
- * Times are the machine's monotonic clock, which all processes of one boot share. Rows of another boot are deleted by
- * whoever opens the file first, so none of them is ever compared with a clock that it does not belong to.
+ * Times are on the machine's monotonic clock, which all processes of one boot share. The first process to open the file
+ * deletes the rows of earlier boots, so no time is ever compared with the wrong clock.
  */
 export const leaseTables: string = `
 CREATE TABLE holdfast_lease_token (
@@ -39,13 +39,13 @@ CREATE TABLE holdfast_lease_place (
 CREATE INDEX holdfast_lease_place_line ON holdfast_lease_place (key, place);
 `
 
-/** The first in line has so long to ask, once it was woken. */
+/** How long a woken waiter has to retry. */
 export const turnMs = 1_000
-/** Who waits asks again at least so often, in case that a wake was lost. */
+/** A waiter retries at least this often, in case a wake-up was lost. */
 export const askAgainMaxMs = 10_000
-/** A place lives so long without its owner asking. */
+/** A waiter expires after this long without a retry. */
 export const placeTtlMs = 30_000
-/** Places in one line; each process needs one. */
+/** The most entries in one wait queue. Each process needs one. */
 export const lineMax = 1_000
-/** Readers of a name at once. */
+/** The most concurrent readers of one name. */
 export const readersMax = 1_000_000

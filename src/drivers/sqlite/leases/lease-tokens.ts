@@ -1,7 +1,7 @@
 /**
- * Fencing tokens without a sync for each lease. Tokens start at the wall clock × 1,024 and only grow. A range of them
- * is reserved ahead, in one synced write for about a minute; after a boot the first token lies above all that was
- * reserved, so a power cut can take back leases, which it ends anyway, but never a token that somebody has seen.
+ * Issues fencing tokens without a sync for each lease. Tokens start at the wall clock × 1,024 and only grow. One synced write
+ * reserves a range for about a minute ahead, and after a reboot the first token is above everything reserved. A power cut can
+ * therefore lose leases, which it ends anyway, but never makes a token repeat.
  */
 import { isHoldfastError, UnavailableError } from '../../../errors.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -19,14 +19,14 @@ export interface Granted {
   readonly last: number
   /** Monotonic time, read before the batch was sent. */
   readonly nowMs: number
-  /** Of the batch's own statements. */
+  /** The results of the caller's statements. */
   readonly results: readonly SqlResult[]
-  /** One of them was not met as it expected, and nothing happened. */
+  /** A statement's `expect` failed, and the batch had no effect. */
   readonly isRefused: boolean
 }
 
 export interface LeaseTokens {
-  /** Runs statements that use at most `count` new tokens, in one batch that a power cut may take back. */
+  /** Runs statements that use at most `count` new tokens, in one batch that is not synced. */
   run(count: number, statements: (nowMs: number) => readonly SqlStatement[]): Promise<Granted>
 }
 
@@ -59,7 +59,7 @@ export async function leaseTokens(
   }
 
   async function reserveAhead(): Promise<void> {
-    // Whoever needs it before the next attempt hears of the error.
+    // The error is ignored here. A caller that runs out of tokens reserves again, and gets it then.
     await reserveMore().catch((error: unknown) => {
       if (!isHoldfastError(error)) throw error
     })

@@ -1,7 +1,7 @@
 /**
- * LeaseStore in one SQLite file, for the processes of one machine. Locks that nobody waits for travel many in one
- * statement, and all questions of one turn of the event loop share a commit, which is not synced: a power cut ends all
- * holders together with their machine. Only tokens must not come back, and `lease-tokens.ts` sees to that.
+ * `LeaseStore` in one SQLite file, for the processes of one machine. Operations on uncontended locks are batched into one
+ * statement, and all requests of one event loop tick share a commit. The commit is not synced, because a power cut ends all
+ * holders too. Only tokens must never repeat, which `lease-tokens.ts` ensures.
  */
 
 import type {
@@ -64,7 +64,7 @@ export interface SqliteLeasesOptions {
   readonly outages?: Outages
 }
 
-/** The file must have `leaseTables` among its migrations. Whoever opened it closes it, and with it the store. */
+/** The file must have `leaseTables` among its migrations. The caller closes the file, which also ends the store. */
 export async function sqliteLeases(
   file: SqlFile,
   { namespace, runtime, outages = unreported }: SqliteLeasesOptions,
@@ -94,7 +94,7 @@ export async function sqliteLeases(
     return answer
   }
 
-  /** Everything that a line, a semaphore or a reader needs. With `held`, gives that lease back first. */
+  /** The full acquire, with wait queues, semaphores and readers. If `held` is set, it releases that lease first. */
   async function ask(
     request: LeaseRequest,
     held?: Lease,
@@ -110,7 +110,7 @@ export async function sqliteLeases(
     line.wake(results.at(-2))
     const { token, ms } = outlookOf(results.at(-1)?.rows[0], nowMs, request.line !== undefined)
     if (token < 0) line.leave(request.attemptId)
-    // The process that watches a turn may exit, so a fair waiter looks for itself.
+    // The process that watches a turn may exit, so a fair waiter also polls.
     const polls = token === 0 && (request.line?.fair || request.shared !== undefined)
     return [granted(request, sentMs, token, polls ? Math.min(ms, turnMs) : ms), results[0]]
   }
@@ -192,7 +192,10 @@ export async function sqliteLeases(
   }
 }
 
-/** Token and time to live; or 0 (-1: the line is full) and when the answer can first change unheard. */
+/**
+ * Returns the token and time to live, or 0 and the time until the result can change without a wake-up. The token is -1 if the
+ * wait queue is full.
+ */
 function outlookOf(
   row: SqlRow | undefined,
   nowMs: number,

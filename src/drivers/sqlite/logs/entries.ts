@@ -1,6 +1,6 @@
 /**
- * The entries of logs in one SQLite file. All that one turn of the event loop appends becomes one batch; there is one
- * writer at a time, so entries are committed in the order of their numbers. A position is the number.
+ * The entries of logs in one SQLite file. The appends of one event loop tick are one batch. There is one writer at a time, so
+ * entries commit in the order of their numbers. A position is the entry's number.
  */
 import type { Position, StoredEntry } from '../../../ports/log-store.ts'
 import type { SqlFile, SqlRow } from '../../../runtime/sql.ts'
@@ -16,7 +16,7 @@ import {
 } from './entry-statements.ts'
 import type { SqliteLogNames } from './names.ts'
 
-/** Partitions in one batch. */
+/** The most partitions that one batch sweeps. */
 const sweptMax = 100
 
 export function sqliteLogEntries(

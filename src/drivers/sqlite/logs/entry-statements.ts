@@ -12,7 +12,7 @@ const NUMBERS = `
   ON CONFLICT (log, partition) DO UPDATE SET last = last + ?3
   RETURNING last`
 
-/** ?3: how far its number is behind the last one of this batch. */
+/** ?3 is the distance from the entry's number to the last number of this batch. */
 const APPEND = `
   INSERT INTO holdfast_log_entry (log, partition, number, appended_ms, id, key, headers, body)
   SELECT ?1, ?2, p.last - ?3, ${now}, ?4, ?5, ?6, ?7
@@ -27,12 +27,12 @@ const BEFORE_FIRST = `
 
 export interface AppendBatch {
   readonly statements: readonly SqlStatement[]
-  /** @param lasts the last number that each touched partition has now, in the order of the first statements. */
+  /** @param lastNumbers the new last number of each touched partition, in the order of the first statements. */
   numbers(lasts: readonly number[]): readonly number[]
   readonly touched: readonly number[]
 }
 
-/** Behind `advanced(reading)`. The first statements return a number for each partition that is touched. */
+/** Must follow `advanceCounter`. The first statements return the last number of each touched partition. */
 export function appendBatch(log: number, entries: readonly PlacedEntry[]): AppendBatch {
   const lengths = new Map<number, number>()
   for (const { partition } of entries) lengths.set(partition, (lengths.get(partition) ?? 0) + 1)
@@ -63,7 +63,7 @@ function columns({ id, key, headers, body }: LogEntry): (string | null)[] {
   return [id, key ?? null, headers === undefined ? null : JSON.stringify(headers), body]
 }
 
-/** Two statements: what lies before the first entry of all, and the page. */
+/** Two statements, which read the number before the partition's first entry ever, and the page. */
 export function readStatements(
   log: number,
   { partition, limit }: PageRequest,
@@ -75,7 +75,10 @@ export function readStatements(
   ]
 }
 
-/** The number before the first entry of this time, or the last one: in one look, or what comes between is lost. */
+/**
+ * Selects the number before the first entry at or after this time, or else the last number. It is one statement, so that no
+ * entry is appended in between and skipped.
+ */
 export const atSql = `
   SELECT coalesce((
     SELECT number - 1 FROM holdfast_log_entry
@@ -85,7 +88,7 @@ export const atSql = `
 export const newestSql = `
   SELECT last AS number FROM holdfast_log_partition WHERE log = ?1 AND partition = ?2`
 
-/** In parts, so that nobody waits long for it. */
+/** The most entries that one sweep deletes from a partition, so that it holds the write lock only briefly. */
 const removedMax = 2_000
 
 const SWEEP = `
@@ -99,7 +102,7 @@ const SWEEP = `
         SELECT min(f.number) + ${removedMax} FROM holdfast_log_entry f
         WHERE f.log = ?1 AND f.partition = ?2))`
 
-/** Behind `advanced(reading)`. */
+/** Must follow `advanceCounter`. */
 export function sweepStatements(
   log: number,
   first: number,

@@ -1,6 +1,6 @@
 /**
- * Statements of groups that read logs in SQLite: who has which partition, and how far the group is. Times are those of
- * the machine's monotonic clock; what another boot has left is over.
+ * The statements for consumer groups in SQLite: partition ownership and checkpoints. Times are on the machine's monotonic
+ * clock, and members and claims of another boot count as expired.
  */
 import type { SqlStatement } from '../../../runtime/sql.ts'
 import type { HeartbeatRequest, PartitionClaim } from '../../shared/logs/log-engine.ts'
@@ -11,7 +11,7 @@ const GROUP = '(SELECT id FROM holdfast_log_group WHERE log = ?1 AND name = ?2)'
 const FOUND = `
   INSERT INTO holdfast_log_group (log, name) VALUES (?1, ?2) ON CONFLICT (log, name) DO NOTHING`
 
-/** ?3: does it begin at the end? */
+/** ?3 is 1 if a new group starts at the end of the log. */
 const CLAIMS = `
   WITH RECURSIVE series (partition) AS (
     SELECT 0 UNION ALL SELECT partition + 1 FROM series
@@ -29,7 +29,7 @@ const LIVE = `
   INSERT INTO holdfast_log_member (group_id, name, boot, until_ms) VALUES (${GROUP}, ?3, ?4, ?5)
   ON CONFLICT (group_id, name) DO UPDATE SET boot = excluded.boot, until_ms = excluded.until_ms`
 
-/** Whose epoch is not over, of a list of `[number, epoch]`. */
+/** Matches the claims in a list of `[number, epoch]` whose epoch is still current. */
 const theirs = (list: string): string =>
   `(partition, epoch) IN (SELECT value ->> 0, value ->> 1 FROM json_each(${list}))`
 
@@ -44,7 +44,7 @@ const SHARE = `(
     FROM holdfast_log_member WHERE group_id = ${GROUP}) m
   WHERE l.id = ?1)`
 
-/** ?6: what it keeps, ?7: all that it has. */
+/** ?6 lists the claims that the member keeps, and ?7 all claims that it holds. */
 const TAKE = `
   UPDATE holdfast_log_claim SET epoch = epoch + 1, member = ?3, boot = ?4, until_ms = ?8
   WHERE group_id = ${GROUP} AND partition IN (
@@ -82,7 +82,7 @@ const STATS = `
 const listOf = (holdings: readonly PartitionClaim[]): string =>
   JSON.stringify(holdings.map(({ number, epoch }) => [number, epoch]))
 
-/** The last three results: kept, taken, share. */
+/** The last three results are the kept partitions, the newly claimed ones, and the member's share. */
 export function attendStatements(
   log: number,
   group: string,
@@ -104,7 +104,7 @@ export function attendStatements(
   ]
 }
 
-/** Changes one row, or none if the epoch is over. */
+/** Changes one row, or none if the epoch is stale. */
 export function commitStatement(
   log: number,
   group: string,

@@ -1,6 +1,6 @@
 /**
- * The groups that read logs in one SQLite file. Nothing here waits for the disk: a power cut takes back the last
- * checkpoints, and entries are read again.
+ * The consumer groups of logs in one SQLite file. Their writes are not synced, so a power cut can lose the latest checkpoints,
+ * and entries are then read again.
  */
 import type { SqlFile, SqlStatement } from '../../../runtime/sql.ts'
 import type { LogGroups } from '../../shared/logs/log-engine.ts'
@@ -20,7 +20,7 @@ export function sqliteLogGroups(
   names: SqliteLogNames,
   reading: () => ClockReading,
 ): LogGroups {
-  /** Members of this process that the others have heard of. */
+  /** The members in this process whose arrival has been announced to the others. */
   const known = new Set<string>()
   async function change(log: string, statement: SqlStatement): Promise<void> {
     const hints = [names.membersTopic(log)]

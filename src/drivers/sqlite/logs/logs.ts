@@ -17,7 +17,7 @@ export interface SqliteLogsOptions {
   readonly runtime: Runtime
   /** Logs of two namespaces never see each other. */
   readonly namespace: string
-  /** `relaxed`: a power cut may take the last entries appended. Default `full`. */
+  /** With `relaxed`, a power cut may lose the latest entries. Default: `full`. */
   readonly durability?: 'full' | 'relaxed'
 }
 
@@ -30,7 +30,7 @@ const capabilitiesOf = (durability: 'full' | 'relaxed'): LogCapabilities => ({
       : 'survives the death of the process; a power cut may take the last calls',
 })
 
-/** The tables must be there: `counterTable` and `logTables`, as migrations. The file stays open. */
+/** The file must have `counterTable` and `logTables` among its migrations. Closing the store leaves the file open. */
 export function sqliteLogs(file: SqlFile, options: SqliteLogsOptions): ClosableLogStore {
   const { runtime, namespace } = options
   return {

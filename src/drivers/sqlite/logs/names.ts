@@ -1,5 +1,5 @@
 /**
- * The numbers of logs in one SQLite file, and the topics of their hints: each log is declared before it is used.
+ * The ids and notification topics of logs in one SQLite file. Each log is declared before it is used.
  */
 import type { LogShape } from '../../../ports/log-store.ts'
 import type { SqlFile } from '../../../runtime/sql.ts'

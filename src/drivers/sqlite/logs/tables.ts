@@ -1,8 +1,8 @@
 /**
- * Tables of logs in one SQLite file, as a migration behind `counterTable`.
+ * The tables for logs in one SQLite file, as a migration that follows `counterTable`.
  *
- * Entries of a partition are numbered without gaps, so that what was removed is seen by its absence. The first number
- * comes from the clock: those of a new file are above those of the file before it.
+ * The entries of a partition are numbered consecutively, so a gap shows that entries were deleted. The first number comes from
+ * the clock, so those of a new file are above those of its predecessor.
  */
 export const logTables: string = `
   CREATE TABLE holdfast_log (

@@ -1,6 +1,6 @@
 /**
- * An operator's access to queues in SQLite. A queue is paused while `holdfast_queue_parked` has a row for the empty key,
- * which no message can have.
+ * `QueueAdmin` on SQLite. A queue is paused while `holdfast_queue_parked` has a row for the empty key, which no message can
+ * have.
  */
 import type { QueueAdmin } from '../../../ports/data/queue-admin.ts'
 import type { SqlRow, SqlValue } from '../../../runtime/sql.ts'
@@ -34,7 +34,7 @@ const select = (table: string, place: string): string => `
   LEFT JOIN holdfast_queue_in_flight f ON f.number = m.number
   LEFT JOIN holdfast_queue_consumer c ON c.id = f.consumer`
 
-/** Further parameters: place, row, from, to, limit. */
+/** Further parameters: the cursor's sort key and row id, from, to, limit. */
 const forwards = (table: string, place: string, condition: string): string => `
   ${select(table, place)} WHERE ${condition} AND (${place}, s.number) > (?6, ?7)
     AND m.published_ms BETWEEN ?8 AND ?9 ORDER BY ${place}, s.number LIMIT ?10 + 0`
@@ -52,7 +52,7 @@ const held = (condition: string): string =>
 
 const LIST: Readonly<Record<Segment, string>> = {
   urgent: ready('s.class < 1'),
-  // The plus keeps the search of the index on the cursor.
+  // The unary plus makes SQLite seek the index by the cursor rather than by the class.
   ready: ready('+s.class >= 1'),
   due: delayed('<='),
   delayed: delayed('>'),
@@ -78,7 +78,7 @@ const IS_PAUSED = `SELECT 1 FROM holdfast_queue q JOIN holdfast_queue_parked p O
 const PAUSE = `INSERT OR IGNORE INTO holdfast_queue_parked (queue, key, reason) VALUES (?1, '', 'paused')`
 const RESUME = `DELETE FROM holdfast_queue_parked WHERE queue = ?1 AND key = ''`
 
-/** Parameters: queue, ids as JSON, position. The last statement counts the letters. */
+/** Parameters: queue, ids as JSON, position. The last statement changes one row for each discarded dead letter. */
 const DISCARD: readonly string[] = [
   `UPDATE holdfast_queue_dead SET returns = 1 WHERE number IN (
      SELECT m.number FROM json_each(?2) e CROSS JOIN holdfast_queue_message m ON m.queue = ?1 AND m.id = e.value

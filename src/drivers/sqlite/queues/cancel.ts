@@ -1,17 +1,17 @@
 /**
- * Statements that take back a message that waits: the oldest of its id that is neither in flight nor dead.
+ * The statements that cancel a waiting message: the oldest with its id that is neither in flight nor dead.
  */
 import type { SqlStatement } from '../../../runtime/sql.ts'
 import { now } from '../counter.ts'
 
-/** It is the same one until its row is deleted, last. */
+/** Every statement finds the same message, because its row is deleted last. */
 const target = `(
   SELECT w.* FROM holdfast_queue_message w WHERE w.queue = ?1 AND w.id = ?2
     AND NOT EXISTS (SELECT 1 FROM holdfast_queue_in_flight f WHERE f.number = w.number)
     AND NOT EXISTS (SELECT 1 FROM holdfast_queue_dead d WHERE d.number = w.number)
   ORDER BY w.number LIMIT 1)`
 
-/** If it was the first of its key, the next one may go. */
+/** If the message was the first of its key, the next one becomes ready. */
 const RELEASE = `
   INSERT INTO holdfast_queue_ready (queue, class, number, since_ms)
   SELECT queue, 1, next, ${now} FROM (
@@ -24,7 +24,7 @@ const RELEASE = `
         WHERE d.queue = m.queue AND d.due_ms = m.due_ms AND d.number = m.number)))
   WHERE next IS NOT NULL`
 
-/** Under the negative number of its queue, a row of `holdfast_queue_seen` tells when its id was cancelled. */
+/** A row of `holdfast_queue_seen` under the negated queue id records when a message id was cancelled. */
 const FORGET = `
   UPDATE OR REPLACE holdfast_queue_seen
   SET queue = -?1, until_ms = ${now} + (SELECT retain_ms FROM holdfast_queue WHERE id = ?1)
@@ -35,7 +35,7 @@ const CANCELLED = `
   FROM holdfast_queue_seen s JOIN holdfast_queue q ON q.id = ?1
   WHERE s.queue = -?1 AND s.id = ?2 AND s.until_ms > ${now}`
 
-/** Behind `advanced`. */
+/** Must follow `advanceCounter`. */
 export function cancelledStatement(queue: number, id: string): SqlStatement {
   return { sql: CANCELLED, parameters: [queue, id] }
 }
@@ -52,7 +52,7 @@ const CANCEL: readonly string[] = [
   `DELETE FROM holdfast_queue_message WHERE number IN (SELECT number FROM ${target})`,
 ]
 
-/** The last one changes a row if there was such a message. */
+/** The last statement changes a row if there was such a message. */
 export function cancelStatements(queue: number, id: string): readonly SqlStatement[] {
   return CANCEL.map((sql) => ({ sql, parameters: [queue, id] }))
 }

@@ -1,6 +1,6 @@
 /**
- * Statements that give ready messages to a consumer, and those that make messages ready again: when their
- * delay is over, or when the consumer that had them is silent.
+ * The statements that claim ready messages for a consumer, and those that make messages ready when their delay has passed or
+ * their consumer has expired.
  */
 import type { Delivery } from '../../../ports/queue-store.ts'
 import type { SqlResult, SqlRow, SqlStatement } from '../../../runtime/sql.ts'
@@ -8,10 +8,10 @@ import { now } from '../counter.ts'
 import type { ClockReading } from '../due-clock.ts'
 
 /**
- * The first ?2 of queue ?1, if consumer ?3 is alive: asked three times in one transaction, with the same answer.
+ * The first ?2 ready messages of queue ?1, if consumer ?3 is alive. Three statements of one transaction select the same rows.
  *
- * The limit is 0 while the queue is paused. It must not be a bare parameter: SQLite from 3.47 plans by the value of one,
- * and so prepares the statement again each time.
+ * The limit is 0 while the queue is paused. It must not be a bare parameter, because SQLite 3.47 and later plans by its value,
+ * and would prepare the statement again each time.
  */
 const first = `
   WHERE r.queue = ?1 AND EXISTS (SELECT 1 FROM holdfast_queue_consumer WHERE id = ?3)
@@ -30,7 +30,7 @@ const REMOVE = `
   DELETE FROM holdfast_queue_ready WHERE (queue, class, number) IN (
     SELECT r.queue, r.class, r.number FROM holdfast_queue_ready r ${first})`
 
-/** The first of them shows what was claimed. */
+/** The first statement returns the claimed messages. */
 export function claimStatements(
   queue: number,
   take: number,
@@ -65,14 +65,14 @@ export function storedMessage({ id, body, headers, key }: SqlRow): Delivery['mes
   }
 }
 
-/** In bounded steps: there may be many. */
+/** The most due messages that one sweep promotes. */
 const dueMax = 1_000
 
 const due = `
   FROM holdfast_queue_delayed WHERE queue = ?1 AND due_ms <= ${now}
   ORDER BY due_ms, number LIMIT ${dueMax}`
 
-/** ?2: the boot, ?3: monotonic time, ?4: who asks and is alive. */
+/** ?2 is the boot id, ?3 the monotonic time, and ?4 the calling consumer, which is known to be alive. */
 const silent = `
   c.queue = ?1 AND c.id <> ?4 AND (c.boot <> ?2 OR c.alive_until_ms < ?3)`
 
@@ -115,7 +115,7 @@ const OUTLOOK = `
     (SELECT min(alive_until_ms) FROM holdfast_queue_consumer
       WHERE queue = ?1 AND boot = ?2 AND id <> ?4) + 1 - ?3 AS silent_in`
 
-/** In how long there may be something to sweep. */
+/** Selects the time until the next message is due, and until the next consumer expires. */
 export function outlookStatement(
   queue: number,
   { bootId, monotonicMs }: ClockReading,

@@ -1,10 +1,10 @@
 /**
- * A consumer of one queue in SQLite. It asks in one batch: settle, show a sign of life, take the next messages.
- * While it has room it also stands in the list of those who wait, so that whoever publishes in this process
- * claims for it in the same transaction.
+ * A consumer of one queue in SQLite. Each exchange is one batch that settles deliveries, renews the consumer and claims the
+ * next messages. While it has free capacity, it is also registered as waiting, so that a publisher in this process claims
+ * messages for it in the publishing transaction.
  *
- * A receipt is `consumer:number:delivery`. When the queue has taken the consumer for dead, it goes on under a new
- * number, so that nothing said under the old one can count.
+ * A receipt is `consumer:number:delivery`. If the queue has declared the consumer dead, it continues under a new id, so that
+ * settlements under the old id have no effect.
  */
 import type { Delivery } from '../../../ports/queue-store.ts'
 import { notifier } from '../../../runtime/notifier.ts'
@@ -30,7 +30,10 @@ export interface SqliteConsumerOptions {
   queueId(): Promise<number>
 }
 
-/** What was claimed for us is delivered without asking again if it came within this share of our time. */
+/**
+ * Messages that a publisher claimed for us are delivered without an exchange if they are younger than this fraction of
+ * `ttlMs`.
+ */
 const freshShare = 0.04
 
 const numberOf = (receipt: string): number =>
@@ -41,12 +44,12 @@ export function sqliteConsumer(options: SqliteConsumerOptions): InflowSource {
   const { clock, random, timers } = runtime
   const woken = notifier(timers)
   const held = new Set<number>()
-  // 52 random bits: unique without a question, and exact as a number.
+  // 52 random bits are unique without coordination, and exact as a number.
   const newId = (): number => Number.parseInt(random.id('queue-consumer').slice(0, 13), 16)
   let me = newId()
   let isRegistered = false
   let deliveries = 0
-  /** An answer was lost, and with it perhaps messages that we have and do not know of. */
+  /** Set when a result was lost, so that the consumer may own messages that it has not received. */
   let compares = false
   let sweepAtMs = 0
   let place: WaitingConsumer | undefined
@@ -72,7 +75,7 @@ export function sqliteConsumer(options: SqliteConsumerOptions): InflowSource {
     })
   }
 
-  /** Whoever publishes next may claim this much for us. */
+  /** Lets the next publisher claim up to `room` messages for this consumer. */
   function waitFor(room: number, queue: number): void {
     if (room <= 0) return
     const id = me

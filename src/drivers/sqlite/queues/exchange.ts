@@ -1,8 +1,8 @@
 /**
- * The batch of a consumer: settles, sweeps if something is due, shows a sign of life and claims.
+ * Builds a consumer's batch, which settles deliveries, sweeps if something is due, renews the consumer and claims messages.
  *
- * It does not wait for the disk: a power cut may deliver the last moments again and forget attempts, which
- * at-least-once allows. Publishing waits.
+ * The batch is not synced. A power cut may therefore redeliver the latest messages and lose attempt counts, which
+ * at-least-once delivery allows. Publishing does wait for the disk.
  */
 import type { SqlStatement } from '../../../runtime/sql.ts'
 import type { SettledDelivery } from '../../shared/inflow/inflow.ts'
@@ -16,7 +16,7 @@ interface Life {
   readonly queue: number
   readonly now: ClockReading
   readonly ttlMs: number
-  /** What it has, these settlements excluded. */
+  /** The number of messages in flight, not counting those being settled. */
   readonly held: number
   readonly take: number
 }
@@ -26,16 +26,16 @@ export interface ExchangeOptions extends Life {
   numberOf(receipt: string): number
   readonly registers: boolean
   readonly sweeps: boolean
-  /** What it knows that it has. Absent: there is no doubt. */
+  /** The messages that the consumer has received. If this is set, all others that it owns are requeued. */
   readonly known: Iterable<number> | undefined
 }
 
 export interface ExchangeBatch {
   readonly statements: readonly SqlStatement[]
   readonly durability: 'relaxed'
-  /** Something may be ready that was not. */
+  /** Whether the batch may make messages ready. */
   readonly wakes: boolean
-  /** Where the results stand. The outlook is the last one. */
+  /** The positions of these results in the batch. The time of the next sweep is always last. */
   readonly at: { readonly life: number; readonly claim: number }
 }
 
@@ -43,7 +43,7 @@ const REGISTER = `
   INSERT INTO holdfast_queue_consumer (id, queue, boot, alive_until_ms) VALUES (?1, ?2, ?3, ?4)
   ON CONFLICT (id) DO NOTHING`
 
-/** An idle one is not missed, so it need not show itself as often. */
+/** An idle consumer has no messages to reclaim, so it needs fewer heartbeats. */
 const idleMs = 15_000
 
 const LIVE = `
@@ -54,7 +54,7 @@ const LIVE = `
 
 const END = 'DELETE FROM holdfast_queue_consumer WHERE id = ?1'
 
-/** Changes one row, or none if the consumer was taken for dead. */
+/** Changes one row, or none if the consumer was declared dead. */
 export function liveStatement({ consumer, queue, now, ttlMs, held, take }: Life): SqlStatement {
   return { sql: LIVE, parameters: [consumer, queue, now.monotonicMs, ttlMs, held, take] }
 }

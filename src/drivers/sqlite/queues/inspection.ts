@@ -1,6 +1,6 @@
 /**
- * Dead letters of queues in SQLite, and their way back. A letter keeps its number, so that it comes back in the
- * place where it was published.
+ * `QueueInspection` on SQLite: lists and redrives dead letters. A dead letter keeps its number, so it returns to its original
+ * position in the queue.
  */
 import type { QueueInspection } from '../../../ports/queue-store.ts'
 import type { SqlFile, SqlStatement } from '../../../runtime/sql.ts'
@@ -25,7 +25,7 @@ const LETTERS = `
 export const LAST = `
   SELECT coalesce(max(position), 0) AS last FROM holdfast_queue_dead WHERE queue = ?1`
 
-/** In bounded steps, so that nobody waits long for the file. */
+/** The most dead letters in one batch, so that it holds the write lock only briefly. */
 const redriveMax = 1_000
 
 const CHOOSE_IDS = `
@@ -43,7 +43,7 @@ const returning = `
 const returns = 'd.queue = ?1 AND d.returns = 1'
 
 const RETURN: readonly string[] = [
-  // One letter of a parked key brings the whole key along.
+  // Redriving one message of a parked key redrives all messages of that key.
   `UPDATE holdfast_queue_dead SET returns = 1 WHERE number IN (
      SELECT o.number FROM (
        SELECT DISTINCT p.key FROM ${returning}
@@ -55,7 +55,7 @@ const RETURN: readonly string[] = [
      SELECT m.queue, m.key FROM ${returning} WHERE ${returns} AND m.key IS NOT NULL)`,
   `INSERT INTO holdfast_queue_ready (queue, class, number, since_ms)
    SELECT m.queue, m.class, m.number, ${now} FROM ${returning} WHERE ${returns} AND m.key IS NULL`,
-  // While another one of the key is on its way, they wait behind it.
+  // If the key has another active message, the redriven ones wait behind it.
   `INSERT INTO holdfast_queue_ready (queue, class, number, since_ms)
    SELECT m.queue, 1, min(m.number), ${now} FROM ${returning}
    WHERE ${returns} AND m.key IS NOT NULL AND NOT EXISTS (

@@ -1,18 +1,21 @@
 /**
- * Statements that store messages: each is written by itself, then all that came with this batch find their
- * place in one step.
+ * The statements that publish messages. Each message is inserted separately, and then the whole batch is added to the state
+ * tables.
  */
 import type { Published, QueueMessage } from '../../../ports/queue-store.ts'
 import type { SqlResult, SqlStatement } from '../../../runtime/sql.ts'
 import { now } from '../counter.ts'
 
-/** Where a message with this id waits. One that is in flight may have begun too early to see what is new. */
+/**
+ * Finds a waiting message with this id. One in flight does not count, because its handler may have started too early to see
+ * the new data.
+ */
 const waits = (queue: string, id: string): string => `
   SELECT 1 FROM holdfast_queue_message w WHERE w.queue = ${queue} AND w.id = ${id}
     AND NOT EXISTS (SELECT 1 FROM holdfast_queue_in_flight f WHERE f.number = w.number)
     AND NOT EXISTS (SELECT 1 FROM holdfast_queue_dead d WHERE d.number = w.number)`
 
-/** ?1: how far its number is behind the next one. */
+/** ?1 is the offset of the message's number below `next_number`. */
 const STORE = `
   INSERT INTO holdfast_queue_message
     (number, queue, class, due_ms, published_ms, id, key, headers, body)
@@ -39,7 +42,7 @@ const FORGET = `
     SELECT queue, id FROM holdfast_queue_seen WHERE until_ms <= ${now}
     ORDER BY until_ms LIMIT ?1 + 0)`
 
-/** The messages of this batch: ?1 is how many numbers it took. */
+/** The messages of this batch. ?1 is how many numbers it reserved. */
 const arrived = `holdfast_counter c
   CROSS JOIN holdfast_queue_message m ON m.number >= c.next_number - ?1`
 
@@ -67,14 +70,14 @@ const DELAY = `
   INSERT INTO holdfast_queue_delayed (queue, due_ms, number, class)
   SELECT m.queue, m.due_ms, m.number, m.class FROM ${arrived} WHERE m.due_ms > 0`
 
-/** The ten priorities of 0.1 travel in a header, and lie around the two classes: 4 is urgent, 5 is not. */
+/** The ten priorities of release 0.1 are carried in a header, and map around the two classes: 4 is urgent, and 5 is normal. */
 export function classOf(urgent: boolean, headers: QueueMessage['headers']): number {
   const priority = headers?.['holdfast-priority']
   if (priority !== undefined && /^\d$/.test(priority)) return Number(priority) - 4
   return urgent ? 0 : 1
 }
 
-/** Behind `advanced(reading, messages.length)`. */
+/** Must follow `advanceCounter(reading, messages.length)`. */
 export function publishStatements(
   queue: number,
   messages: readonly QueueMessage[],
@@ -93,7 +96,7 @@ export function publishStatements(
       ? [{ sql: REMEMBER, parameters: [queue, id, behind] }, store]
       : [store]
   })
-  // Twice as many as came, so that what is over leaves faster than it comes.
+  // Purges twice as many ids as were added, so that expired ones cannot pile up.
   const remembered = messages.filter(({ once }) => once === 'remembered').length
   if (remembered > 0) statements.push({ sql: FORGET, parameters: [2 * remembered] })
   const place = (sql: string): void => void statements.push({ sql, parameters: [count] })
@@ -106,7 +109,7 @@ export function publishStatements(
   return statements
 }
 
-/** `results`: of these statements. */
+/** @param results those of `publishStatements`. */
 export function published(
   messages: readonly QueueMessage[],
   results: readonly SqlResult[],

@@ -1,6 +1,6 @@
 /**
- * Publishes to one queue in SQLite: the calls of one turn become one batch and one sync. Consumers of this
- * process that wait for messages get theirs in the same transaction; those of other processes are woken.
+ * Publishes to one queue in SQLite. The calls of one event loop tick become one batch and one sync. Waiting consumers in this
+ * process get their messages in the same transaction, and those of other processes are woken.
  */
 import { UnavailableError } from '../../../errors.ts'
 import type { Published, QueueMessage } from '../../../ports/queue-store.ts'
@@ -12,12 +12,12 @@ import type { ClockReading } from '../due-clock.ts'
 import { published, publishStatements } from './publish.ts'
 import type { TurnEnd } from './turn-end.ts'
 
-/** A consumer of this process that has room and nothing to do. */
+/** A consumer in this process that has free capacity and is waiting for messages. */
 export interface WaitingConsumer {
   readonly room: number
-  /** Claims for it, at the end of a transaction. */
+  /** Returns the statements that claim messages for it at the end of the transaction. */
   statements(reading: ClockReading): readonly SqlStatement[]
-  /** `results`: of these statements; absent if it is not known what became of them. */
+  /** @param results those of `statements`, or absent if the batch failed, possibly after its commit. */
   served(reading: ClockReading, results?: readonly SqlResult[]): void
 }
 
@@ -27,23 +27,26 @@ export interface SqlitePublisherOptions {
   readonly durability: 'full' | 'relaxed'
   readonly turn: TurnEnd
   readonly topic: string
-  /** The longest waiting first. Who is served leaves it. */
+  /** In order of waiting time, longest first. The publisher removes the consumers that it serves. */
   readonly waiting: Set<WaitingConsumer>
   reading(): ClockReading
-  /** The queue's number, once it is known: what is sent at once travels with the rest of the turn. */
+  /**
+   * Returns the queue's id if it is known. Avoiding an `await` keeps the batch in the same transaction as the rest of the
+   * tick.
+   */
   known(): number | undefined
   queueId(): Promise<number>
 }
 
 const batchMax = 400
 const servedMax = 16
-/** A look at the length costs what the queue is long: the longer it takes, the rarer it is. */
+/** A length check takes time proportional to the queue's length, so slow checks are run less often. */
 const lookEveryMs = 100
 const lookShare = 0.02
 
 const fills = (table: string): string => `EXISTS (SELECT 1 FROM ${table} WHERE queue = ?1
     LIMIT 1 OFFSET (SELECT length_max - 1 FROM holdfast_queue WHERE id = ?1))`
-/** Messages that wait behind their key are not ready: they stand in its lane only. */
+/** Messages that are blocked behind their key are not ready, and appear only in the lane table. */
 const IS_FULL = `
   SELECT ${fills('holdfast_queue_ready')} OR ${fills('holdfast_queue_lane')} AS is_full`
 
@@ -121,7 +124,7 @@ export function sqlitePublisher(
       return await store(queue, messages)
     } catch (error) {
       if (!isRefusedValue(error) || messages.length === 1) throw error
-      // A later batch is in flight already, so a message with a key would lose its place.
+      // A later batch is already in flight, so resending a message with a key would reorder it.
       if (own !== batches && messages.some(({ key }) => key !== undefined)) {
         throw new UnavailableError('a message of the same batch was refused; send this one again', {
           cause: error,
@@ -143,7 +146,7 @@ export function sqlitePublisher(
       const queue = known() ?? (await queueId())
       if (clock.monotonicMs() >= lookAtMs) {
         const looked = look(queue)
-        // A full queue takes nothing until it is known to have room. Otherwise nobody waits for the look.
+        // A full queue accepts nothing until a check finds room. Otherwise the check runs in the background.
         if (isFull) await looked
         else looked.catch(() => {})
       }

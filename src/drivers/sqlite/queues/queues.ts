@@ -1,11 +1,10 @@
 /**
- * Queues in one SQLite file, for the processes of one machine. All that is asked in one turn of the event loop
- * becomes one transaction, in which consumers take what was just published.
+ * `QueueStore` in one SQLite file, for the processes of one machine. All requests of one event loop tick become one
+ * transaction, in which consumers claim what was just published.
  *
- * - Publishing waits for the disk; deliveries and settlements do not (`queue/exchange.ts`).
- * - The processes of a machine wake each other by hints. Who publishes wakes all idle consumers of other
- *   processes, not one.
- * - `stats` counts rows, so it costs what the queue is long.
+ * - Publishing waits for the disk, but deliveries and settlements do not (see `exchange.ts`).
+ * - Processes wake each other with notifications. A publisher wakes all idle consumers of other processes, not just one.
+ * - `stats` counts rows, so its cost grows with the queue.
  */
 import type {
   Published,
@@ -38,7 +37,7 @@ export interface SqliteQueuesOptions {
   readonly runtime: Runtime
   /** Queues of two namespaces never see each other. */
   readonly namespace: string
-  /** `relaxed`: a power cut may take the last messages published. Default `full`. */
+  /** With `relaxed`, a power cut may lose the latest messages. Default: `full`. */
   readonly durability?: 'full' | 'relaxed'
 }
 
@@ -77,7 +76,7 @@ interface Queue {
   publish(message: QueueMessage): Promise<Published>
 }
 
-/** The tables must be there: `counterTable` and `queueTables`, as migrations. The file stays open. */
+/** The file must have `counterTable` and `queueTables` among its migrations. Closing the store leaves the file open. */
 export function sqliteQueues(file: SqlFile, options: SqliteQueuesOptions): ClosableQueueStore {
   const { runtime, namespace, durability = 'full' } = options
   const capabilities = capabilitiesOf(durability)

@@ -1,12 +1,12 @@
 /**
- * Statements that settle what a consumer has in flight. A settlement of what it has no longer changes nothing,
- * and so does one that is repeated, because a message's number is never used twice.
+ * The statements that settle a consumer's in-flight messages. A settlement has no effect if the consumer no longer owns the
+ * message. A repeated one has none either, because message numbers are never reused.
  */
 import type { SqlStatement } from '../../../runtime/sql.ts'
 import type { SettledDelivery } from '../../shared/inflow/inflow.ts'
 import { now } from '../counter.ts'
 
-/** Rows `[number, …]` of the list ?2, as far as consumer ?1 has them. */
+/** Joins the rows `[number, …]` of the list ?2 with their in-flight messages. ?1 is the consumer. */
 const held = `
   json_each(?2) e CROSS JOIN holdfast_queue_in_flight f ON f.number = e.value ->> 0
   CROSS JOIN holdfast_queue_message m ON m.number = f.number`
@@ -21,7 +21,7 @@ const FINISH = `
     SELECT f.number FROM json_each(?2) e CROSS JOIN holdfast_queue_in_flight f
     ON f.number = e.value ->> 0 WHERE ${isMine})`
 
-/** Of each key the one that was on its way leaves; the next one may go. */
+/** Removes each settled message from its key's lane, and makes the next one ready. */
 const RELEASE: readonly string[] = [
   `INSERT INTO holdfast_queue_ready (queue, class, number, since_ms)
    SELECT queue, 1, next, ${now} FROM (
@@ -60,7 +60,7 @@ const DIE: readonly string[] = [
   LAND,
 ]
 
-/** `[number, reason]`, each with a key: the whole lane dies. */
+/** `[number, reason]` of messages with a key. All messages in the key's lane are dead-lettered. */
 const PARK: readonly string[] = [
   COUNT,
   `INSERT OR REPLACE INTO holdfast_queue_parked (queue, key, reason)
@@ -76,7 +76,7 @@ const PARK: readonly string[] = [
 
 export interface SettleBatch {
   readonly statements: readonly SqlStatement[]
-  /** Something may be ready that was not. */
+  /** Whether the batch may make messages ready. */
   readonly wakes: boolean
 }
 
@@ -115,7 +115,7 @@ export function settleBatch(
   }
 }
 
-/** What consumer ?1 has beyond the list ?2: nobody began to work on it. */
+/** The messages of consumer ?1 that are not in the list ?2. No handler has started on them. */
 const unknownOnes = `
   FROM holdfast_queue_in_flight f CROSS JOIN holdfast_queue_message m ON m.number = f.number
   WHERE f.consumer = ?1 AND f.number NOT IN (SELECT value FROM json_each(?2))`

@@ -1,24 +1,23 @@
 /**
- * The figures of a queue in SQLite. They are counted, so they cost what the queue is long; nobody else waits
- * for that.
+ * The statistics of a queue in SQLite. Rows are counted, so the cost grows with the queue, but the read blocks no writer.
  */
 import type { QueueStats } from '../../../ports/queue-store.ts'
 import type { SqlOutcome, SqlStatement } from '../../../runtime/sql.ts'
 import { nowToReaders } from '../counter.ts'
 import { type ClockReading, clockParameters } from '../due-clock.ts'
 
-/** What came back stands in front, so the oldest need not be the first. */
+/** Requeued messages are at the front, so the oldest need not be the first. */
 const front = (rank: number): string => `SELECT * FROM (
   SELECT since_ms FROM holdfast_queue_ready WHERE queue = ?4 AND class = ${rank}
   ORDER BY number LIMIT 100)`
 
-/** Of each class: the priorities of 0.1 are -4 to 5. */
+/** The front of each class. The priorities of release 0.1 are the classes -4 to 5. */
 const fronts = Array.from({ length: 10 }, (_, index) => front(index - 4)).join(' UNION ALL ')
 
-// What is due is ready, whether or not a consumer has been there to move it.
+// Due messages count as ready, even if no consumer has promoted them yet.
 const isDue = `due_ms <= ${nowToReaders}`
 
-// So is what a consumer had when its lease ended. After a reboot, all consumers are dead since the boot.
+// The messages of expired consumers also count as ready. Consumers of an earlier boot count as expired since this boot.
 const held = `holdfast_queue_consumer c CROSS JOIN holdfast_queue_in_flight f
   ON f.consumer = c.id WHERE c.queue = ?4`
 const isSilent = '(c.boot <> ?3 OR c.alive_until_ms < ?2)'

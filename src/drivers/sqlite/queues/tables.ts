@@ -1,10 +1,9 @@
 /**
- * Tables of queues in one SQLite file, as a migration behind `counterTable`.
+ * The tables for queues in one SQLite file, as a migration that follows `counterTable`.
  *
- * A message is written once and stays where it is; small tables say where it stands, so that a delivery does
- * not write its body again. It has one row in exactly one of `ready`, `delayed`, `in_flight` and `dead`, or none
- * of these while it is blocked behind another message of its key. All messages of a key that are not dead are
- * in its `lane`, of which one is on its way and the others are blocked.
+ * A message's row never moves. Small tables hold its state, so that a delivery does not rewrite its body. It has a row in
+ * exactly one of `ready`, `delayed`, `in_flight` and `dead`, or in none while it is blocked behind another message with its
+ * key. A key's `lane` lists all its messages that are not dead. One of them is active, and the others are blocked.
  */
 export const queueTables: string = `
   CREATE TABLE holdfast_queue (

@@ -1,11 +1,11 @@
 /**
- * The end of a turn of the event loop, in two halves: first leaves what is published, then what consumers ask.
- * The file makes one transaction of it, in which consumers take what was just published.
+ * Orders the work at the end of an event loop tick: publishes are sent first, and then the exchanges of consumers. The file
+ * runs them as one transaction, in which consumers claim what was just published.
  */
 import type { Timers } from '../../../runtime/clock.ts'
 
 export interface TurnEnd {
-  /** Calls back at the end of this turn, before `exchange` does. */
+  /** Calls back at the end of the tick, before the callbacks of `exchange`. */
   readonly publish: Timers['defer']
   readonly exchange: Timers['defer']
 }
@@ -26,7 +26,7 @@ export function turnEnd(defer: Timers['defer']): TurnEnd {
   function later(): void {
     if (isDeferred) return
     isDeferred = true
-    // A consumer waits for the end of the turn, too, before it asks: so this is the turn after it.
+    // A consumer itself defers its exchange to the end of the tick, so the flush is deferred twice.
     defer(() => defer(end))
   }
 

@@ -1,6 +1,6 @@
 /**
- * Rates in one SQLite file: one row for each limit that is not full. Each question is one statement; those of a turn share
- * a commit, which does not wait for the disk.
+ * `RateStore` in one SQLite file, with one row for each limit that has not fully refilled. Each request is one statement.
+ * Those of one event loop tick share a commit, which is not synced.
  */
 import type { RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -54,7 +54,7 @@ const TAKE = `
   ON CONFLICT (namespace, key) DO UPDATE SET allowed = excluded.allowed, ${updateIfConsumed}
   RETURNING key, at_ms, used, previous, every_ms, ends_ms, allowed, ${now} AS now_ms`
 
-/** Twice as many as came, so that what is over leaves faster than it comes. */
+/** Its limit is twice the number of rows that the batch can add, so that expired rows cannot pile up. */
 const FORGET = `
   DELETE FROM holdfast_rate WHERE (namespace, key) IN (
     SELECT namespace, key FROM holdfast_rate WHERE ends_ms <= ${now} ORDER BY ends_ms LIMIT ?1 + 0)`
@@ -62,7 +62,7 @@ const FORGET = `
 const capabilities: RateCapabilities = { forgets: 'a power cut takes back the last moments' }
 const letterOf = { bucket: 'b', 'fixed-window': 'f', 'sliding-window': 's' } as const
 
-/** The tables must be there: `counterTable` and `rateTables`, as migrations. The file stays open. */
+/** The file must have `counterTable` and `rateTables` among its migrations. The store does not close the file. */
 export function sqliteRates(
   file: SqlFile,
   { runtime, namespace }: { readonly runtime: Runtime; readonly namespace: string },

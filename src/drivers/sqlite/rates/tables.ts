@@ -1,4 +1,4 @@
-/** The table of rate limits in one SQLite file, as a migration behind `counterTable`. */
+/** The table for rate limits in one SQLite file, as a migration that follows `counterTable`. */
 export const rateTables: string = `
   CREATE TABLE holdfast_rate (
     namespace TEXT NOT NULL,

@@ -1,6 +1,6 @@
 /**
- * The SQL of records in SQLite. Each write is a few statements, of which the first decides and the others follow it:
- * they look for the version that it gave.
+ * The statements for records in SQLite. Each write is a few statements. The first makes the conditional change, and the others
+ * apply only if they find the version that it assigned.
  */
 import type { Addition, RecordWrite } from '../../../ports/record-store.ts'
 import type { SqlStatement, SqlValue } from '../../../runtime/sql.ts'
@@ -8,17 +8,17 @@ import { scopeOf } from '../../shared/names.ts'
 import { now, nowToReaders } from '../counter.ts'
 import { type ClockReading, clockParameters } from '../due-clock.ts'
 
-/** The version of this write: `behind` is how far it is below the next number. */
+/** The version of this write, which is `offset` below `next_number`. */
 const version = (behind: string): string => `(SELECT next_number - ${behind} FROM holdfast_counter)`
 
 const later = (ms: string): string => `${now} + ${ms}`
 
-/** A longer value has a row of its own: who only shows that it lives does not write it again. */
+/** A longer value gets its own row, so that a heartbeat does not rewrite it. */
 export const inlineLengthMax = 2_000
 
 const alive = `(expires_ms IS NULL OR expires_ms > ${now})`
 
-/** What has ended is gone, and makes room. ?6: the value, or null if it is long. */
+/** An expired record counts as absent and is replaced. ?6 is the value, or null if it is long. */
 const CREATE = `
   INSERT INTO holdfast_document (space, key, version, due_ms, expires_ms, value)
   VALUES (?1, ?2, ${version('?3')}, ${later('?4')}, ${later('?5')}, ?6)
@@ -28,7 +28,7 @@ const CREATE = `
 
 const IF_SAME = ` WHERE space = ?1 AND key = ?2 AND version = ?4 AND ${alive}`
 
-/** Names only what changes: an index is written again even if its column gets the value that it had. */
+/** Assigns only the columns that change, because SQLite rewrites an index entry even if its column gets the same value. */
 function changeOf(
   space: string,
   { key, expected, dueInMs, expiresInMs }: RecordWrite,
@@ -60,7 +60,7 @@ const statement = (sql: string, ...parameters: readonly SqlValue[]): SqlStatemen
   parameters,
 })
 
-/** The first one changes a row if the version was as expected. */
+/** The first statement changes a row if the version matched. */
 export function putStatements(
   space: string,
   write: RecordWrite,
@@ -91,7 +91,7 @@ const total = `coalesce(CAST(${held} AS INTEGER), 0)`
 const current = `(SELECT 1) LEFT JOIN holdfast_document d ON d.space = ?1 AND d.key = ?2 ${beside}`
 const intMax = '9223372036854775807'
 
-/** What has ended is gone: then the rest need not know of ends. */
+/** Deletes an expired record first, so that the following statements need not check for expiry. */
 const END = `
   DELETE FROM holdfast_document WHERE space = ?1 AND key = ?2 AND expires_ms <= ${now}`
 
@@ -122,7 +122,7 @@ const ANSWER = `
     ${held} IS NULL OR ${isNumber} AS is_number
   FROM ${current}`
 
-/** The last one has the answer. */
+/** The last statement returns the result. */
 export function addStatements(
   space: string,
   key: string,
@@ -147,7 +147,7 @@ const SWEEP: readonly string[] = [
      ORDER BY forget_ms LIMIT ?1 + 0)`,
 ]
 
-/** Removes some of what is over. */
+/** Deletes up to `limit` expired records, and as many expired addition ids. */
 export function sweepStatements(limit: number): readonly SqlStatement[] {
   return SWEEP.map((sql) => statement(sql, limit))
 }
@@ -166,7 +166,7 @@ const HOLD = `
 const NEXT_DUE = `
   SELECT min(due_ms) - ${now} AS next_in FROM holdfast_document WHERE space = ?1 AND due_ms IS NOT NULL`
 
-/** Behind `advanced(reading, 1)`: all that are taken get the same version. */
+/** Must follow `advanceAndReadCounter(reading, 1)`. All records that are taken get the same version. */
 export function takeStatements(
   space: string,
   limit: number,

@@ -1,8 +1,8 @@
 /**
- * Tables of records in one SQLite file, as a migration behind `counterTable`.
+ * The tables for records in one SQLite file, as a migration that follows `counterTable`.
  *
- * A long value is kept apart from what changes more often, so that a sign of life does not write it again. Versions come
- * from the file's counter: nothing of a deleted record must stay for the next one to have a larger version.
+ * A long value is stored apart from the columns that change more often, so that a heartbeat does not rewrite it. Versions come
+ * from the file's counter, so they grow across deletions without tombstones.
  */
 export const recordTables: string = `
   CREATE TABLE holdfast_document (

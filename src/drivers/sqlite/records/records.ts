@@ -1,6 +1,6 @@
 /**
- * Records in one SQLite file, for the processes of one machine. What is written in one turn of the event loop shares
- * one batch and one sync.
+ * `RecordStore` in one SQLite file, for the processes of one machine. The writes of one event loop tick share one batch and
+ * one sync.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import { shownValue } from '../../../ports/arguments.ts'
@@ -39,7 +39,7 @@ export interface SqliteRecordsOptions {
   readonly runtime: Runtime
   /** Records of two namespaces never see each other. */
   readonly namespace: string
-  /** `relaxed`: a power cut may take the last writes. Default `full`. */
+  /** With `relaxed`, a power cut may lose the latest writes. Default: `full`. */
   readonly durability?: 'full' | 'relaxed'
 }
 
@@ -52,7 +52,7 @@ const capabilitiesOf = (durability: 'full' | 'relaxed'): RecordCapabilities => (
   notes: 'With `relaxed` durability a power cut may take the last writes.',
 })
 
-/** One write: its statements, given how far its version is below the next number; and what became of it. */
+/** The statements of one write, and the parser of their results. `offset` is how far its version is below `next_number`. */
 interface Asked {
   readonly isAlone: boolean
   readonly topic?: string
@@ -61,14 +61,13 @@ interface Asked {
 }
 type Answer = bigint | undefined | Error
 
-/** Batches from one look for what is over to the next. */
 const sweepEach = 16
-/** Five statements each, at most. */
+/** The most writes in one batch. Each has up to five statements. */
 const batchMax = 100
-/** A value longer than this travels alone: others should not wait for it. */
+/** A longer value is sent alone, so that other writes do not wait for it. */
 const batchedLengthMax = 16_384
 
-/** The tables must be there: `counterTable` and `recordTables`, as migrations. The file stays open. */
+/** The file must have `counterTable` and `recordTables` among its migrations. The store does not close the file. */
 export function sqliteRecords(file: SqlFile, options: SqliteRecordsOptions): RecordStore {
   const { runtime, namespace, durability = 'full' } = options
   const capabilities = capabilitiesOf(durability)
@@ -103,7 +102,7 @@ export function sqliteRecords(file: SqlFile, options: SqliteRecordsOptions): Rec
 
   async function write(one: Asked): Promise<bigint | undefined> {
     const answer = one.isAlone ? (await ask([one]))[0] : await askTogether(one)
-    // A wrong argument of one write is no failure of those beside it.
+    // Errors are passed as values, so that one invalid write does not fail the rest of its batch.
     if (answer instanceof Error) throw answer
     return answer
   }
@@ -153,10 +152,10 @@ export function sqliteRecords(file: SqlFile, options: SqliteRecordsOptions): Rec
   }
 }
 
-/** Removes now and then what is over: twice as much as was written since, so that it leaves faster than it comes. */
+/** Periodically deletes up to twice as many expired rows as were written since the last sweep, so that they cannot pile up. */
 function sweeping(): (written: number) => readonly SqlStatement[] {
   let batches = 0
-  // As much as a short-lived process may have written after its last look.
+  // The initial value covers what a short-lived process may have written after its last sweep.
   let unswept = sweepEach * batchMax
   return (written) => {
     unswept += written
@@ -168,7 +167,7 @@ function sweeping(): (written: number) => readonly SqlStatement[] {
   }
 }
 
-/** One that wakes travels alone: only then is nobody woken if it is refused. */
+/** A write that notifies watchers is sent alone, so that the notification is dropped if the write is refused. */
 function putting(space: string, one: RecordWrite, topic: string | undefined): Asked {
   const { value = '', wakes = false } = one
   return {

@@ -1,6 +1,6 @@
 /**
- * Tables and statements of the registry in SQLite. Sessions live on the machine's monotonic clock, so those of another
- * boot are over; whoever opens the next session removes them with their entries.
+ * The tables and statements for the registry in SQLite. Sessions expire on the machine's monotonic clock, so those of another
+ * boot count as expired. Opening a session deletes the expired ones with their entries.
  */
 import type { SqlStatement } from '../../../runtime/sql.ts'
 import { keyRange } from '../key-range.ts'
@@ -36,7 +36,7 @@ export interface RegistryMoment {
 
 const entriesMax = 10_000
 
-/** The last result has the incarnation: from the clock, so that it also grows from one store to the next. */
+/** The last result holds the incarnation. It is derived from the clock, so that it also grows from one store to the next. */
 export function openStatements(
   { boot, nowMs }: RegistryMoment,
   owner: string,
@@ -76,7 +76,7 @@ export function keepAlive(
   }
 }
 
-/** Refused at the first statement if the session is over, at the second if another one owns the key. */
+/** The batch is refused at the first statement if the session has expired, and at the second if another session owns the key. */
 export function registerStatements(
   incarnation: bigint,
   { boot, nowMs }: RegistryMoment,

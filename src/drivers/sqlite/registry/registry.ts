@@ -1,6 +1,6 @@
 /**
- * Registry in one SQLite file, for the processes of one machine. Only the opening of a session is synced, once for each
- * process: a power cut ends all sessions, but their incarnations must not come back.
+ * `Registry` in one SQLite file, for the processes of one machine. Only the opening of a session is synced, once per process.
+ * A power cut ends all sessions, but their incarnations must never repeat.
  */
 
 import type { Registry, RegistryCapabilities } from '../../../ports/registry.ts'
@@ -42,7 +42,7 @@ export interface SqliteRegistryOptions extends SqliteRegistryCallsOptions {
   readonly outages?: Outages
 }
 
-/** The file must have `registryTables` among its migrations. Whoever opened it closes it. */
+/** The file must have `registryTables` among its migrations. The caller closes the file. */
 export function sqliteRegistry(file: SqlFile, options: SqliteRegistryOptions): Registry {
   const { runtime } = options
   return createRegistry(
@@ -62,7 +62,7 @@ export function sqliteRegistryCalls(
   requireName('namespace', namespace, 100)
   const topic = topicOf('registry-change', namespace, '')
   const moment = (): RegistryMoment => ({ boot: clock.bootId, nowMs: clock.monotonicMs() })
-  /** Wakes those who watch, unless it was refused. */
+  /** Notifies watchers, unless the batch is refused. */
   const change = (statements: readonly SqlStatement[]): Promise<SqlOutcome> =>
     file.run({ statements, durability: 'relaxed', hints: [topic] })
 

@@ -159,7 +159,7 @@ const matchOf = (conditions: SearchConditions): string =>
     .map((all) => `(${all.map((term) => `"${term}"`).join(' ')})`)
     .join(' OR ')
 
-/** The hits, their total, and one for each facet. `+ 0` keeps SQLite from preparing again for each limit. */
+/** Returns statements for the hits, their total, and each facet. `+ 0` keeps SQLite from preparing again for each limit. */
 function queryStatements(table: string, query: ShardQuery): SqlStatement[] {
   const terms = matchOf(query)
   const words = `(SELECT ' ' || words || ' ' FROM ${table} WHERE position = f.rowid)`

@@ -1,8 +1,9 @@
 /**
- * Tables of search in SQLite. They are no migration: a file in which nobody searches has none of them.
+ * The tables for search in SQLite. They are created on first use rather than by a migration.
  *
- * FTS5 finds the matches. Its own `bm25()` knows only the statistics of one table, so the score is computed from a narrow
- * row for each document, and triggers keep the counts that shards add up. A bulk write does the work of one trigger itself.
+ * FTS5 finds the matches. Its `bm25()` knows only the statistics of one table, so the score is computed from a narrow row for
+ * each document, and triggers maintain the counts that are summed across shards. A bulk write bypasses the insert trigger and
+ * does its work itself.
  */
 
 /**

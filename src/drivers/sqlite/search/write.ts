@@ -19,7 +19,10 @@ const chunkLengths = [16, 4, 1]
 
 const statement = (sql: string, ...parameters: SqlValue[]): SqlStatement => ({ sql, parameters })
 
-/** @returns for documents with different ids, statements of which the first gives the versions that stand in their way. */
+/**
+ * @returns a function that builds the statements for documents with distinct ids. The first statement selects the stored
+ * versions that are newer.
+ */
 export function shardWrites(id: string): (documents: readonly IndexedDocument[]) => SqlStatement[] {
   const table = tableOf(id)
   const stored = (comparison: '<' | '>') => `json_each(?1) CROSS JOIN ${table} d ON d.id = key

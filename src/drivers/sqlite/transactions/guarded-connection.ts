@@ -1,6 +1,6 @@
 /**
- * The connection that work gets in a transaction on SQLite. Outside a transaction each statement commits by itself, so
- * neither the connection nor a statement that was prepared on it may run once the transaction is lost.
+ * The connection that the user's function gets in a SQLite transaction. Outside a transaction each statement commits by
+ * itself, so neither the connection nor a statement prepared on it may run once the transaction is lost.
  */
 
 import { isTransactionGone } from '../../../errors/client-error.ts'

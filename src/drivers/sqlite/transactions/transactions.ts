@@ -1,5 +1,5 @@
 /**
- * Transactions on a connection that the user has open. Each begins, works and ends in one turn of the event loop.
+ * Transactions on the user's own connection. Each begins, runs and ends synchronously.
  */
 
 import { CancelledError, isRefusal, StoreBusyError } from '../../../errors.ts'
@@ -33,7 +33,7 @@ export function sqliteTransactions(connection: SyncSqlite): Database<SyncSqlite>
     let result: Result
     try {
       const answer = work(tx)
-      // Its next statement is refused, and the caller gets this error instead.
+      // An async function is not allowed. Its next statement will be refused, and the caller gets this error instead.
       if (catchRejection(answer, () => {})) throw notSynchronousError()
       result = answer as Result
       if (!isRefusal(result)) {

@@ -15,7 +15,7 @@ import { migrations, openFile } from '../migrations.ts'
 
 export interface GuardedFile extends SqlFile {
   prepare(): Promise<void>
-  /** Until `prepare`, those of a file of release 0.1. */
+  /** Returns the namespaces of a release 0.1 file, until `prepare` is called. */
   oldNamespaces(): readonly string[]
   /** Whether another connection has it open. No batch may be running. */
   isOpenElsewhere(): Promise<boolean>
@@ -101,7 +101,7 @@ export async function guardedFile(runtime: Runtime, path: string): Promise<Guard
   async function close(): Promise<void> {
     const closing = current
     current = undefined
-    await (await closing?.catch(() => undefined))?.close() // its user got the error
+    await (await closing?.catch(() => undefined))?.close() // The caller that opened it has received the error.
   }
 
   await opened()

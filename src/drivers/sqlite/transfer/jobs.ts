@@ -41,7 +41,7 @@ const partBytes = (type: PartType): string =>
   `(SELECT total(${bytesOf('value')}) FROM ${partsOf(type)})`
 const OUTPUTS = `(SELECT coalesce(max(position), 0) FROM ${partsOf('output')})`
 
-/** ?1 to ?3 clock, ?4 scope, ?5 to ?7 the place before the page */
+/** ?1 to ?3 are the clock, ?4 the scope, and ?5 to ?7 the cursor before the page. */
 export const jobsSql: string = `
   WITH RECURSIVE page (at_seq, at_status, at_changed, at_id, outputs, items, bytes) AS (
     SELECT NULL, ?5, ?6, ?7, 0, 0, 0
@@ -75,11 +75,11 @@ export const partsAfterSql = (type: PartType): string => `
 const WRITE_NAME = `
   INSERT INTO holdfast_job_name (scope, namespace, name, kind, paused) VALUES (?1, ?2, ?3, ?4, ?5)
   ON CONFLICT DO UPDATE SET kind = excluded.kind, paused = excluded.paused`
-/** They count as absent, but could hold the id of a job that is moved. */
+/** Expired jobs count as absent, but could hold the id of a job that is moved. */
 const DELETE_EXPIRED = `DELETE FROM holdfast_job WHERE scope = ?1 AND state = 'ended' AND due <= ${now}`
 /**
- * A new job gets the highest `seq` plus one, also in another namespace that is at work meanwhile. So one row that belongs to no
- * name stays above the reserved numbers.
+ * A new job gets the highest `seq` plus one, even in another namespace that is running meanwhile. A placeholder row without a
+ * name therefore stays above the reserved numbers.
  */
 const RESERVE = `
   INSERT OR REPLACE INTO holdfast_job (seq, scope, id, state, status, grp, priority, entries, child, created, changed, due, meta, input)

@@ -1,5 +1,5 @@
 /**
- * What the transfers of queues and logs share on SQLite.
+ * Helpers that the transfers of queues and logs share on SQLite.
  */
 import type { SqlStatement, SqlValue } from '../../../runtime/sql.ts'
 import { toSqliteValue } from '../../../runtime/sqlite/sqlite.ts'

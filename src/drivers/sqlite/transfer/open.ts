@@ -19,7 +19,7 @@ import { sqliteRecordItems, sqliteStore } from './records.ts'
 /** Triggers delete what belongs to a job. */
 const ofJobs: Deletions = ['job', 'job_rate', 'job_linger'].map((table) => [table, 'scope = ?'])
 
-/** A power cut can take back `last`, but not `reserved`. */
+/** A power cut can roll back `last`, but not `reserved`. */
 const HIGHEST = `
   SELECT CAST(next_number AS TEXT) AS number FROM holdfast_counter
   UNION ALL SELECT CAST(incarnation AS TEXT) FROM holdfast_registry_counter

@@ -61,7 +61,7 @@ const RESERVE = `
   SELECT coalesce(max(seq), 0) + ?1 + 1, 0, -1, 0, '' FROM sqlite_sequence WHERE name = 'holdfast_queue_dead'`
 const RESERVED = 'DELETE FROM holdfast_queue_dead WHERE number = -1 RETURNING position'
 
-/** What is added to a message's sequence, and to a letter's position. */
+/** The offsets that are added to a message's sequence number and to a dead letter's position. */
 type Offsets = readonly [number: number, position: number]
 
 export function sqliteQueueTransfer(context: SqliteTransferContext): Collection<QueueItem> {

@@ -1,5 +1,5 @@
 /**
- * Looks for work in the default file of a node that names another engine.
+ * Finds unfinished work in the default SQLite file of a node that is configured with another engine.
  */
 import { errorText } from '../../../errors/describe-error.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
