@@ -221,8 +221,8 @@ async function warnOfDefaultFile(
   try {
     // An unreadable working directory counts as having no file.
     if (ports.length === 0 || !(await runtime.disk.stat(path).catch(() => undefined))) return
-    const { unfinishedWork } = await import('../drivers/sqlite/transfer/unfinished-work.ts')
-    const work = (await unfinishedWork(context, path, ports)).join(', and ')
+    const { findUnfinishedWork } = await import('../drivers/sqlite/transfer/unfinished-work.ts')
+    const work = (await findUnfinishedWork(context, path, ports)).join(', and ')
     if (work !== '') observer.event('workLeftBehind', { path, work, namespace })
   } catch (error) {
     observer.event('defaultFileNotChecked', { path, ...errorFields(error) })

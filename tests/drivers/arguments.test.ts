@@ -14,7 +14,7 @@ import { redis, redlock } from '../../src/drivers/redis/index.ts'
 import { s3 } from '../../src/drivers/s3/index.ts'
 import { parseServers } from '../../src/drivers/shared/connection/servers.ts'
 import { parseConnectionUrl } from '../../src/drivers/shared/connection/url.ts'
-import { pathOf } from '../../src/drivers/sqlite/file-url.ts'
+import { createPathResolver } from '../../src/drivers/sqlite/file-url.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import { zookeeper } from '../../src/drivers/zookeeper/index.ts'
 import { withNode } from '../../src/testing/with-node.ts'
@@ -145,11 +145,11 @@ describe('a file: URL', () => {
     ['file:///C:/shop.db', 'C:/shop.db'],
     ['data/100%.db', 'data/100%.db'],
   ])('%j is %s', async (given, path) => {
-    expect(await pathOf(given)(disk(undefined))).toBe(path)
+    expect(await createPathResolver(given)(disk(undefined))).toBe(path)
   })
 
   it('is a path if a file has that very name', async () => {
-    expect(await pathOf('file:shop.db')(disk({}))).toBe('file:shop.db')
+    expect(await createPathResolver('file:shop.db')(disk({}))).toBe('file:shop.db')
   })
 })
 

@@ -7,11 +7,11 @@ import {
   requireRecordName,
   requireWrite,
 } from '../../drivers/shared/record-arguments.ts'
-import { advancedReturning, nowToReaders } from '../../drivers/sqlite/counter.ts'
-import { clockParameters, dueClock } from '../../drivers/sqlite/due-clock.ts'
+import { advanceAndReadCounter, nowForReads } from '../../drivers/sqlite/counter.ts'
+import { clockParameters, createDueClock } from '../../drivers/sqlite/due-clock.ts'
 import { putStatements } from '../../drivers/sqlite/records/record-statements.ts'
 import { storeFiles } from '../../drivers/sqlite/store-files.ts'
-import { topicOf } from '../../drivers/sqlite/topic.ts'
+import { hashTopic } from '../../drivers/sqlite/topic.ts'
 import type { QueueStore } from '../../ports/queue-store.ts'
 import type * as current from '../../ports/record-store.ts'
 import type { SqlRow, SqlValue } from '../../runtime/sql.ts'
@@ -23,16 +23,16 @@ export interface RecordAccess extends Pick<RecordStore, 'get' | 'list' | 'due'> 
 }
 
 const RECORDS = `
-  SELECT d.key, d.version, coalesce(d.value, v.value) AS value, d.due_ms - ${nowToReaders} AS due_in
+  SELECT d.key, d.version, coalesce(d.value, v.value) AS value, d.due_ms - ${nowForReads} AS due_in
   FROM holdfast_document d LEFT JOIN holdfast_document_value v ON d.value IS NULL AND v.id = d.id
-  WHERE (d.expires_ms IS NULL OR d.expires_ms > ${nowToReaders}) AND d.space = ?4`
+  WHERE (d.expires_ms IS NULL OR d.expires_ms > ${nowForReads}) AND d.space = ?4`
 
 /** @returns `undefined` for a store of another driver. */
 export function sqliteRecordAccess(store: current.RecordStore): RecordAccess | undefined {
   const place = storeFiles.get(store)
   if (place === undefined) return undefined
   const { file, namespace, runtime, durability } = place
-  const reading = dueClock(runtime.clock)
+  const reading = createDueClock(runtime.clock)
 
   async function select(sql: string, space: string, ...more: SqlValue[]): Promise<StoredRecord[]> {
     const parameters = [...clockParameters(reading()), scopeOf(namespace, space), ...more]
@@ -52,7 +52,7 @@ export function sqliteRecordAccess(store: current.RecordStore): RecordAccess | u
     },
     async due(space, limit) {
       requirePage(space, { limit })
-      const sql = `AND d.due_ms <= ${nowToReaders} ORDER BY d.due_ms, d.key LIMIT ?5`
+      const sql = `AND d.due_ms <= ${nowForReads} ORDER BY d.due_ms, d.key LIMIT ?5`
       return select(sql, space, limit)
     },
     async putAll(writes) {
@@ -63,9 +63,9 @@ export function sqliteRecordAccess(store: current.RecordStore): RecordAccess | u
         return [{ ...change, expect: 1 }, ...rest]
       })
       const { results, refusedAt } = await file.run({
-        statements: [advancedReturning(reading(), writes.length), ...changes],
+        statements: [advanceAndReadCounter(reading(), writes.length), ...changes],
         durability,
-        hints: [...new Set(writes.map(({ space }) => topicOf('document', namespace, space)))],
+        hints: [...new Set(writes.map(({ space }) => hashTopic('document', namespace, space)))],
       })
       if (refusedAt !== undefined) return undefined
       const first = Number(results[0]?.rows[0]?.next_number) - writes.length
@@ -85,7 +85,7 @@ const KINDS = `
   FROM holdfast_queue q CROSS JOIN holdfast_queue_message m ON m.queue = q.id
   WHERE q.namespace = ?4 AND q.name = ?5 AND m.number IN (
     SELECT number FROM holdfast_queue_ready WHERE queue = q.id UNION ALL
-    SELECT number FROM holdfast_queue_delayed WHERE queue = q.id AND due_ms <= ${nowToReaders})
+    SELECT number FROM holdfast_queue_delayed WHERE queue = q.id AND due_ms <= ${nowForReads})
   GROUP BY 1, 2 LIMIT 100`
 
 const PUBLISHED = `
@@ -103,7 +103,7 @@ export function sqliteQueueDetails(store: QueueStore): QueueDetails | undefined 
   const place = storeFiles.get(store)
   if (place === undefined) return undefined
   const { file, namespace, runtime } = place
-  const reading = dueClock(runtime.clock)
+  const reading = createDueClock(runtime.clock)
   return {
     async readyByKind(queue) {
       const parameters = [...clockParameters(reading()), namespace, queue]

@@ -24,11 +24,11 @@ export const counterTable: string = `
   INSERT INTO holdfast_counter (id, next_number) VALUES (1, 1);
 `
 
-/** The file's time, in a batch that began with `advanced`. */
+/** The file's time, in a batch that began with `advanceCounter`. */
 export const now = '(SELECT clock_ms FROM holdfast_counter)'
 
 /** The file's time in a read-only statement. It uses the first three parameters. */
-export const nowToReaders: string = `
+export const nowForReads: string = `
   (SELECT ${clockNow('?1', '?2', '?3')} FROM holdfast_counter)`
 
 const ADVANCE = `
@@ -38,11 +38,11 @@ const ADVANCE = `
 const ADVANCE_RETURNING = `${ADVANCE} RETURNING next_number`
 
 /** Advances the clock and reserves `count` numbers, which are those just below the new `next_number`. */
-export function advanced(reading: ClockReading, count = 0): SqlStatement {
+export function advanceCounter(reading: ClockReading, count = 0): SqlStatement {
   return { sql: ADVANCE, parameters: [...clockParameters(reading), count] }
 }
 
-/** Like `advanced`, but returns `next_number`. For that SQLite builds a temporary table, which costs as much as the update. */
-export function advancedReturning(reading: ClockReading, count: number): SqlStatement {
-  return { ...advanced(reading, count), sql: ADVANCE_RETURNING }
+/** Like `advanceCounter`, but returns `next_number`. For that SQLite builds a temporary table, which costs as much as the update. */
+export function advanceAndReadCounter(reading: ClockReading, count: number): SqlStatement {
+  return { ...advanceCounter(reading, count), sql: ADVANCE_RETURNING }
 }

@@ -17,7 +17,7 @@ import {
 } from '../../runtime/sqlite/sqlite.ts'
 import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
 
-export function databaseOfFile(file: SqlFile): DatabaseStore {
+export function databaseFromFile(file: SqlFile): DatabaseStore {
   return {
     dialect: 'sqlite',
     async run({ text, values }) {
@@ -41,18 +41,18 @@ const pauseMs = 2
 const openMaxMs = 5_000
 
 /** @param topics shared by all nodes of this process that use the connection. */
-export function databaseOfConnection(
+export function databaseFromConnection(
   connection: SyncSqlite,
   topics: TopicSubscribers,
   timers: Timers,
 ): DatabaseStore & { close(): Promise<void> } {
-  let closed = false
+  let isClosed = false
 
   async function run(statement: PartStatement): Promise<PartAnswer> {
     // A statement put between those of an open transaction would be part of it, see what is not committed yet, and
     // be rolled back with it. Kysely and others leave one open while they await.
     for (let waitedMs = 0; isInTransaction(connection) !== false; waitedMs += pauseMs) {
-      if (closed) throw new ClosedError('the node was stopped')
+      if (isClosed) throw new ClosedError('the node was stopped')
       if (waitedMs >= openMaxMs) {
         throw new StoreBusyError(
           `a transaction has been open on the connection for ${openMaxMs} ms; commit it, or roll it back`,
@@ -60,11 +60,11 @@ export function databaseOfConnection(
       }
       await sleep(timers, pauseMs, { background: true })
     }
-    if (closed) throw new ClosedError('the node was stopped')
+    if (isClosed) throw new ClosedError('the node was stopped')
     try {
       return runSync(connection, statement)
     } catch (error) {
-      throw connectionError(error)
+      throw toConnectionError(error)
     }
   }
 
@@ -74,13 +74,13 @@ export function databaseOfConnection(
     listen: topics.add,
     notify: topics.notify,
     async close() {
-      closed = true
+      isClosed = true
     },
   }
 }
 
 /** The libraries put the error code in different fields, so the message is tested instead. */
-function connectionError(cause: unknown): StoreBusyError | InvalidArgumentError {
+function toConnectionError(cause: unknown): StoreBusyError | InvalidArgumentError {
   const message = errorMessage(cause)
   return /locked|busy/i.test(message)
     ? new StoreBusyError(`another process is writing to the file: ${message}`, { cause })

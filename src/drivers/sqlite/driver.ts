@@ -14,8 +14,8 @@ import { topicSubscribers } from '../../runtime/notifier.ts'
 import type { SyncSqlite } from '../../runtime/sqlite/sqlite.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { noClientError } from '../shared/connection/url.ts'
-import { databaseOfConnection } from './database.ts'
-import { pathOf } from './file-url.ts'
+import { databaseFromConnection } from './database.ts'
+import { createPathResolver } from './file-url.ts'
 import { sqliteLastResource } from './last-resource.ts'
 import { openSqliteStores, type SqlitePort } from './stores.ts'
 import { sqliteTransactions } from './transactions/transactions.ts'
@@ -35,11 +35,11 @@ export interface SqliteOptions {
   readonly checkpoints?: 'own' | 'external'
 }
 
-const names = optionNames<SqliteOptions & MigrateOption>(
+const knownOptions = optionNames<SqliteOptions & MigrateOption>(
   { durability: true, checkpoints: true, migrate: true },
   { synchronous: 'durability' },
 )
-const connectionNames = optionNames<MigrateOption>({ migrate: true })
+const knownConnectionOptions = optionNames<MigrateOption>({ migrate: true })
 
 /**
  * Creates a driver that serves every port from one SQLite file. It coordinates the processes of one machine.
@@ -67,11 +67,11 @@ export function sqlite(
         context,
         (options as { migrate?: boolean } | undefined)?.migrate,
       )
-    return { ...connectionDriver(file as SyncSqlite, options ?? {}), backupEngine }
+    return { ...createConnectionDriver(file as SyncSqlite, options ?? {}), backupEngine }
   }
   if (file === undefined) throw noClientError('path', file, 'a path or a file: URL')
   requireText('path', file as string, 4_096)
-  const findPath = pathOf(file as string)
+  const findPath = createPathResolver(file as string)
   requireOptions('options of sqlite()', options)
   const { durability = 'full', checkpoints = 'own' } = options
   requireOneOf('checkpoints', checkpoints, ['own', 'external'])
@@ -100,7 +100,7 @@ export function sqlite(
     transfer: async (context) =>
       (await import('./transfer/open.ts')).sqliteTransfer(await findPath(context.runtime), context),
     async open(context) {
-      checkOptionNames(context, 'sqlite()', options, names)
+      checkOptionNames(context, 'sqlite()', options, knownOptions)
       const { outages, close: endReports } = driverOutages(context)
       const path = await findPath(context.runtime)
       const stores = await openSqliteStores({ ...context, path, durability, checkpoints, outages })
@@ -115,7 +115,7 @@ export function sqlite(
   }
 }
 
-function connectionDriver(
+function createConnectionDriver(
   connection: SyncSqlite,
   options: MigrateOption,
 ): Driver<'database'> & BranchDatabase<SyncSqlite> & Database<SyncSqlite> {
@@ -128,9 +128,9 @@ function connectionDriver(
     offers: { database: true },
     branches: (runtime) => sqliteLastResource(connection, runtime, migrate),
     async open(context) {
-      checkOptionNames(context, 'sqlite() with a connection', options, connectionNames)
+      checkOptionNames(context, 'sqlite() with a connection', options, knownConnectionOptions)
       const { runtime } = context
-      const database = databaseOfConnection(connection, topics, runtime.timers)
+      const database = databaseFromConnection(connection, topics, runtime.timers)
       return { database: { ...database, migrate }, close: database.close }
     },
   }

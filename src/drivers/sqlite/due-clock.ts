@@ -46,7 +46,7 @@ export function clockAdvance(wall: string, monotonic: string, boot: string): str
  * Returns a function that reads this process's clock. Its wall time never steps back, which also protects read-only
  * statements.
  */
-export function dueClock(clock: Clock): () => ClockReading {
+export function createDueClock(clock: Clock): () => ClockReading {
   let latestMs = 0
   let latestMonotonicMs = 0
   return () => {

@@ -6,13 +6,13 @@ import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import type { SqlFile } from '../../runtime/sql.ts'
 import { attachStoredValues } from '../shared/stored-values/store-columns.ts'
 import { sqliteCache } from './cache/cache.ts'
-import { databaseOfFile } from './database.ts'
+import { databaseFromFile } from './database.ts'
 import { sqliteJobs } from './jobs/jobs.ts'
 import { sqliteLeases } from './leases/leases.ts'
 import { sqliteLogs } from './logs/logs.ts'
 import { sqliteQueues } from './queues/queues.ts'
 import { sqliteRates } from './rates/rates.ts'
-import { markStatement } from './records/record-statements.ts'
+import { moveMarkerStatement } from './records/record-statements.ts'
 import { sqliteRecords } from './records/records.ts'
 import { sqliteRegistry } from './registry/registry.ts'
 import { sqliteStoreSchema } from './schema.ts'
@@ -20,14 +20,14 @@ import { sqliteSearch } from './search/search.ts'
 import { type SqliteStores, type SqliteStoresOptions, storeFiles } from './store-files.ts'
 
 /** Closing the stores closes the file. If this throws, the file stays open. */
-export async function storesOfFile(
+export async function createFileStores(
   file: SqlFile,
   options: SqliteStoresOptions,
 ): Promise<SqliteStores> {
   // `migrate()` opens the file with no ports, to see what is pending.
   if (options.ports?.length !== 0)
-    await ensureSchema(options, databaseOfFile(file), sqliteStoreSchema)
-  const database = databaseOfFile(file)
+    await ensureSchema(options, databaseFromFile(file), sqliteStoreSchema)
+  const database = databaseFromFile(file)
   const queues = sqliteQueues(file, options)
   const logs = sqliteLogs(file, options)
   const records = sqliteRecords(file, options)
@@ -36,8 +36,8 @@ export async function storesOfFile(
   for (const store of [queues, records]) storeFiles.set(store, { ...options, file })
   let moveMark: string | undefined
   const leases = await sqliteLeases(file, options, {
-    statement: markStatement(options.namespace),
-    answered(result) {
+    statement: moveMarkerStatement(options.namespace),
+    onResult(result) {
       moveMark = result?.rows[0]?.value as string | undefined
     },
   })

@@ -9,15 +9,18 @@ import type { Runtime } from '../../runtime/runtime.ts'
  * @returns a function that resolves the path.
  * @throws {InvalidArgumentError}
  */
-export function pathOf(given: string): (runtime: Pick<Runtime, 'disk'>) => Promise<string> {
-  const text = given.trim()
-  if (!/^(file:|[a-z][a-z\d+.-]+:\/\/)/i.test(text)) return async () => given
-  const path = decodedPath(text)
+export function createPathResolver(
+  pathOrUrl: string,
+): (runtime: Pick<Runtime, 'disk'>) => Promise<string> {
+  const text = pathOrUrl.trim()
+  if (!/^(file:|[a-z][a-z\d+.-]+:\/\/)/i.test(text)) return async () => pathOrUrl
+  const path = decodeFileUrl(text)
   // Up to 0.2 every string was a path, so there can be a database with this very name.
-  return async ({ disk }) => ((await disk.stat(given).catch(() => undefined)) ? given : path)
+  return async ({ disk }) =>
+    (await disk.stat(pathOrUrl).catch(() => undefined)) ? pathOrUrl : path
 }
 
-function decodedPath(url: string): string {
+function decodeFileUrl(url: string): string {
   const [, path] =
     /^file:(?:\/\/(?:localhost)?(?=\/)|\/\/(?=\.\.?\/)|(?!\/\/))([^?#]+)$/i.exec(url) ?? []
   try {

@@ -11,8 +11,8 @@ import {
   insertMarker,
   type RunSql,
 } from '../shared/branches/branch-markers.ts'
-import { databaseOfConnection } from './database.ts'
-import { guardedConnection } from './transactions/guarded-connection.ts'
+import { databaseFromConnection } from './database.ts'
+import { guardConnection } from './transactions/guarded-connection.ts'
 
 export function sqliteLastResource(
   connection: SyncSqlite,
@@ -20,30 +20,30 @@ export function sqliteLastResource(
   migrate = true,
 ): LastResource<SyncSqlite> {
   const { clock, timers } = runtime
-  const database = databaseOfConnection(connection, topicSubscribers(), timers)
-  const ask: RunSql = async (text, ...values) => (await database.run({ text, values })).rows
-  const now = (text: string, ...values: (string | number)[]) =>
+  const database = databaseFromConnection(connection, topicSubscribers(), timers)
+  const query: RunSql = async (text, ...values) => (await database.run({ text, values })).rows
+  const runNow = (text: string, ...values: (string | number)[]) =>
     runSync(connection, { text, values })
-  const notes = createBranchMarkers({ dialect: 'sqlite', migrate }, ask, runtime)
+  const markers = createBranchMarkers({ dialect: 'sqlite', migrate }, query, runtime)
   return {
-    ...notes,
+    ...markers,
     prepares: false,
     async commit(key, work) {
-      await notes.check()
+      await markers.check()
       // Waits for the end of a transaction that the user has open.
-      if (isInTransaction(connection)) await ask('SELECT 1')
-      now('BEGIN IMMEDIATE')
-      const guard = guardedConnection(connection)
+      if (isInTransaction(connection)) await query('SELECT 1')
+      runNow('BEGIN IMMEDIATE')
+      const guard = guardConnection(connection)
       try {
-        const note = work(guard.tx)
+        const marker = work(guard.tx)
         guard.requireCommittable()
-        now(`${insertMarker} (?, ?, ?)`, key, note, Math.round(clock.wallMs()))
-        now('COMMIT')
+        runNow(`${insertMarker} (?, ?, ?)`, key, marker, Math.round(clock.wallMs()))
+        runNow('COMMIT')
         guard.end(true)
       } catch (cause) {
-        const error = guard.failure(cause)
+        const error = guard.mapError(cause)
         guard.end(false)
-        if (isInTransaction(connection)) now('ROLLBACK')
+        if (isInTransaction(connection)) runNow('ROLLBACK')
         throw error
       }
     },

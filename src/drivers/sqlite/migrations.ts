@@ -21,17 +21,17 @@ import { registryTables } from './registry/registry-statements.ts'
  * Files of release 0.1 have one script applied, and different tables under the names used here. The first script therefore
  * creates a marker table that they lack, and the second fails without it.
  */
-const mark = `
+const createFormatMarker = `
   CREATE TABLE holdfast_format (since TEXT NOT NULL) STRICT;
   INSERT INTO holdfast_format VALUES ('0.2');
 `
-const needsMark = `
+const requireFormatMarker = `
   UPDATE holdfast_format SET since = since;
 `
 
 export const migrations: readonly string[] = [
-  mark,
-  needsMark +
+  createFormatMarker,
+  requireFormatMarker +
     counterTable +
     leaseTables +
     registryTables +
@@ -41,7 +41,7 @@ export const migrations: readonly string[] = [
     rateTables,
 ]
 
-const upgradeCode = lazyModule(() => import('../../compat/data/sqlite/upgrade.ts'))
+const loadUpgrade = lazyModule(() => import('../../compat/data/sqlite/upgrade.ts'))
 
 /** Opens the file, and first upgrades it if release 0.1 wrote it. @throws as `SqlEngine.open` does. */
 export async function openFile(
@@ -59,7 +59,7 @@ export async function openFile(
     if (!(isBusy ? await isBeingUpgraded(runtime, path) : isOld(error))) throw error
   }
   try {
-    await (await upgradeCode()).upgradeFile(runtime, path, migrations)
+    await (await loadUpgrade()).upgradeFile(runtime, path, migrations)
   } catch (failure) {
     // Another process may have upgraded it meanwhile.
     return open().catch((error: unknown) => Promise.reject(isOld(error) ? failure : error))
@@ -69,7 +69,7 @@ export async function openFile(
 
 /** Upgrading a large file takes longer than an open waits for the lock. Only a file of 0.1 opens with one script and no lock. */
 function isBeingUpgraded({ sql }: Runtime, path: string): Promise<boolean> {
-  return sql.open({ path, migrations: [mark], busyMs: 1 }).then(
+  return sql.open({ path, migrations: [createFormatMarker], busyMs: 1 }).then(
     (file) => file.close().then(() => true),
     () => false, // the caller reports that the file is busy
   )

@@ -42,10 +42,12 @@ export async function sqliteDatabase(
   checkDatabase(options)
   // A part's name must be short, and the end of a path is what tells files apart.
   const name = options.path.slice(-200)
-  return node.part('database', name, options, () => databasePart(node.runtime, options)).opened()
+  return node
+    .part('database', name, options, () => createDatabasePart(node.runtime, options))
+    .opened()
 }
 
-function databasePart(
+function createDatabasePart(
   runtime: Runtime,
   options: SqliteDatabaseOptions,
 ): Part & { opened(): Promise<SqlDatabase> } {
@@ -77,7 +79,7 @@ function checkDatabase(options: SqliteDatabaseOptions): void {
   requireObject('options of the database', options)
   const { path, migrations } = options
   requireText('path', path, 4_096)
-  if (Array.isArray(migrations) && migrations.every((one) => typeof one === 'string')) return
+  if (Array.isArray(migrations) && migrations.every((script) => typeof script === 'string')) return
   throw new InvalidArgumentError(
     `migrations are ${shownValue(migrations)}; expected a list of SQL scripts`,
   )

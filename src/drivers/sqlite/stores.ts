@@ -9,18 +9,18 @@ import type { SqliteStores, SqliteStoresOptions } from './store-files.ts'
 
 export type { SqlitePort, SqliteStores } from './store-files.ts'
 
-const storesCode = lazyModule(() => import('./file-stores.ts'))
+const loadStores = lazyModule(() => import('./file-stores.ts'))
 
 /** @throws as `SqlEngine.open` does. */
 export async function openSqliteStores(options: SqliteStoresOptions): Promise<SqliteStores> {
   const file = await openFile(options.runtime, options.path, {
     hasExternalCheckpoints: options.checkpoints === 'external',
     // The thread takes longer to start than the stores to compile.
-    whileOpening: () => void storesCode().catch(() => {}), // the call below reports the failure
+    whileOpening: () => void loadStores().catch(() => {}), // the call below reports the failure
   })
   try {
-    const { storesOfFile } = await storesCode()
-    return await storesOfFile(file, options)
+    const { createFileStores } = await loadStores()
+    return await createFileStores(file, options)
   } catch (error) {
     await file.close()
     throw error

@@ -4,7 +4,7 @@
  */
 
 /** FNV-1a over UTF-16 units, twice with different starts: 64 bits in 16 hex digits. */
-export function topicOf(kind: string, namespace: string, name: string): string {
+export function hashTopic(kind: string, namespace: string, name: string): string {
   const text = `${namespace}\n${name}`
   return `${kind}:${hash(text, 0x811c9dc5)}${hash(text, 0x050c5d1f)}`
 }

@@ -23,7 +23,7 @@ import {
 } from '../../drivers/cluster/connection/remote-registry.ts'
 import { type LinkService, linkServer } from '../../drivers/cluster/connection/server-connection.ts'
 import { sqliteCacheCapabilities, sqliteCacheEngine } from '../../drivers/sqlite/cache/cache.ts'
-import { databaseOfFile } from '../../drivers/sqlite/database.ts'
+import { databaseFromFile } from '../../drivers/sqlite/database.ts'
 import { sqliteJobs } from '../../drivers/sqlite/jobs/jobs.ts'
 import { sqliteLeases } from '../../drivers/sqlite/leases/leases.ts'
 import { sqliteLogEngine } from '../../drivers/sqlite/logs/logs.ts'
@@ -31,7 +31,7 @@ import { migrations } from '../../drivers/sqlite/migrations.ts'
 import { sqliteQueues } from '../../drivers/sqlite/queues/queues.ts'
 import { sqliteRates } from '../../drivers/sqlite/rates/rates.ts'
 import { sqliteRecords } from '../../drivers/sqlite/records/records.ts'
-import { sqliteRegistryCalls } from '../../drivers/sqlite/registry/registry.ts'
+import { sqliteRegistryEngine } from '../../drivers/sqlite/registry/registry.ts'
 import type { Driver, DriverStores } from '../../ports/driver.ts'
 import type { RateAnswer } from '../../ports/rate-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -207,11 +207,11 @@ async function storeService(
   const queues = sqliteQueues(file, options)
   const parts = [
     leaseService(servedLeases(await sqliteLeases(file, options), clock)),
-    registryService(sqliteRegistryCalls(file, options)),
+    registryService(sqliteRegistryEngine(file, options)),
     recordService(sqliteRecords(file, options)),
     queueService({ file, clock, namespace, queues }),
     cacheService(sqliteCacheEngine(file, options)),
-    jobService(sqliteJobs(file, databaseOfFile(file), { ...options, path })),
+    jobService(sqliteJobs(file, databaseFromFile(file), { ...options, path })),
     logService(sqliteLogEngine(file, options)),
     { calls: { 'rates.take': sqliteRates(file, options).take }, sources: {} },
   ]

@@ -26,7 +26,7 @@ import type {
 } from '../../ports/queue-store.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { type ExchangeReply, numberOf, type SentExchange } from './served-queues.ts'
+import { type ExchangeReply, parseReceipt, type SentExchange } from './served-queues.ts'
 
 const batchMax = 400
 
@@ -147,7 +147,7 @@ function remoteConsumer(
       }
       isRegistered = true
       compares = false
-      for (const { delivery } of settlements) held.delete(numberOf(delivery.receipt))
+      for (const { delivery } of settlements) held.delete(parseReceipt(delivery.receipt))
       sweepAtMs = askedMs + (reply.lookInMs ?? Number.POSITIVE_INFINITY)
       return {
         isAlive: true,

@@ -6,12 +6,16 @@
 import { type WireError, wireError } from '../../drivers/cluster/connection/error-codec.ts'
 import type { LinkService } from '../../drivers/cluster/connection/server-connection.ts'
 import type { SettledDelivery } from '../../drivers/shared/inflow/inflow.ts'
-import { advanced } from '../../drivers/sqlite/counter.ts'
-import { dueClock } from '../../drivers/sqlite/due-clock.ts'
-import { type Claimed, claimed, sweepInMs } from '../../drivers/sqlite/queues/claim.ts'
-import { endStatement, exchangeBatch } from '../../drivers/sqlite/queues/exchange.ts'
-import { giveBackStatements } from '../../drivers/sqlite/queues/settle.ts'
-import { topicOf } from '../../drivers/sqlite/topic.ts'
+import { advanceCounter } from '../../drivers/sqlite/counter.ts'
+import { createDueClock } from '../../drivers/sqlite/due-clock.ts'
+import {
+  type ClaimedMessage,
+  parseClaimed,
+  parseNextSweepMs,
+} from '../../drivers/sqlite/queues/claim.ts'
+import { buildExchangeBatch, unregisterStatement } from '../../drivers/sqlite/queues/exchange.ts'
+import { requeueStatements } from '../../drivers/sqlite/queues/settle.ts'
+import { hashTopic } from '../../drivers/sqlite/topic.ts'
 import { UnavailableError } from '../../errors.ts'
 import type { Published, QueueMessage, QueueStore } from '../../ports/queue-store.ts'
 import type { Clock } from '../../runtime/clock.ts'
@@ -35,7 +39,11 @@ export interface SentExchange {
 export type ExchangeReply =
   | { readonly isAlive: false }
   /** `lookInMs` absent: there is nothing to wait for. */
-  | { readonly isAlive: true; readonly claimed: readonly Claimed[]; readonly lookInMs?: number }
+  | {
+      readonly isAlive: true
+      readonly claimed: readonly ClaimedMessage[]
+      readonly lookInMs?: number
+    }
 
 export interface ServedQueuesOptions {
   readonly file: SqlFile
@@ -47,13 +55,13 @@ export interface ServedQueuesOptions {
 /** Consumers whose last question is remembered; the longest silent ones are forgotten first. */
 const consumersMax = 10_000
 
-export const numberOf = (receipt: string): number => Number(receipt.split(':')[1])
+export const parseReceipt = (receipt: string): number => Number(receipt.split(':')[1])
 
 export function queueService({ file, clock, namespace, queues }: ServedQueuesOptions): LinkService {
   const { inspection } = queues
   if (inspection === undefined) throw new TypeError('the store has no inspection')
-  const reading = dueClock(clock)
-  const topicFor = (queue: string): string => topicOf('queue', namespace, queue)
+  const reading = createDueClock(clock)
+  const topicFor = (queue: string): string => hashTopic('queue', namespace, queue)
   const ids = new Map<string, number>()
   const lastQuestions = new Map<number, number>()
 
@@ -83,23 +91,27 @@ export function queueService({ file, clock, namespace, queues }: ServedQueuesOpt
     const id = await idOf(queue)
     refuseOld(asked.consumer, asked.question)
     const now = reading()
-    const { wakes, at, ...batch } = exchangeBatch({
-      ...{ ...asked, queue: id, now, numberOf },
+    const { wakes, resultIndex, ...batch } = buildExchangeBatch({
+      ...{ ...asked, queue: id, now, parseReceipt },
       known: asked.known,
     })
     const { results } = await file.run({ ...batch, hints: wakes ? [topicFor(queue)] : [] })
-    if (results[at.life]?.changes !== 1) return { isAlive: false }
-    const lookInMs = sweepInMs(results.at(-1))
+    if (results[resultIndex.heartbeat]?.changes !== 1) return { isAlive: false }
+    const lookInMs = parseNextSweepMs(results.at(-1))
     return {
       isAlive: true,
-      claimed: asked.take > 0 ? claimed(results[at.claim]) : [],
+      claimed: asked.take > 0 ? parseClaimed(results[resultIndex.claim]) : [],
       ...(lookInMs < Number.POSITIVE_INFINITY ? { lookInMs } : {}),
     }
   }
 
   async function leave(queue: string, consumer: number, question: number): Promise<void> {
     refuseOld(consumer, question)
-    const end = [advanced(reading()), ...giveBackStatements(consumer, []), endStatement(consumer)]
+    const end = [
+      advanceCounter(reading()),
+      ...requeueStatements(consumer, []),
+      unregisterStatement(consumer),
+    ]
     await file.run({ statements: end, hints: [topicFor(queue)] })
   }
 

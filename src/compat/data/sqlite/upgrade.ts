@@ -5,7 +5,7 @@
  * everything and sets the format. A process that is killed before it commits leaves a valid file of 0.1.
  */
 import { scopeOf } from '../../../drivers/shared/names.ts'
-import { dueClock } from '../../../drivers/sqlite/due-clock.ts'
+import { createDueClock } from '../../../drivers/sqlite/due-clock.ts'
 import { errorText } from '../../../errors/describe-error.ts'
 import { ConfigurationError } from '../../../errors.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -40,7 +40,7 @@ export async function upgradeFile(
   try {
     const old = await runtime.sql.open({ path, migrations: [mark], busyMs })
     const extra = await stage(old).finally(() => old.close())
-    const script = mark + tables + upgradeScript(dueClock(runtime.clock)()) + extra
+    const script = mark + tables + upgradeScript(createDueClock(runtime.clock)()) + extra
     const upgraded = await runtime.sql.open({ path, migrations: [mark, script], busyMs })
     await upgraded.close()
   } catch (cause) {

@@ -16,7 +16,7 @@ import { hasWalResetBug, sqliteRemedy } from '../../../runtime/nodejs/sqlite/sql
 import type { SyncSqlite } from '../../../runtime/sqlite/sqlite.ts'
 import { fileError, inScratchFolder } from '../../shared/backup/file-system.ts'
 import { compareFile } from './comparison.ts'
-import { type ReaderProcess, readerProcess, withReader } from './reader-process.ts'
+import { type ReaderProcess, startReaderProcess, withReader } from './reader-process.ts'
 import { restoreFile } from './restore.ts'
 
 /** @param mayCreate if `false`, no table is created, and a file without an id is identified by its path. */
@@ -26,9 +26,9 @@ export function sqliteBackup(
   mayCreate = true,
 ): BackupEngine {
   const { scratchFolder = tmpdir() } = context
-  const sourcePath = (): string => (typeof source === 'string' ? source : checkedPath(source))
+  const sourcePath = (): string => (typeof source === 'string' ? source : requireBackupPath(source))
   const realPath = () => realpath(sourcePath()).catch((cause) => Promise.reject(fileError(cause)))
-  let known: { readonly file: string; readonly id: string } | undefined
+  let cached: { readonly file: string; readonly id: string } | undefined
   return {
     name: 'sqlite',
     async identify() {
@@ -39,20 +39,22 @@ export function sqliteBackup(
       // Processes that share a file are on one machine, though perhaps in containers with other paths and host names.
       const branch = `${context.runtime.clock.bootId}/${dev}/${ino}`
       const file = `${branch}/${birthtimeNs}`
-      if (known?.file !== file) {
+      if (cached?.file !== file) {
         const id = await withReader(path, undefined, (call) => call('identify', mayCreate))
-        known = { file, id: `sqlite:${id ?? path}` }
+        cached = { file, id: `sqlite:${id ?? path}` }
       }
-      return { id: known.id, branch, path }
+      return { id: cached.id, branch, path }
     },
     async isCopyOf(original) {
       if (original.path === undefined) return false
       const path = await realPath()
-      const [own, other] = await Promise.all(
-        [path, original.path].map((one) => stat(one, { bigint: true }).catch(() => undefined)),
+      const [current, other] = await Promise.all(
+        [path, original.path].map((filePath) =>
+          stat(filePath, { bigint: true }).catch(() => undefined),
+        ),
       )
-      if (!own || !other || !original.branch.endsWith(`/${other.ino}`)) return false
-      if (own.dev === other.dev && own.ino === other.ino) return false
+      if (!current || !other || !original.branch.endsWith(`/${other.ino}`)) return false
+      if (current.dev === other.dev && current.ino === other.ino) return false
       return !(await withReader(path, undefined, (call) => call('isRestored')))
     },
     identityAt: () => undefined,
@@ -60,12 +62,12 @@ export function sqliteBackup(
       compareFile(await realPath(), scratchFolder, archived, signal),
     check: async () => void sourcePath(),
     async begin() {
-      const reader = readerProcess(await realPath())
+      const reader = startReaderProcess(await realPath())
       await reader.call('follow', scratchFolder)
-      return logFollower(reader)
+      return createLogFollower(reader)
     },
     async resume() {
-      known = undefined // the archiver starts again, perhaps because the content was replaced in place
+      cached = undefined // the archiver starts again, perhaps because the content was replaced in place
       return undefined
     },
     release: async () => {},
@@ -88,15 +90,15 @@ export function sqliteBackup(
   }
 }
 
-function logFollower({ call, close }: ReaderProcess): LogFollower {
+function createLogFollower({ call, close }: ReaderProcess): LogFollower {
   return {
     async copyBase(write, signal) {
       for (let position = 0; ; ) {
         signal.throwIfAborted()
-        const piece = await call('base', position)
-        if (piece.length === 0) return { sinceMs: (await call('mark')) + 1, facts: {} }
-        await write(piece)
-        position += piece.length
+        const chunk = await call('base', position)
+        if (chunk.length === 0) return { sinceMs: (await call('mark')) + 1, facts: {} }
+        await write(chunk)
+        position += chunk.length
       }
     },
     read: () =>
@@ -111,8 +113,9 @@ function logFollower({ call, close }: ReaderProcess): LogFollower {
 }
 
 /** Returns the file of the user's connection. It throws unless a backup can follow that file correctly and safely. */
-function checkedPath(connection: SyncSqlite): string {
-  const ask = (sql: string) => String(Object.values(connection.prepare(sql).all()[0] ?? {})[0])
+function requireBackupPath(connection: SyncSqlite): string {
+  const queryValue = (sql: string) =>
+    String(Object.values(connection.prepare(sql).all()[0] ?? {})[0])
   const refuse = (reason: string): never => {
     throw new ConfigurationError(`this SQLite database cannot be backed up: ${reason}`)
   }
@@ -124,15 +127,15 @@ function checkedPath(connection: SyncSqlite): string {
     ['journal_mode', 'wal'],
     ['locking_mode', 'normal'],
   ]) {
-    const found = ask(`PRAGMA ${pragma}`)
-    if (found !== expected) refuse(`${pragma} is ${found}; run PRAGMA ${pragma} = ${expected}`)
+    const actual = queryValue(`PRAGMA ${pragma}`)
+    if (actual !== expected) refuse(`${pragma} is ${actual}; run PRAGMA ${pragma} = ${expected}`)
   }
-  if (ask('PRAGMA busy_timeout') === '0') {
+  if (queryValue('PRAGMA busy_timeout') === '0') {
     refuse(
       'busy_timeout is 0, so a checkpoint would fail your writes; run PRAGMA busy_timeout = 5000',
     )
   }
-  const version = ask('SELECT sqlite_version()')
+  const version = queryValue('SELECT sqlite_version()')
   if (hasWalResetBug(version)) {
     refuse(`SQLite ${version} can lose writes beside another process; ${sqliteRemedy}`)
   }

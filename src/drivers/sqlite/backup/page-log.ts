@@ -19,34 +19,34 @@ export interface PageRecord extends Sample {
   readonly pages: readonly (readonly [number, Uint8Array])[]
 }
 
-const headBytes = 24
+const headerBytes = 24
 
 export function encodeRecord(record: PageRecord): Buffer {
-  const head = Buffer.alloc(headBytes + 4 * record.pages.length)
-  head.writeUIntBE(record.afterMs, 0, 6)
-  head.writeUIntBE(record.seenMs, 6, 6)
-  head.writeUInt32BE(record.pageBytes, 12)
-  head.writeUInt32BE(record.databasePages, 16)
-  head.writeUInt32BE(record.pages.length, 20)
+  const header = Buffer.alloc(headerBytes + 4 * record.pages.length)
+  header.writeUIntBE(record.afterMs, 0, 6)
+  header.writeUIntBE(record.seenMs, 6, 6)
+  header.writeUInt32BE(record.pageBytes, 12)
+  header.writeUInt32BE(record.databasePages, 16)
+  header.writeUInt32BE(record.pages.length, 20)
   for (const [index, [number]] of record.pages.entries()) {
-    head.writeUInt32BE(number, headBytes + 4 * index)
+    header.writeUInt32BE(number, headerBytes + 4 * index)
   }
-  return Buffer.concat([head, ...record.pages.map(([, page]) => page)])
+  return Buffer.concat([header, ...record.pages.map(([, page]) => page)])
 }
 
-export function* decodeRecords(piece: Uint8Array): Iterable<PageRecord> {
-  let rest = Buffer.from(piece.buffer, piece.byteOffset, piece.length)
+export function* decodeRecords(chunk: Uint8Array): Iterable<PageRecord> {
+  let rest = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length)
   while (rest.length > 0) {
     const pageBytes = rest.readUInt32BE(12)
     const length = rest.readUInt32BE(20)
-    const pageAt = (index: number): number => headBytes + 4 * length + index * pageBytes
+    const pageAt = (index: number): number => headerBytes + 4 * length + index * pageBytes
     yield {
       afterMs: rest.readUIntBE(0, 6),
       seenMs: rest.readUIntBE(6, 6),
       pageBytes,
       databasePages: rest.readUInt32BE(16),
       pages: Array.from({ length }, (_, index) => [
-        rest.readUInt32BE(headBytes + 4 * index),
+        rest.readUInt32BE(headerBytes + 4 * index),
         rest.subarray(pageAt(index), pageAt(index + 1)),
       ]),
     }

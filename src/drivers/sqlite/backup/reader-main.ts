@@ -17,12 +17,12 @@ import {
 import { fileIdentity } from '../../../runtime/nodejs/sqlite/sqlite-open.ts'
 import { toOpenError } from '../../../runtime/sqlite/sql-failure.ts'
 import type { SyncDatabase } from '../../../runtime/sqlite/sqlite.ts'
-import { spool } from './spool.ts'
-import { type TableDigests, tableDigests } from './table-digests.ts'
+import { createSpool } from './spool.ts'
+import { computeTableDigests, type TableDigests } from './table-digests.ts'
 import { readAt } from './wal-files.ts'
-import { walFollower } from './wal-follower.ts'
+import { createWalFollower } from './wal-follower.ts'
 
-interface Following {
+interface FollowerCalls {
   /**
    * Reads a chunk of the database file, which is empty at its end. Pages may be torn or of different ages, which the log
    * repairs.
@@ -32,7 +32,7 @@ interface Following {
   read(): LogPiece
 }
 
-export interface ReaderCalls extends Following {
+export interface ReaderCalls extends FollowerCalls {
   follow(scratchFolder: string): void
   checkIntegrity(): void
   /** Returns the id stored in the file. With `mayCreate`, it stores one if there is none. */
@@ -54,7 +54,7 @@ const sampleEveryMs = 10
 const [, , path = ''] = process.argv
 /** These references keep the garbage collector from closing any connection. */
 const connections: SyncDatabase[] = []
-let frozen: SyncDatabase | undefined
+let snapshotConnection: SyncDatabase | undefined
 const calls: Partial<ReaderCalls> = {
   follow,
   checkIntegrity,
@@ -62,7 +62,7 @@ const calls: Partial<ReaderCalls> = {
   markRestored,
   isRestored,
   snapshot,
-  digests: () => tableDigests(frozen ?? connect()),
+  digests: () => computeTableDigests(snapshotConnection ?? connect()),
 }
 
 function connect(): SyncDatabase {
@@ -81,34 +81,34 @@ function connect(): SyncDatabase {
 function follow(scratchFolder: string): void {
   const identity = fileIdentity(path)
   const file = openSync(path, 'r')
-  const waiting = spool(scratchFolder)
-  const follower = walFollower(path, connect, waiting.write)
-  let piecesLeft = 0
-  setInterval(() => orEnd(follower.poll), sampleEveryMs)
-  const following: Following = {
+  const pending = createSpool(scratchFolder)
+  const follower = createWalFollower(path, connect, pending.write)
+  let chunksLeft = 0
+  setInterval(() => runOrExit(follower.poll), sampleEveryMs)
+  const followerCalls: FollowerCalls = {
     base: (position) => readAt(file, position, pieceBytes),
     mark: follower.mark,
     read() {
-      if (piecesLeft === 0) {
+      if (chunksLeft === 0) {
         follower.mark()
-        piecesLeft = waiting.pieces()
+        chunksLeft = pending.chunkCount()
       }
       if (fileIdentity(path) !== identity) {
         throw new CorruptDataError(`"${path}" was deleted or replaced`)
       }
-      piecesLeft -= 1
-      return { ...waiting.take(), position: '', hasMore: piecesLeft > 0 }
+      chunksLeft -= 1
+      return { ...pending.take(), position: '', hasMore: chunksLeft > 0 }
     },
   }
-  Object.assign(calls, following)
+  Object.assign(calls, followerCalls)
 }
 
 function identify(mayCreate: boolean): string | undefined {
   const database = connect()
-  const first = (sql: string) => database.prepare(sql).run([]).rows[0]
+  const firstRow = (sql: string) => database.prepare(sql).run([]).rows[0]
   const read = () =>
-    first(`SELECT 1 FROM sqlite_master WHERE name = 'holdfast_backup_source'`) &&
-    first('SELECT id FROM holdfast_backup_source WHERE one = 1')?.id
+    firstRow(`SELECT 1 FROM sqlite_master WHERE name = 'holdfast_backup_source'`) &&
+    firstRow('SELECT id FROM holdfast_backup_source WHERE one = 1')?.id
   if (!read() && mayCreate) {
     database.exec(`BEGIN IMMEDIATE;
       CREATE TABLE IF NOT EXISTS holdfast_backup_source (one INTEGER PRIMARY KEY, id TEXT NOT NULL);
@@ -119,12 +119,12 @@ function identify(mayCreate: boolean): string | undefined {
   return id ? String(id) : undefined
 }
 
-const restoreMark = (): string => `restored/${statSync(path, { bigint: true }).ino}`
+const restoreMarker = (): string => `restored/${statSync(path, { bigint: true }).ino}`
 
 function markRestored(): void {
   try {
     connect().exec(`PRAGMA synchronous = FULL;
-      REPLACE INTO holdfast_backup_source VALUES (2, '${restoreMark()}');
+      REPLACE INTO holdfast_backup_source VALUES (2, '${restoreMarker()}');
       PRAGMA wal_checkpoint(TRUNCATE)`)
   } catch (error) {
     // A file without an id needs no marker, and a damaged database must still be restorable.
@@ -134,15 +134,15 @@ function markRestored(): void {
 
 function isRestored(): boolean {
   const { rows } = connect().prepare('SELECT id FROM holdfast_backup_source WHERE one = 2').run([])
-  return rows[0]?.id === restoreMark()
+  return rows[0]?.id === restoreMarker()
 }
 
 function snapshot(quietMs: number): ReturnType<ReaderCalls['snapshot']> {
   const writer = connect()
-  frozen = connect()
+  snapshotConnection = connect()
   writer.exec('BEGIN IMMEDIATE')
   const fromMs = Date.now() + 1
-  frozen.exec('BEGIN; PRAGMA schema_version')
+  snapshotConnection.exec('BEGIN; PRAGMA schema_version')
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, quietMs)
   const untilMs = Date.now()
   writer.exec('ROLLBACK')
@@ -153,21 +153,21 @@ function checkIntegrity(): void {
   const database = connect()
   const check = (pragma: string) =>
     database.prepare(`PRAGMA ${pragma}(1)`).run([]).rows[0]?.[pragma]
-  let verdict: unknown
+  let result: unknown
   try {
-    verdict = check('integrity_check')
+    result = check('integrity_check')
   } catch (cause) {
     // An index can need code that only the user's process has.
     if (!/no such|unknown function/.test(errorText(cause))) throw cause
-    verdict = check('quick_check')
+    result = check('quick_check')
   }
-  if (verdict !== 'ok') throw new CorruptDataError(`the restored database is damaged: ${verdict}`)
+  if (result !== 'ok') throw new CorruptDataError(`the restored database is damaged: ${result}`)
 }
 
 let hasFailed = false
 
 /** After a failure the log may lack frames, so nothing more is read. */
-function orEnd(work: () => void): void {
+function runOrExit(work: () => void): void {
   if (hasFailed) return
   try {
     work()
@@ -179,7 +179,7 @@ function orEnd(work: () => void): void {
 }
 
 process.on('message', ([name, value]: [keyof ReaderCalls, never]) =>
-  orEnd(() => process.send?.({ value: calls[name]?.(value) })),
+  runOrExit(() => process.send?.({ value: calls[name]?.(value) })),
 )
 process.on('disconnect', () => process.exit())
 // These reach the whole process group, and the parent still needs the end of the log.

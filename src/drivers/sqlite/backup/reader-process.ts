@@ -22,7 +22,7 @@ export async function withReader<Result>(
   work: (call: ReaderProcess['call']) => Promise<Result>,
 ): Promise<Result> {
   signal?.throwIfAborted()
-  const { call, close } = readerProcess(path)
+  const { call, close } = startReaderProcess(path)
   signal?.addEventListener('abort', close)
   try {
     return await work(call)
@@ -32,7 +32,7 @@ export async function withReader<Result>(
   }
 }
 
-export function readerProcess(path: string): ReaderProcess {
+export function startReaderProcess(path: string): ReaderProcess {
   const program = requirePackageFile('drivers/sqlite/backup/reader-main.js', 'a backup of SQLite')
   const child = fork(program, [path], {
     execArgv: [],
@@ -46,16 +46,16 @@ export function readerProcess(path: string): ReaderProcess {
     failure ??= error
     for (const { reject } of pending.splice(0)) reject(failure)
   }
-  const died = (reason: unknown): void =>
+  const onExit = (reason: unknown): void =>
     fail(new UnavailableError(`the process that reads "${path}" has ended: ${reason}`))
 
   child.on('message', ({ value, error }: { value: never; error?: HoldfastError }) => {
     if (error) fail(new HoldfastError(error.code, error.outcome, error.message))
     else pending.shift()?.resolve(value)
   })
-  child.on('error', died)
+  child.on('error', onExit)
   const closed = new Promise<void>((resolve) => {
-    child.on('close', (code, signal) => resolve(died(signal ?? `exit code ${code}`)))
+    child.on('close', (code, signal) => resolve(onExit(signal ?? `exit code ${code}`)))
   })
   return {
     call: (...message) =>

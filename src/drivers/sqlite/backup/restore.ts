@@ -10,9 +10,9 @@ import { inScratchFolder, syncFolder } from '../../shared/backup/file-system.ts'
 import { decodeRecords } from './page-log.ts'
 
 /** Samples are normally 10 ms apart. After a stall this long, the previous sample no longer stands in for the target time. */
-const blurMaxMs = 5_000
+const sampleGapMaxMs = 5_000
 
-function unsampled(afterMs: number, beforeMs: number): Error {
+function sampleGapError(afterMs: number, beforeMs: number): Error {
   const [after, before] = [afterMs, beforeMs].map((ms) => new Date(ms).toISOString())
   return new CorruptDataError(
     `the backup has a gap after ${after} and before ${before}: its process stalled, so the commits between have no times`,
@@ -30,7 +30,7 @@ export async function restoreFile(
   finish?: (staged: string) => Promise<void>,
 ): Promise<number> {
   // SQLite would apply an old log to the new file.
-  const existing = ['', '-wal', '-journal'].map((end) => path + end).find(existsSync)
+  const existing = ['', '-wal', '-journal'].map((suffix) => path + suffix).find(existsSync)
   if (existing !== undefined) {
     throw new InvalidArgumentError(`"${existing}" exists; expected a new file to restore into`)
   }
@@ -49,13 +49,14 @@ async function replay({ base, log, atMs }: Recovery, path: string): Promise<numb
   let sizeBytes: number | undefined
   let reachedMs = 0
   try {
-    for await (const piece of base) await file.writeFile(piece)
-    for await (const piece of log) {
+    for await (const chunk of base) await file.writeFile(chunk)
+    for await (const chunk of log) {
       const latest = new Map<number, Uint8Array>()
-      for (const { afterMs, seenMs, pageBytes, databasePages, pages } of decodeRecords(piece)) {
+      for (const { afterMs, seenMs, pageBytes, databasePages, pages } of decodeRecords(chunk)) {
         reachedMs = Math.min(afterMs, atMs)
         if (seenMs >= atMs) {
-          if (databasePages > 0 && atMs - afterMs > blurMaxMs) throw unsampled(afterMs, seenMs + 1)
+          if (databasePages > 0 && atMs - afterMs > sampleGapMaxMs)
+            throw sampleGapError(afterMs, seenMs + 1)
           break
         }
         for (const [number, page] of pages) latest.set((number - 1) * pageBytes, page)

@@ -15,13 +15,13 @@ export interface Spool {
   /** @throws {LimitExceededError} if about 2 GiB are already buffered. */
   write(record: PageRecord): void
   /** Returns how many calls of `take` it needs to drain everything written so far. */
-  pieces(): number
+  chunkCount(): number
   take(): Pick<LogPiece, 'bytes' | 'untilMs'>
 }
 
 const filesMax = 512
 
-export function spool(folder: string): Spool {
+export function createSpool(folder: string): Spool {
   const files: { file: number; length: number; untilMs: number }[] = []
   const records: Buffer[] = []
   let [length, untilMs] = [0, 0]
@@ -50,7 +50,7 @@ export function spool(folder: string): Spool {
       length += bytes.length
       untilMs = record.seenMs
     },
-    pieces: () => files.length + 1,
+    chunkCount: () => files.length + 1,
     take() {
       const oldest = files.shift()
       if (oldest === undefined) return { bytes: takeFromMemory(), untilMs }

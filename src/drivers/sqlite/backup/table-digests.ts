@@ -7,29 +7,29 @@ import type { SyncDatabase } from '../../../runtime/sqlite/sqlite.ts'
 export type TableDigests = ReadonlyMap<string, { readonly rows: number; readonly digest: string }>
 
 const pageRows = 200
-const quoted = (name: unknown): string => `"${String(name).replaceAll('"', '""')}"`
+const quoteName = (name: unknown): string => `"${String(name).replaceAll('"', '""')}"`
 
 /** Call it within a transaction. Virtual tables are covered by their shadow tables. */
-export function tableDigests(database: SyncDatabase): TableDigests {
-  const all = (sql: string, ...values: string[]) => database.prepare(sql).run(values).rows
-  const tables = all(
+export function computeTableDigests(database: SyncDatabase): TableDigests {
+  const query = (sql: string, ...values: string[]) => database.prepare(sql).run(values).rows
+  const tables = query(
     `SELECT name, wr FROM pragma_table_list WHERE schema = 'main' AND type IN ('table', 'shadow')`,
   )
   return new Map(
     tables.map(({ name, wr }) => {
       // Generated columns are left out: they can need functions that only the user's process has.
-      const columns = all('SELECT name, pk FROM pragma_table_info(?) ORDER BY pk', String(name))
+      const columns = query('SELECT name, pk FROM pragma_table_info(?) ORDER BY pk', String(name))
       const names = columns.map((column) => String(column.name).toLowerCase())
       const rowid = ['_rowid_', 'rowid', 'oid'].find((alias) => !names.includes(alias)) ?? 'rowid'
       const keys = Number(wr)
-        ? columns.filter(({ pk }) => pk).map((key) => quoted(key.name))
+        ? columns.filter(({ pk }) => pk).map((key) => quoteName(key.name))
         : [rowid]
-      return [String(name), digestOf(database, quoted(name), keys, names.map(quoted))]
+      return [String(name), digestTable(database, quoteName(name), keys, names.map(quoteName))]
     }),
   )
 }
 
-function digestOf(
+function digestTable(
   database: SyncDatabase,
   table: string,
   keys: readonly string[],

@@ -20,14 +20,14 @@ export interface WalIndex {
 
 export interface WalFiles {
   /** Returns `undefined` while a writer is changing the index. */
-  index(): WalIndex | undefined
+  readIndex(): WalIndex | undefined
   /** The last version of each page in these frames. */
-  pages(salt: bigint, after: number, count: number): Map<number, Uint8Array>
+  readPages(salt: bigint, after: number, count: number): Map<number, Uint8Array>
 }
 
 const indexVersion = 3_007_000
-const walHeadBytes = 32
-const frameHeadBytes = 24
+const walHeaderBytes = 32
+const frameHeaderBytes = 24
 
 export function readAt(file: number, position: number, length: number): Buffer {
   const bytes = Buffer.allocUnsafe(length)
@@ -40,37 +40,38 @@ export function readAt(file: number, position: number, length: number): Buffer {
   return bytes.subarray(0, done)
 }
 
-export function walFiles(path: string, pageBytes: number): WalFiles {
+export function openWalFiles(path: string, pageBytes: number): WalFiles {
   const shm = openSync(`${path}-shm`, 'r')
   const wal = openSync(`${path}-wal`, 'r')
-  const frameBytes = frameHeadBytes + pageBytes
+  const frameBytes = frameHeaderBytes + pageBytes
   return {
-    index() {
-      const head = readAt(shm, 0, 100)
-      const isWhole = head.subarray(0, 48).equals(head.subarray(48, 96)) && head[12] === 1
-      if (!isWhole || !head.equals(readAt(shm, 0, 100))) return undefined
-      const word = (offset: number): number => head[`readUInt32${endianness()}`](offset)
+    readIndex() {
+      const header = readAt(shm, 0, 100)
+      const isConsistent =
+        header.subarray(0, 48).equals(header.subarray(48, 96)) && header[12] === 1
+      if (!isConsistent || !header.equals(readAt(shm, 0, 100))) return undefined
+      const word = (offset: number): number => header[`readUInt32${endianness()}`](offset)
       if (word(0) !== indexVersion) {
         throw new FormatTooNewError(
           `"${path}-shm" has version ${word(0)}; expected ${indexVersion}`,
         )
       }
       return {
-        salt: head.readBigUInt64BE(32),
+        salt: header.readBigUInt64BE(32),
         frames: word(16),
         checkpointed: Math.min(word(96), word(16)),
         databasePages: word(20),
       }
     },
-    pages(salt, after, count) {
-      const frames = readAt(wal, walHeadBytes + after * frameBytes, count * frameBytes)
+    readPages(salt, after, count) {
+      const frames = readAt(wal, walHeaderBytes + after * frameBytes, count * frameBytes)
       const pages = new Map<number, Uint8Array>()
       for (let index = 0; index < count; index += 1) {
         const frame = frames.subarray(index * frameBytes, (index + 1) * frameBytes)
         if (frame.length < frameBytes || frame.readBigUInt64BE(8) !== salt) {
           throw new CorruptDataError(`frame ${after + index + 1} of "${path}-wal" is gone`)
         }
-        pages.set(frame.readUInt32BE(0), frame.subarray(frameHeadBytes))
+        pages.set(frame.readUInt32BE(0), frame.subarray(frameHeaderBytes))
       }
       return pages
     },

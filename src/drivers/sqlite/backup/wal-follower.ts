@@ -9,7 +9,7 @@ import { StoreBusyError } from '../../../errors.ts'
 import { primaryCode } from '../../../runtime/sqlite/sql-failure.ts'
 import { type SyncDatabase, sqliteCodes } from '../../../runtime/sqlite/sqlite.ts'
 import type { PageRecord } from './page-log.ts'
-import { type WalIndex, walFiles } from './wal-files.ts'
+import { openWalFiles, type WalIndex } from './wal-files.ts'
 
 export interface WalFollower {
   /** Copies what was committed since the last sample, and keeps the log short. */
@@ -28,7 +28,7 @@ const blockingFrames = 4_000
 const neverNotified = new Int32Array(new SharedArrayBuffer(4))
 const recordBytesMax = 2 ** 20
 
-export function walFollower(
+export function createWalFollower(
   path: string,
   connect: () => SyncDatabase,
   write: (record: PageRecord) => void,
@@ -39,7 +39,7 @@ export function walFollower(
   const beginReading = 'BEGIN; PRAGMA schema_version'
   reader.exec(beginReading)
   const pageBytes = Number(reader.prepare('PRAGMA page_size').run([]).rows[0]?.page_size)
-  const files = walFiles(path, pageBytes)
+  const files = openWalFiles(path, pageBytes)
   let { salt, checkpointed: copied } = readIndex()
   let [afterMs, seenMs, lastCheckpoint] = [0, 0, 0]
   let logState = ''
@@ -48,7 +48,7 @@ export function walFollower(
 
   function readIndex(): WalIndex {
     for (const endMs = performance.now() + 10_000; performance.now() < endMs; ) {
-      const index = files.index()
+      const index = files.readIndex()
       if (index) return index
       // SQLite waits for the writer, or repairs what it left when it died.
       unlessBusy(() => writer.exec('PRAGMA schema_version'))
@@ -58,13 +58,13 @@ export function walFollower(
 
   function sample(): void {
     const beforeMs = Date.now()
-    const { frames, checkpointed, databasePages, salt: present } = readIndex()
+    const { frames, checkpointed, databasePages, salt: currentSalt } = readIndex()
     seenMs = Math.max(seenMs, Date.now())
-    if (present !== salt) [salt, copied, lastCheckpoint] = [present, 0, 0]
+    if (currentSalt !== salt) [salt, copied, lastCheckpoint] = [currentSalt, 0, 0]
     logState = `${salt}/${frames}/${checkpointed === frames}`
     while (copied < frames) {
       const count = Math.min(frames - copied, recordBytesMax / pageBytes)
-      const pages = [...files.pages(salt, copied, count)]
+      const pages = [...files.readPages(salt, copied, count)]
       write({ afterMs, seenMs, pageBytes, databasePages, pages })
       copied += count
     }
@@ -83,13 +83,13 @@ export function walFollower(
     advanceReader()
     // Busy means that a writer runs a checkpoint of its own, which stops short of the end.
     const passive = spare.prepare('PRAGMA wal_checkpoint(PASSIVE)')
-    soon(() => Number(passive.run([]).rows[0]?.busy) === 0)
+    retryBriefly(() => Number(passive.run([]).rows[0]?.busy) === 0)
     advanceReader()
     lastCheckpoint = copied
   }
 
   function blockingCheckpoint(): void {
-    if (!soon(() => unlessBusy(() => writer.exec('BEGIN IMMEDIATE')))) return
+    if (!retryBriefly(() => unlessBusy(() => writer.exec('BEGIN IMMEDIATE')))) return
     try {
       checkpoint()
     } finally {
@@ -119,7 +119,7 @@ export function walFollower(
 }
 
 /** Tries for about 50 ms. A busy writer frees its locks for microseconds, which SQLite's own waiting sleeps through. */
-function soon(attempt: () => boolean): boolean {
+function retryBriefly(attempt: () => boolean): boolean {
   for (let tries = 0; tries < 300; tries += 1) {
     if (attempt()) return true
     Atomics.wait(neverNotified, 0, 0, 0.1)

@@ -19,9 +19,9 @@ import { type CacheEngine, cacheStore, valueMaxBytes } from '../../shared/cache/
 import { changesMax } from '../../shared/cache/change-log.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { advanced, now, nowToReaders } from '../counter.ts'
-import { clockParameters, dueClock } from '../due-clock.ts'
-import { topicOf } from '../topic.ts'
+import { advanceCounter, now, nowForReads } from '../counter.ts'
+import { clockParameters, createDueClock } from '../due-clock.ts'
+import { hashTopic } from '../topic.ts'
 
 const tables = [
   `CREATE TABLE IF NOT EXISTS holdfast_cache (
@@ -42,33 +42,33 @@ const tables = [
   ) STRICT, WITHOUT ROWID`,
 ]
 
-const LOOK = `
-  SELECT c.value, c.ends_ms - ${nowToReaders} AS left_ms FROM json_each(?4) asked
+const READ = `
+  SELECT c.value, c.ends_ms - ${nowForReads} AS left_ms FROM json_each(?4) asked
   LEFT JOIN holdfast_cache c ON c.space = asked.value ->> 0 AND c.key = asked.value ->> 1
   ORDER BY asked.key`
 const CLAIM = `
   INSERT INTO holdfast_cache (space, key, token, token_ends_ms) VALUES (?1, ?2, ?3, ${now} + ?4)
   ON CONFLICT (space, key) DO UPDATE SET token = ?3, token_ends_ms = excluded.token_ends_ms
   WHERE token_ends_ms <= ${now} AND ends_ms <= ${now} + ?5`
-const CLAIMED = `
+const READ_CLAIM = `
   SELECT value, ends_ms - ${now} AS left_ms, token FROM holdfast_cache WHERE space = ?1 AND key = ?2`
-const endRight = 'token = NULL, token_ends_ms = 0 WHERE space = ?1 AND key = ?2 AND token = ?3'
-const FILL = `UPDATE holdfast_cache SET value = ?4, ends_ms = ${now} + ?5, ${endRight}`
-const RELEASE = `UPDATE holdfast_cache SET ${endRight}`
+const endLease = 'token = NULL, token_ends_ms = 0 WHERE space = ?1 AND key = ?2 AND token = ?3'
+const FILL = `UPDATE holdfast_cache SET value = ?4, ends_ms = ${now} + ?5, ${endLease}`
+const RELEASE = `UPDATE holdfast_cache SET ${endLease}`
 const PUT = `
   INSERT OR REPLACE INTO holdfast_cache (space, key, value, ends_ms) VALUES (?1, ?2, ?3, ${now} + ?4)`
 const DROP = `
   DELETE FROM holdfast_cache WHERE space = ?1 AND key IN (SELECT value FROM json_each(?2))`
 /** Deletes more rows than a write adds, so that expired rows cannot pile up. */
-const FORGET = `
+const DELETE_EXPIRED = `
   DELETE FROM holdfast_cache WHERE rowid IN (
     SELECT rowid FROM holdfast_cache WHERE max(ends_ms, token_ends_ms) <= ${now} + 0 LIMIT 4)`
 
-const END =
+const LAST_POSITION =
   'SELECT coalesce(max(position), 0) AS position FROM holdfast_cache_change WHERE space = ?1'
-const APPEND = `INSERT INTO holdfast_cache_change VALUES (?1, (${END}) + 1, ?2)`
+const APPEND = `INSERT INTO holdfast_cache_change VALUES (?1, (${LAST_POSITION}) + 1, ?2)`
 const TRIM = `
-  DELETE FROM holdfast_cache_change WHERE space = ?1 AND position <= (${END}) - ${changesMax}`
+  DELETE FROM holdfast_cache_change WHERE space = ?1 AND position <= (${LAST_POSITION}) - ${changesMax}`
 const CHANGES = 'SELECT keys FROM holdfast_cache_change WHERE space = ?1 AND position > ?2'
 
 export interface SqliteCacheOptions {
@@ -90,76 +90,82 @@ export function sqliteCache(
   return cacheStore(sqliteCacheEngine(file, options), options.runtime.timers, options.outages)
 }
 
-const bound = (sql: string, ...parameters: SqlValue[]): SqlStatement => ({ sql, parameters })
+const bind = (sql: string, ...parameters: SqlValue[]): SqlStatement => ({ sql, parameters })
 
 export function sqliteCacheEngine(
   file: SqlFile,
   { runtime, namespace, durability }: SqliteCacheOptions,
 ): Required<Omit<CacheEngine, 'lookAlone'>> {
-  const reading = dueClock(runtime.clock)
+  const readClock = createDueClock(runtime.clock)
   const scope = (space: string): string => scopeOf(namespace, space)
 
-  const made = openOnce(() =>
+  const ensureTables = openOnce(() =>
     file.run({ statements: tables.map((sql) => ({ sql })) }).catch((cause: unknown) => {
       if (outcomeOf(cause) !== 'unknown') throw cause
       throw new UnavailableError('the tables of the cache could not be made', { cause })
     }),
   )
   async function run(batch: SqlBatch): Promise<readonly SqlResult[]> {
-    await made()
+    await ensureTables()
     return (await file.run(batch)).results
   }
   /** @returns the result of the last statement. */
-  async function write(own: readonly SqlStatement[], more?: Partial<SqlBatch>) {
-    const statements = [advanced(reading()), bound(FORGET), ...own]
-    return (await run({ statements, durability: 'relaxed', ...more })).at(-1)
+  async function write(writes: readonly SqlStatement[], overrides?: Partial<SqlBatch>) {
+    const statements = [advanceCounter(readClock()), bind(DELETE_EXPIRED), ...writes]
+    return (await run({ statements, durability: 'relaxed', ...overrides })).at(-1)
   }
   async function change(space: string, keys: readonly string[], statement: SqlStatement) {
-    const logged = [bound(APPEND, scope(space), JSON.stringify(keys)), bound(TRIM, scope(space))]
-    await write([statement, ...logged], { durability, hints: [topicOf('cache', namespace, space)] })
+    const logStatements = [
+      bind(APPEND, scope(space), JSON.stringify(keys)),
+      bind(TRIM, scope(space)),
+    ]
+    await write([statement, ...logStatements], {
+      durability,
+      hints: [hashTopic('cache', namespace, space)],
+    })
   }
 
   return {
     capabilities: sqliteCacheCapabilities(durability),
     async readMany(keys) {
-      const asked = JSON.stringify(keys.map(({ space, key }) => [scope(space), key]))
-      const statements = [bound(LOOK, ...clockParameters(reading()), asked)]
-      const [found] = await run({ statements, mode: 'read' })
-      return found?.rows.map(answerOf) ?? []
+      const keysJson = JSON.stringify(keys.map(({ space, key }) => [scope(space), key]))
+      const statements = [bind(READ, ...clockParameters(readClock()), keysJson)]
+      const [result] = await run({ statements, mode: 'read' })
+      return result?.rows.map(toCacheResult) ?? []
     },
     async claim({ space, key }, { ttlMs, staleMs }) {
       const token = runtime.random.id('cache-right')
-      const claim = bound(CLAIM, scope(space), key, token, ttlMs, staleMs)
-      const row = (await write([claim, bound(CLAIMED, scope(space), key)]))?.rows[0]
+      const claim = bind(CLAIM, scope(space), key, token, ttlMs, staleMs)
+      const row = (await write([claim, bind(READ_CLAIM, scope(space), key)]))?.rows[0]
       return row?.token === token
-        ? { ...answerOf(row), right: { space, key, token } }
-        : answerOf(row)
+        ? { ...toCacheResult(row), right: { space, key, token } }
+        : toCacheResult(row)
     },
     async fill({ space, key, token }, value, retainMs) {
-      return (await write([bound(FILL, scope(space), key, token, value, retainMs)]))?.changes === 1
+      return (await write([bind(FILL, scope(space), key, token, value, retainMs)]))?.changes === 1
     },
     async release({ space, key, token }) {
-      await write([bound(RELEASE, scope(space), key, token)])
+      await write([bind(RELEASE, scope(space), key, token)])
     },
     put: (space, key, value, retainMs) =>
-      change(space, [key], bound(PUT, scope(space), key, value, retainMs)),
-    drop: (space, keys) => change(space, keys, bound(DROP, scope(space), JSON.stringify(keys))),
+      change(space, [key], bind(PUT, scope(space), key, value, retainMs)),
+    drop: (space, keys) => change(space, keys, bind(DROP, scope(space), JSON.stringify(keys))),
     async changes(space, after) {
       const from = Number(after ?? Number.MAX_SAFE_INTEGER)
-      const statements = [bound(END, scope(space)), bound(CHANGES, scope(space), from)]
-      const [end, later] = await run({ statements, mode: 'read' })
+      const statements = [bind(LAST_POSITION, scope(space)), bind(CHANGES, scope(space), from)]
+      const [end, newChanges] = await run({ statements, mode: 'read' })
       const position = String(end?.rows[0]?.position)
-      if (later?.rows.length !== Number(position) - from) return { position, keys: 'all' }
+      if (newChanges?.rows.length !== Number(position) - from) return { position, keys: 'all' }
       return {
         position,
-        keys: later.rows.flatMap(({ keys }) => JSON.parse(String(keys)) as string[]),
+        keys: newChanges.rows.flatMap(({ keys }) => JSON.parse(String(keys)) as string[]),
       }
     },
-    listen: (space, wake) => file.listen(topicOf('cache', namespace, space), wake),
+    listen: (space, wake) => file.listen(hashTopic('cache', namespace, space), wake),
   }
 }
 
-function answerOf(row: SqlRow | undefined): CacheAnswer {
+function toCacheResult(row: SqlRow | undefined): CacheAnswer {
   const leftMs = Number(row?.left_ms)
   return leftMs > 0 ? { value: String(row?.value), leftMs } : { leftMs: 0 }
 }

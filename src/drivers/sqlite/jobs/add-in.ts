@@ -13,23 +13,29 @@ const INSERT = `
   INSERT OR IGNORE INTO holdfast_job
     (scope, id, input, meta, grp, priority, debounce, latest, state, status, created, changed, due, child, entries)
   VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, 0, 0) RETURNING id`
-const HOLDER = holderSql('?', '?', '?')
-const CLAIM = 'INSERT OR REPLACE INTO holdfast_job_unique (scope, job, name) VALUES (?, ?, ?)'
-const TAGS = `
+const FIND_HOLDER = holderSql('?', '?', '?')
+const CLAIM_UNIQUE_KEY =
+  'INSERT OR REPLACE INTO holdfast_job_unique (scope, job, name) VALUES (?, ?, ?)'
+const INSERT_TAGS = `
   ${insertTags} SELECT ${tagRow} FROM holdfast_job CROSS JOIN json_each(?) tag WHERE scope = ? AND holdfast_job.id = ?`
 
-export function* addingIn(scope: string, job: NewJob, wallMs: number): TransactionPart<AddResult> {
-  const result = yield* storing(scope, job, wallMs)
+export function* addInTransaction(
+  scope: string,
+  job: NewJob,
+  wallMs: number,
+): TransactionPart<AddResult> {
+  const result = yield* storeJob(scope, job, wallMs)
   if (result.outcome === 'exists' || result.outcome === 'joined') return result
-  if (job.unique !== undefined) yield { text: CLAIM, values: [scope, job.id, job.unique.key] }
+  if (job.unique !== undefined)
+    yield { text: CLAIM_UNIQUE_KEY, values: [scope, job.id, job.unique.key] }
   if (job.tags !== undefined) {
     const id = result.outcome === 'debounced' ? result.id : job.id
-    yield { text: TAGS, values: [JSON.stringify(Object.entries(job.tags)), scope, id] }
+    yield { text: INSERT_TAGS, values: [JSON.stringify(Object.entries(job.tags)), scope, id] }
   }
   return result
 }
 
-function* storing(scope: string, job: NewJob, wallMs: number): TransactionPart<AddResult> {
+function* storeJob(scope: string, job: NewJob, wallMs: number): TransactionPart<AddResult> {
   const { id, input, meta, debounce, unique, dueAtMs } = job
   // This is a write, so that the transaction holds the write lock before it reads.
   const clock = yield {
@@ -39,7 +45,7 @@ function* storing(scope: string, job: NewJob, wallMs: number): TransactionPart<A
   const now = Math.max(wallMs, Number(clock.rows[0]?.now))
   const delayMs = dueAtMs === undefined ? job.delayMs : Math.max(0, dueAtMs - now)
   if (unique !== undefined) {
-    const { rows } = yield { text: HOLDER, values: [scope, unique.key, unique.until] }
+    const { rows } = yield { text: FIND_HOLDER, values: [scope, unique.key, unique.until] }
     if (rows[0] !== undefined) return { outcome: 'joined', id: String(rows[0].id) }
   }
   if (debounce !== undefined) {

@@ -8,8 +8,8 @@ import type { Plan } from './plan.ts'
 import { insertTags, tagRow } from './tags.ts'
 
 const IDS = 'scope = ?1 AND id IN (SELECT value FROM json_each(?2))'
-const FORGET = `DELETE FROM holdfast_job INDEXED BY sqlite_autoindex_holdfast_job_1 WHERE ${IDS} AND state = 'ended' AND due <= ${now}`
-const EXISTING = `SELECT id, input, meta FROM holdfast_job WHERE ${IDS}`
+const DELETE_EXPIRED = `DELETE FROM holdfast_job INDEXED BY sqlite_autoindex_holdfast_job_1 WHERE ${IDS} AND state = 'ended' AND due <= ${now}`
+const FIND_EXISTING = `SELECT id, input, meta FROM holdfast_job WHERE ${IDS}`
 
 const CLOSE_DEBOUNCE = `
   UPDATE holdfast_job SET debounce = NULL
@@ -26,19 +26,19 @@ const DEBOUNCE = `
 export const holderSql = (scope: string, key: string, until: string): string => `
   SELECT job.id FROM holdfast_job_unique own CROSS JOIN holdfast_job job ON job.scope = own.scope AND job.id = own.job
   WHERE own.scope = ${scope} AND own.name = ${key} AND +state NOT IN ('reporting', 'ended') AND (${until} = 'ended' OR started IS NULL)`
-const HOLDER = holderSql('?1', 'value ->> 12', 'value ->> 13')
-const JOINED = `SELECT value ->> 12 AS name, (${HOLDER}) AS id FROM json_each(?2) WHERE value ->> 12 IS NOT NULL`
-const CLAIM = `
+const FIND_HOLDER = holderSql('?1', 'value ->> 12', 'value ->> 13')
+const FIND_JOINED = `SELECT value ->> 12 AS name, (${FIND_HOLDER}) AS id FROM json_each(?2) WHERE value ->> 12 IS NOT NULL`
+const CLAIM_UNIQUE_KEYS = `
   INSERT OR REPLACE INTO holdfast_job_unique (scope, job, name)
   SELECT ?1, job.id, value ->> 12 FROM json_each(?2) CROSS JOIN holdfast_job job
   WHERE value ->> 12 IS NOT NULL AND scope = ?1 AND job.id = value ->> 0 AND mark = ?3`
 
-const stateAfter = (delay: string): string => `iif(${delay} = 0, 'waiting', 'delayed')`
+const initialState = (delay: string): string => `iif(${delay} = 0, 'waiting', 'delayed')`
 const insert = (delay: string, condition: string): string => `
   INSERT OR IGNORE INTO holdfast_job
     (scope, id, input, meta, grp, priority, child, debounce, latest, entries, state, status, created, changed, due, mark)
   SELECT ?1, value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 6, value ->> 7, ${now} + (value ->> 8),
-    value ->> 9 IS NOT NULL, ${stateAfter(delay)}, ${stateAfter(delay)}, ${now}, ${now}, ${now} + ${delay}, ?3
+    value ->> 9 IS NOT NULL, ${initialState(delay)}, ${initialState(delay)}, ${now}, ${now}, ${now} + ${delay}, ?3
   FROM json_each(?2) ${condition} ORDER BY key`
 const INSERT = insert('(value ->> 5)', '')
 /**
@@ -47,14 +47,14 @@ const INSERT = insert('(value ->> 5)', '')
  */
 const INSERT_WITH_OPTIONS = insert(
   `coalesce(max(0, (value ->> 11) - ${now}), value ->> 5)`,
-  `WHERE NOT EXISTS (${HOLDER})`,
+  `WHERE NOT EXISTS (${FIND_HOLDER})`,
 )
-const FIRST_ENTRIES = `
+const INSERT_FIRST_ENTRIES = `
   INSERT INTO holdfast_job_entry (job, position, name, value)
   SELECT seq, 1, one.value ->> 10, one.value ->> 9 FROM json_each(?2) one CROSS JOIN holdfast_job
   WHERE scope = ?1 AND holdfast_job.id = one.value ->> 0 AND mark = ?3 AND entries = 1`
 /** Tags the jobs that were added, and those whose input was replaced. ?2 has the id, debounce key and tags of each. */
-const TAGS = `
+const INSERT_TAGS = `
   ${insertTags} SELECT ${tagRow}
   FROM json_each(?2) one CROSS JOIN holdfast_job CROSS JOIN json_each(one.value, '$[2]') tag
   WHERE seq = iif(one.value ->> 1 IS NULL,
@@ -63,15 +63,15 @@ const TAGS = `
 
 const hasOptions = (job: NewJob): boolean => job.dueAtMs !== undefined || job.unique !== undefined
 
-const tupleOf = (job: NewJob): readonly unknown[] => [
+const encodeJob = (job: NewJob): readonly unknown[] => [
   ...[job.id, job.input, job.meta, job.group, job.priority, job.delayMs, Number(job.hasParent)],
   ...[job.debounce?.key, job.debounce?.delayMaxMs, job.entry?.value, job.entry?.key],
   ...(hasOptions(job) ? [job.dueAtMs, job.unique?.key, job.unique?.until] : []),
 ]
 
-export function adding(scope: string, jobs: readonly NewJob[], mark: string): Plan<AddResult[]> {
-  const ids = [scope, JSON.stringify(jobs.map(({ id }) => id))]
-  const all = [scope, JSON.stringify(jobs.map(tupleOf))]
+export function planAdd(scope: string, jobs: readonly NewJob[], mark: string): Plan<AddResult[]> {
+  const idValues = [scope, JSON.stringify(jobs.map(({ id }) => id))]
+  const jobValues = [scope, JSON.stringify(jobs.map(encodeJob))]
   const when = (isNeeded: boolean, ...statements: SqlStatement[]): SqlStatement[] =>
     isNeeded ? statements : []
   const debounces = jobs.some((job) => job.debounce !== undefined)
@@ -81,23 +81,29 @@ export function adding(scope: string, jobs: readonly NewJob[], mark: string): Pl
   )
   return {
     statements: [
-      { sql: FORGET, parameters: ids },
-      { sql: EXISTING, parameters: ids },
-      ...when(joins, { sql: JOINED, parameters: all }),
+      { sql: DELETE_EXPIRED, parameters: idValues },
+      { sql: FIND_EXISTING, parameters: idValues },
+      ...when(joins, { sql: FIND_JOINED, parameters: jobValues }),
       ...when(
         debounces,
-        { sql: CLOSE_DEBOUNCE, parameters: all },
-        { sql: DEBOUNCE, parameters: all },
+        { sql: CLOSE_DEBOUNCE, parameters: jobValues },
+        { sql: DEBOUNCE, parameters: jobValues },
       ),
-      { sql: jobs.some(hasOptions) ? INSERT_WITH_OPTIONS : INSERT, parameters: [...all, mark] },
-      ...when(joins, { sql: CLAIM, parameters: [...all, mark] }),
+      {
+        sql: jobs.some(hasOptions) ? INSERT_WITH_OPTIONS : INSERT,
+        parameters: [...jobValues, mark],
+      },
+      ...when(joins, { sql: CLAIM_UNIQUE_KEYS, parameters: [...jobValues, mark] }),
       ...when(
         jobs.some((job) => job.entry !== undefined),
-        { sql: FIRST_ENTRIES, parameters: [...all, mark] },
+        { sql: INSERT_FIRST_ENTRIES, parameters: [...jobValues, mark] },
       ),
-      ...when(tagged.length > 0, { sql: TAGS, parameters: [scope, JSON.stringify(tagged), mark] }),
+      ...when(tagged.length > 0, {
+        sql: INSERT_TAGS,
+        parameters: [scope, JSON.stringify(tagged), mark],
+      }),
     ],
-    answer(results) {
+    parse(results) {
       const existing = new Map(results[1]?.rows.map((row) => [row.id, row]))
       const joined = new Map(joins ? results[2]?.rows.map((row) => [row.name, row.id]) : [])
       const debounced = new Map(

@@ -8,91 +8,91 @@ import type { SqlRow, SqlStatement, SqlValue } from '../../../runtime/sql.ts'
 import { rangeSql, rangeValues, toHistoryBucket } from '../../shared/jobs/history-rows.ts'
 import { optionalText } from '../../shared/jobs/job-rows.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { now, nowToReaders } from '../counter.ts'
-import { addingHistory } from './history.ts'
+import { now, nowForReads } from '../counter.ts'
+import { historyStatements } from './history.ts'
 import type { Plan } from './plan.ts'
 
 // Writes take the scope as ?1. Reads take the clock as ?1 to ?3, and the scope as ?4.
 // A statement must name every parameter.
 export const NO_CLOCK = 'coalesce(?1, ?2, ?3) IS NOT NULL'
-const lingersUntil = (scope: string): string =>
+const keepExpiredUntil = (scope: string): string =>
   `coalesce((SELECT expires FROM holdfast_job_linger WHERE scope = ${scope}), 0)`
 
 export const deleteExpired: string = `
   DELETE FROM holdfast_job WHERE seq IN (
-    SELECT seq FROM holdfast_job WHERE scope = ?1 AND state = 'ended' AND due <= ${now} - iif(${lingersUntil('?1')} > ${now}, ${lingerMs}, 0)
+    SELECT seq FROM holdfast_job WHERE scope = ?1 AND state = 'ended' AND due <= ${now} - iif(${keepExpiredUntil('?1')} > ${now}, ${lingerMs}, 0)
     ORDER BY due LIMIT ${tendedMax})`
 /** When `deleteExpired` next has work. */
 export const nextDeletion: string = `
-  SELECT max(due, min(due + ${lingerMs}, ${lingersUntil('?1')}))
+  SELECT max(due, min(due + ${lingerMs}, ${keepExpiredUntil('?1')}))
   FROM (SELECT min(due) AS due FROM holdfast_job WHERE scope = ?1 AND state = 'ended')`
 /** A read of the jobs that `keepExpired` has kept, by status. */
 export const expiredCounts: string = `
   SELECT status, count(*) AS count FROM holdfast_job INDEXED BY holdfast_job_due
-  WHERE scope = ?4 AND state = 'ended' AND due <= iif(${lingersUntil('?4')} > ${nowToReaders}, ${nowToReaders}, -1) GROUP BY status`
+  WHERE scope = ?4 AND state = 'ended' AND due <= iif(${keepExpiredUntil('?4')} > ${nowForReads}, ${nowForReads}, -1) GROUP BY status`
 const KEEP_EXPIRED = `INSERT OR REPLACE INTO holdfast_job_linger (scope, expires) VALUES (?1, ${now} + ${2 * lingerMs})`
 
-const OF_STATUS = 'holdfast_job INDEXED BY holdfast_job_listed'
+const BY_STATUS = 'holdfast_job INDEXED BY holdfast_job_listed'
 export const newestExcessSql: string = `
-  SELECT changed, id FROM ${OF_STATUS} WHERE scope = ?4 AND status = ?5 AND NOT (state = 'ended' AND due <= ${nowToReaders})
+  SELECT changed, id FROM ${BY_STATUS} WHERE scope = ?4 AND status = ?5 AND NOT (state = 'ended' AND due <= ${nowForReads})
   ORDER BY changed DESC, id DESC LIMIT 1 OFFSET ?6 + 0`
 const EXPIRE = `
   UPDATE holdfast_job SET due = ${now} WHERE seq IN (
-    SELECT seq FROM ${OF_STATUS} WHERE scope = ?1 AND status = ?2 AND (changed, id) <= (?3, ?4) AND state = 'ended' AND due > ${now}
+    SELECT seq FROM ${BY_STATUS} WHERE scope = ?1 AND status = ?2 AND (changed, id) <= (?3, ?4) AND state = 'ended' AND due > ${now}
     ORDER BY changed, id LIMIT ${tendedMax})`
 
 export const leasesSql: string = `
   SELECT id, lease, attempt, iif(?5, progress, NULL) AS progress FROM holdfast_job INDEXED BY holdfast_job_due
-  WHERE scope = ?4 AND state = 'running' AND due > ${nowToReaders} LIMIT 10000`
+  WHERE scope = ?4 AND state = 'running' AND due > ${nowForReads} LIMIT 10000`
 
 const ANNOUNCE = `
   INSERT OR REPLACE INTO holdfast_job_announcement (namespace, id, value, changed, expires) VALUES (?1, ?2, ?3, ${now}, ${now} + ?4)`
 const DELETE_ANNOUNCEMENTS = `DELETE FROM holdfast_job_announcement WHERE expires <= ${now}`
 const ANNOUNCEMENTS = `
-  SELECT value, max(0, ${nowToReaders} - changed) AS age FROM holdfast_job_announcement WHERE namespace = ?4 AND expires > ${nowToReaders}`
+  SELECT value, max(0, ${nowForReads} - changed) AS age FROM holdfast_job_announcement WHERE namespace = ?4 AND expires > ${nowForReads}`
 
 /** The plan also deletes the jobs that `keepExpired` does not retain, so that the next call does not read them again. */
-export function trimming(scope: string, status: EndStatus, newest: SqlRow): Plan<boolean> {
+export function planTrim(scope: string, status: EndStatus, newest: SqlRow): Plan<boolean> {
   return {
     statements: [
       { sql: EXPIRE, parameters: [scope, status, Number(newest.changed), String(newest.id)] },
       { sql: deleteExpired, parameters: [scope] },
     ],
-    answer: ([expired]) => Number(expired?.changes) === tendedMax,
+    parse: ([expired]) => Number(expired?.changes) === tendedMax,
   }
 }
 
 export interface JobTables {
-  tables(): Promise<unknown>
+  ensureTables(): Promise<unknown>
   /** Creates nothing in a file that has never had a job. @returns whether the tables exist. */
-  opensTables(): Promise<boolean>
+  openIfExists(): Promise<boolean>
   read(sql: string, ...values: SqlValue[]): Promise<readonly SqlRow[]>
-  change<Answer>(
-    plan: Plan<Answer>,
+  write<Result>(
+    plan: Plan<Result>,
     hints: readonly string[],
     durability?: 'relaxed',
-  ): Promise<Answer>
+  ): Promise<Result>
 }
 
 export function sqliteJobAdmin(
   namespace: string,
-  { tables, opensTables, read, change }: JobTables,
+  { ensureTables, openIfExists, read, write }: JobTables,
 ): JobAdmin {
   const scope = (name: string): string => scopeOf(namespace, name)
   // These writes need no sync, because a power cut also ends the processes that they describe.
-  const note = (...statements: SqlStatement[]): Promise<void> =>
-    change({ statements, answer: () => undefined }, [], 'relaxed')
+  const writeRelaxed = (...statements: SqlStatement[]): Promise<void> =>
+    write({ statements, parse: () => undefined }, [], 'relaxed')
 
   return {
     async announce(id, value, ttlMs) {
-      await tables()
-      await note(
+      await ensureTables()
+      await writeRelaxed(
         { sql: ANNOUNCE, parameters: [namespace, id, value, ttlMs] },
         { sql: DELETE_ANNOUNCEMENTS },
       )
     },
     async announcements() {
-      const rows = (await opensTables()) ? await read(ANNOUNCEMENTS, namespace) : []
+      const rows = (await openIfExists()) ? await read(ANNOUNCEMENTS, namespace) : []
       return rows.map(({ value, age }) => ({ value: String(value), ageMs: Number(age) }))
     },
     leases: async (name, withProgress) =>
@@ -105,16 +105,16 @@ export function sqliteJobAdmin(
     async trim(name, status, keep) {
       // Counting `keep` jobs is slow, so it happens in a read, without the file's write lock.
       const [newest] = await read(newestExcessSql, scope(name), status, keep)
-      return newest !== undefined && change(trimming(scope(name), status, newest), [])
+      return newest !== undefined && write(planTrim(scope(name), status, newest), [])
     },
-    keepExpired: (name) => note({ sql: KEEP_EXPIRED, parameters: [scope(name)] }),
+    keepExpired: (name) => writeRelaxed({ sql: KEEP_EXPIRED, parameters: [scope(name)] }),
     async addHistory(buckets) {
-      await tables()
-      await note(...addingHistory(namespace, buckets))
+      await ensureTables()
+      await writeRelaxed(...historyStatements(namespace, buckets))
     },
     async history(range) {
-      if (!(await opensTables())) return []
-      const sql = `${rangeSql(range, (at) => `?${at + 3}`)} AND ${NO_CLOCK}`
+      if (!(await openIfExists())) return []
+      const sql = `${rangeSql(range, (index) => `?${index + 3}`)} AND ${NO_CLOCK}`
       return (await read(sql, ...rangeValues(namespace, range))).map(toHistoryBucket)
     },
   }

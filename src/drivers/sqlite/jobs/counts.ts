@@ -5,7 +5,7 @@
 import { endStatuses } from '../../../ports/jobs/stored-job.ts'
 import { type Outages, unreported } from '../../shared/connection/outages.ts'
 import { unfinishedStatuses } from '../../shared/jobs/counts.ts'
-import { nowToReaders } from '../counter.ts'
+import { nowForReads } from '../counter.ts'
 import { expiredCounts, type JobTables } from './admin.ts'
 
 /** A watermark advances only past at least this many jobs. Fewer are counted on every read. */
@@ -50,7 +50,7 @@ export const statusesSql: string = `
   GROUP BY status HAVING sum(stored + live) > 0`
 export const nextStepSql: string = `
   SELECT count(*) AS jobs, max(changed) + 1 AS watermark FROM (
-    SELECT changed FROM ${afterWatermark('?4', '?5')} AND changed < ${nowToReaders} - ${lagMs} ORDER BY changed LIMIT ${stepMax})`
+    SELECT changed FROM ${afterWatermark('?4', '?5')} AND changed < ${nowForReads} - ${lagMs} ORDER BY changed LIMIT ${stepMax})`
 export const advanceSql: string = `
   INSERT INTO holdfast_job_count (scope, status, watermark, jobs)
   SELECT ?1, ?2, ?3, count(*) FROM ${afterWatermark('?1', '?2')} AND changed < ?3
@@ -59,19 +59,19 @@ export const advanceSql: string = `
 type Statements = Pick<JobTables, 'read' | 'change'>
 
 /** Moves the watermarks of a name in short transactions. Workers drain `waiting`, so a row for it would only cost them writes. */
-async function advance({ read, change }: Statements, scope: string): Promise<void> {
-  for (const status of statuses.filter((one) => one !== 'waiting')) {
+async function advanceWatermarks({ read, write }: Statements, scope: string): Promise<void> {
+  for (const status of statuses.filter((candidate) => candidate !== 'waiting')) {
     for (;;) {
       const [step] = await read(nextStepSql, scope, status)
       if (Number(step?.jobs) < storedMin) break
       const statements = [{ sql: advanceSql, parameters: [scope, status, Number(step?.watermark)] }]
-      await change({ statements, answer: () => undefined }, [], 'relaxed')
+      await write({ statements, parse: () => undefined }, [], 'relaxed')
     }
   }
 }
 
 /** The returned function works in the background, because a reader must not wait for the write lock. */
-export function countAdvancer(
+export function createCountAdvancer(
   statements: Statements,
   outages: Outages = unreported,
 ): (scope: string) => void {
@@ -79,7 +79,7 @@ export function countAdvancer(
   return (scope) => {
     if (advancing.has(scope)) return
     advancing.add(scope)
-    const done = advance(statements, scope).finally(() => advancing.delete(scope))
+    const done = advanceWatermarks(statements, scope).finally(() => advancing.delete(scope))
     // `outages` is called only at the end, so that a call that is cut off by closing the driver is not reported.
     done.then(
       () => outages(task).recovered(),

@@ -32,7 +32,7 @@ const DELETE_OLD = `
   DELETE FROM holdfast_job_history WHERE namespace = ?1 AND width = ?2 AND (start_ms, name) IN (
     SELECT start_ms, name FROM holdfast_job_history WHERE namespace = ?1 AND width = ?2 AND start_ms < ${now} - ?3 LIMIT ${tendedMax})`
 
-export const addingHistory = (
+export const historyStatements = (
   namespace: string,
   buckets: readonly HistoryBucket[],
 ): SqlStatement[] => [

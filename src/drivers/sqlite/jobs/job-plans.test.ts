@@ -4,13 +4,13 @@ import { schemaStatements } from '../../../runtime/migrations/sql-statements.ts'
 import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
 import { counterTable } from '../counter.ts'
 import { jobsSql, partsAfterSql, partsSql } from '../transfer/jobs.ts'
-import { adding } from './add.ts'
-import { expiredCounts, leasesSql, newestExcessSql, trimming } from './admin.ts'
+import { planAdd } from './add.ts'
+import { expiredCounts, leasesSql, newestExcessSql, planTrim } from './admin.ts'
 import { advanceSql, nextStepSql, statusesSql } from './counts.ts'
 import { sqliteJobSchema } from './tables.ts'
 import { entryAfterSql, taggedListSql } from './tags.ts'
-import { maintaining, surveying, taking } from './take.ts'
-import { writing } from './write.ts'
+import { planMaintenance, planSurvey, planTake } from './take.ts'
+import { planWrite } from './write.ts'
 
 const database = loadSqlite().open(':memory:')
 database.exec([counterTable, ...schemaStatements(sqliteJobSchema, 'sqlite')].join(';'))
@@ -42,11 +42,11 @@ const moves = [
 ]
 
 it.each([
-  ['adding', adding('s', [{ ...added, entry }], 'm')],
-  ['debouncing', adding('s', [{ ...added, debounce: { key: 'k', delayMaxMs: 1 } }], 'm')],
-  ['tagging', adding('s', [{ ...added, tags }], 'm')],
-  ['joining', adding('s', [{ ...added, unique: { key: 'k', until: 'ended' } }], 'm')],
-  ['trimming', trimming('s', 'failed', { changed: 1, id: 'a' })],
+  ['adding', planAdd('s', [{ ...added, entry }], 'm')],
+  ['debouncing', planAdd('s', [{ ...added, debounce: { key: 'k', delayMaxMs: 1 } }], 'm')],
+  ['tagging', planAdd('s', [{ ...added, tags }], 'm')],
+  ['joining', planAdd('s', [{ ...added, unique: { key: 'k', until: 'ended' } }], 'm')],
+  ['trimming', planTrim('s', 'failed', { changed: 1, id: 'a' })],
   ['finding what to trim', reading(newestExcessSql, 6)],
   ['reading leases', reading(leasesSql, 5)],
   ['counting expired jobs', reading(expiredCounts, 4)],
@@ -55,14 +55,14 @@ it.each([
     [`moving each ${type} of some jobs`, reading(partsSql(type), 2)],
     [`moving each ${type} of one job`, reading(partsAfterSql(type), 3)],
   ]),
-  ['output and tags', writing('s', { id: 'a', output: [''], tags }, 'm')],
-  ['clearing a part', writing('s', { id: 'a', seen: 1, clears: true, keepsLater: true }, 'm')],
-  ['maintaining', maintaining('s')],
-  ['a round-robin take', taking('s', { ...lease, limit: 10, after: '' })],
-  ['a take of shares', taking('s', { ...lease, gate: 0, rateMs: 1, shares: [] })],
-  ['a survey', surveying('s', { after: '', groupsMax: 10, waitingMax: 10 })],
-  ['a step', writing('s', { id: 'a', clears: true, entries: [entry] }, 'm')],
-  ...moves.map((to) => [`the move ${to}`, writing('s', { id: 'a', move: { to } }, 'm')]),
+  ['output and tags', planWrite('s', { id: 'a', output: [''], tags }, 'm')],
+  ['clearing a part', planWrite('s', { id: 'a', seen: 1, clears: true, keepsLater: true }, 'm')],
+  ['maintaining', planMaintenance('s')],
+  ['a round-robin take', planTake('s', { ...lease, limit: 10, after: '' })],
+  ['a take of shares', planTake('s', { ...lease, gate: 0, rateMs: 1, shares: [] })],
+  ['a survey', planSurvey('s', { after: '', groupsMax: 10, waitingMax: 10 })],
+  ['a step', planWrite('s', { id: 'a', clears: true, entries: [entry] }, 'm')],
+  ...moves.map((to) => [`the move ${to}`, planWrite('s', { id: 'a', move: { to } }, 'm')]),
 ])('%s reads only the jobs that it needs', (_, { statements }) => {
   expect(statements.flatMap(unboundedSteps)).toEqual([])
 })

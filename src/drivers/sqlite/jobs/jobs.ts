@@ -25,19 +25,19 @@ import { groupByName, withSingleName } from '../../shared/jobs/single-name.ts'
 import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
 import { possibleNotifications } from '../../shared/jobs/write-rules.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { advanced, nowToReaders } from '../counter.ts'
-import { clockParameters, dueClock } from '../due-clock.ts'
+import { advanceCounter, nowForReads } from '../counter.ts'
+import { clockParameters, createDueClock } from '../due-clock.ts'
 import type { SqliteStoresOptions } from '../store-files.ts'
-import { topicOf } from '../topic.ts'
-import { adding } from './add.ts'
-import { addingIn } from './add-in.ts'
+import { hashTopic } from '../topic.ts'
+import { planAdd } from './add.ts'
+import { addInTransaction } from './add-in.ts'
 import { NO_CLOCK, sqliteJobAdmin } from './admin.ts'
-import { countAdvancer, statusesSql, storedMin } from './counts.ts'
-import { inSequence, nothing, type Plan } from './plan.ts'
+import { createCountAdvancer, statusesSql, storedMin } from './counts.ts'
+import { combinePlans, emptyPlan, type Plan } from './plan.ts'
 import { sqliteJobSchema } from './tables.ts'
 import { entryAfterSql, taggedJobColumns, taggedListSql } from './tags.ts'
-import { maintaining, surveying, taking } from './take.ts'
-import { writing } from './write.ts'
+import { planMaintenance, planSurvey, planTake } from './take.ts'
+import { planWrite } from './write.ts'
 
 const DECLARE = `
   INSERT INTO holdfast_job_name (scope, namespace, name, kind) VALUES (?1, ?2, ?3, ?4)
@@ -46,7 +46,7 @@ const PAUSE = 'UPDATE holdfast_job_name SET paused = ?2 WHERE scope = ?1'
 
 // Reads take the clock as ?1 to ?3, and the scope as ?4.
 const NAMES = `SELECT name, kind, paused FROM holdfast_job_name WHERE namespace = ?4 AND ${NO_CLOCK} ORDER BY name`
-const LIVE = `scope = ?4 AND NOT (state = 'ended' AND due <= ${nowToReaders})`
+const LIVE = `scope = ?4 AND NOT (state = 'ended' AND due <= ${nowForReads})`
 const visible = (includesExpired = false): string =>
   includesExpired ? `scope = ?4 AND ${NO_CLOCK}` : LIVE
 const getSql = (includesExpired?: boolean): string => `
@@ -62,11 +62,11 @@ const listSql = ({ isNewestFirst, includesExpired }: JobPage): string => `
   WHERE ${visible(includesExpired)} AND status = ?5 AND (?6 IS NULL OR grp = ?6)
     AND ${isNewestFirst ? '(changed, id) < (?7, ?8) AND changed >= ?9' : '(changed, id) > (?7, ?8) AND changed <= ?9'}
   ORDER BY ${isNewestFirst ? 'changed DESC, id DESC' : 'changed, id'} LIMIT ?10 + 0`
-const LOAD = `
-  SELECT count(*) AS ready, ${nowToReaders} - min(due) AS oldest,
-    (SELECT count(*) FROM holdfast_job WHERE scope = ?4 AND state = 'running' AND due > ${nowToReaders}) AS leased,
+const TOTALS = `
+  SELECT count(*) AS ready, ${nowForReads} - min(due) AS oldest,
+    (SELECT count(*) FROM holdfast_job WHERE scope = ?4 AND state = 'running' AND due > ${nowForReads}) AS leased,
     (SELECT paused FROM holdfast_job_name WHERE scope = ?4) AS paused
-  FROM holdfast_job WHERE scope = ?4 AND state IN ('delayed', 'waiting', 'running') AND due <= ${nowToReaders}`
+  FROM holdfast_job WHERE scope = ?4 AND state IN ('delayed', 'waiting', 'running') AND due <= ${nowForReads}`
 
 export function sqliteJobs(
   file: SqlFile,
@@ -74,67 +74,69 @@ export function sqliteJobs(
   options: SqliteStoresOptions,
 ): JobStore {
   const { runtime, namespace } = options
-  const reading = dueClock(runtime.clock)
+  const readClock = createDueClock(runtime.clock)
   const scope = (name: string): string => scopeOf(namespace, name)
-  const topic = (name: string, hint: JobHint): string => topicOf(`job-${hint}`, namespace, name)
-  const tables = openOnce(() => ensureSchema(options, database, sqliteJobSchema))
-  const nextMark = marks(runtime.random.id('job-marks'))
+  const topic = (name: string, kind: JobHint): string => hashTopic(`job-${kind}`, namespace, name)
+  const ensureTables = openOnce(() => ensureSchema(options, database, sqliteJobSchema))
+  const nextMark = createMarkGenerator(runtime.random.id('job-marks'))
 
-  async function change<Answer>(
-    plan: Plan<Answer>,
+  async function write<Result>(
+    plan: Plan<Result>,
     hints: readonly string[],
     durability = options.durability,
-  ): Promise<Answer> {
-    const statements = [advanced(reading()), ...plan.statements]
+  ): Promise<Result> {
+    const statements = [advanceCounter(readClock()), ...plan.statements]
     const { results } = await file.run({ statements, durability, hints })
-    return plan.answer(results.slice(1))
+    return plan.parse(results.slice(1))
   }
 
   async function read(sql: string, ...values: SqlValue[]): Promise<readonly SqlRow[]> {
-    const statements = [{ sql, parameters: [...clockParameters(reading()), ...values] }]
+    const statements = [{ sql, parameters: [...clockParameters(readClock()), ...values] }]
     return (await file.run({ statements, mode: 'read' })).results[0]?.rows ?? []
   }
 
-  async function opensTables(): Promise<boolean> {
-    if (!tables.attempt && !(await hasTable(database, 'holdfast_job_name'))) return false
-    await tables()
+  async function openIfExists(): Promise<boolean> {
+    if (!ensureTables.attempt && !(await hasTable(database, 'holdfast_job_name'))) return false
+    await ensureTables()
     return true
   }
 
-  const advanceCounts = countAdvancer({ read, change }, options.outages)
+  const advanceCounts = createCountAdvancer({ read, write }, options.outages)
 
   // The file has a single write lock, so no item can have the outcome `locked`.
   const batch: JobBatchStore = {
     async add(jobs) {
       const { names, groups, inOrder } = groupByName(jobs)
-      const plans = names.map((name, at) => adding(scope(name), groups[at] ?? [], nextMark()))
+      const plans = names.map((name, index) =>
+        planAdd(scope(name), groups[index] ?? [], nextMark()),
+      )
       const hints = names.map((name) => topic(name, 'ready'))
-      return inOrder(await change(inSequence(plans), hints))
+      return inOrder(await write(combinePlans(plans), hints))
     },
     exchange(requests) {
       const plans = requests.map(({ name, exchange }) =>
-        exchanging(scope(name), exchange, nextMark),
+        planExchange(scope(name), exchange, nextMark),
       )
       const hints = requests.flatMap(({ name, exchange }) =>
-        [...possibleNotifications(exchange.writes)].map((hint) => topic(name, hint)),
+        [...possibleNotifications(exchange.writes)].map((kind) => topic(name, kind)),
       )
       // Takes and renewals need no sync, because a power cut ends this machine's leases anyway.
-      const isOnlyLeases = requests.every(({ exchange }) =>
+      const onlyChangesLeases = requests.every(({ exchange }) =>
         exchange.writes.every(({ move }) => move?.to === 'renew'),
       )
-      return change(inSequence(plans), hints, isOnlyLeases ? 'relaxed' : undefined)
+      return write(combinePlans(plans), hints, onlyChangesLeases ? 'relaxed' : undefined)
     },
   }
 
   return {
     pollMs: 5_000,
     async declare(name, kind) {
-      await tables()
+      await ensureTables()
       const parameters = [scope(name), namespace, name, kind]
-      return (await change(single(DECLARE, parameters), []))?.kind as JobKind
+      return (await write(planSingle(DECLARE, parameters), []))?.kind as JobKind
     },
     async names() {
-      if (!(await opensTables())) return []
+      if (!(await openIfExists())) return []
       return (await read(NAMES, namespace)).map(({ name, kind, paused }) => ({
         name: String(name),
         kind: kind as JobKind,
@@ -142,11 +144,11 @@ export function sqliteJobs(
       }))
     },
     async pause(name, isPaused) {
-      await change(single(PAUSE, [scope(name), Number(isPaused)]), [topic(name, 'ready')])
+      await write(planSingle(PAUSE, [scope(name), Number(isPaused)]), [topic(name, 'ready')])
     },
     ...withSingleName(batch),
     database,
-    addIn: (name, job) => addingIn(scope(name), job, reading().wallMs),
+    addIn: (name, job) => addInTransaction(scope(name), job, readClock().wallMs),
     notify(name) {
       const batch = { statements: [{ sql: 'SELECT 1' }], hints: [topic(name, 'ready')] }
       file.run({ ...batch, durability: 'relaxed' }).catch(() => {}) // workers poll, too
@@ -159,7 +161,7 @@ export function sqliteJobs(
       (await read(OUTPUT, scope(name), id, after, limit)).map(({ value }) => String(value)),
     async list(name, page) {
       if (page.tags !== undefined)
-        return listByTags(tagIndex(read, scope(name), page), page, page.tags)
+        return listByTags(createTagIndex(read, scope(name), page), page, page.tags)
       const { status, group = null, isNewestFirst, fromMs, toMs, limit } = page
       const bounds = [...pageStart(page), isNewestFirst ? fromMs : toMs]
       return toJobListing(
@@ -168,19 +170,19 @@ export function sqliteJobs(
       )
     },
     async counts(name) {
-      const [statuses, [load]] = await Promise.all([
+      const [statuses, [totals]] = await Promise.all([
         read(statusesSql, scope(name)),
-        read(LOAD, scope(name)),
+        read(TOTALS, scope(name)),
       ])
       if (statuses.some(({ live }) => Number(live) >= storedMin)) advanceCounts(scope(name))
-      return toJobCounts(statuses, load)
+      return toJobCounts(statuses, totals)
     },
-    admin: sqliteJobAdmin(namespace, { tables, opensTables, read, change }),
-    watch: (name, hint, wake) => file.listen(topic(name, hint), wake),
+    admin: sqliteJobAdmin(namespace, { ensureTables, openIfExists, read, write }),
+    watch: (name, kind, wake) => file.listen(topic(name, kind), wake),
   }
 }
 
-function tagIndex(
+function createTagIndex(
   read: (sql: string, ...values: SqlValue[]) => Promise<readonly SqlRow[]>,
   scope: string,
   page: JobPage,
@@ -196,31 +198,31 @@ function tagIndex(
   }
 }
 
-function marks(prefix: string): () => string {
+function createMarkGenerator(prefix: string): () => string {
   let count = 0
   return () => `${prefix.slice(0, 12)}:${count++}`
 }
 
-function single(sql: string, parameters: readonly SqlValue[]): Plan<SqlRow | undefined> {
-  return { statements: [{ sql, parameters }], answer: ([result]) => result?.rows[0] }
+function planSingle(sql: string, parameters: readonly SqlValue[]): Plan<SqlRow | undefined> {
+  return { statements: [{ sql, parameters }], parse: ([result]) => result?.rows[0] }
 }
 
-function exchanging(
+function planExchange(
   scope: string,
   exchange: Exchange,
   nextMark: () => string,
 ): Plan<ExchangeResult> {
   const { writes, tends, take, survey } = exchange
-  const plan = inSequence([
-    inSequence(writes.map((write) => writing(scope, write, nextMark()))),
-    tends ? maintaining(scope) : nothing,
-    take === undefined ? nothing : taking(scope, take),
-    survey === undefined ? nothing : surveying(scope, survey),
+  const plan = combinePlans([
+    combinePlans(writes.map((write) => planWrite(scope, write, nextMark()))),
+    tends ? planMaintenance(scope) : emptyPlan,
+    take === undefined ? emptyPlan : planTake(scope, take),
+    survey === undefined ? emptyPlan : planSurvey(scope, survey),
   ])
   return {
     statements: plan.statements,
-    answer(results) {
-      const [written, maintained, leased, surveyed] = plan.answer(results)
+    parse(results) {
+      const [written, maintained, leased, surveyed] = plan.parse(results)
       return { written, unreported: [], taken: [], ...maintained, ...leased, surveyed }
     },
   }

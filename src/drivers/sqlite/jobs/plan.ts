@@ -3,27 +3,27 @@
  */
 import type { SqlResult, SqlStatement } from '../../../runtime/sql.ts'
 
-export interface Plan<Answer> {
+export interface Plan<Result> {
   readonly statements: readonly SqlStatement[]
-  answer(results: readonly SqlResult[]): Answer
+  parse(results: readonly SqlResult[]): Result
 }
 
 /** Runs plans one after another in the same batch. */
-export function inSequence<const Answers extends readonly unknown[]>(
+export function combinePlans<const Results extends readonly unknown[]>(
   plans: {
-    readonly [Index in keyof Answers]: Plan<Answers[Index]>
+    readonly [Index in keyof Results]: Plan<Results[Index]>
   },
-): Plan<Answers> {
+): Plan<Results> {
   return {
     statements: plans.flatMap((plan) => plan.statements),
-    answer(results) {
+    parse(results) {
       let end = 0
       return plans.map((plan) => {
         end += plan.statements.length
-        return plan.answer(results.slice(end - plan.statements.length, end))
-      }) as unknown as Answers
+        return plan.parse(results.slice(end - plan.statements.length, end))
+      }) as unknown as Results
     },
   }
 }
 
-export const nothing: Plan<undefined> = { statements: [], answer: () => undefined }
+export const emptyPlan: Plan<undefined> = { statements: [], parse: () => undefined }

@@ -8,7 +8,7 @@ import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
 import { countTable } from './counts.ts'
 import { historyTable } from './history.ts'
 
-const ofJob = (row: 'OLD' | 'NEW'): string => `scope = ${row}.scope AND job = ${row}.id`
+const belongsToJob = (row: 'OLD' | 'NEW'): string => `scope = ${row}.scope AND job = ${row}.id`
 
 /**
  * Triggers keep these tables consistent, even when release 0.3 changes or deletes a job. `holdfast_job` gets no new column,
@@ -32,15 +32,15 @@ const tagsAndOutput = [
     namespace TEXT NOT NULL, id TEXT NOT NULL, changed INTEGER NOT NULL, expires INTEGER NOT NULL, value TEXT NOT NULL,
     UNIQUE (namespace, id)) STRICT`,
   `CREATE TRIGGER IF NOT EXISTS holdfast_job_moved AFTER UPDATE OF status ON holdfast_job
-    WHEN (NEW.status <> OLD.status OR NEW.changed <> OLD.changed) AND EXISTS (SELECT 1 FROM holdfast_job_tag WHERE ${ofJob('NEW')})
-    BEGIN UPDATE holdfast_job_tag SET job_status = NEW.status, job_changed = NEW.changed WHERE ${ofJob('NEW')}; END`,
+    WHEN (NEW.status <> OLD.status OR NEW.changed <> OLD.changed) AND EXISTS (SELECT 1 FROM holdfast_job_tag WHERE ${belongsToJob('NEW')})
+    BEGIN UPDATE holdfast_job_tag SET job_status = NEW.status, job_changed = NEW.changed WHERE ${belongsToJob('NEW')}; END`,
   // A debounce assigns `latest` to itself to fire this trigger, which drops the old tags. A debounce by release 0.3 keeps
   // them.
   `CREATE TRIGGER IF NOT EXISTS holdfast_job_debounced AFTER UPDATE OF latest ON holdfast_job
-    BEGIN DELETE FROM holdfast_job_tag WHERE ${ofJob('NEW')}; END`,
+    BEGIN DELETE FROM holdfast_job_tag WHERE ${belongsToJob('NEW')}; END`,
   `CREATE TRIGGER IF NOT EXISTS holdfast_job_removed AFTER DELETE ON holdfast_job
-    BEGIN DELETE FROM holdfast_job_tag WHERE ${ofJob('OLD')}; DELETE FROM holdfast_job_output WHERE ${ofJob('OLD')};
-      DELETE FROM holdfast_job_unique WHERE ${ofJob('OLD')}; END`,
+    BEGIN DELETE FROM holdfast_job_tag WHERE ${belongsToJob('OLD')}; DELETE FROM holdfast_job_output WHERE ${belongsToJob('OLD')};
+      DELETE FROM holdfast_job_unique WHERE ${belongsToJob('OLD')}; END`,
 ]
 
 export const sqliteJobSchema: SqlSchema = {

@@ -39,12 +39,12 @@ const MAINTENANCE = [
     .join(' UNION ALL ')} UNION ALL ${nextDeletion})`,
 ]
 
-export function maintaining(
+export function planMaintenance(
   scope: string,
 ): Plan<Pick<ExchangeResult, 'unreported' | 'nextInMs' | 'hasMoreDue'>> {
   return {
     statements: MAINTENANCE.map((sql) => ({ sql, parameters: [scope] })),
-    answer(results) {
+    parse(results) {
       const next = results.at(-1)?.rows[0]
       const dueMs = Number(next?.due ?? neverMs)
       return {
@@ -75,7 +75,7 @@ const GROUPS = `
  * `countedAttemptsMax`. `mark` receives the job's position, 1 if its attempt was not counted, and its old `due`, which
  * `RETURNING` cannot see. Without the `IN`, SQLite scans the whole table for the join.
  */
-const lease = (shares: string, condition: string): string => `
+const leaseSql = (shares: string, condition: string): string => `
   WITH RECURSIVE ${shares},
   offered AS MATERIALIZED (
     SELECT job.seq, shares.place, shares.count, length(CAST(job.input AS BLOB)) AS size,
@@ -92,31 +92,31 @@ const lease = (shares: string, condition: string): string => `
   FROM picked WHERE seq IN (SELECT picked FROM picked) AND seq = picked AND ahead < ${takeLengthMax} AND ${condition}
   RETURNING ${taggedJobColumns}, mark`
 
-const ROUND_ROBIN = lease(
+const LEASE_ROUND_ROBIN = leaseSql(
   `${GROUPS}, shares AS MATERIALIZED (SELECT grp, place, (SELECT (CAST(?3 AS INTEGER) - one.place + count(*)) / count(*) FROM found) AS count FROM found one)`,
   'NOT EXISTS (SELECT 1 FROM holdfast_job_name WHERE scope = ?1 AND paused)',
 )
 
-const PASS_GATE = `
+const ADVANCE_LIMITER = `
   UPDATE holdfast_job_name SET gate = gate + 1, rate = ?3, mark = ?4 WHERE scope = ?1 AND gate = ?2 AND NOT paused`
-const passed = (mark: string): string =>
+const wasAdmitted = (mark: string): string =>
   `EXISTS (SELECT 1 FROM holdfast_job_name WHERE scope = ?1 AND mark = ${mark})`
-const SHARES = lease(
+const LEASE_SHARES = leaseSql(
   'shares AS MATERIALIZED (SELECT value ->> 0 AS grp, key + 1 AS place, value ->> 1 AS count FROM json_each(?2))',
-  passed('?4'),
+  wasAdmitted('?4'),
 )
-const RATES = `
+const STORE_RATES = `
   INSERT OR REPLACE INTO holdfast_job_rate (scope, grp, rate, expires)
-  SELECT ?1, value ->> 0, value ->> 2, ${now} + ?3 FROM json_each(?2) WHERE value ->> 2 IS NOT NULL AND ${passed('?4')}`
+  SELECT ?1, value ->> 0, value ->> 2, ${now} + ?3 FROM json_each(?2) WHERE value ->> 2 IS NOT NULL AND ${wasAdmitted('?4')}`
 
 type TakeResult = Pick<ExchangeResult, 'taken' | 'isTruncated'>
 
-function takeResultOf(results: readonly SqlResult[]): TakeResult {
+function parseTakeResult(results: readonly SqlResult[]): TakeResult {
   const taken = (results.at(-1)?.rows ?? [])
     .map((row) => {
-      const [place, uncounted, ready]: [number, number, number] = JSON.parse(String(row.mark))
+      const [position, uncounted, ready]: [number, number, number] = JSON.parse(String(row.mark))
       return {
-        place,
+        place: position,
         job: toStoredJob({ ...row, attempt: Number(row.attempt) + uncounted, ready }),
       }
     })
@@ -127,20 +127,25 @@ function takeResultOf(results: readonly SqlResult[]): TakeResult {
   return { taken, isTruncated: bytesMax >= takeLengthMax }
 }
 
-export function taking(scope: string, take: Take): Plan<TakeResult> {
-  const terms = [take.lease, take.ttlMs, Number(take.pins), take.countedAttemptsMax ?? neverMs]
-  const answer = takeResultOf
+export function planTake(scope: string, take: Take): Plan<TakeResult> {
+  const leaseValues = [
+    take.lease,
+    take.ttlMs,
+    Number(take.pins),
+    take.countedAttemptsMax ?? neverMs,
+  ]
+  const parse = parseTakeResult
   if (!('shares' in take)) {
-    const parameters = [scope, take.after, take.limit, ...terms]
-    return { statements: [{ sql: ROUND_ROBIN, parameters }], answer }
+    const parameters = [scope, take.after, take.limit, ...leaseValues]
+    return { statements: [{ sql: LEASE_ROUND_ROBIN, parameters }], parse }
   }
   const shares = JSON.stringify(take.shares.map(({ group, count, rate }) => [group, count, rate]))
   const statements: SqlStatement[] = [
-    { sql: PASS_GATE, parameters: [scope, take.gate, take.rate ?? null, take.lease] },
-    { sql: RATES, parameters: [scope, shares, take.rateMs, take.lease] },
-    { sql: SHARES, parameters: [scope, shares, 1_000, ...terms] },
+    { sql: ADVANCE_LIMITER, parameters: [scope, take.gate, take.rate ?? null, take.lease] },
+    { sql: STORE_RATES, parameters: [scope, shares, take.rateMs, take.lease] },
+    { sql: LEASE_SHARES, parameters: [scope, shares, 1_000, ...leaseValues] },
   ]
-  return { statements, answer }
+  return { statements, parse }
 }
 
 const RUNNING = "holdfast_job INDEXED BY holdfast_job_due WHERE scope = ?1 AND state = 'running'"
@@ -154,7 +159,7 @@ const SURVEY_GROUPS = `
     (SELECT rate FROM holdfast_job_rate WHERE scope = ?1 AND grp = found.grp) AS rate
   FROM found LEFT JOIN busy USING (grp) ORDER BY place`
 
-export function surveying(scope: string, survey: Survey): Plan<SurveyResult | undefined> {
+export function planSurvey(scope: string, survey: Survey): Plan<SurveyResult | undefined> {
   return {
     statements: [
       { sql: SURVEY_NAME, parameters: [scope] },
@@ -163,7 +168,7 @@ export function surveying(scope: string, survey: Survey): Plan<SurveyResult | un
         parameters: [scope, survey.after, survey.groupsMax, survey.waitingMax],
       },
     ],
-    answer([name, groups]) {
+    parse([name, groups]) {
       const row = name?.rows[0]
       if (row === undefined) return undefined
       return {
@@ -171,11 +176,11 @@ export function surveying(scope: string, survey: Survey): Plan<SurveyResult | un
         nowMs: Number(row.now),
         running: Number(row.running),
         rate: optionalText(row.rate),
-        groups: (groups?.rows ?? []).map((one) => ({
-          group: String(one.grp),
-          waiting: Number(one.waiting),
-          running: Number(one.running),
-          rate: optionalText(one.rate),
+        groups: (groups?.rows ?? []).map((group) => ({
+          group: String(group.grp),
+          waiting: Number(group.waiting),
+          running: Number(group.running),
+          rate: optionalText(group.rate),
         })),
       }
     },

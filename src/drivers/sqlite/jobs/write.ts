@@ -34,25 +34,28 @@ const conditions = (states: readonly JobState[]): string => `
   AND (?6 IS NULL OR instr(?6, status) > 0) AND (?7 IS NULL OR entries = ?7 OR (?9 = 2 AND entries > ?7))
   AND coalesce(?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16) IS NOT NULL`
 
-const WOKEN = "state = 'delayed' AND pinned"
-const RELEASED = "iif(?14 = 0, 'waiting', 'delayed')"
+const CAN_WAKE = "state = 'delayed' AND pinned"
+const STATE_AFTER_RELEASE = "iif(?14 = 0, 'waiting', 'delayed')"
 /** Null if the due time is unchanged. */
 const NEW_DUE = `min(${neverMs}, max(${now}, coalesce(?17, ${now} + ?14)))`
-const RESCHEDULED = `CASE ${NEW_DUE} > ${now} WHEN 1 THEN 'delayed' WHEN 0 THEN 'waiting' ELSE state END`
+const STATE_AFTER_RESCHEDULE = `CASE ${NEW_DUE} > ${now} WHEN 1 THEN 'delayed' WHEN 0 THEN 'waiting' ELSE state END`
 /** The assignments of each move, and the status after it. */
 const moves: Readonly<Record<Exclude<JobMove['to'], 'delete'> | 'none', readonly string[]>> = {
   none: ['', 'status'],
   renew: [`due = ${now} + ?14,`, 'status'],
   release: [
-    `state = ${RELEASED}, lease = NULL, due = min(${neverMs}, ${now} + ?14),`,
-    `iif(pinned, status, ${RELEASED})`,
+    `state = ${STATE_AFTER_RELEASE}, lease = NULL, due = min(${neverMs}, ${now} + ?14),`,
+    `iif(pinned, status, ${STATE_AFTER_RELEASE})`,
   ],
-  wake: [`state = iif(${WOKEN}, 'waiting', state), due = iif(${WOKEN}, ${now}, due),`, 'status'],
+  wake: [
+    `state = iif(${CAN_WAKE}, 'waiting', state), due = iif(${CAN_WAKE}, ${now}, due),`,
+    'status',
+  ],
   promote: [`state = 'waiting', due = ${now}, debounce = NULL,`, "'waiting'"],
   reschedule: [
-    `state = ${RESCHEDULED}, due = coalesce(${NEW_DUE}, due), debounce = iif(${RESCHEDULED} = 'delayed', debounce, NULL),
+    `state = ${STATE_AFTER_RESCHEDULE}, due = coalesce(${NEW_DUE}, due), debounce = iif(${STATE_AFTER_RESCHEDULE} = 'delayed', debounce, NULL),
       priority = coalesce(?18, priority), input = coalesce(?19, input), meta = coalesce(?20, meta),`,
-    `iif(pinned, status, ${RESCHEDULED})`,
+    `iif(pinned, status, ${STATE_AFTER_RESCHEDULE})`,
   ],
   end: [
     `state = iif(child, 'reporting', 'ended'), lease = NULL, debounce = NULL, retain = ?14, result = ?16,
@@ -63,7 +66,7 @@ const moves: Readonly<Record<Exclude<JobMove['to'], 'delete'> | 'none', readonly
   retry: [`state = 'waiting', due = ${now}, result = NULL,`, "'waiting'"],
 }
 
-const changes = Object.fromEntries(
+const updatesByMove = Object.fromEntries(
   Object.entries(moves).map(([to, [assignments, after]]) => {
     const status = to === 'end' ? after : `coalesce(?13, ${after})`
     const isKept = to === 'retry' ? 0 : 1
@@ -78,7 +81,7 @@ const changes = Object.fromEntries(
   }),
 )
 const DELETE = `DELETE FROM holdfast_job WHERE ${conditions(['ended'])} RETURNING state, status, entries`
-const EXPLAIN = `SELECT state, status, entries, lease, receipt, ${HAS_KEY} AS keyed FROM holdfast_job WHERE changes() = 0 AND ${JOB}`
+const READ_IF_UNCHANGED = `SELECT state, status, entries, lease, receipt, ${HAS_KEY} AS keyed FROM holdfast_job WHERE changes() = 0 AND ${JOB}`
 
 const MARKED = 'scope = ?1 AND holdfast_job.id = ?2 AND mark = ?3'
 const JOURNAL = `job = (SELECT seq FROM holdfast_job WHERE ${MARKED})`
@@ -105,7 +108,7 @@ const REQUEUE = [
 ]
 
 /** The statements that follow the change of the job's row, and do nothing unless that has set the mark. */
-function dependents(scope: string, write: JobWrite, mark: string): SqlStatement[] {
+function dependentStatements(scope: string, write: JobWrite, mark: string): SqlStatement[] {
   const { id, move, entries = [], output = [], tags, clears = false, seen = 0 } = write
   const statements: SqlStatement[] = []
   const add = (sql: string, ...values: SqlValue[]): void => {
@@ -129,7 +132,7 @@ function dependents(scope: string, write: JobWrite, mark: string): SqlStatement[
   return statements
 }
 
-export function writing(scope: string, write: JobWrite, mark: string): Plan<WriteResult> {
+export function planWrite(scope: string, write: JobWrite, mark: string): Plan<WriteResult> {
   const { id, move, entries = [] } = write
   const job = [scope, id, repeatKeyOf(write) ?? null]
   const end = move?.to === 'end' ? move : undefined
@@ -140,26 +143,26 @@ export function writing(scope: string, write: JobWrite, mark: string): Plan<Writ
     ...[move !== undefined && 'inMs' in move ? move.inMs : null, end?.status, end?.result],
     ...(move?.to === 'reschedule' ? [move.atMs, move.priority, move.input, move.meta] : []),
   ].map((value) => value ?? null)
-  const sql = move?.to === 'delete' ? DELETE : (changes[move?.to ?? 'none'] as string)
+  const sql = move?.to === 'delete' ? DELETE : (updatesByMove[move?.to ?? 'none'] as string)
   return {
     statements: [
       { sql, parameters },
-      { sql: EXPLAIN, parameters: job },
-      ...dependents(scope, write, mark),
+      { sql: READ_IF_UNCHANGED, parameters: job },
+      ...dependentStatements(scope, write, mark),
     ],
-    answer([changed, explained]) {
+    parse([changed, unchanged]) {
       const applied = changed?.rows[0]
-      if (applied !== undefined) return { outcome: 'applied', ...placeOf(applied) }
-      const row = explained?.rows[0]
+      if (applied !== undefined) return { outcome: 'applied', ...parseState(applied) }
+      const row = unchanged?.rows[0]
       if (row === undefined) return { outcome: 'absent' }
       const held = { lease: optionalText(row.lease), receipt: optionalText(row.receipt) }
-      const outcome = decideOutcome(write, { ...placeOf(row), ...held, hasKey: row.keyed === 1 })
-      return { outcome, ...placeOf(row) }
+      const outcome = decideOutcome(write, { ...parseState(row), ...held, hasKey: row.keyed === 1 })
+      return { outcome, ...parseState(row) }
     },
   }
 }
 
-const placeOf = (row: SqlRow): { state: JobState; status: StoredStatus; entries: number } => ({
+const parseState = (row: SqlRow): { state: JobState; status: StoredStatus; entries: number } => ({
   state: row.state as JobState,
   status: row.status as StoredStatus,
   entries: Number(row.entries),

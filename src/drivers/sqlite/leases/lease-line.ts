@@ -7,33 +7,38 @@ import { isHoldfastError } from '../../../errors.ts'
 import type { LeaseRequest } from '../../../ports/lease-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlResult } from '../../../runtime/sql.ts'
-import { beginTurns, dropDead, pendingTurn, probeWaiters } from './lease-statements.ts'
+import {
+  beginTurns,
+  deleteDeadWaiters,
+  probeWaiters,
+  selectPendingTurn,
+} from './lease-statements.ts'
 
-export interface LeaseLine {
+export interface LeaseWaiters {
   /** Starts listening for this attempt's wake-ups, if the request wants to join the wait queue. */
-  join(request: LeaseRequest): void
+  add(request: LeaseRequest): void
   isWaiting(attemptId: string): boolean
   /** Stops listening, because the attempt has its lease or was withdrawn. */
-  leave(attemptId: string): void
+  remove(attemptId: string): void
   /** Wakes the waiters in a result of `beginTurns`. */
-  wake(begun: SqlResult | undefined): void
+  wake(turns: SqlResult | undefined): void
 }
 
-interface Waiting {
+interface Waiter {
   wake(): void
   stopListening(): void
 }
 
 /** The most notifications that one batch can carry. */
-const hintsMax = 64
+const notificationsMax = 64
 
 const topicOf = (attemptId: string): string => `lease-turn:${attemptId}`
 
-export function leaseLine(
+export function createLeaseWaiters(
   file: SqlFile,
   { clock, timers, tasks }: Pick<Runtime, 'clock' | 'timers' | 'tasks'>,
-): LeaseLine {
-  const waiting = new Map<string, Waiting>()
+): LeaseWaiters {
+  const waiters = new Map<string, Waiter>()
   /** The keys for which this process has woken a waiter and scheduled a check. */
   const watched = new Set<string>()
 
@@ -46,27 +51,27 @@ export function leaseLine(
     )
   }
 
-  async function hint(topics: readonly string[]): Promise<void> {
-    for (let from = 0; from < topics.length; from += hintsMax) {
-      const hints = topics.slice(from, from + hintsMax)
+  async function notify(topics: readonly string[]): Promise<void> {
+    for (let from = 0; from < topics.length; from += notificationsMax) {
+      const hints = topics.slice(from, from + notificationsMax)
       await file.run({ statements: [{ sql: 'SELECT 1' }], durability: 'relaxed', hints })
     }
   }
 
-  function lookAgain(key: string, atMs: number): void {
+  function scheduleCheck(key: string, atMs: number): void {
     const delayMs = Math.max(0, atMs - clock.monotonicMs()) + 1
-    timers.schedule(delayMs, () => inBackground(() => look(key)), { background: true })
+    timers.schedule(delayMs, () => inBackground(() => checkTurn(key)), { background: true })
   }
 
-  async function look(key: string): Promise<void> {
+  async function checkTurn(key: string): Promise<void> {
     watched.delete(key)
     const nowMs = clock.monotonicMs()
     const { results } = await file.run({
       statements: [
         probeWaiters(key, nowMs),
-        dropDead(key, nowMs),
+        deleteDeadWaiters(key, nowMs),
         beginTurns([[key]], nowMs),
-        pendingTurn(key),
+        selectPendingTurn(key),
       ],
       durability: 'relaxed',
     })
@@ -79,37 +84,37 @@ export function leaseLine(
   function watch(key: string, turnMs: number): void {
     if (watched.has(key)) return
     watched.add(key)
-    lookAgain(key, turnMs)
+    scheduleCheck(key, turnMs)
   }
 
-  function wake(begun: SqlResult | undefined): void {
-    const elsewhere: string[] = []
-    for (const { key, attempt, turn_ms: turnMs } of begun?.rows ?? []) {
-      const here = waiting.get(String(attempt))
-      if (here) here.wake()
-      else elsewhere.push(topicOf(String(attempt)))
+  function wake(turns: SqlResult | undefined): void {
+    const remoteTopics: string[] = []
+    for (const { key, attempt, turn_ms: turnMs } of turns?.rows ?? []) {
+      const local = waiters.get(String(attempt))
+      if (local) local.wake()
+      else remoteTopics.push(topicOf(String(attempt)))
       watch(String(key), Number(turnMs))
     }
-    if (elsewhere.length > 0) inBackground(() => hint(elsewhere))
+    if (remoteTopics.length > 0) inBackground(() => notify(remoteTopics))
   }
 
   return {
-    join({ line, attemptId }) {
+    add({ line, attemptId }) {
       if (!line) return
-      const known = waiting.get(attemptId)
+      const existing = waiters.get(attemptId)
       const wakeUp = (): void => line.wake()
-      if (known) {
-        known.wake = wakeUp
+      if (existing) {
+        existing.wake = wakeUp
         return
       }
-      const one: Waiting = { wake: wakeUp, stopListening: () => {} }
-      one.stopListening = file.listen(topicOf(attemptId), () => one.wake())
-      waiting.set(attemptId, one)
+      const waiter: Waiter = { wake: wakeUp, stopListening: () => {} }
+      waiter.stopListening = file.listen(topicOf(attemptId), () => waiter.wake())
+      waiters.set(attemptId, waiter)
     },
-    isWaiting: (attemptId) => waiting.has(attemptId),
-    leave(attemptId) {
-      waiting.get(attemptId)?.stopListening()
-      waiting.delete(attemptId)
+    isWaiting: (attemptId) => waiters.has(attemptId),
+    remove(attemptId) {
+      waiters.get(attemptId)?.stopListening()
+      waiters.delete(attemptId)
     },
     wake,
   }

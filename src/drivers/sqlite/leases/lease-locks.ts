@@ -7,70 +7,86 @@ import type { Clock } from '../../../runtime/clock.ts'
 import type { SqlFile, SqlResult, SqlStatement } from '../../../runtime/sql.ts'
 import { createBatcher, splitOnRefusal } from '../../shared/batcher.ts'
 import {
+  acquireLocks,
   beginTurns,
-  freeAllLeases,
-  freeLeases,
-  grantedLocks,
-  takeLocks,
+  releaseAllOrNone,
+  releaseLeases,
+  selectGrantedTokens,
 } from './lease-statements.ts'
-import type { Granted, LeaseTokens } from './lease-tokens.ts'
+import type { LeaseTokens, TokenBatchResult } from './lease-tokens.ts'
 
-export interface LockBatch {
+export interface LockBatcher {
   /** @returns the token, or `undefined` if the lock is held (even by this attempt) or has a fair waiter. */
-  take(request: LeaseRequest): Promise<number | undefined>
+  acquire(request: LeaseRequest): Promise<number | undefined>
   /**
    * Releases a lease of any kind.
    * @returns `false` if it was no longer held.
    */
-  free(lease: Lease): Promise<boolean>
+  release(lease: Lease): Promise<boolean>
 }
 
-export interface LockBatchOptions {
+export interface LockBatcherOptions {
   readonly file: SqlFile
   readonly clock: Clock
   readonly tokens: LeaseTokens
   keyOf(name: string): string
   /** Called with the waiters whose turns began because of a release. */
-  wake(begun: SqlResult | undefined): void
+  wake(turns: SqlResult | undefined): void
 }
 
-type Question = { readonly take: LeaseRequest } | { readonly free: Lease }
+type Operation = { readonly take: LeaseRequest } | { readonly free: Lease }
 
-export function lockBatch({ file, clock, tokens, keyOf, wake }: LockBatchOptions): LockBatch {
-  const tokensOf = (result: SqlResult | undefined): readonly number[] =>
+export function createLockBatcher({
+  file,
+  clock,
+  tokens,
+  keyOf,
+  wake,
+}: LockBatcherOptions): LockBatcher {
+  const parseTokens = (result: SqlResult | undefined): readonly number[] =>
     (result?.rows ?? []).map(({ token }) => Number(token))
 
-  async function ask(questions: readonly Question[]): Promise<readonly (number | undefined)[]> {
+  async function sendBatch(
+    operations: readonly Operation[],
+  ): Promise<readonly (number | undefined)[]> {
     // Leases rarely expire before their release, so the first try assumes that all are held.
-    return (await attempt(questions, true)) ?? (await attempt(questions, false)) ?? []
+    return (await tryBatch(operations, true)) ?? (await tryBatch(operations, false)) ?? []
   }
 
   /** @returns `undefined` if `allHeld` was wrong, in which case the batch had no effect. */
-  async function attempt(
-    questions: readonly Question[],
+  async function tryBatch(
+    operations: readonly Operation[],
     allHeld: boolean,
   ): Promise<readonly (number | undefined)[] | undefined> {
-    const taken = questions.flatMap((one) => ('take' in one ? [entryOf(one.take)] : []))
-    const freed = questions.flatMap((one) => ('free' in one ? [keyAndToken(one.free)] : []))
-    const free = allHeld ? freeAllLeases : freeLeases
+    const acquires = operations.flatMap((operation) =>
+      'take' in operation ? [toEntry(operation.take)] : [],
+    )
+    const releases = operations.flatMap((operation) =>
+      'free' in operation ? [keyAndToken(operation.free)] : [],
+    )
+    const releaseStatement = allHeld ? releaseAllOrNone : releaseLeases
     const statements = (nowMs: number): readonly SqlStatement[] => [
-      ...(freed.length > 0 ? [free(freed, nowMs), beginTurns(freed, nowMs)] : []),
-      ...(taken.length > 0 ? [takeLocks(taken, nowMs), grantedLocks(taken)] : []),
+      ...(releases.length > 0
+        ? [releaseStatement(releases, nowMs), beginTurns(releases, nowMs)]
+        : []),
+      ...(acquires.length > 0
+        ? [acquireLocks(acquires, nowMs), selectGrantedTokens(acquires)]
+        : []),
     ]
-    const { last, results, isRefused } = await run(taken.length, statements)
+    const { last, results, isRefused } = await run(acquires.length, statements)
     if (isRefused) return undefined
-    if (freed.length > 0) wake(results[1])
-    const grantsAll = results.at(-2)?.changes === taken.length
-    const granted = new Set(grantsAll ? [] : tokensOf(results.at(-1)))
-    const held = new Set(allHeld ? [] : tokensOf(results[0]))
+    if (releases.length > 0) wake(results[1])
+    const grantsAll = results.at(-2)?.changes === acquires.length
+    const granted = new Set(grantsAll ? [] : parseTokens(results.at(-1)))
+    const held = new Set(allHeld ? [] : parseTokens(results[0]))
     let next = last
-    return questions.map((one) => {
-      if ('take' in one) {
+    return operations.map((operation) => {
+      if ('take' in operation) {
         const token = next
         next -= 1
         return grantsAll || granted.has(token) ? token : undefined
       }
-      const token = Number(one.free.token)
+      const token = Number(operation.free.token)
       // Only the first of two releases of one lease has freed it.
       return allHeld || held.delete(token) ? token : undefined
     })
@@ -79,7 +95,7 @@ export function lockBatch({ file, clock, tokens, keyOf, wake }: LockBatchOptions
   async function run(
     count: number,
     statements: (nowMs: number) => readonly SqlStatement[],
-  ): Promise<Pick<Granted, 'last' | 'results' | 'isRefused'>> {
+  ): Promise<Pick<TokenBatchResult, 'last' | 'results' | 'isRefused'>> {
     if (count > 0) return tokens.run(count, statements)
     const batch = { statements: statements(clock.monotonicMs()), durability: 'relaxed' } as const
     const { results, refusedAt } = await file.run(batch)
@@ -87,18 +103,18 @@ export function lockBatch({ file, clock, tokens, keyOf, wake }: LockBatchOptions
   }
 
   const keyAndToken = ({ name, token }: Lease) => [keyOf(name), Number(token)] as const
-  const entryOf = ({ name, attemptId, holder = '', ttlMs }: LeaseRequest) =>
+  const toEntry = ({ name, attemptId, holder = '', ttlMs }: LeaseRequest) =>
     [keyOf(name), attemptId, holder, ttlMs] as const
 
-  const answer = createBatcher<Question, number | undefined>({
+  const enqueue = createBatcher<Operation, number | undefined>({
     sizeMax: 256,
     inFlightMax: 2,
     // Results arrive together, and their callers send their next requests a few microtasks later.
     defer: (flush) => queueMicrotask(() => queueMicrotask(flush)),
-    send: splitOnRefusal(ask),
+    send: splitOnRefusal(sendBatch),
   })
   return {
-    take: (request) => answer({ take: request }),
-    free: async (lease) => (await answer({ free: lease })) !== undefined,
+    acquire: (request) => enqueue({ take: request }),
+    release: async (lease) => (await enqueue({ free: lease })) !== undefined,
   }
 }

@@ -22,13 +22,13 @@ const request = { name: 'a', key: 'a', attemptId: 'b', ttlMs: 100 }
 const line = { fair: true, wake() {} }
 const questions: Readonly<Record<string, readonly SqlStatement[]>> = {
   'a lock that is taken': [
-    leases.takeLocks([['a', 'b', '', 100]], 1),
-    leases.grantedLocks([['a', 'b', '', 100]]),
+    leases.acquireLocks([['a', 'b', '', 100]], 1),
+    leases.selectGrantedTokens([['a', 'b', '', 100]]),
   ],
-  'a lock that is freed': [leases.freeLeases([['a', 1]], 1), leases.beginTurns([['a']], 1)],
-  'locks that are freed together': [leases.freeAllLeases([['a', 1]], 1)],
+  'a lock that is freed': [leases.releaseLeases([['a', 1]], 1), leases.beginTurns([['a']], 1)],
+  'locks that are freed together': [leases.releaseAllOrNone([['a', 1]], 1)],
   'a place in line': leases.acquireStatements({ ...request, line }, 1),
-  'a turn that is over': [leases.dropDead('a', 1), leases.pendingTurn('a')],
+  'a turn that is over': [leases.deleteDeadWaiters('a', 1), leases.selectPendingTurn('a')],
   'a renewal': [leases.renewLease('a', 1, 1, 100)],
   'a withdrawal': leases.withdrawStatements('a', 'b'),
   'a look at the holders': [leases.readHolders('a', 1)],

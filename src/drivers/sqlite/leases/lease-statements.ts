@@ -8,17 +8,17 @@
 import type { LeaseRequest } from '../../../ports/lease-store.ts'
 import type { SqlStatement } from '../../../runtime/sql.ts'
 import { keyRange } from '../key-range.ts'
-import { lineMax, placeTtlMs, readersMax, turnMs } from './lease-tables.ts'
+import { readersMax, turnMs, waitersMax, waiterTtlMs } from './lease-tables.ts'
 
 /** The number of names in one page of a listing, and in one sweep. */
 export const pageMax = 1_000
 
 /**
  * Each request is key, attempt, holder and time to live, and gets its own token. The statement changes one row per grant.
- * Returning rows would cost as much as the locks, so `grantedLocks` lists the grants, and only if some were refused.
+ * Returning rows would cost as much as the locks, so `selectGrantedTokens` lists the grants, and only if some were refused.
  */
-export function takeLocks(
-  asked: readonly (readonly [string, string, string, number])[],
+export function acquireLocks(
+  requests: readonly (readonly [string, string, string, number])[],
   nowMs: number,
 ): SqlStatement {
   return {
@@ -34,21 +34,23 @@ export function takeLocks(
           ON CONFLICT (key, slot) DO UPDATE SET token = excluded.token, attempt = excluded.attempt,
             holder = excluded.holder, until_ms = excluded.until_ms
           WHERE held.until_ms <= ?2`,
-    parameters: [JSON.stringify(asked), nowMs],
+    parameters: [JSON.stringify(requests), nowMs],
   }
 }
 
-/** Must directly follow `takeLocks`. It returns the granted tokens, or no rows if all requests were granted. */
-export function grantedLocks(asked: readonly (readonly [string, ...unknown[]])[]): SqlStatement {
+/** Must directly follow `acquireLocks`. It returns the granted tokens, or no rows if all requests were granted. */
+export function selectGrantedTokens(
+  requests: readonly (readonly [string, ...unknown[]])[],
+): SqlStatement {
   return {
     sql: `SELECT token FROM (SELECT 1 WHERE changes() < ?2) CROSS JOIN holdfast_lease_holder
           WHERE key IN (SELECT value ->> 0 FROM json_each(?1)) AND slot = 0
             AND token > (SELECT last FROM holdfast_lease_token) - ?2`,
-    parameters: [JSON.stringify(asked.map(([key]) => [key])), asked.length],
+    parameters: [JSON.stringify(requests.map(([key]) => [key])), requests.length],
   }
 }
 
-const FREE = `
+const RELEASE = `
   DELETE FROM holdfast_lease_holder
   WHERE key IN (SELECT value ->> 0 FROM json_each(?1))
     AND token IN (SELECT value ->> 1 FROM json_each(?1)) AND until_ms > ?2`
@@ -56,13 +58,13 @@ const FREE = `
 type HeldKey = readonly [key: string, token: number]
 
 /** Returns the tokens that were still held. */
-export function freeLeases(leases: readonly HeldKey[], nowMs: number): SqlStatement {
-  return { sql: `${FREE} RETURNING token`, parameters: [JSON.stringify(leases), nowMs] }
+export function releaseLeases(leases: readonly HeldKey[], nowMs: number): SqlStatement {
+  return { sql: `${RELEASE} RETURNING token`, parameters: [JSON.stringify(leases), nowMs] }
 }
 
 /** Rolls the batch back unless all leases were held. That costs half as much as returning their tokens. */
-export function freeAllLeases(leases: readonly HeldKey[], nowMs: number): SqlStatement {
-  return { sql: FREE, parameters: [JSON.stringify(leases), nowMs], expect: leases.length }
+export function releaseAllOrNone(leases: readonly HeldKey[], nowMs: number): SqlStatement {
+  return { sql: RELEASE, parameters: [JSON.stringify(leases), nowMs], expect: leases.length }
 }
 
 /**
@@ -80,7 +82,7 @@ export function beginTurns(
               SELECT min(line.place) FROM json_each(?1) AS one
               JOIN holdfast_lease_place AS line ON line.key = value ->> 0
               WHERE until_ms > ?2 AND (turn_ms IS NULL OR turn_ms > ?2) GROUP BY line.key)
-            AND (${roomFor('head.capacity')}
+            AND (${hasRoomFor('head.capacity')}
                  FROM holdfast_lease_holder AS held WHERE held.key = head.key AND until_ms > ?2)
           RETURNING key, attempt, turn_ms`,
     parameters: [JSON.stringify(entries), nowMs],
@@ -88,10 +90,10 @@ export function beginTurns(
 }
 
 /** A name used in two ways never has more holders than the smallest capacity among them. */
-const roomFor = (capacity: string): string =>
+const hasRoomFor = (capacity: string): string =>
   `SELECT count(*) < min(${capacity}, coalesce(min(held.capacity), ${capacity}))`
 
-export interface Ask extends LeaseRequest {
+export interface KeyedRequest extends LeaseRequest {
   readonly key: string
 }
 
@@ -109,10 +111,10 @@ export function probeWaiters(key: string, nowMs: number): SqlStatement {
   }
 }
 
-/** The last result is that of `outlookSql`. The first and the second to last list the waiters to wake. */
-export function acquireStatements(ask: Ask, nowMs: number): readonly SqlStatement[] {
-  const { key, attemptId, ttlMs, holder = '', shared, line } = ask
-  const capacity = shared ? readersMax : (ask.capacity ?? 1)
+/** The last result is that of `acquireResultSql`. The first and the second to last list the waiters to wake. */
+export function acquireStatements(request: KeyedRequest, nowMs: number): readonly SqlStatement[] {
+  const { key, attemptId, ttlMs, holder = '', shared, line } = request
+  const capacity = shared ? readersMax : (request.capacity ?? 1)
   const isFair = line?.fair === true || shared !== undefined
   const statements: SqlStatement[] = [
     probeWaiters(key, nowMs),
@@ -125,11 +127,11 @@ export function acquireStatements(ask: Ask, nowMs: number): readonly SqlStatemen
             WHERE key = ?1 AND attempt <> ?2 AND (until_ms <= ?3 OR turn_ms <= ?3)`,
       parameters: [key, attemptId, nowMs],
     },
-    { sql: takeSql, parameters: [key, attemptId, holder, nowMs + ttlMs, capacity] },
+    { sql: grantSql, parameters: [key, attemptId, holder, nowMs + ttlMs, capacity] },
   ]
   if (line) {
-    const place = [key, attemptId, isFair ? 1 : 0, capacity, nowMs + placeTtlMs, lineMax]
-    statements.push({ sql: standSql, parameters: place })
+    const waiterValues = [key, attemptId, isFair ? 1 : 0, capacity, nowMs + waiterTtlMs, waitersMax]
+    statements.push({ sql: enqueueSql, parameters: waiterValues })
   }
   statements.push(
     {
@@ -137,49 +139,49 @@ export function acquireStatements(ask: Ask, nowMs: number): readonly SqlStatemen
       parameters: [key, attemptId],
     },
     beginTurns([[key]], nowMs),
-    { sql: outlookSql, parameters: [key, attemptId, nowMs] },
+    { sql: acquireResultSql, parameters: [key, attemptId, nowMs] },
   )
   return statements
 }
 
 const isHeld = `EXISTS (
   SELECT 1 FROM holdfast_lease_holder AS mine WHERE mine.key = ?1 AND mine.attempt = ?2)`
-const ownPlace = 'SELECT place FROM holdfast_lease_place WHERE key = ?1 AND attempt = ?2'
+const ownPosition = 'SELECT place FROM holdfast_lease_place WHERE key = ?1 AND attempt = ?2'
 
-const takeSql = `
+const grantSql = `
   INSERT INTO holdfast_lease_holder (key, slot, token, attempt, holder, until_ms, capacity)
   SELECT ?1, CASE ?5 WHEN 1 THEN 0 ELSE last END, last, ?2, ?3, ?4, ?5 FROM holdfast_lease_token
   WHERE NOT ${isHeld}
-    AND (${roomFor('?5')} FROM holdfast_lease_holder AS held WHERE held.key = ?1)
+    AND (${hasRoomFor('?5')} FROM holdfast_lease_holder AS held WHERE held.key = ?1)
     AND NOT EXISTS (SELECT 1 FROM holdfast_lease_place AS ahead
       WHERE ahead.key = ?1 AND fair = 1 AND ahead.attempt <> ?2
-        AND ahead.place < coalesce((${ownPlace}), 9223372036854775807))`
+        AND ahead.place < coalesce((${ownPosition}), 9223372036854775807))`
 
 // Adds a waiter, or renews it, since a retry shows that it is alive. If it was refused during its turn, it gets another later.
-const standSql = `
+const enqueueSql = `
   INSERT INTO holdfast_lease_place (key, attempt, fair, capacity, until_ms)
   SELECT ?1, ?2, ?3, ?4, ?5
   WHERE NOT ${isHeld}
-    AND (EXISTS (${ownPlace})
+    AND (EXISTS (${ownPosition})
       OR (SELECT count(*) FROM holdfast_lease_place WHERE key = ?1) < ?6)
   ON CONFLICT (key, attempt) DO UPDATE SET until_ms = excluded.until_ms, turn_ms = NULL`
 
-const outlookSql = `
+const acquireResultSql = `
   SELECT
     (SELECT token FROM holdfast_lease_holder WHERE key = ?1 AND attempt = ?2) AS token,
     (SELECT until_ms FROM holdfast_lease_holder WHERE key = ?1 AND attempt = ?2) AS until_ms,
     (SELECT min(until_ms) FROM holdfast_lease_holder WHERE key = ?1) AS free_ms,
     (SELECT min(turn_ms) FROM holdfast_lease_place WHERE key = ?1 AND turn_ms > ?3) AS turn_ms,
-    EXISTS (${ownPlace}) AS stands`
+    EXISTS (${ownPosition}) AS stands`
 
 /** Selects the earliest turn deadline among the woken waiters, if there are any. */
-export function pendingTurn(key: string): SqlStatement {
+export function selectPendingTurn(key: string): SqlStatement {
   const sql = 'SELECT min(turn_ms) AS turn_ms FROM holdfast_lease_place WHERE key = ?1'
   return { sql, parameters: [key] }
 }
 
 /** Removes the waiters that have missed their turn or have expired. */
-export function dropDead(key: string, nowMs: number): SqlStatement {
+export function deleteDeadWaiters(key: string, nowMs: number): SqlStatement {
   return {
     sql: `DELETE FROM holdfast_lease_place
           WHERE key = ?1 AND (until_ms <= ?2 OR turn_ms <= ?2)`,

@@ -8,13 +8,13 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlOutcome, SqlResult, SqlStatement } from '../../../runtime/sql.ts'
 
 const tokensPerMs = 1_024
-const reserve = 60_000 * tokensPerMs
+const rangeSize = 60_000 * tokensPerMs
 /** The next range is reserved when less than this is left. */
-const reserveAgain = reserve / 2
+const refillThreshold = rangeSize / 2
 /** A wall clock that jumps ahead can outrun a range that was reserved a moment ago. */
 const attemptsMax = 5
 
-export interface Granted {
+export interface TokenBatchResult {
   /** The last of the tokens that this batch may use: its statements count back from it. */
   readonly last: number
   /** Monotonic time, read before the batch was sent. */
@@ -27,17 +27,20 @@ export interface Granted {
 
 export interface LeaseTokens {
   /** Runs statements that use at most `count` new tokens, in one batch that is not synced. */
-  run(count: number, statements: (nowMs: number) => readonly SqlStatement[]): Promise<Granted>
+  run(
+    count: number,
+    statements: (nowMs: number) => readonly SqlStatement[],
+  ): Promise<TokenBatchResult>
 }
 
 /** A read that shares the first batch, which saves a starting process a round trip. */
 export interface OpeningRead {
   readonly statement: SqlStatement
-  answered(result: SqlResult | undefined): void
+  onResult(result: SqlResult | undefined): void
 }
 
 /** Ends all leases of earlier boots. */
-export async function leaseTokens(
+export async function openLeaseTokens(
   file: SqlFile,
   { clock, tasks }: Pick<Runtime, 'clock' | 'tasks'>,
   openingRead?: OpeningRead,
@@ -46,10 +49,10 @@ export async function leaseTokens(
   const clockToken = (): number => Math.floor(clock.wallMs()) * tokensPerMs
   let reserving: Promise<SqlOutcome> | undefined
 
-  function reserveMore(...also: SqlStatement[]): Promise<SqlOutcome> {
+  function reserveMore(...extra: SqlStatement[]): Promise<SqlOutcome> {
     reserving ??= file
       .run({
-        statements: [...reserveStatements(bootId, clockToken()), ...also],
+        statements: [...reserveStatements(bootId, clockToken()), ...extra],
         durability: 'full',
       })
       .finally(() => {
@@ -66,7 +69,7 @@ export async function leaseTokens(
   }
 
   const { results } = await (openingRead ? reserveMore(openingRead.statement) : reserveMore())
-  openingRead?.answered(results.at(-1))
+  openingRead?.onResult(results.at(-1))
   return {
     async run(count, statements) {
       for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
@@ -78,8 +81,8 @@ export async function leaseTokens(
         const row = counter?.rows[0]
         if (outcome.refusedAt !== 0 && row) {
           const last = Number(row.last)
-          const left = Number(row.reserved) - last
-          if (left < reserveAgain && !reserving) tasks.spawn('lease-tokens', reserveAhead)
+          const remaining = Number(row.reserved) - last
+          if (remaining < refillThreshold && !reserving) tasks.spawn('lease-tokens', reserveAhead)
           return { last, nowMs, results, isRefused: outcome.refusedAt !== undefined }
         }
         await reserveMore()
@@ -104,7 +107,7 @@ function reserveStatements(boot: string, clockToken: number): readonly SqlStatem
       sql: `UPDATE holdfast_lease_token SET
               last = ${first}, reserved = max(reserved, max(${first}, ?2) + ?3), boot = ?1
             WHERE boot <> ?1 OR reserved < max(last, ?2) + ?4`,
-      parameters: [boot, clockToken, reserve, reserveAgain],
+      parameters: [boot, clockToken, rangeSize, refillThreshold],
     },
   ]
 }

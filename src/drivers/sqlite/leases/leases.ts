@@ -25,22 +25,22 @@ import {
 import { toLeaseAnswer, toRenewedLease } from '../../shared/lease-replies.ts'
 import { requireName, scopeOf } from '../../shared/names.ts'
 import { leaseSweeps } from '../../shared/polling/sweeps.ts'
-import { leaseLine } from './lease-line.ts'
-import { type LockBatch, lockBatch } from './lease-locks.ts'
+import { createLeaseWaiters } from './lease-line.ts'
+import { createLockBatcher, type LockBatcher } from './lease-locks.ts'
 import {
   acquireStatements,
   beginTurns,
   evictHolders,
-  freeLeases,
   listKeys,
   pageMax,
   readHolders,
+  releaseLeases,
   renewLease,
   sweepStatements,
   withdrawStatements,
 } from './lease-statements.ts'
-import { askAgainMaxMs, turnMs } from './lease-tables.ts'
-import { leaseTokens, type OpeningRead } from './lease-tokens.ts'
+import { retryMaxMs, turnMs } from './lease-tables.ts'
+import { type OpeningRead, openLeaseTokens } from './lease-tokens.ts'
 
 const capabilities: LeaseCapabilities = {
   fencing: 'strict',
@@ -73,9 +73,9 @@ export async function sqliteLeases(
   requireName('namespace', namespace, 100)
   const { clock } = runtime
   const keyOf = (name: string): string => scopeOf(namespace, name)
-  const tokens = await leaseTokens(file, runtime, openingRead)
-  const line = leaseLine(file, runtime)
-  const locks: LockBatch = lockBatch({ file, clock, tokens, keyOf, wake: line.wake })
+  const tokens = await openLeaseTokens(file, runtime, openingRead)
+  const waiters = createLeaseWaiters(file, runtime)
+  const locks: LockBatcher = createLockBatcher({ file, clock, tokens, keyOf, wake: waiters.wake })
 
   const sweep = leaseSweeps(
     () => outages('the sweep of expired leases in SQLite'),
@@ -86,33 +86,37 @@ export async function sqliteLeases(
     },
   )
 
-  function granted(request: LeaseRequest, sentMs: number, token: number, ms: number): LeaseAnswer {
-    const answer = toLeaseAnswer(request, sentMs, { token: BigInt(token), ms })
-    if (!answer.lease) return answer
-    line.leave(request.attemptId)
+  function toResult(request: LeaseRequest, sentMs: number, token: number, ms: number): LeaseAnswer {
+    const result = toLeaseAnswer(request, sentMs, { token: BigInt(token), ms })
+    if (!result.lease) return result
+    waiters.remove(request.attemptId)
     sweep(keyOf(request.name))
-    return answer
+    return result
   }
 
   /** The full acquire, with wait queues, semaphores and readers. If `held` is set, it releases that lease first. */
-  async function ask(
+  async function acquireContended(
     request: LeaseRequest,
     held?: Lease,
   ): Promise<[LeaseAnswer, SqlResult | undefined]> {
     const sentMs = clock.monotonicMs()
-    line.join(request)
+    waiters.add(request)
     const key = keyOf(request.name)
     const { nowMs, results } = await tokens.run(1, (now) => [
-      ...(held ? [freeLeases([[key, Number(held.token)]], now)] : []),
+      ...(held ? [releaseLeases([[key, Number(held.token)]], now)] : []),
       ...acquireStatements({ ...request, key }, now),
     ])
-    line.wake(results[held ? 1 : 0])
-    line.wake(results.at(-2))
-    const { token, ms } = outlookOf(results.at(-1)?.rows[0], nowMs, request.line !== undefined)
-    if (token < 0) line.leave(request.attemptId)
+    waiters.wake(results[held ? 1 : 0])
+    waiters.wake(results.at(-2))
+    const { token, ms } = parseAcquireResult(
+      results.at(-1)?.rows[0],
+      nowMs,
+      request.line !== undefined,
+    )
+    if (token < 0) waiters.remove(request.attemptId)
     // The process that watches a turn may exit, so a fair waiter also polls.
     const polls = token === 0 && (request.line?.fair || request.shared !== undefined)
-    return [granted(request, sentMs, token, polls ? Math.min(ms, turnMs) : ms), results[0]]
+    return [toResult(request, sentMs, token, polls ? Math.min(ms, turnMs) : ms), results[0]]
   }
 
   return {
@@ -120,13 +124,13 @@ export async function sqliteLeases(
 
     async acquire(request) {
       requireRequest(request, capabilities)
-      if (!isShared(request) && !line.isWaiting(request.attemptId)) {
+      if (!isShared(request) && !waiters.isWaiting(request.attemptId)) {
         const sentMs = clock.monotonicMs()
-        const token = await locks.take(request)
-        if (token !== undefined) return granted(request, sentMs, token, request.ttlMs)
+        const token = await locks.acquire(request)
+        if (token !== undefined) return toResult(request, sentMs, token, request.ttlMs)
       }
-      const [answer] = await ask(request)
-      return answer
+      const [result] = await acquireContended(request)
+      return result
     },
 
     async renew(lease, ttlMs) {
@@ -141,21 +145,21 @@ export async function sqliteLeases(
 
     async release(lease, next) {
       requireLeaseName(lease.name)
-      if (!next) return { held: await locks.free(lease) }
+      if (!next) return { held: await locks.release(lease) }
       requireNext(lease, next, capabilities)
-      const [answer, freed] = await ask(next, lease)
-      return { held: freed?.rows.length === 1, next: answer }
+      const [result, released] = await acquireContended(next, lease)
+      return { held: released?.rows.length === 1, next: result }
     },
 
     async withdraw(name, attemptId) {
       requireLeaseName(name)
       requireAttempt(attemptId)
-      line.leave(attemptId)
+      waiters.remove(attemptId)
       const key = keyOf(name)
       const turns = beginTurns([[key]], clock.monotonicMs())
       const statements = [...withdrawStatements(key, attemptId), turns]
       const { results } = await file.run({ statements, durability: 'relaxed' })
-      line.wake(results.at(-1))
+      waiters.wake(results.at(-1))
     },
 
     async read(name) {
@@ -185,7 +189,7 @@ export async function sqliteLeases(
         const nowMs = clock.monotonicMs()
         const statements = [evictHolders(key, nowMs), beginTurns([[key]], nowMs)]
         const { results } = await file.run({ statements, durability: 'relaxed' })
-        line.wake(results[1])
+        waiters.wake(results[1])
         return (results[0]?.changes ?? 0) > 0
       },
     },
@@ -196,13 +200,13 @@ export async function sqliteLeases(
  * Returns the token and time to live, or 0 and the time until the result can change without a wake-up. The token is -1 if the
  * wait queue is full.
  */
-function outlookOf(
+function parseAcquireResult(
   row: SqlRow | undefined,
   nowMs: number,
-  wantsPlace: boolean,
+  wantsToWait: boolean,
 ): { readonly token: number; readonly ms: number } {
   const { token = null, until_ms: untilMs, free_ms: freeMs, turn_ms: endMs, stands } = row ?? {}
   if (token !== null) return { token: Number(token), ms: Number(untilMs) - nowMs }
-  const changes = [freeMs, endMs].flatMap((at) => (typeof at === 'number' ? [at - nowMs] : []))
-  return { token: wantsPlace && !stands ? -1 : 0, ms: Math.min(askAgainMaxMs, ...changes) }
+  const delaysMs = [freeMs, endMs].flatMap((at) => (typeof at === 'number' ? [at - nowMs] : []))
+  return { token: wantsToWait && !stands ? -1 : 0, ms: Math.min(retryMaxMs, ...delaysMs) }
 }

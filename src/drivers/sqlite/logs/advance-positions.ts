@@ -4,8 +4,8 @@
  */
 import type { Clock } from '../../../runtime/clock.ts'
 import type { SqlFile } from '../../../runtime/sql.ts'
-import { advanced, now } from '../counter.ts'
-import { dueClock } from '../due-clock.ts'
+import { advanceCounter, now } from '../counter.ts'
+import { createDueClock } from '../due-clock.ts'
 
 const floor = `1024 * ${now}`
 /** The new numbers of such a partition lie above all its old ones, so no key collides. */
@@ -27,5 +27,8 @@ export async function advancePositions(
   namespace: string,
 ): Promise<void> {
   const statements = moves.map((sql) => ({ sql, parameters: [namespace] }))
-  await file.run({ statements: [advanced(dueClock(clock)()), ...statements], durability: 'full' })
+  await file.run({
+    statements: [advanceCounter(createDueClock(clock)()), ...statements],
+    durability: 'full',
+  })
 }

@@ -6,7 +6,7 @@ import type { SqlStatement } from '../../../runtime/sql.ts'
 import type { PageRequest, PlacedEntry } from '../../shared/logs/log-engine.ts'
 import { now } from '../counter.ts'
 
-const NUMBERS = `
+const RESERVE_NUMBERS = `
   INSERT INTO holdfast_log_partition (log, partition, before_first, last)
   SELECT ?1, ?2, 1024 * clock_ms, 1024 * clock_ms + ?3 FROM holdfast_counter WHERE true
   ON CONFLICT (log, partition) DO UPDATE SET last = last + ?3
@@ -28,33 +28,33 @@ const BEFORE_FIRST = `
 export interface AppendBatch {
   readonly statements: readonly SqlStatement[]
   /** @param lastNumbers the new last number of each touched partition, in the order of the first statements. */
-  numbers(lasts: readonly number[]): readonly number[]
+  numbers(lastNumbers: readonly number[]): readonly number[]
   readonly touched: readonly number[]
 }
 
 /** Must follow `advanceCounter`. The first statements return the last number of each touched partition. */
-export function appendBatch(log: number, entries: readonly PlacedEntry[]): AppendBatch {
+export function buildAppendBatch(log: number, entries: readonly PlacedEntry[]): AppendBatch {
   const lengths = new Map<number, number>()
   for (const { partition } of entries) lengths.set(partition, (lengths.get(partition) ?? 0) + 1)
   const touched = [...lengths.keys()]
-  const left = new Map(lengths)
-  const behind = entries.map(({ partition }) => {
-    const next = (left.get(partition) ?? 0) - 1
-    left.set(partition, next)
+  const remaining = new Map(lengths)
+  const offsets = entries.map(({ partition }) => {
+    const next = (remaining.get(partition) ?? 0) - 1
+    remaining.set(partition, next)
     return next
   })
   const numbering = touched.map((partition) => {
-    return { sql: NUMBERS, parameters: [log, partition, lengths.get(partition) ?? 0] }
+    return { sql: RESERVE_NUMBERS, parameters: [log, partition, lengths.get(partition) ?? 0] }
   })
   const appending = entries.map(({ partition, entry }, index) => {
-    return { sql: APPEND, parameters: [log, partition, behind[index] ?? 0, ...columns(entry)] }
+    return { sql: APPEND, parameters: [log, partition, offsets[index] ?? 0, ...columns(entry)] }
   })
   return {
     statements: [...numbering, ...appending],
     touched,
-    numbers: (lasts) =>
+    numbers: (lastNumbers) =>
       entries.map(({ partition }, index) => {
-        return (lasts[touched.indexOf(partition)] ?? 0) - (behind[index] ?? 0)
+        return (lastNumbers[touched.indexOf(partition)] ?? 0) - (offsets[index] ?? 0)
       }),
   }
 }

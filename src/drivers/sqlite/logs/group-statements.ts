@@ -8,11 +8,11 @@ import type { ClockReading } from '../due-clock.ts'
 
 const GROUP = '(SELECT id FROM holdfast_log_group WHERE log = ?1 AND name = ?2)'
 
-const FOUND = `
+const CREATE_GROUP = `
   INSERT INTO holdfast_log_group (log, name) VALUES (?1, ?2) ON CONFLICT (log, name) DO NOTHING`
 
 /** ?3 is 1 if a new group starts at the end of the log. */
-const CLAIMS = `
+const CREATE_CLAIMS = `
   WITH RECURSIVE series (partition) AS (
     SELECT 0 UNION ALL SELECT partition + 1 FROM series
     WHERE partition + 1 < (SELECT partitions FROM holdfast_log WHERE id = ?1))
@@ -21,21 +21,21 @@ const CLAIMS = `
     SELECT p.last FROM holdfast_log_partition p WHERE p.log = ?1 AND p.partition = s.partition), 0) END
   FROM series s WHERE NOT EXISTS (SELECT 1 FROM holdfast_log_claim WHERE group_id = ${GROUP})`
 
-const SILENT = `
+const DELETE_EXPIRED_MEMBERS = `
   DELETE FROM holdfast_log_member
   WHERE group_id = ${GROUP} AND (boot <> ?3 OR until_ms <= ?4) AND name <> ?5`
 
-const LIVE = `
+const RENEW_MEMBER = `
   INSERT INTO holdfast_log_member (group_id, name, boot, until_ms) VALUES (${GROUP}, ?3, ?4, ?5)
   ON CONFLICT (group_id, name) DO UPDATE SET boot = excluded.boot, until_ms = excluded.until_ms`
 
 /** Matches the claims in a list of `[number, epoch]` whose epoch is still current. */
-const theirs = (list: string): string =>
+const isClaimIn = (list: string): string =>
   `(partition, epoch) IN (SELECT value ->> 0, value ->> 1 FROM json_each(${list}))`
 
-const KEEP = `
+const RENEW_CLAIMS = `
   UPDATE holdfast_log_claim SET boot = ?3, until_ms = ?4
-  WHERE group_id = ${GROUP} AND ${theirs('?5')} RETURNING partition`
+  WHERE group_id = ${GROUP} AND ${isClaimIn('?5')} RETURNING partition`
 
 const SHARE = `(
   SELECT l.partitions / m.members + (m.rank < l.partitions % m.members)
@@ -45,13 +45,13 @@ const SHARE = `(
   WHERE l.id = ?1)`
 
 /** ?6 lists the claims that the member keeps, and ?7 all claims that it holds. */
-const TAKE = `
+const CLAIM_PARTITIONS = `
   UPDATE holdfast_log_claim SET epoch = epoch + 1, member = ?3, boot = ?4, until_ms = ?8
   WHERE group_id = ${GROUP} AND partition IN (
     SELECT partition FROM holdfast_log_claim
-    WHERE group_id = ${GROUP} AND (boot <> ?4 OR until_ms <= ?5 OR member = ?3) AND NOT ${theirs('?7')}
+    WHERE group_id = ${GROUP} AND (boot <> ?4 OR until_ms <= ?5 OR member = ?3) AND NOT ${isClaimIn('?7')}
     ORDER BY partition LIMIT max(0, ${SHARE} - (
-      SELECT count(*) FROM holdfast_log_claim WHERE group_id = ${GROUP} AND ${theirs('?6')})))
+      SELECT count(*) FROM holdfast_log_claim WHERE group_id = ${GROUP} AND ${isClaimIn('?6')})))
   RETURNING partition, epoch, position`
 
 const COMMIT = `
@@ -60,7 +60,7 @@ const COMMIT = `
 
 const RELEASE = `
   UPDATE holdfast_log_claim SET epoch = epoch + 1, member = NULL, until_ms = 0
-  WHERE group_id = ${GROUP} AND ${theirs('?3')}`
+  WHERE group_id = ${GROUP} AND ${isClaimIn('?3')}`
 
 const LEAVE = `DELETE FROM holdfast_log_member WHERE group_id = ${GROUP} AND name = ?3`
 
@@ -79,28 +79,31 @@ const STATS = `
   FROM behind b CROSS JOIN holdfast_log_entry e
     ON e.log = ?1 AND e.partition = b.partition AND e.number = b.first`
 
-const listOf = (holdings: readonly PartitionClaim[]): string =>
-  JSON.stringify(holdings.map(({ number, epoch }) => [number, epoch]))
+const encodeClaims = (claims: readonly PartitionClaim[]): string =>
+  JSON.stringify(claims.map(({ number, epoch }) => [number, epoch]))
 
 /** The last three results are the kept partitions, the newly claimed ones, and the member's share. */
-export function attendStatements(
+export function heartbeatStatements(
   log: number,
   group: string,
   { member, ttlMs, begin, keeps, ends }: HeartbeatRequest,
   { monotonicMs, bootId }: ClockReading,
 ): readonly SqlStatement[] {
-  const own = [log, group]
+  const key = [log, group]
   const untilMs = monotonicMs + ttlMs
-  const kept = listOf(keeps)
-  const all = listOf([...keeps, ...ends])
+  const kept = encodeClaims(keeps)
+  const all = encodeClaims([...keeps, ...ends])
   return [
-    { sql: FOUND, parameters: own },
-    { sql: CLAIMS, parameters: [...own, begin === 'newest' ? 1 : 0] },
-    { sql: SILENT, parameters: [...own, bootId, monotonicMs, member] },
-    { sql: LIVE, parameters: [...own, member, bootId, untilMs] },
-    { sql: KEEP, parameters: [...own, bootId, untilMs, kept] },
-    { sql: TAKE, parameters: [...own, member, bootId, monotonicMs, kept, all, untilMs] },
-    { sql: `SELECT ${SHARE} AS share`, parameters: [...own, member] },
+    { sql: CREATE_GROUP, parameters: key },
+    { sql: CREATE_CLAIMS, parameters: [...key, begin === 'newest' ? 1 : 0] },
+    { sql: DELETE_EXPIRED_MEMBERS, parameters: [...key, bootId, monotonicMs, member] },
+    { sql: RENEW_MEMBER, parameters: [...key, member, bootId, untilMs] },
+    { sql: RENEW_CLAIMS, parameters: [...key, bootId, untilMs, kept] },
+    {
+      sql: CLAIM_PARTITIONS,
+      parameters: [...key, member, bootId, monotonicMs, kept, all, untilMs],
+    },
+    { sql: `SELECT ${SHARE} AS share`, parameters: [...key, member] },
   ]
 }
 
@@ -117,9 +120,9 @@ export function commitStatement(
 export function releaseStatement(
   log: number,
   group: string,
-  holdings: readonly PartitionClaim[],
+  claims: readonly PartitionClaim[],
 ): SqlStatement {
-  return { sql: RELEASE, parameters: [log, group, listOf(holdings)] }
+  return { sql: RELEASE, parameters: [log, group, encodeClaims(claims)] }
 }
 
 export function leaveStatement(log: number, group: string, member: string): SqlStatement {

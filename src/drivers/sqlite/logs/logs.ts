@@ -7,7 +7,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile } from '../../../runtime/sql.ts'
 import type { ClosableLogStore, LogEngine } from '../../shared/logs/log-engine.ts'
 import { logStore } from '../../shared/logs/log-store.ts'
-import { dueClock } from '../due-clock.ts'
+import { createDueClock } from '../due-clock.ts'
 import { advancePositions } from './advance-positions.ts'
 import { sqliteLogEntries } from './entries.ts'
 import { sqliteLogGroups } from './groups.ts'
@@ -44,9 +44,9 @@ export function sqliteLogEngine(
   file: SqlFile,
   { runtime, namespace, durability = 'full' }: SqliteLogsOptions,
 ): LogEngine {
-  const reading = dueClock(runtime.clock)
+  const readClock = createDueClock(runtime.clock)
   const names = sqliteLogNames(file, namespace, durability)
-  const entries = sqliteLogEntries(file, names, reading, durability)
-  const groups = sqliteLogGroups(file, names, reading)
+  const entries = sqliteLogEntries(file, names, readClock, durability)
+  const groups = sqliteLogGroups(file, names, readClock)
   return { capabilities: capabilitiesOf(durability), ...entries, ...groups }
 }

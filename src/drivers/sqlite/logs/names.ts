@@ -4,11 +4,11 @@
 import type { LogShape } from '../../../ports/log-store.ts'
 import type { SqlFile } from '../../../runtime/sql.ts'
 import { logDefaults } from '../../shared/logs/log-arguments.ts'
-import { topicOf } from '../topic.ts'
+import { hashTopic } from '../topic.ts'
 
 export interface SqliteLogNames {
-  declare(log: string, wanted: Partial<LogShape>): Promise<LogShape>
-  log(log: string): Promise<{ readonly id: number; readonly partitions: number }>
+  declare(log: string, requested: Partial<LogShape>): Promise<LogShape>
+  resolve(log: string): Promise<{ readonly id: number; readonly partitions: number }>
   entriesTopic(log: string): string
   membersTopic(log: string): string
 }
@@ -27,8 +27,8 @@ export function sqliteLogNames(
   durability: 'full' | 'relaxed',
 ): SqliteLogNames {
   const logs = new Map<string, { readonly id: number; readonly partitions: number }>()
-  const declare: SqliteLogNames['declare'] = async (log, wanted) => {
-    const { partitions = null, retainMs = null, lengthMax = null } = wanted
+  const declare: SqliteLogNames['declare'] = async (log, requested) => {
+    const { partitions = null, retainMs = null, lengthMax = null } = requested
     const parameters = [namespace, log, partitions, retainMs, lengthMax]
     const { results } = await file.run({ statements: [{ sql: DECLARE, parameters }], durability })
     const row = results[0]?.rows[0] ?? {}
@@ -42,11 +42,11 @@ export function sqliteLogNames(
   }
   return {
     declare,
-    async log(log) {
+    async resolve(log) {
       if (!logs.has(log)) await declare(log, {})
       return logs.get(log) ?? { id: Number.NaN, partitions: 0 }
     },
-    entriesTopic: (log) => topicOf('log', namespace, log),
-    membersTopic: (log) => topicOf('log-members', namespace, log),
+    entriesTopic: (log) => hashTopic('log', namespace, log),
+    membersTopic: (log) => hashTopic('log-members', namespace, log),
   }
 }

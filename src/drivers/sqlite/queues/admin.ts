@@ -6,27 +6,27 @@ import type { QueueAdmin } from '../../../ports/data/queue-admin.ts'
 import type { SqlRow, SqlValue } from '../../../runtime/sql.ts'
 import { matchesMax, namesMax, queueAdmin, type Segment } from '../../shared/queue-admin/admin.ts'
 import { type ListedRow, readMessagePage, toListedMessage } from '../../shared/queue-admin/rows.ts'
-import { nowToReaders } from '../counter.ts'
+import { nowForReads } from '../counter.ts'
 import { clockParameters } from '../due-clock.ts'
-import { LAST, type SqliteInspectionOptions } from './inspection.ts'
+import { LAST_POSITION, type SqliteInspectionOptions } from './inspection.ts'
 
 // Statements that list begin with the three parameters of the clock, the namespace and the queue.
-const named = '(SELECT id FROM holdfast_queue WHERE namespace = ?4 AND name = ?5)'
-const isSilent = '(c.boot <> ?3 OR c.alive_until_ms < ?2)'
+const queueIdByName = '(SELECT id FROM holdfast_queue WHERE namespace = ?4 AND name = ?5)'
+const isConsumerExpired = '(c.boot <> ?3 OR c.alive_until_ms < ?2)'
 const isReady = `EXISTS (SELECT 1 FROM holdfast_queue_ready r
   WHERE r.queue = m.queue AND r.class = m.class AND r.number = m.number)`
 const isDelayed = `EXISTS (SELECT 1 FROM holdfast_queue_delayed l
   WHERE l.queue = m.queue AND l.due_ms = m.due_ms AND l.number = m.number)`
 
 const segmentSql = `CASE WHEN d.number IS NOT NULL THEN 'dead'
-  WHEN f.number IS NOT NULL THEN CASE WHEN ${isSilent} THEN 'abandoned' ELSE 'in-flight' END
+  WHEN f.number IS NOT NULL THEN CASE WHEN ${isConsumerExpired} THEN 'abandoned' ELSE 'in-flight' END
   WHEN ${isReady} THEN 'ready'
-  WHEN ${isDelayed} THEN CASE WHEN m.due_ms <= ${nowToReaders} THEN 'due' ELSE 'delayed' END
+  WHEN ${isDelayed} THEN CASE WHEN m.due_ms <= ${nowForReads} THEN 'due' ELSE 'delayed' END
   ELSE 'blocked' END`
 
 /** @param table has a row `s` for each message. */
-const select = (table: string, place: string): string => `
-  SELECT ${segmentSql} AS segment, CAST(${place} AS TEXT) AS place, CAST(m.number AS TEXT) AS row_id,
+const select = (table: string, sortKey: string): string => `
+  SELECT ${segmentSql} AS segment, CAST(${sortKey} AS TEXT) AS place, CAST(m.number AS TEXT) AS row_id,
     m.id, m.key, m.headers, m.body, m.published_ms, d.reason, coalesce(d.died_ms, m.due_ms) AS since_ms,
     m.attempts + (f.number IS NOT NULL) AS attempts
   FROM ${table} s CROSS JOIN holdfast_queue_message m ON m.number = s.number
@@ -35,20 +35,20 @@ const select = (table: string, place: string): string => `
   LEFT JOIN holdfast_queue_consumer c ON c.id = f.consumer`
 
 /** Further parameters: the cursor's sort key and row id, from, to, limit. */
-const forwards = (table: string, place: string, condition: string): string => `
-  ${select(table, place)} WHERE ${condition} AND (${place}, s.number) > (?6, ?7)
-    AND m.published_ms BETWEEN ?8 AND ?9 ORDER BY ${place}, s.number LIMIT ?10 + 0`
+const selectPage = (table: string, sortKey: string, condition: string): string => `
+  ${select(table, sortKey)} WHERE ${condition} AND (${sortKey}, s.number) > (?6, ?7)
+    AND m.published_ms BETWEEN ?8 AND ?9 ORDER BY ${sortKey}, s.number LIMIT ?10 + 0`
 
 const ready = (condition: string): string =>
-  forwards('holdfast_queue_ready', 's.class', `s.queue = ${named} AND ${condition}`)
+  selectPage('holdfast_queue_ready', 's.class', `s.queue = ${queueIdByName} AND ${condition}`)
 const delayed = (comparison: string): string =>
-  forwards(
+  selectPage(
     'holdfast_queue_delayed',
     's.due_ms',
-    `s.queue = ${named} AND s.due_ms ${comparison} ${nowToReaders}`,
+    `s.queue = ${queueIdByName} AND s.due_ms ${comparison} ${nowForReads}`,
   )
-const held = (condition: string): string =>
-  forwards('holdfast_queue_in_flight', 'm.class', `m.queue = ${named} AND ${condition}`)
+const inFlight = (condition: string): string =>
+  selectPage('holdfast_queue_in_flight', 'm.class', `m.queue = ${queueIdByName} AND ${condition}`)
 
 const LIST: Readonly<Record<Segment, string>> = {
   urgent: ready('s.class < 1'),
@@ -56,20 +56,20 @@ const LIST: Readonly<Record<Segment, string>> = {
   ready: ready('+s.class >= 1'),
   due: delayed('<='),
   delayed: delayed('>'),
-  abandoned: held(isSilent),
-  'in-flight': held(`NOT ${isSilent}`),
-  blocked: forwards(
+  abandoned: inFlight(isConsumerExpired),
+  'in-flight': inFlight(`NOT ${isConsumerExpired}`),
+  blocked: selectPage(
     'holdfast_queue_lane',
     'm.class',
-    `s.queue = ${named} AND ${segmentSql} = 'blocked'`,
+    `s.queue = ${queueIdByName} AND ${segmentSql} = 'blocked'`,
   ),
   dead: `${select('holdfast_queue_dead', 's.position')}
-    WHERE s.queue = ${named} AND s.position < ?6 AND ?7 >= 0 AND s.died_ms BETWEEN ?8 AND ?9
+    WHERE s.queue = ${queueIdByName} AND s.position < ?6 AND ?7 >= 0 AND s.died_ms BETWEEN ?8 AND ?9
     ORDER BY s.position DESC LIMIT ?10 + 0`,
 }
 
 const FIND = `${select('holdfast_queue_message', '0')}
-  WHERE s.queue = ${named} AND s.id = ?6 ORDER BY s.number LIMIT ${matchesMax}`
+  WHERE s.queue = ${queueIdByName} AND s.id = ?6 ORDER BY s.number LIMIT ${matchesMax}`
 
 const NAMES = `SELECT name FROM holdfast_queue WHERE namespace = ?1 ORDER BY name LIMIT ${namesMax}`
 
@@ -96,15 +96,15 @@ const DISCARD: readonly string[] = [
 ]
 
 export function sqliteQueueAdmin(options: SqliteInspectionOptions, namespace: string): QueueAdmin {
-  const { file, durability, reading, queueId, topic } = options
+  const { file, durability, readClock, queueId, topic } = options
 
   async function read(sql: string, parameters: readonly SqlValue[]): Promise<readonly SqlRow[]> {
     const { results } = await file.run({ statements: [{ sql, parameters }], mode: 'read' })
     return results[0]?.rows ?? []
   }
 
-  async function messages(sql: string, queue: string, values: readonly SqlValue[]) {
-    const rows = await read(sql, [...clockParameters(reading()), namespace, queue, ...values])
+  async function readMessages(sql: string, queue: string, values: readonly SqlValue[]) {
+    const rows = await read(sql, [...clockParameters(readClock()), namespace, queue, ...values])
     return rows as readonly unknown[] as readonly ListedRow[]
   }
 
@@ -125,16 +125,17 @@ export function sqliteQueueAdmin(options: SqliteInspectionOptions, namespace: st
     names: async () => (await read(NAMES, [namespace])).map(({ name }) => String(name)),
     read: (queue, query) =>
       readMessagePage(query, ({ segment, place, rowId, fromMs, toMs, limit }) =>
-        messages(LIST[segment], queue, [BigInt(place), BigInt(rowId), fromMs, toMs, limit]),
+        readMessages(LIST[segment], queue, [BigInt(place), BigInt(rowId), fromMs, toMs, limit]),
       ),
-    find: async (queue, id) => (await messages(FIND, queue, [id])).map(toListedMessage),
+    find: async (queue, id) => (await readMessages(FIND, queue, [id])).map(toListedMessage),
     async discard(name, ids) {
       const queue = await queueId(name)
       if (ids !== 'all') return discard(queue, ids, 0)
-      const last = (await read(LAST, [queue]))[0]?.last ?? 0
-      let all = 0
-      for (let gone = -1; gone !== 0; all += gone) gone = await discard(queue, [], last)
-      return all
+      const last = (await read(LAST_POSITION, [queue]))[0]?.last ?? 0
+      let total = 0
+      for (let deleted = -1; deleted !== 0; total += deleted)
+        deleted = await discard(queue, [], last)
+      return total
     },
     async pause(queue, isPaused) {
       const statements = [{ sql: isPaused ? PAUSE : RESUME, parameters: [await queueId(queue)] }]

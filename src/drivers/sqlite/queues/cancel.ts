@@ -12,7 +12,7 @@ const target = `(
   ORDER BY w.number LIMIT 1)`
 
 /** If the message was the first of its key, the next one becomes ready. */
-const RELEASE = `
+const UNBLOCK_NEXT = `
   INSERT INTO holdfast_queue_ready (queue, class, number, since_ms)
   SELECT queue, 1, next, ${now} FROM (
     SELECT m.queue, (SELECT min(l.number) FROM holdfast_queue_lane l
@@ -25,7 +25,7 @@ const RELEASE = `
   WHERE next IS NOT NULL`
 
 /** A row of `holdfast_queue_seen` under the negated queue id records when a message id was cancelled. */
-const FORGET = `
+const RECORD_CANCEL = `
   UPDATE OR REPLACE holdfast_queue_seen
   SET queue = -?1, until_ms = ${now} + (SELECT retain_ms FROM holdfast_queue WHERE id = ?1)
   WHERE queue = ?1 AND id = ?2 AND EXISTS ${target}`
@@ -41,8 +41,8 @@ export function cancelledStatement(queue: number, id: string): SqlStatement {
 }
 
 const CANCEL: readonly string[] = [
-  FORGET,
-  RELEASE,
+  RECORD_CANCEL,
+  UNBLOCK_NEXT,
   `DELETE FROM holdfast_queue_lane WHERE (queue, key, number) IN (
      SELECT queue, key, number FROM ${target} WHERE key IS NOT NULL)`,
   `DELETE FROM holdfast_queue_ready WHERE (queue, class, number) IN (

@@ -13,22 +13,22 @@ import type { ClockReading } from '../due-clock.ts'
  * The limit is 0 while the queue is paused. It must not be a bare parameter, because SQLite 3.47 and later plans by its value,
  * and would prepare the statement again each time.
  */
-const first = `
+const firstReady = `
   WHERE r.queue = ?1 AND EXISTS (SELECT 1 FROM holdfast_queue_consumer WHERE id = ?3)
   ORDER BY r.class, r.number
   LIMIT ?2 * (NOT EXISTS (SELECT 1 FROM holdfast_queue_parked WHERE queue = ?1 AND key = ''))`
 
-const SHOW = `
+const SELECT_CLAIMED = `
   SELECT m.number, m.id, m.key, m.headers, m.body, m.attempts, m.published_ms
-  FROM holdfast_queue_ready r CROSS JOIN holdfast_queue_message m ON m.number = r.number ${first}`
+  FROM holdfast_queue_ready r CROSS JOIN holdfast_queue_message m ON m.number = r.number ${firstReady}`
 
-const HOLD = `
+const MARK_IN_FLIGHT = `
   INSERT INTO holdfast_queue_in_flight (number, consumer)
-  SELECT r.number, ?3 FROM holdfast_queue_ready r ${first}`
+  SELECT r.number, ?3 FROM holdfast_queue_ready r ${firstReady}`
 
-const REMOVE = `
+const REMOVE_FROM_READY = `
   DELETE FROM holdfast_queue_ready WHERE (queue, class, number) IN (
-    SELECT r.queue, r.class, r.number FROM holdfast_queue_ready r ${first})`
+    SELECT r.queue, r.class, r.number FROM holdfast_queue_ready r ${firstReady})`
 
 /** The first statement returns the claimed messages. */
 export function claimStatements(
@@ -37,26 +37,26 @@ export function claimStatements(
   consumer: number,
 ): readonly SqlStatement[] {
   const parameters = [queue, take, consumer]
-  return [SHOW, HOLD, REMOVE].map((sql) => ({ sql, parameters }))
+  return [SELECT_CLAIMED, MARK_IN_FLIGHT, REMOVE_FROM_READY].map((sql) => ({ sql, parameters }))
 }
 
-export interface Claimed {
+export interface ClaimedMessage {
   readonly number: number
   readonly delivery: Omit<Delivery, 'receipt'>
 }
 
-export function claimed(result: SqlResult | undefined): readonly Claimed[] {
+export function parseClaimed(result: SqlResult | undefined): readonly ClaimedMessage[] {
   return (result?.rows ?? []).map((row) => ({
     number: Number(row.number),
     delivery: {
-      message: storedMessage(row),
+      message: parseMessage(row),
       attempt: Number(row.attempts) + 1,
       publishedAtMs: Number(row.published_ms),
     },
   }))
 }
 
-export function storedMessage({ id, body, headers, key }: SqlRow): Delivery['message'] {
+export function parseMessage({ id, body, headers, key }: SqlRow): Delivery['message'] {
   return {
     id: String(id),
     body: String(body),
@@ -73,25 +73,25 @@ const due = `
   ORDER BY due_ms, number LIMIT ${dueMax}`
 
 /** ?2 is the boot id, ?3 the monotonic time, and ?4 the calling consumer, which is known to be alive. */
-const silent = `
+const isExpired = `
   c.queue = ?1 AND c.id <> ?4 AND (c.boot <> ?2 OR c.alive_until_ms < ?3)`
 
-const theirs = `
+const inFlightRows = `
   FROM holdfast_queue_consumer c CROSS JOIN holdfast_queue_in_flight f ON f.consumer = c.id`
 
-const SWEEP: readonly string[] = [
+const RECLAIM_EXPIRED: readonly string[] = [
   `UPDATE holdfast_queue_message SET attempts = attempts + 1
-   WHERE number IN (SELECT f.number ${theirs} WHERE ${silent})`,
+   WHERE number IN (SELECT f.number ${inFlightRows} WHERE ${isExpired})`,
   `INSERT INTO holdfast_queue_ready (queue, class, number, since_ms)
-   SELECT m.queue, m.class, m.number, ${now} ${theirs}
-     CROSS JOIN holdfast_queue_message m ON m.number = f.number WHERE ${silent}`,
+   SELECT m.queue, m.class, m.number, ${now} ${inFlightRows}
+     CROSS JOIN holdfast_queue_message m ON m.number = f.number WHERE ${isExpired}`,
   `DELETE FROM holdfast_queue_in_flight
-   WHERE number IN (SELECT f.number ${theirs} WHERE ${silent})`,
+   WHERE number IN (SELECT f.number ${inFlightRows} WHERE ${isExpired})`,
   `DELETE FROM holdfast_queue_consumer
-   WHERE id IN (SELECT c.id FROM holdfast_queue_consumer c WHERE ${silent})`,
+   WHERE id IN (SELECT c.id FROM holdfast_queue_consumer c WHERE ${isExpired})`,
 ]
 
-const DUE: readonly string[] = [
+const PROMOTE_DUE: readonly string[] = [
   `INSERT INTO holdfast_queue_ready (queue, class, number, since_ms)
    SELECT queue, class, number, due_ms ${due}`,
   `DELETE FROM holdfast_queue_delayed WHERE (queue, due_ms, number) IN (
@@ -104,28 +104,28 @@ export function sweepStatements(
   consumer: number,
 ): readonly SqlStatement[] {
   return [
-    ...DUE.map((sql) => ({ sql, parameters: [queue] })),
-    ...SWEEP.map((sql) => ({ sql, parameters: [queue, bootId, monotonicMs, consumer] })),
+    ...PROMOTE_DUE.map((sql) => ({ sql, parameters: [queue] })),
+    ...RECLAIM_EXPIRED.map((sql) => ({ sql, parameters: [queue, bootId, monotonicMs, consumer] })),
   ]
 }
 
-const OUTLOOK = `
+const NEXT_SWEEP = `
   SELECT
     (SELECT min(due_ms) FROM holdfast_queue_delayed WHERE queue = ?1) - ${now} AS due_in,
     (SELECT min(alive_until_ms) FROM holdfast_queue_consumer
       WHERE queue = ?1 AND boot = ?2 AND id <> ?4) + 1 - ?3 AS silent_in`
 
 /** Selects the time until the next message is due, and until the next consumer expires. */
-export function outlookStatement(
+export function nextSweepStatement(
   queue: number,
   { bootId, monotonicMs }: ClockReading,
   consumer: number,
 ): SqlStatement {
-  return { sql: OUTLOOK, parameters: [queue, bootId, monotonicMs, consumer] }
+  return { sql: NEXT_SWEEP, parameters: [queue, bootId, monotonicMs, consumer] }
 }
 
-export function sweepInMs(result: SqlResult | undefined): number {
+export function parseNextSweepMs(result: SqlResult | undefined): number {
   const { due_in, silent_in } = result?.rows[0] ?? {}
-  const known = [due_in, silent_in].filter((inMs) => typeof inMs === 'number')
-  return Math.max(0, Math.min(Number.POSITIVE_INFINITY, ...known))
+  const delaysMs = [due_in, silent_in].filter((inMs) => typeof inMs === 'number')
+  return Math.max(0, Math.min(Number.POSITIVE_INFINITY, ...delaysMs))
 }

@@ -11,22 +11,22 @@ import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlResult } from '../../../runtime/sql.ts'
 import type { ExchangeRequest, ExchangeResponse, InflowSource } from '../../shared/inflow/inflow.ts'
-import { advanced } from '../counter.ts'
+import { advanceCounter } from '../counter.ts'
 import type { ClockReading } from '../due-clock.ts'
-import { claimed, claimStatements, sweepInMs } from './claim.ts'
-import { endStatement, exchangeBatch, liveStatement } from './exchange.ts'
+import { claimStatements, parseClaimed, parseNextSweepMs } from './claim.ts'
+import { buildExchangeBatch, heartbeatStatement, unregisterStatement } from './exchange.ts'
 import type { WaitingConsumer } from './publisher.ts'
-import { giveBackStatements } from './settle.ts'
-import type { TurnEnd } from './turn-end.ts'
+import { requeueStatements } from './settle.ts'
+import type { TickScheduler } from './turn-end.ts'
 
 export interface SqliteConsumerOptions {
   readonly file: SqlFile
   readonly runtime: Runtime
   readonly ttlMs: number
-  readonly turn: TurnEnd
+  readonly tick: TickScheduler
   readonly topic: string
   readonly waiting: Set<WaitingConsumer>
-  reading(): ClockReading
+  readClock(): ClockReading
   queueId(): Promise<number>
 }
 
@@ -34,110 +34,122 @@ export interface SqliteConsumerOptions {
  * Messages that a publisher claimed for us are delivered without an exchange if they are younger than this fraction of
  * `ttlMs`.
  */
-const freshShare = 0.04
+const freshTtlFraction = 0.04
 
-const numberOf = (receipt: string): number =>
+const parseReceipt = (receipt: string): number =>
   Number(receipt.slice(receipt.indexOf(':') + 1, receipt.lastIndexOf(':')))
 
 export function sqliteConsumer(options: SqliteConsumerOptions): InflowSource {
-  const { file, runtime, ttlMs, turn, topic, waiting, reading, queueId } = options
+  const { file, runtime, ttlMs, tick, topic, waiting, readClock, queueId } = options
   const { clock, random, timers } = runtime
   const woken = notifier(timers)
   const held = new Set<number>()
   // 52 random bits are unique without coordination, and exact as a number.
   const newId = (): number => Number.parseInt(random.id('queue-consumer').slice(0, 13), 16)
-  let me = newId()
+  let consumerId = newId()
   let isRegistered = false
-  let deliveries = 0
+  let deliveryCount = 0
   /** Set when a result was lost, so that the consumer may own messages that it has not received. */
-  let compares = false
+  let mustReconcile = false
   let sweepAtMs = 0
-  let place: WaitingConsumer | undefined
-  let serving: Promise<void> | undefined
+  let waiter: WaitingConsumer | undefined
+  let pendingClaim: Promise<void> | undefined
   /** Claimed for us by a publisher, and not yet delivered. */
-  let brought: readonly Delivery[] = []
-  let broughtAtMs = 0
+  let prefetched: readonly Delivery[] = []
+  let prefetchedAtMs = 0
   let stopListening: (() => void) | undefined
 
   function abandon(): void {
-    me = newId()
+    consumerId = newId()
     isRegistered = false
-    compares = false
-    brought = []
+    mustReconcile = false
+    prefetched = []
     held.clear()
   }
 
-  function deliver(result: SqlResult | undefined): readonly Delivery[] {
-    return claimed(result).map(({ number, delivery: { message, attempt, publishedAtMs } }) => {
+  function toDeliveries(result: SqlResult | undefined): readonly Delivery[] {
+    return parseClaimed(result).map(({ number, delivery: { message, attempt, publishedAtMs } }) => {
       held.add(number)
-      deliveries += 1
-      return { message, attempt, publishedAtMs, receipt: `${me}:${number}:${deliveries}` }
+      deliveryCount += 1
+      return {
+        message,
+        attempt,
+        publishedAtMs,
+        receipt: `${consumerId}:${number}:${deliveryCount}`,
+      }
     })
   }
 
   /** Lets the next publisher claim up to `room` messages for this consumer. */
-  function waitFor(room: number, queue: number): void {
+  function startWaiting(room: number, queue: number): void {
     if (room <= 0) return
-    const id = me
-    let hasServed = (): void => {}
-    place = {
+    const id = consumerId
+    let resolveClaim = (): void => {}
+    waiter = {
       room,
       statements(now) {
-        serving = new Promise((resolve) => {
-          hasServed = resolve
+        pendingClaim = new Promise((resolve) => {
+          resolveClaim = resolve
         })
-        const life = liveStatement({ consumer: id, queue, now, ttlMs, held: held.size, take: room })
-        return [life, ...claimStatements(queue, room, id)]
+        const heartbeat = heartbeatStatement({
+          consumer: id,
+          queue,
+          now,
+          ttlMs,
+          held: held.size,
+          take: room,
+        })
+        return [heartbeat, ...claimStatements(queue, room, id)]
       },
-      served(now, results) {
-        serving = undefined
-        if (results === undefined) compares = true
-        else if (id === me) {
-          brought = deliver(results[1])
-          broughtAtMs = now.monotonicMs
+      onClaimed(now, results) {
+        pendingClaim = undefined
+        if (results === undefined) mustReconcile = true
+        else if (id === consumerId) {
+          prefetched = toDeliveries(results[1])
+          prefetchedAtMs = now.monotonicMs
         }
-        hasServed()
+        resolveClaim()
         woken.notify()
       },
     }
-    waiting.add(place)
+    waiting.add(waiter)
   }
 
   async function stopWaiting(): Promise<void> {
-    if (place !== undefined) waiting.delete(place)
-    if (serving !== undefined) await serving
+    if (waiter !== undefined) waiting.delete(waiter)
+    if (pendingClaim !== undefined) await pendingClaim
   }
 
   async function send(
     queue: number,
     { settlements, take }: ExchangeRequest,
-    early: readonly Delivery[],
+    preclaimed: readonly Delivery[],
   ): Promise<ExchangeResponse> {
-    const now = reading()
-    const room = Math.max(0, take - early.length)
-    const { wakes, at, ...batch } = exchangeBatch({
-      ...{ consumer: me, queue, now, ttlMs, settlements, numberOf },
+    const now = readClock()
+    const room = Math.max(0, take - preclaimed.length)
+    const { wakes, resultIndex, ...batch } = buildExchangeBatch({
+      ...{ consumer: consumerId, queue, now, ttlMs, settlements, parseReceipt },
       take: room,
       held: held.size - settlements.length,
       registers: !isRegistered,
       sweeps: now.monotonicMs >= sweepAtMs,
-      known: compares ? held : undefined,
+      known: mustReconcile ? held : undefined,
     })
     const { results } = await file.run({ ...batch, hints: wakes ? [topic] : [] })
-    if (results[at.life]?.changes !== 1) {
+    if (results[resultIndex.heartbeat]?.changes !== 1) {
       abandon()
       return { isAlive: false, deliveries: [] }
     }
     isRegistered = true
-    compares = false
-    for (const { delivery } of settlements) held.delete(numberOf(delivery.receipt))
-    const got = take > early.length ? deliver(results[at.claim]) : []
-    const pollInMs = sweepInMs(results.at(-1))
+    mustReconcile = false
+    for (const { delivery } of settlements) held.delete(parseReceipt(delivery.receipt))
+    const fetched = take > preclaimed.length ? toDeliveries(results[resultIndex.claim]) : []
+    const pollInMs = parseNextSweepMs(results.at(-1))
     sweepAtMs = now.monotonicMs + pollInMs
-    waitFor(room - got.length, queue)
+    startWaiting(room - fetched.length, queue)
     return {
       isAlive: true,
-      deliveries: [...early, ...got],
+      deliveries: [...preclaimed, ...fetched],
       ...(pollInMs < Number.POSITIVE_INFINITY ? { pollInMs } : {}),
     }
   }
@@ -149,21 +161,21 @@ export function sqliteConsumer(options: SqliteConsumerOptions): InflowSource {
       stopListening ??= file.listen(topic, woken.notify)
       await stopWaiting()
       woken.clear()
-      const early = brought
-      brought = []
+      const preclaimed = prefetched
+      prefetched = []
       const nowMs = clock.monotonicMs()
-      const isFresh = nowMs - broughtAtMs < ttlMs * freshShare && nowMs < sweepAtMs
-      if (early.length > 0 && request.settlements.length === 0 && isFresh) {
-        waitFor(request.take - early.length, queue)
-        return { isAlive: true, deliveries: early }
+      const isFresh = nowMs - prefetchedAtMs < ttlMs * freshTtlFraction && nowMs < sweepAtMs
+      if (preclaimed.length > 0 && request.settlements.length === 0 && isFresh) {
+        startWaiting(request.take - preclaimed.length, queue)
+        return { isAlive: true, deliveries: preclaimed }
       }
       try {
         return await new Promise<ExchangeResponse>((resolve, reject) => {
-          turn.exchange(() => void send(queue, request, early).then(resolve, reject))
+          tick.exchange(() => void send(queue, request, preclaimed).then(resolve, reject))
         })
       } catch (error) {
-        brought = early
-        compares = true
+        prefetched = preclaimed
+        mustReconcile = true
         throw error
       }
     },
@@ -172,7 +184,11 @@ export function sqliteConsumer(options: SqliteConsumerOptions): InflowSource {
       await stopWaiting()
       stopListening?.()
       if (!isRegistered) return
-      const statements = [advanced(reading()), ...giveBackStatements(me, []), endStatement(me)]
+      const statements = [
+        advanceCounter(readClock()),
+        ...requeueStatements(consumerId, []),
+        unregisterStatement(consumerId),
+      ]
       await file.run({ statements, durability: 'relaxed', hints: [topic] })
     },
   }

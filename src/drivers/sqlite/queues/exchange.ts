@@ -6,12 +6,12 @@
  */
 import type { SqlStatement } from '../../../runtime/sql.ts'
 import type { SettledDelivery } from '../../shared/inflow/inflow.ts'
-import { advanced } from '../counter.ts'
+import { advanceCounter } from '../counter.ts'
 import type { ClockReading } from '../due-clock.ts'
-import { claimStatements, outlookStatement, sweepStatements } from './claim.ts'
-import { giveBackStatements, settleBatch } from './settle.ts'
+import { claimStatements, nextSweepStatement, sweepStatements } from './claim.ts'
+import { buildSettleBatch, requeueStatements } from './settle.ts'
 
-interface Life {
+interface Heartbeat {
   readonly consumer: number
   readonly queue: number
   readonly now: ClockReading
@@ -21,9 +21,9 @@ interface Life {
   readonly take: number
 }
 
-export interface ExchangeOptions extends Life {
+export interface ExchangeOptions extends Heartbeat {
   readonly settlements: readonly SettledDelivery[]
-  numberOf(receipt: string): number
+  parseReceipt(receipt: string): number
   readonly registers: boolean
   readonly sweeps: boolean
   /** The messages that the consumer has received. If this is set, all others that it owns are requeued. */
@@ -36,7 +36,7 @@ export interface ExchangeBatch {
   /** Whether the batch may make messages ready. */
   readonly wakes: boolean
   /** The positions of these results in the batch. The time of the next sweep is always last. */
-  readonly at: { readonly life: number; readonly claim: number }
+  readonly resultIndex: { readonly heartbeat: number; readonly claim: number }
 }
 
 const REGISTER = `
@@ -46,41 +46,49 @@ const REGISTER = `
 /** An idle consumer has no messages to reclaim, so it needs fewer heartbeats. */
 const idleMs = 15_000
 
-const LIVE = `
+const RENEW = `
   UPDATE holdfast_queue_consumer SET alive_until_ms = ?3 + CASE
     WHEN ?5 > 0 OR (?6 > 0 AND EXISTS (SELECT 1 FROM holdfast_queue_ready WHERE queue = ?2))
     THEN ?4 ELSE max(?4, ${idleMs}) END
   WHERE id = ?1`
 
-const END = 'DELETE FROM holdfast_queue_consumer WHERE id = ?1'
+const UNREGISTER = 'DELETE FROM holdfast_queue_consumer WHERE id = ?1'
 
 /** Changes one row, or none if the consumer was declared dead. */
-export function liveStatement({ consumer, queue, now, ttlMs, held, take }: Life): SqlStatement {
-  return { sql: LIVE, parameters: [consumer, queue, now.monotonicMs, ttlMs, held, take] }
+export function heartbeatStatement({
+  consumer,
+  queue,
+  now,
+  ttlMs,
+  held,
+  take,
+}: Heartbeat): SqlStatement {
+  return { sql: RENEW, parameters: [consumer, queue, now.monotonicMs, ttlMs, held, take] }
 }
 
-export function endStatement(consumer: number): SqlStatement {
-  return { sql: END, parameters: [consumer] }
+export function unregisterStatement(consumer: number): SqlStatement {
+  return { sql: UNREGISTER, parameters: [consumer] }
 }
 
-export function exchangeBatch(options: ExchangeOptions): ExchangeBatch {
-  const { consumer, queue, now, take, settlements, numberOf, registers, sweeps, known } = options
-  const statements: SqlStatement[] = [advanced(now)]
+export function buildExchangeBatch(options: ExchangeOptions): ExchangeBatch {
+  const { consumer, queue, now, take, settlements, parseReceipt, registers, sweeps, known } =
+    options
+  const statements: SqlStatement[] = [advanceCounter(now)]
   if (registers) {
     const parameters = [consumer, queue, now.bootId, now.monotonicMs + idleMs]
     statements.push({ sql: REGISTER, parameters })
   }
-  if (known !== undefined) statements.push(...giveBackStatements(consumer, known))
-  const settling = settleBatch(consumer, settlements, numberOf)
+  if (known !== undefined) statements.push(...requeueStatements(consumer, known))
+  const settling = buildSettleBatch(consumer, settlements, parseReceipt)
   statements.push(...settling.statements)
   if (sweeps) statements.push(...sweepStatements(queue, now, consumer))
-  const life = statements.push(liveStatement(options)) - 1
+  const heartbeat = statements.push(heartbeatStatement(options)) - 1
   if (take > 0) statements.push(...claimStatements(queue, take, consumer))
-  statements.push(outlookStatement(queue, now, consumer))
+  statements.push(nextSweepStatement(queue, now, consumer))
   return {
     statements,
     durability: 'relaxed',
     wakes: settling.wakes || known !== undefined,
-    at: { life, claim: life + 1 },
+    resultIndex: { heartbeat, claim: heartbeat + 1 },
   }
 }

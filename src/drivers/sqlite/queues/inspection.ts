@@ -5,24 +5,24 @@
 import type { QueueInspection } from '../../../ports/queue-store.ts'
 import type { SqlFile, SqlStatement } from '../../../runtime/sql.ts'
 import { requirePage, requireRedrive } from '../../shared/queue-arguments.ts'
-import { advanced, now } from '../counter.ts'
+import { advanceCounter, now } from '../counter.ts'
 import type { ClockReading } from '../due-clock.ts'
-import { storedMessage } from './claim.ts'
+import { parseMessage } from './claim.ts'
 
 export interface SqliteInspectionOptions {
   readonly file: SqlFile
   readonly durability: 'full' | 'relaxed'
-  reading(): ClockReading
+  readClock(): ClockReading
   queueId(queue: string): Promise<number>
   topic(queue: string): string
 }
 
-const LETTERS = `
+const DEAD_LETTERS = `
   SELECT d.position, d.reason, d.died_ms, m.id, m.key, m.headers, m.body, m.attempts
   FROM holdfast_queue_dead d CROSS JOIN holdfast_queue_message m ON m.number = d.number
   WHERE d.queue = ?1 AND d.position > ?2 ORDER BY d.position LIMIT ?3 + 0`
 
-export const LAST = `
+export const LAST_POSITION = `
   SELECT coalesce(max(position), 0) AS last FROM holdfast_queue_dead WHERE queue = ?1`
 
 /** The most dead letters in one batch, so that it holds the write lock only briefly. */
@@ -38,33 +38,33 @@ const CHOOSE_FIRST = `
     SELECT position FROM holdfast_queue_dead WHERE queue = ?1 AND position <= ?2
     ORDER BY position LIMIT ${redriveMax})`
 
-const returning = `
+const deadMessages = `
   holdfast_queue_dead d CROSS JOIN holdfast_queue_message m ON m.number = d.number`
-const returns = 'd.queue = ?1 AND d.returns = 1'
+const isChosen = 'd.queue = ?1 AND d.returns = 1'
 
-const RETURN: readonly string[] = [
+const REDRIVE: readonly string[] = [
   // Redriving one message of a parked key redrives all messages of that key.
   `UPDATE holdfast_queue_dead SET returns = 1 WHERE number IN (
      SELECT o.number FROM (
-       SELECT DISTINCT p.key FROM ${returning}
+       SELECT DISTINCT p.key FROM ${deadMessages}
        CROSS JOIN holdfast_queue_parked p ON p.queue = m.queue AND p.key = m.key
-       WHERE ${returns}) k
+       WHERE ${isChosen}) k
      CROSS JOIN holdfast_queue_dead a ON a.queue = ?1
      CROSS JOIN holdfast_queue_message o ON o.number = a.number AND o.key = k.key)`,
   `DELETE FROM holdfast_queue_parked WHERE (queue, key) IN (
-     SELECT m.queue, m.key FROM ${returning} WHERE ${returns} AND m.key IS NOT NULL)`,
+     SELECT m.queue, m.key FROM ${deadMessages} WHERE ${isChosen} AND m.key IS NOT NULL)`,
   `INSERT INTO holdfast_queue_ready (queue, class, number, since_ms)
-   SELECT m.queue, m.class, m.number, ${now} FROM ${returning} WHERE ${returns} AND m.key IS NULL`,
+   SELECT m.queue, m.class, m.number, ${now} FROM ${deadMessages} WHERE ${isChosen} AND m.key IS NULL`,
   // If the key has another active message, the redriven ones wait behind it.
   `INSERT INTO holdfast_queue_ready (queue, class, number, since_ms)
-   SELECT m.queue, 1, min(m.number), ${now} FROM ${returning}
-   WHERE ${returns} AND m.key IS NOT NULL AND NOT EXISTS (
+   SELECT m.queue, 1, min(m.number), ${now} FROM ${deadMessages}
+   WHERE ${isChosen} AND m.key IS NOT NULL AND NOT EXISTS (
      SELECT 1 FROM holdfast_queue_lane l WHERE l.queue = m.queue AND l.key = m.key)
    GROUP BY m.queue, m.key`,
   `INSERT INTO holdfast_queue_lane (queue, key, number)
-   SELECT m.queue, m.key, m.number FROM ${returning} WHERE ${returns} AND m.key IS NOT NULL`,
+   SELECT m.queue, m.key, m.number FROM ${deadMessages} WHERE ${isChosen} AND m.key IS NOT NULL`,
   `UPDATE holdfast_queue_message SET attempts = 0, due_ms = 0 WHERE number IN (
-     SELECT d.number FROM holdfast_queue_dead d WHERE ${returns})`,
+     SELECT d.number FROM holdfast_queue_dead d WHERE ${isChosen})`,
   'DELETE FROM holdfast_queue_dead WHERE queue = ?1 AND returns = 1',
 ]
 
@@ -72,13 +72,13 @@ const RETURN: readonly string[] = [
 const positionLength = 19
 
 export function sqliteQueueInspection(options: SqliteInspectionOptions): QueueInspection {
-  const { file, durability, reading, queueId, topic } = options
+  const { file, durability, readClock, queueId, topic } = options
 
-  async function move(queue: string, number: number, choose: SqlStatement): Promise<number> {
+  async function redriveChosen(queue: string, id: number, choose: SqlStatement): Promise<number> {
     const statements = [
-      advanced(reading()),
+      advanceCounter(readClock()),
       choose,
-      ...RETURN.map((sql) => ({ sql, parameters: [number] })),
+      ...REDRIVE.map((sql) => ({ sql, parameters: [id] })),
     ]
     const { results } = await file.run({ statements, durability, hints: [topic(queue)] })
     return results.at(-1)?.changes ?? 0
@@ -89,12 +89,12 @@ export function sqliteQueueInspection(options: SqliteInspectionOptions): QueueIn
       requirePage(page)
       const parameters = [await queueId(queue), BigInt(page.after ?? 0), page.limit]
       const { results } = await file.run({
-        statements: [{ sql: LETTERS, parameters }],
+        statements: [{ sql: DEAD_LETTERS, parameters }],
         mode: 'read',
       })
       return (results[0]?.rows ?? []).map((row) => ({
         position: String(row.position).padStart(positionLength, '0'),
-        message: storedMessage(row),
+        message: parseMessage(row),
         reason: String(row.reason),
         attempts: Number(row.attempts),
         diedAtMs: Number(row.died_ms),
@@ -102,16 +102,17 @@ export function sqliteQueueInspection(options: SqliteInspectionOptions): QueueIn
     },
     async redrive(queue, ids) {
       requireRedrive(ids)
-      const number = await queueId(queue)
+      const id = await queueId(queue)
       if (ids !== 'all') {
-        return move(queue, number, { sql: CHOOSE_IDS, parameters: [number, JSON.stringify(ids)] })
+        return redriveChosen(queue, id, { sql: CHOOSE_IDS, parameters: [id, JSON.stringify(ids)] })
       }
-      const statements = [{ sql: LAST, parameters: [number] }]
+      const statements = [{ sql: LAST_POSITION, parameters: [id] }]
       const { results } = await file.run({ statements, mode: 'read' })
-      const first = { sql: CHOOSE_FIRST, parameters: [number, results[0]?.rows[0]?.last ?? 0] }
-      let all = 0
-      for (let moved = -1; moved !== 0; all += moved) moved = await move(queue, number, first)
-      return all
+      const first = { sql: CHOOSE_FIRST, parameters: [id, results[0]?.rows[0]?.last ?? 0] }
+      let total = 0
+      for (let moved = -1; moved !== 0; total += moved)
+        moved = await redriveChosen(queue, id, first)
+      return total
     },
   }
 }

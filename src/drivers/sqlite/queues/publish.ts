@@ -10,7 +10,7 @@ import { now } from '../counter.ts'
  * Finds a waiting message with this id. One in flight does not count, because its handler may have started too early to see
  * the new data.
  */
-const waits = (queue: string, id: string): string => `
+const selectWaiting = (queue: string, id: string): string => `
   SELECT 1 FROM holdfast_queue_message w WHERE w.queue = ${queue} AND w.id = ${id}
     AND NOT EXISTS (SELECT 1 FROM holdfast_queue_in_flight f WHERE f.number = w.number)
     AND NOT EXISTS (SELECT 1 FROM holdfast_queue_dead d WHERE d.number = w.number)`
@@ -27,23 +27,23 @@ const storeOnce = {
   remembered: `${STORE} AND EXISTS (
     SELECT 1 FROM holdfast_queue_seen s
     WHERE s.queue = ?2 AND s.id = ?6 AND s.number = c.next_number - ?1)`,
-  'while-waiting': `${STORE} AND NOT EXISTS (${waits('?2', '?6')})`,
+  'while-waiting': `${STORE} AND NOT EXISTS (${selectWaiting('?2', '?6')})`,
 } as const
 
-const REMEMBER = `
+const RECORD_ID = `
   INSERT INTO holdfast_queue_seen (queue, id, number, until_ms)
   SELECT q.id, ?2, c.next_number - ?3, c.clock_ms + q.retain_ms
   FROM holdfast_queue q CROSS JOIN holdfast_counter c WHERE q.id = ?1
   ON CONFLICT (queue, id) DO UPDATE SET number = excluded.number, until_ms = excluded.until_ms
     WHERE until_ms <= ${now}`
 
-const FORGET = `
+const PURGE_IDS = `
   DELETE FROM holdfast_queue_seen WHERE (queue, id) IN (
     SELECT queue, id FROM holdfast_queue_seen WHERE until_ms <= ${now}
     ORDER BY until_ms LIMIT ?1 + 0)`
 
 /** The messages of this batch. ?1 is how many numbers it reserved. */
-const arrived = `holdfast_counter c
+const newMessages = `holdfast_counter c
   CROSS JOIN holdfast_queue_message m ON m.number >= c.next_number - ?1`
 
 const isParked = `EXISTS (
@@ -52,26 +52,26 @@ const isParked = `EXISTS (
 const PARK = `
   INSERT INTO holdfast_queue_dead (queue, number, died_ms, reason)
   SELECT m.queue, m.number, c.clock_ms, p.reason
-  FROM ${arrived} CROSS JOIN holdfast_queue_parked p ON p.queue = m.queue AND p.key = m.key
+  FROM ${newMessages} CROSS JOIN holdfast_queue_parked p ON p.queue = m.queue AND p.key = m.key
   ORDER BY m.number`
 
-const LINE_UP = `
+const ADD_TO_LANES = `
   INSERT INTO holdfast_queue_lane (queue, key, number)
-  SELECT m.queue, m.key, m.number FROM ${arrived} WHERE m.key IS NOT NULL AND NOT ${isParked}`
+  SELECT m.queue, m.key, m.number FROM ${newMessages} WHERE m.key IS NOT NULL AND NOT ${isParked}`
 
 // Without the plus sign SQLite builds an index of `due_ms` over all messages, for each batch.
-const READY = `
+const MARK_READY = `
   INSERT INTO holdfast_queue_ready (queue, class, number, since_ms)
-  SELECT m.queue, m.class, m.number, c.clock_ms FROM ${arrived}
+  SELECT m.queue, m.class, m.number, c.clock_ms FROM ${newMessages}
   WHERE +m.due_ms = 0 AND (m.key IS NULL OR m.number = (
     SELECT min(l.number) FROM holdfast_queue_lane l WHERE l.queue = m.queue AND l.key = m.key))`
 
 const DELAY = `
   INSERT INTO holdfast_queue_delayed (queue, due_ms, number, class)
-  SELECT m.queue, m.due_ms, m.number, m.class FROM ${arrived} WHERE m.due_ms > 0`
+  SELECT m.queue, m.due_ms, m.number, m.class FROM ${newMessages} WHERE m.due_ms > 0`
 
 /** The ten priorities of release 0.1 are carried in a header, and map around the two classes: 4 is urgent, and 5 is normal. */
-export function classOf(urgent: boolean, headers: QueueMessage['headers']): number {
+export function priorityClass(urgent: boolean, headers: QueueMessage['headers']): number {
   const priority = headers?.['holdfast-priority']
   if (priority !== undefined && /^\d$/.test(priority)) return Number(priority) - 4
   return urgent ? 0 : 1
@@ -86,39 +86,39 @@ export function publishStatements(
   const count = messages.length
   const statements = messages.flatMap((message, index): SqlStatement[] => {
     const { id, body, key = null, headers, delayMs = 0, urgent = false, once } = message
-    const behind = count - index
-    const parameters = [behind, queue, classOf(urgent, headers), delayMs, wallMs, id, key]
+    const offset = count - index
+    const parameters = [offset, queue, priorityClass(urgent, headers), delayMs, wallMs, id, key]
     const store: SqlStatement = {
       sql: once === undefined ? STORE : storeOnce[once],
       parameters: [...parameters, headers === undefined ? null : JSON.stringify(headers), body],
     }
     return once === 'remembered'
-      ? [{ sql: REMEMBER, parameters: [queue, id, behind] }, store]
+      ? [{ sql: RECORD_ID, parameters: [queue, id, offset] }, store]
       : [store]
   })
   // Purges twice as many ids as were added, so that expired ones cannot pile up.
   const remembered = messages.filter(({ once }) => once === 'remembered').length
-  if (remembered > 0) statements.push({ sql: FORGET, parameters: [2 * remembered] })
-  const place = (sql: string): void => void statements.push({ sql, parameters: [count] })
+  if (remembered > 0) statements.push({ sql: PURGE_IDS, parameters: [2 * remembered] })
+  const addForBatch = (sql: string): void => void statements.push({ sql, parameters: [count] })
   if (messages.some(({ key }) => key !== undefined)) {
-    place(PARK)
-    place(LINE_UP)
+    addForBatch(PARK)
+    addForBatch(ADD_TO_LANES)
   }
-  place(READY)
-  if (messages.some(({ delayMs = 0 }) => delayMs > 0)) place(DELAY)
+  addForBatch(MARK_READY)
+  if (messages.some(({ delayMs = 0 }) => delayMs > 0)) addForBatch(DELAY)
   return statements
 }
 
 /** @param results those of `publishStatements`. */
-export function published(
+export function parsePublishResults(
   messages: readonly QueueMessage[],
   results: readonly SqlResult[],
 ): readonly Published[] {
-  let at = 0
+  let index = 0
   return messages.map(({ once }) => {
-    if (once === 'remembered') at += 1
-    const stored = results[at]?.changes === 1
-    at += 1
+    if (once === 'remembered') index += 1
+    const stored = results[index]?.changes === 1
+    index += 1
     return stored ? 'stored' : 'duplicate'
   })
 }

@@ -7,10 +7,10 @@ import type { Published, QueueMessage } from '../../../ports/queue-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlFile, SqlResult, SqlStatement } from '../../../runtime/sql.ts'
 import { createBatcher, isRefusedValue, splitOnRefusal } from '../../shared/batcher.ts'
-import { advanced } from '../counter.ts'
+import { advanceCounter } from '../counter.ts'
 import type { ClockReading } from '../due-clock.ts'
-import { published, publishStatements } from './publish.ts'
-import type { TurnEnd } from './turn-end.ts'
+import { parsePublishResults, publishStatements } from './publish.ts'
+import type { TickScheduler } from './turn-end.ts'
 
 /** A consumer in this process that has free capacity and is waiting for messages. */
 export interface WaitingConsumer {
@@ -18,67 +18,68 @@ export interface WaitingConsumer {
   /** Returns the statements that claim messages for it at the end of the transaction. */
   statements(reading: ClockReading): readonly SqlStatement[]
   /** @param results those of `statements`, or absent if the batch failed, possibly after its commit. */
-  served(reading: ClockReading, results?: readonly SqlResult[]): void
+  onClaimed(reading: ClockReading, results?: readonly SqlResult[]): void
 }
 
 export interface SqlitePublisherOptions {
   readonly file: SqlFile
   readonly runtime: Runtime
   readonly durability: 'full' | 'relaxed'
-  readonly turn: TurnEnd
+  readonly tick: TickScheduler
   readonly topic: string
   /** In order of waiting time, longest first. The publisher removes the consumers that it serves. */
   readonly waiting: Set<WaitingConsumer>
-  reading(): ClockReading
+  readClock(): ClockReading
   /**
    * Returns the queue's id if it is known. Avoiding an `await` keeps the batch in the same transaction as the rest of the
    * tick.
    */
-  known(): number | undefined
+  cachedQueueId(): number | undefined
   queueId(): Promise<number>
 }
 
 const batchMax = 400
-const servedMax = 16
+const consumersPerBatchMax = 16
 /** A length check takes time proportional to the queue's length, so slow checks are run less often. */
-const lookEveryMs = 100
-const lookShare = 0.02
+const lengthCheckEveryMs = 100
+const lengthCheckShare = 0.02
 
-const fills = (table: string): string => `EXISTS (SELECT 1 FROM ${table} WHERE queue = ?1
+const isAtLimit = (table: string): string => `EXISTS (SELECT 1 FROM ${table} WHERE queue = ?1
     LIMIT 1 OFFSET (SELECT length_max - 1 FROM holdfast_queue WHERE id = ?1))`
 /** Messages that are blocked behind their key are not ready, and appear only in the lane table. */
 const IS_FULL = `
-  SELECT ${fills('holdfast_queue_ready')} OR ${fills('holdfast_queue_lane')} AS is_full`
+  SELECT ${isAtLimit('holdfast_queue_ready')} OR ${isAtLimit('holdfast_queue_lane')} AS is_full`
 
-export function sqlitePublisher(
+export function createPublisher(
   options: SqlitePublisherOptions,
 ): (message: QueueMessage) => Promise<Published> {
-  const { file, runtime, durability, turn, topic, waiting, reading, known, queueId } = options
+  const { file, runtime, durability, tick, topic, waiting, readClock, cachedQueueId, queueId } =
+    options
   const { clock } = runtime
   let isFull = false
-  let lookAtMs = 0
+  let checkAtMs = 0
 
-  async function look(queue: number): Promise<void> {
-    const beganMs = clock.monotonicMs()
-    lookAtMs = Number.POSITIVE_INFINITY
+  async function checkLength(queue: number): Promise<void> {
+    const startMs = clock.monotonicMs()
+    checkAtMs = Number.POSITIVE_INFINITY
     try {
       const statements = [{ sql: IS_FULL, parameters: [queue] }]
       const { results } = await file.run({ statements, mode: 'read' })
       isFull = results[0]?.rows[0]?.is_full === 1
     } finally {
       const endMs = clock.monotonicMs()
-      lookAtMs = endMs + Math.max(lookEveryMs, (endMs - beganMs) / lookShare)
+      checkAtMs = endMs + Math.max(lengthCheckEveryMs, (endMs - startMs) / lengthCheckShare)
     }
   }
 
   function takeWaiting(count: number): readonly WaitingConsumer[] {
     const taken: WaitingConsumer[] = []
     let room = 0
-    for (const one of waiting) {
-      if (room >= count || taken.length === servedMax) break
-      waiting.delete(one)
-      taken.push(one)
-      room += one.room
+    for (const consumer of waiting) {
+      if (room >= count || taken.length === consumersPerBatchMax) break
+      waiting.delete(consumer)
+      taken.push(consumer)
+      room += consumer.room
     }
     return taken
   }
@@ -87,27 +88,27 @@ export function sqlitePublisher(
     queue: number,
     messages: readonly QueueMessage[],
   ): Promise<readonly Published[]> {
-    const now = reading()
-    const own = publishStatements(queue, messages, Math.floor(clock.wallMs()))
+    const now = readClock()
+    const inserts = publishStatements(queue, messages, Math.floor(clock.wallMs()))
     const consumers = takeWaiting(messages.length)
-    const claims = consumers.map((one) => one.statements(now))
-    const room = consumers.reduce((sum, one) => sum + one.room, 0)
+    const claims = consumers.map((consumer) => consumer.statements(now))
+    const room = consumers.reduce((sum, consumer) => sum + consumer.room, 0)
     const wakes = room < messages.length || messages.some(({ delayMs = 0 }) => delayMs > 0)
     try {
       const { results } = await file.run({
-        statements: [advanced(now, messages.length), ...own, ...claims.flat()],
+        statements: [advanceCounter(now, messages.length), ...inserts, ...claims.flat()],
         durability,
         hints: wakes ? [topic] : [],
       })
-      let at = 1 + own.length
-      for (const [index, one] of consumers.entries()) {
-        const end = at + (claims[index]?.length ?? 0)
-        one.served(now, results.slice(at, end))
-        at = end
+      let start = 1 + inserts.length
+      for (const [index, consumer] of consumers.entries()) {
+        const end = start + (claims[index]?.length ?? 0)
+        consumer.onClaimed(now, results.slice(start, end))
+        start = end
       }
-      return published(messages, results.slice(1))
+      return parsePublishResults(messages, results.slice(1))
     } catch (error) {
-      for (const one of consumers) one.served(now)
+      for (const consumer of consumers) consumer.onClaimed(now)
       throw error
     }
   }
@@ -119,13 +120,13 @@ export function sqlitePublisher(
   async function storeOrSplit(queue: number, messages: readonly QueueMessage[]) {
     while (splitting) await splitting
     batches += 1
-    const own = batches
+    const batchNumber = batches
     try {
       return await store(queue, messages)
     } catch (error) {
       if (!isRefusedValue(error) || messages.length === 1) throw error
       // A later batch is already in flight, so resending a message with a key would reorder it.
-      if (own !== batches && messages.some(({ key }) => key !== undefined)) {
+      if (batchNumber !== batches && messages.some(({ key }) => key !== undefined)) {
         throw new UnavailableError('a message of the same batch was refused; send this one again', {
           cause: error,
         })
@@ -139,16 +140,16 @@ export function sqlitePublisher(
   }
 
   return createBatcher<QueueMessage, Published>({
-    defer: turn.publish,
+    defer: tick.publish,
     sizeMax: batchMax,
     inFlightMax: 2, // the file keeps their order
     async send(messages) {
-      const queue = known() ?? (await queueId())
-      if (clock.monotonicMs() >= lookAtMs) {
-        const looked = look(queue)
+      const queue = cachedQueueId() ?? (await queueId())
+      if (clock.monotonicMs() >= checkAtMs) {
+        const lengthCheck = checkLength(queue)
         // A full queue accepts nothing until a check finds room. Otherwise the check runs in the background.
-        if (isFull) await looked
-        else looked.catch(() => {})
+        if (isFull) await lengthCheck
+        else lengthCheck.catch(() => {})
       }
       return isFull ? messages.map(() => 'full') : storeOrSplit(queue, messages)
     },

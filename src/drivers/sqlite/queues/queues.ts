@@ -22,16 +22,16 @@ import {
   requireQueue,
   requireSettings,
 } from '../../shared/queue-arguments.ts'
-import { advanced } from '../counter.ts'
-import { dueClock } from '../due-clock.ts'
-import { topicOf } from '../topic.ts'
+import { advanceCounter } from '../counter.ts'
+import { createDueClock } from '../due-clock.ts'
+import { hashTopic } from '../topic.ts'
 import { sqliteQueueAdmin } from './admin.ts'
 import { cancelledStatement, cancelStatements } from './cancel.ts'
 import { sqliteConsumer } from './consumer.ts'
 import { sqliteQueueInspection } from './inspection.ts'
-import { sqlitePublisher, type WaitingConsumer } from './publisher.ts'
-import { queueStats, statsStatement } from './stats.ts'
-import { turnEnd } from './turn-end.ts'
+import { createPublisher, type WaitingConsumer } from './publisher.ts'
+import { parseQueueStats, statsStatement } from './stats.ts'
+import { createTickScheduler } from './turn-end.ts'
 
 export interface SqliteQueuesOptions {
   readonly runtime: Runtime
@@ -41,12 +41,12 @@ export interface SqliteQueuesOptions {
   readonly durability?: 'full' | 'relaxed'
 }
 
-const durabilityOf = {
+const durabilityNotes = {
   full: 'survives a power cut once the call returned',
   relaxed: 'survives the death of the process; a power cut may take the last calls',
 } as const
 
-const capabilitiesOf = (durability: keyof typeof durabilityOf): QueueCapabilities => ({
+const capabilitiesOf = (durability: keyof typeof durabilityNotes): QueueCapabilities => ({
   delay: 'native',
   delayMaxMs: 3_155_760_000_000,
   delayRounding: 0,
@@ -60,7 +60,7 @@ const capabilitiesOf = (durability: keyof typeof durabilityOf): QueueCapabilitie
   ttlMinMs: 100,
   lease: 'timed',
   receipts: 'fenced',
-  durability: durabilityOf[durability],
+  durability: durabilityNotes[durability],
 })
 
 const DECLARE = `
@@ -80,41 +80,41 @@ interface Queue {
 export function sqliteQueues(file: SqlFile, options: SqliteQueuesOptions): ClosableQueueStore {
   const { runtime, namespace, durability = 'full' } = options
   const capabilities = capabilitiesOf(durability)
-  const turn = turnEnd(runtime.timers.defer)
-  const reading = dueClock(runtime.clock)
+  const tick = createTickScheduler(runtime.timers.defer)
+  const readClock = createDueClock(runtime.clock)
   const inflows = openInflows({ runtime, capabilities })
-  const numbers = new Map<string, number>()
+  const queueIds = new Map<string, number>()
   const queues = new Map<string, Queue>()
-  const topicFor = (queue: string): string => topicOf('queue', namespace, queue)
+  const topicFor = (queue: string): string => hashTopic('queue', namespace, queue)
 
-  async function declare(queue: string, wanted: Partial<QueueSettings>): Promise<QueueSettings> {
+  async function declare(queue: string, requested: Partial<QueueSettings>): Promise<QueueSettings> {
     requireQueue(queue)
-    requireSettings(wanted)
-    const parameters = [namespace, queue, wanted.lengthMax ?? null, wanted.retainMs ?? null]
+    requireSettings(requested)
+    const parameters = [namespace, queue, requested.lengthMax ?? null, requested.retainMs ?? null]
     const { results } = await file.run({ statements: [{ sql: DECLARE, parameters }], durability })
     const { id, length_max, retain_ms } = results[0]?.rows[0] ?? {}
-    numbers.set(queue, Number(id))
+    queueIds.set(queue, Number(id))
     return { lengthMax: Number(length_max), retainMs: Number(retain_ms) }
   }
 
   async function queueId(queue: string): Promise<number> {
-    if (!numbers.has(queue)) await declare(queue, {})
-    return numbers.get(queue) ?? Number.NaN
+    if (!queueIds.has(queue)) await declare(queue, {})
+    return queueIds.get(queue) ?? Number.NaN
   }
 
-  function queueOf(name: string): Queue {
-    const found = queues.get(name)
-    if (found !== undefined) return found
+  function getQueue(name: string): Queue {
+    const existing = queues.get(name)
+    if (existing !== undefined) return existing
     const topic = topicFor(name)
     const waiting = new Set<WaitingConsumer>()
-    const publish = sqlitePublisher({
-      ...{ file, runtime, durability, turn, topic, waiting, reading },
-      known: () => numbers.get(name),
+    const publish = createPublisher({
+      ...{ file, runtime, durability, tick, topic, waiting, readClock },
+      cachedQueueId: () => queueIds.get(name),
       queueId: () => queueId(name),
     })
-    const made = { topic, waiting, publish }
-    queues.set(name, made)
-    return made
+    const created = { topic, waiting, publish }
+    queues.set(name, created)
+    return created
   }
 
   return {
@@ -123,38 +123,41 @@ export function sqliteQueues(file: SqlFile, options: SqliteQueuesOptions): Closa
     async publish(queue, message) {
       requireQueue(queue)
       requireMessage(message, capabilities)
-      return queueOf(queue).publish(message)
+      return getQueue(queue).publish(message)
     },
-    receive(queue, wanted, receiver) {
+    receive(queue, receiveOptions, receiver) {
       requireQueue(queue)
-      const { topic, waiting } = queueOf(queue)
+      const { topic, waiting } = getQueue(queue)
       const consumer = sqliteConsumer({
-        ...{ file, runtime, turn, topic, waiting, reading, ttlMs: wanted.ttlMs },
+        ...{ file, runtime, tick, topic, waiting, readClock, ttlMs: receiveOptions.ttlMs },
         queueId: () => queueId(queue),
       })
-      return inflows.open(consumer, wanted, receiver)
+      return inflows.open(consumer, receiveOptions, receiver)
     },
     async stats(queue) {
-      const statements = [statsStatement(await queueId(queue), reading())]
-      return queueStats(await file.run({ statements, mode: 'read' }))
+      const statements = [statsStatement(await queueId(queue), readClock())]
+      return parseQueueStats(await file.run({ statements, mode: 'read' }))
     },
     async cancel(queue, id) {
       requireId(id)
-      const statements = [advanced(reading()), ...cancelStatements(await queueId(queue), id)]
+      const statements = [
+        advanceCounter(readClock()),
+        ...cancelStatements(await queueId(queue), id),
+      ]
       const { results } = await file.run({ statements, durability, hints: [topicFor(queue)] })
       return results.at(-1)?.changes === 1
     },
     async cancelledAgoMs(queue, id) {
-      const asked = cancelledStatement(await queueId(queue), id)
+      const statement = cancelledStatement(await queueId(queue), id)
       const { results } = await file.run({
-        statements: [advanced(reading()), asked],
+        statements: [advanceCounter(readClock()), statement],
         durability: 'relaxed',
       })
       const agoMs = results[1]?.rows[0]?.ago_ms
       return agoMs === undefined ? undefined : Number(agoMs)
     },
-    inspection: sqliteQueueInspection({ file, durability, reading, queueId, topic: topicFor }),
-    admin: sqliteQueueAdmin({ file, durability, reading, queueId, topic: topicFor }, namespace),
+    inspection: sqliteQueueInspection({ file, durability, readClock, queueId, topic: topicFor }),
+    admin: sqliteQueueAdmin({ file, durability, readClock, queueId, topic: topicFor }, namespace),
     close: inflows.close,
   }
 }

@@ -4,40 +4,40 @@
  */
 import type { Timers } from '../../../runtime/clock.ts'
 
-export interface TurnEnd {
+export interface TickScheduler {
   /** Calls back at the end of the tick, before the callbacks of `exchange`. */
   readonly publish: Timers['defer']
   readonly exchange: Timers['defer']
 }
 
-export function turnEnd(defer: Timers['defer']): TurnEnd {
-  let publishing: (() => void)[] = []
-  let exchanging: (() => void)[] = []
+export function createTickScheduler(defer: Timers['defer']): TickScheduler {
+  let publishes: (() => void)[] = []
+  let exchanges: (() => void)[] = []
   let isDeferred = false
 
-  function end(): void {
-    const callbacks = [...publishing, ...exchanging]
+  function flush(): void {
+    const callbacks = [...publishes, ...exchanges]
     isDeferred = false
-    publishing = []
-    exchanging = []
+    publishes = []
+    exchanges = []
     for (const callback of callbacks) callback()
   }
 
-  function later(): void {
+  function scheduleFlush(): void {
     if (isDeferred) return
     isDeferred = true
     // A consumer itself defers its exchange to the end of the tick, so the flush is deferred twice.
-    defer(() => defer(end))
+    defer(() => defer(flush))
   }
 
   return {
     publish(callback) {
-      publishing.push(callback)
-      later()
+      publishes.push(callback)
+      scheduleFlush()
     },
     exchange(callback) {
-      exchanging.push(callback)
-      later()
+      exchanges.push(callback)
+      scheduleFlush()
     },
   }
 }

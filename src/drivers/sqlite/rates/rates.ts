@@ -8,15 +8,15 @@ import type { SqlFile, SqlResult } from '../../../runtime/sql.ts'
 import { type RateEngine, type RateTakeResult, rateStore } from '../../shared/rates/rate-store.ts'
 import { capacityOf, type RateState } from '../../shared/rates/remaining.ts'
 import { convertRate, stateAt } from '../../shared/rates/stored-rate.ts'
-import { advanced, now } from '../counter.ts'
-import { dueClock } from '../due-clock.ts'
+import { advanceCounter, now } from '../counter.ts'
+import { createDueClock } from '../due-clock.ts'
 
 /** A call that consumes nothing leaves the count as it is, because processes with another rule may rely on it. */
 const updateIfConsumed = ['at_ms', 'used', 'previous', 'every_ms', 'ends_ms']
   .map((column) => `${column} = iif(excluded.ends_ms = 0, ${column}, excluded.${column})`)
   .join(', ')
 
-/** Reads a row as `stateOf` does. */
+/** Reads a row as `toRateState` does. */
 const TAKE = `
   WITH ask AS MATERIALIZED (
     SELECT value ->> 0 AS key, value ->> 1 AS kind, value ->> 2 AS count, value ->> 3 AS every,
@@ -55,55 +55,56 @@ const TAKE = `
   RETURNING key, at_ms, used, previous, every_ms, ends_ms, allowed, ${now} AS now_ms`
 
 /** Its limit is twice the number of rows that the batch can add, so that expired rows cannot pile up. */
-const FORGET = `
+const DELETE_EXPIRED = `
   DELETE FROM holdfast_rate WHERE (namespace, key) IN (
     SELECT namespace, key FROM holdfast_rate WHERE ends_ms <= ${now} ORDER BY ends_ms LIMIT ?1 + 0)`
 
 const capabilities: RateCapabilities = { forgets: 'a power cut takes back the last moments' }
-const letterOf = { bucket: 'b', 'fixed-window': 'f', 'sliding-window': 's' } as const
+const algorithmCodes = { bucket: 'b', 'fixed-window': 'f', 'sliding-window': 's' } as const
 
 /** The file must have `counterTable` and `rateTables` among its migrations. The store does not close the file. */
 export function sqliteRates(
   file: SqlFile,
   { runtime, namespace }: { readonly runtime: Runtime; readonly namespace: string },
 ): RateStore {
-  const reading = dueClock(runtime.clock)
+  const readClock = createDueClock(runtime.clock)
   const engine: RateEngine = {
     capabilities,
-    async take(questions) {
-      const taking = questions.map((asks) => {
-        return { sql: TAKE, parameters: [namespace, JSON.stringify(asks.map(valuesOf))] }
+    async take(requests) {
+      const takes = requests.map((limits) => {
+        return { sql: TAKE, parameters: [namespace, JSON.stringify(limits.map(encodeLimit))] }
       })
-      const count = 2 * questions.reduce((sum, asks) => sum + asks.length, 0)
-      const forget = { sql: FORGET, parameters: [count] }
-      const statements = [advanced(reading()), forget, ...taking]
+      const count = 2 * requests.reduce((sum, limits) => sum + limits.length, 0)
+      const cleanup = { sql: DELETE_EXPIRED, parameters: [count] }
+      const statements = [advanceCounter(readClock()), cleanup, ...takes]
       const { results } = await file.run({ statements, durability: 'relaxed' })
-      return questions.map((asks, index) => takenOf(asks, results[index + 2]))
+      return requests.map((limits, index) => toTakeResult(limits, results[index + 2]))
     },
   }
   return rateStore(engine, runtime.timers)
 }
 
-function valuesOf(ask: RateAsk): readonly (string | number)[] {
-  const { key, algorithm, count, everyMs, cost } = ask
-  return [key, letterOf[algorithm], count, everyMs, capacityOf(ask), cost]
+function encodeLimit(limit: RateAsk): readonly (string | number)[] {
+  const { key, algorithm, count, everyMs, cost } = limit
+  return [key, algorithmCodes[algorithm], count, everyMs, capacityOf(limit), cost]
 }
 
-function takenOf(asks: readonly RateAsk[], result: SqlResult | undefined): RateTakeResult {
+function toTakeResult(limits: readonly RateAsk[], result: SqlResult | undefined): RateTakeResult {
   const rows = new Map((result?.rows ?? []).map((row) => [row.key, row]))
-  const states = asks.map((ask) => stateOf(ask, rows.get(ask.key) ?? {}))
+  const states = limits.map((limit) => toRateState(limit, rows.get(limit.key) ?? {}))
   return { allowed: result?.rows[0]?.allowed === 1, states }
 }
 
 /** Earlier releases also wrote buckets with less than one call, so a window is recognized by its lifetime of two periods. */
-function stateOf(ask: RateAsk, row: SqlResult['rows'][number]): RateState {
+function toRateState(limit: RateAsk, row: SqlResult['rows'][number]): RateState {
   const [nowMs, atMs, endsMs] = [Number(row.now_ms), Number(row.at_ms), Number(row.ends_ms)]
-  if (endsMs <= nowMs) return stateAt(nowMs, ask, undefined)
+  if (endsMs <= nowMs) return stateAt(nowMs, limit, undefined)
   const [used, unitMs] = [Number(row.used), Number(row.every_ms)]
-  const fromBucket = endsMs - atMs !== 2 * unitMs || (ask.algorithm === 'bucket' && used >= unitMs)
+  const fromBucket =
+    endsMs - atMs !== 2 * unitMs || (limit.algorithm === 'bucket' && used >= unitMs)
   return stateAt(
     nowMs,
-    ask,
-    convertRate(ask, [atMs, used, Number(row.previous), unitMs], fromBucket),
+    limit,
+    convertRate(limit, [atMs, used, Number(row.previous), unitMs], fromBucket),
   )
 }

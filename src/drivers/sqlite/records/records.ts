@@ -23,9 +23,9 @@ import {
   requireWrite,
   retainMsDefault,
 } from '../../shared/record-arguments.ts'
-import { advancedReturning } from '../counter.ts'
-import { dueClock } from '../due-clock.ts'
-import { topicOf } from '../topic.ts'
+import { advanceAndReadCounter } from '../counter.ts'
+import { createDueClock } from '../due-clock.ts'
+import { hashTopic } from '../topic.ts'
 import {
   addStatements,
   getStatement,
@@ -53,15 +53,15 @@ const capabilitiesOf = (durability: 'full' | 'relaxed'): RecordCapabilities => (
 })
 
 /** The statements of one write, and the parser of their results. `offset` is how far its version is below `next_number`. */
-interface Asked {
+interface WritePlan {
   readonly isAlone: boolean
   readonly topic?: string
-  statements(behind: number): readonly SqlStatement[]
-  answer(results: readonly SqlResult[], version: bigint): Answer
+  statements(offset: number): readonly SqlStatement[]
+  parse(results: readonly SqlResult[], version: bigint): WriteResult
 }
-type Answer = bigint | undefined | Error
+type WriteResult = bigint | undefined | Error
 
-const sweepEach = 16
+const batchesPerSweep = 16
 /** The most writes in one batch. Each has up to five statements. */
 const batchMax = 100
 /** A longer value is sent alone, so that other writes do not wait for it. */
@@ -71,79 +71,85 @@ const batchedLengthMax = 16_384
 export function sqliteRecords(file: SqlFile, options: SqliteRecordsOptions): RecordStore {
   const { runtime, namespace, durability = 'full' } = options
   const capabilities = capabilitiesOf(durability)
-  const reading = dueClock(runtime.clock)
+  const readClock = createDueClock(runtime.clock)
   const scope = (space: string): string => scopeOf(namespace, space)
-  const topic = (space: string): string => topicOf('document', namespace, space)
-  const sweep = sweeping()
+  const topic = (space: string): string => hashTopic('document', namespace, space)
+  const sweep = createSweeper()
 
-  async function ask(all: readonly Asked[]): Promise<readonly Answer[]> {
-    const own = all.map((one, index) => one.statements(all.length - index))
-    const hints = all.flatMap((one) => one.topic ?? [])
+  async function sendBatch(plans: readonly WritePlan[]): Promise<readonly WriteResult[]> {
+    const planned = plans.map((plan, index) => plan.statements(plans.length - index))
+    const hints = plans.flatMap((plan) => plan.topic ?? [])
     const { results } = await file.run({
-      statements: [advancedReturning(reading(), all.length), ...own.flat(), ...sweep(all.length)],
+      statements: [
+        advanceAndReadCounter(readClock(), plans.length),
+        ...planned.flat(),
+        ...sweep(plans.length),
+      ],
       durability,
       hints: [...new Set(hints)],
     })
     const next = BigInt(Number(results[0]?.rows[0]?.next_number))
-    let at = 1
-    return all.map((one, index) => {
-      const end = at + (own[index]?.length ?? 0)
-      const answer = one.answer(results.slice(at, end), next - BigInt(all.length - index))
-      at = end
-      return answer
+    let start = 1
+    return plans.map((plan, index) => {
+      const end = start + (planned[index]?.length ?? 0)
+      const result = plan.parse(results.slice(start, end), next - BigInt(plans.length - index))
+      start = end
+      return result
     })
   }
-  const askTogether = createBatcher({
+  const enqueue = createBatcher({
     defer: runtime.timers.defer,
     sizeMax: batchMax,
     inFlightMax: 4,
-    send: splitOnRefusal(ask),
+    send: splitOnRefusal(sendBatch),
   })
 
-  async function write(one: Asked): Promise<bigint | undefined> {
-    const answer = one.isAlone ? (await ask([one]))[0] : await askTogether(one)
+  async function write(plan: WritePlan): Promise<bigint | undefined> {
+    const result = plan.isAlone ? (await sendBatch([plan]))[0] : await enqueue(plan)
     // Errors are passed as values, so that one invalid write does not fail the rest of its batch.
-    if (answer instanceof Error) throw answer
-    return answer
+    if (result instanceof Error) throw result
+    return result
   }
 
   return {
     capabilities,
     async get(space, key) {
       requireRecordName(space, key)
-      const statements = [getStatement(reading(), scope(space), key)]
+      const statements = [getStatement(readClock(), scope(space), key)]
       const { results } = await file.run({ statements, mode: 'read' })
-      return results[0]?.rows.map(storedRecord)[0]
+      return results[0]?.rows.map(parseRecord)[0]
     },
-    async put(one) {
-      requireWrite(one, capabilities)
-      return write(putting(scope(one.space), one, one.wakes ? topic(one.space) : undefined))
+    async put(request) {
+      requireWrite(request, capabilities)
+      return write(
+        planPut(scope(request.space), request, request.wakes ? topic(request.space) : undefined),
+      )
     },
     async add(space, key, addition) {
       requireRecordName(space, key)
       requireAddition(addition)
-      return write(adding(scope(space), key, addition))
+      return write(planAdd(scope(space), key, addition))
     },
     async take(space, takeOptions) {
       requireTake(space, takeOptions, capabilities)
       const { limit, holdMs } = takeOptions
       const statements = [
-        advancedReturning(reading(), 1),
+        advanceAndReadCounter(readClock(), 1),
         ...takeStatements(scope(space), limit, holdMs),
       ]
       const { results } = await file.run({ statements, durability })
       const [counter, taken, , next] = results
       const version = BigInt(Number(counter?.rows[0]?.next_number)) - 1n
-      const records = (taken?.rows ?? []).map((row) => storedRecord({ ...row, version }))
+      const records = (taken?.rows ?? []).map((row) => parseRecord({ ...row, version }))
       const nextInMs = next?.rows[0]?.next_in
       if (typeof nextInMs !== 'number') return { records }
       return { records, nextInMs: Math.max(0, nextInMs) }
     },
     async list(space, { after = '', limit }) {
       requirePage(space, { after, limit })
-      const statements = [listStatement(reading(), scope(space), after, limit)]
+      const statements = [listStatement(readClock(), scope(space), after, limit)]
       const { results } = await file.run({ statements, mode: 'read' })
-      return (results[0]?.rows ?? []).map(storedRecord)
+      return (results[0]?.rows ?? []).map(parseRecord)
     },
     watch(space, wake) {
       requireName('space', space, 100)
@@ -153,14 +159,14 @@ export function sqliteRecords(file: SqlFile, options: SqliteRecordsOptions): Rec
 }
 
 /** Periodically deletes up to twice as many expired rows as were written since the last sweep, so that they cannot pile up. */
-function sweeping(): (written: number) => readonly SqlStatement[] {
+function createSweeper(): (written: number) => readonly SqlStatement[] {
   let batches = 0
   // The initial value covers what a short-lived process may have written after its last sweep.
-  let unswept = sweepEach * batchMax
+  let unswept = batchesPerSweep * batchMax
   return (written) => {
     unswept += written
     batches += 1
-    if (batches % sweepEach !== 1) return []
+    if (batches % batchesPerSweep !== 1) return []
     const limit = 2 * unswept
     unswept = 0
     return sweepStatements(limit)
@@ -168,25 +174,25 @@ function sweeping(): (written: number) => readonly SqlStatement[] {
 }
 
 /** A write that notifies watchers is sent alone, so that the notification is dropped if the write is refused. */
-function putting(space: string, one: RecordWrite, topic: string | undefined): Asked {
-  const { value = '', wakes = false } = one
+function planPut(space: string, request: RecordWrite, topic: string | undefined): WritePlan {
+  const { value = '', wakes = false } = request
   return {
     isAlone: wakes || value.length > batchedLengthMax,
     ...(topic === undefined ? {} : { topic }),
-    statements(behind) {
-      const [change, ...rest] = putStatements(space, one, behind)
+    statements(offset) {
+      const [change, ...rest] = putStatements(space, request, offset)
       return [wakes ? { ...change, expect: 1 } : change, ...rest]
     },
-    answer: (results, version) => (results[0]?.changes === 1 ? version : undefined),
+    parse: (results, version) => (results[0]?.changes === 1 ? version : undefined),
   }
 }
 
-function adding(space: string, key: string, addition: Addition): Asked {
-  const remembered = { retainMs: retainMsDefault, ...addition }
+function planAdd(space: string, key: string, addition: Addition): WritePlan {
+  const withDefaults = { retainMs: retainMsDefault, ...addition }
   return {
     isAlone: false,
-    statements: (behind) => addStatements(space, key, remembered, behind),
-    answer(results) {
+    statements: (offset) => addStatements(space, key, withDefaults, offset),
+    parse(results) {
       const { answer, is_number } = results.at(-1)?.rows[0] ?? {}
       if (answer != null) return BigInt(String(answer))
       if (is_number === 1) return undefined
@@ -195,6 +201,6 @@ function adding(space: string, key: string, addition: Addition): Asked {
   }
 }
 
-function storedRecord({ key, value, version }: SqlRow): StoredRecord {
+function parseRecord({ key, value, version }: SqlRow): StoredRecord {
   return { key: String(key), value: String(value), version: BigInt(Number(version)) }
 }

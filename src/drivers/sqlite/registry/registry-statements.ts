@@ -28,7 +28,7 @@ CREATE TABLE holdfast_registry_entry (
 CREATE INDEX holdfast_registry_entry_session ON holdfast_registry_entry (incarnation);
 `
 
-export interface RegistryMoment {
+export interface RegistryTime {
   readonly boot: string
   /** Monotonic, read before the batch is sent. */
   readonly nowMs: number
@@ -38,18 +38,18 @@ const entriesMax = 10_000
 
 /** The last result holds the incarnation. It is derived from the clock, so that it also grows from one store to the next. */
 export function openStatements(
-  { boot, nowMs }: RegistryMoment,
+  { boot, nowMs }: RegistryTime,
   owner: string,
   ttlMs: number,
   clockIncarnation: number,
 ): readonly SqlStatement[] {
-  const over = 'FROM holdfast_registry_session WHERE boot <> ?1 OR until_ms <= ?2'
+  const expiredSessions = 'FROM holdfast_registry_session WHERE boot <> ?1 OR until_ms <= ?2'
   return [
     {
-      sql: `DELETE FROM holdfast_registry_entry WHERE incarnation IN (SELECT incarnation ${over})`,
+      sql: `DELETE FROM holdfast_registry_entry WHERE incarnation IN (SELECT incarnation ${expiredSessions})`,
       parameters: [boot, nowMs],
     },
-    { sql: `DELETE ${over}`, parameters: [boot, nowMs] },
+    { sql: `DELETE ${expiredSessions}`, parameters: [boot, nowMs] },
     {
       sql: 'UPDATE holdfast_registry_counter SET incarnation = max(incarnation + 1, ?1)',
       parameters: [clockIncarnation],
@@ -66,7 +66,7 @@ const isAlive = 'boot = ?2 AND until_ms > ?3'
 
 export function keepAlive(
   incarnation: bigint,
-  { boot, nowMs }: RegistryMoment,
+  { boot, nowMs }: RegistryTime,
   ttlMs: number,
 ): SqlStatement {
   return {
@@ -79,7 +79,7 @@ export function keepAlive(
 /** The batch is refused at the first statement if the session has expired, and at the second if another session owns the key. */
 export function registerStatements(
   incarnation: bigint,
-  { boot, nowMs }: RegistryMoment,
+  { boot, nowMs }: RegistryTime,
   { namespace, key, value }: { namespace: string; key: string; value: string },
 ): readonly SqlStatement[] {
   return [
@@ -121,7 +121,7 @@ export function closeStatements(incarnation: bigint): readonly SqlStatement[] {
 export function listEntries(
   namespace: string,
   prefix: string,
-  { boot, nowMs }: RegistryMoment,
+  { boot, nowMs }: RegistryTime,
 ): SqlStatement {
   const { from, before } = keyRange(prefix)
   return {

@@ -9,35 +9,35 @@ import type { SqlFile, SqlOutcome, SqlStatement } from '../../../runtime/sql.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { requireName } from '../../shared/names.ts'
 import { createRegistry, type RegistryEngine } from '../../shared/registry-store.ts'
-import { topicOf } from '../topic.ts'
+import { hashTopic } from '../topic.ts'
 import {
   closeStatements,
   deregister,
   keepAlive,
   listEntries,
   openStatements,
-  type RegistryMoment,
+  type RegistryTime,
   registerStatements,
 } from './registry-statements.ts'
 
-const lookEveryMs = 2_000
+const pollEveryMs = 2_000
 const incarnationsPerMs = 1_024
 
 const capabilities: RegistryCapabilities = {
   ttlMinMs: 100,
-  noticeMs: lookEveryMs + 500,
+  noticeMs: pollEveryMs + 500,
   consistency: 'CP',
   notes:
     'For the processes of one machine. Changes wake the watchers; the end of a session is found by polling. ' +
     'A power cut ends all sessions.',
 }
 
-export interface SqliteRegistryCallsOptions {
+export interface SqliteRegistryEngineOptions {
   /** 1 to 100 characters. */
   readonly namespace: string
   readonly runtime: Pick<Runtime, 'clock'>
 }
-export interface SqliteRegistryOptions extends SqliteRegistryCallsOptions {
+export interface SqliteRegistryOptions extends SqliteRegistryEngineOptions {
   readonly runtime: Runtime
   readonly outages?: Outages
 }
@@ -47,52 +47,52 @@ export function sqliteRegistry(file: SqlFile, options: SqliteRegistryOptions): R
   const { runtime } = options
   return createRegistry(
     runtime,
-    sqliteRegistryCalls(file, options),
+    sqliteRegistryEngine(file, options),
     capabilities,
-    lookEveryMs,
+    pollEveryMs,
     options.outages,
   )
 }
 
 /** For a server whose clients keep their sessions alive themselves. */
-export function sqliteRegistryCalls(
+export function sqliteRegistryEngine(
   file: SqlFile,
-  { namespace, runtime: { clock } }: SqliteRegistryCallsOptions,
+  { namespace, runtime: { clock } }: SqliteRegistryEngineOptions,
 ): RegistryEngine {
   requireName('namespace', namespace, 100)
-  const topic = topicOf('registry-change', namespace, '')
-  const moment = (): RegistryMoment => ({ boot: clock.bootId, nowMs: clock.monotonicMs() })
+  const topic = hashTopic('registry-change', namespace, '')
+  const readTime = (): RegistryTime => ({ boot: clock.bootId, nowMs: clock.monotonicMs() })
   /** Notifies watchers, unless the batch is refused. */
-  const change = (statements: readonly SqlStatement[]): Promise<SqlOutcome> =>
+  const changeAndNotify = (statements: readonly SqlStatement[]): Promise<SqlOutcome> =>
     file.run({ statements, durability: 'relaxed', hints: [topic] })
 
   return {
     async open(ttlMs, owner) {
       const first = Math.floor(clock.wallMs()) * incarnationsPerMs
-      const statements = openStatements(moment(), owner, ttlMs, first)
+      const statements = openStatements(readTime(), owner, ttlMs, first)
       const { results } = await file.run({ statements, durability: 'full' })
       return BigInt(Number(results.at(-1)?.rows[0]?.incarnation))
     },
     async keepAlive(session, ttlMs) {
-      const alive = [keepAlive(session, moment(), ttlMs)]
+      const alive = [keepAlive(session, readTime(), ttlMs)]
       const { results } = await file.run({ statements: alive, durability: 'relaxed' })
       return results[0]?.changes === 1
     },
     async register(session, key, value) {
       const entry = { namespace, key, value }
-      const { refusedAt } = await change(registerStatements(session, moment(), entry))
+      const { refusedAt } = await changeAndNotify(registerStatements(session, readTime(), entry))
       if (refusedAt === undefined) return 'registered'
       return refusedAt === 0 ? 'over' : 'taken'
     },
     async deregister(session, key) {
-      const { refusedAt } = await change([deregister(session, namespace, key)])
+      const { refusedAt } = await changeAndNotify([deregister(session, namespace, key)])
       return refusedAt === undefined
     },
     async close(session) {
-      await change(closeStatements(session))
+      await changeAndNotify(closeStatements(session))
     },
     async list(prefix) {
-      const statements = [listEntries(namespace, prefix, moment())]
+      const statements = [listEntries(namespace, prefix, readTime())]
       const { results } = await file.run({ statements, mode: 'read' })
       return (results[0]?.rows ?? []).map(({ key, value, incarnation }) => ({
         key: String(key),
@@ -100,6 +100,6 @@ export function sqliteRegistryCalls(
         incarnation: BigInt(incarnation as bigint),
       }))
     },
-    subscribe: (changed) => file.listen(topic, changed),
+    subscribe: (onChange) => file.listen(topic, onChange),
   }
 }

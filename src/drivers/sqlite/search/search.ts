@@ -24,11 +24,11 @@ import {
 import {
   catalogTables,
   outdatedTrigger,
+  shardTable,
   shardTables,
-  tableOf,
   triggerReplacement,
 } from './tables.ts'
-import { shardWrites } from './write.ts'
+import { createShardWriter } from './write.ts'
 
 export interface SqliteSearchOptions {
   readonly runtime: Runtime
@@ -73,10 +73,11 @@ async function createShard(
       ),
     ],
   })
-  const found = results.at(-1)?.rows[0]
-  requireLayout(definition, found?.layout)
-  const id = String(found?.id)
-  const run = (all: readonly string[]) => file.run({ statements: all.map((sql) => ({ sql })) })
+  const row = results.at(-1)?.rows[0]
+  requireLayout(definition, row?.layout)
+  const id = String(row?.id)
+  const run = (scripts: readonly string[]) =>
+    file.run({ statements: scripts.map((sql) => ({ sql })) })
   const created = await run([...shardTables(id), outdatedTrigger(id)])
   if (created.results.at(-1)?.rows.length) await run(triggerReplacement(id))
   return id
@@ -84,21 +85,21 @@ async function createShard(
 
 function sqliteShard(file: SqlFile, id: string, options: SqliteSearchOptions): SearchShard {
   const { runtime, durability } = options
-  const table = tableOf(id)
+  const table = shardTable(id)
   async function read<Row>(sql: string, ...parameters: SqlValue[]): Promise<readonly Row[]> {
     const { results } = await file.run({ mode: 'read', statements: [{ sql, parameters }] })
     return results[0]?.rows as readonly Row[]
   }
-  const ownRow = `holdfast_search_shard WHERE id = '${id}'`
+  const shardRow = `holdfast_search_shard WHERE id = '${id}'`
   const statisticsSql = `
     SELECT json_array(documents, length, (SELECT json_group_array(coalesce(
-      (SELECT documents FROM ${table}_word WHERE word = value), 0)) FROM json_each(?1))) AS json FROM ${ownRow}`
+      (SELECT documents FROM ${table}_word WHERE word = value), 0)) FROM json_each(?1))) AS json FROM ${shardRow}`
   const fetchSql = `
     SELECT d.id, version, body FROM json_each(?1) CROSS JOIN ${table} d ON d.id = value WHERE body <> ''`
   const lookupSql = `
     SELECT id, version, body FROM ${table}_fts f CROSS JOIN ${table} ON position = f.rowid
     WHERE ${table}_fts MATCH ?1 LIMIT ?2 + 0`
-  const writeStatements = shardWrites(id)
+  const writeStatements = createShardWriter(id)
   async function write(documents: readonly IndexedDocument[]): Promise<Map<string, number>> {
     const { results } = await file.run({ statements: writeStatements(documents), durability })
     return new Map(results[0]?.rows.map((row) => [String(row.id), Number(row.version)]))
@@ -126,7 +127,7 @@ function sqliteShard(file: SqlFile, id: string, options: SqliteSearchOptions): S
     },
     fetch: (ids) => read<StoredDocument>(fetchSql, JSON.stringify(ids)),
     lookup: (equal, limit) =>
-      read<StoredDocument>(lookupSql, matchOf({ words: [], equal, ranges: [] }), limit),
+      read<StoredDocument>(lookupSql, toMatchQuery({ words: [], equal, ranges: [] }), limit),
     replication: {
       id,
       async changes(after, limit) {
@@ -135,7 +136,7 @@ function sqliteShard(file: SqlFile, id: string, options: SqliteSearchOptions): S
         return (await read<Record<string, SqlValue>>(sql, after, limit)).map(toShardChange)
       },
       async checkpoints() {
-        const [row] = await read<{ checkpoints: string }>(`SELECT checkpoints FROM ${ownRow}`)
+        const [row] = await read<{ checkpoints: string }>(`SELECT checkpoints FROM ${shardRow}`)
         return JSON.parse(String(row?.checkpoints))
       },
       async setCheckpoint(name, position) {
@@ -149,19 +150,19 @@ function sqliteShard(file: SqlFile, id: string, options: SqliteSearchOptions): S
 
 type Bind = (value: SqlValue) => string
 
-function composed(compose: (bind: Bind) => string): SqlStatement {
+function buildStatement(compose: (bind: Bind) => string): SqlStatement {
   const parameters: SqlValue[] = []
   return { sql: compose((value) => `?${parameters.push(value)}`), parameters }
 }
 
-const matchOf = (conditions: SearchConditions): string =>
+const toMatchQuery = (conditions: SearchConditions): string =>
   queryTerms(conditions)
-    .map((all) => `(${all.map((term) => `"${term}"`).join(' ')})`)
+    .map((terms) => `(${terms.map((term) => `"${term}"`).join(' ')})`)
     .join(' OR ')
 
 /** Returns statements for the hits, their total, and each facet. `+ 0` keeps SQLite from preparing again for each limit. */
 function queryStatements(table: string, query: ShardQuery): SqlStatement[] {
-  const terms = matchOf(query)
+  const terms = toMatchQuery(query)
   const words = `(SELECT ' ' || words || ' ' FROM ${table} WHERE position = f.rowid)`
   const fields = `(SELECT fields FROM ${table} WHERE position = f.rowid)`
   function matches(bind: Bind): string {
@@ -171,13 +172,13 @@ function queryStatements(table: string, query: ShardQuery): SqlStatement[] {
     )
     const phrases = (query.phrases ?? []).map(
       (spellings) =>
-        ` AND (${spellings.map((one) => `instr(${words}, ${bind(` ${one} `)})`).join(' OR ')})`,
+        ` AND (${spellings.map((spelling) => `instr(${words}, ${bind(` ${spelling} `)})`).join(' OR ')})`,
     )
     return `${table}_fts MATCH ${bind(terms)}${ranges.join('')}${phrases.join('')}`
   }
   const { after, limit, facets, facetValuesMax } = query
   const hits = (bind: Bind) => `
-    SELECT id, version, ${scoreOf(query, bind)} AS score
+    SELECT id, version, ${scoreSql(query, bind)} AS score
     FROM ${table}_fts f CROSS JOIN ${table}_rank ON position = f.rowid WHERE ${matches(bind)}
     ${after ? `AND (-score, id) > (${bind(-after.score)}, ${bind(after.id)})` : ''}
     ORDER BY score DESC, id LIMIT ${bind(limit)} + 0`
@@ -188,16 +189,16 @@ function queryStatements(table: string, query: ShardQuery): SqlStatement[] {
     SELECT iif(type = 'text', value, value * 1.0) AS value, count(*) AS count
     FROM ${table}_fts f CROSS JOIN json_each(${fields}, ${bind(`$.${field}`)})
     WHERE ${matches(bind)} GROUP BY 1 LIMIT ${bind(facetValuesMax)} + 0`
-  return [hits, total, ...facets.map(facet)].map(composed)
+  return [hits, total, ...facets.map(facet)].map(buildStatement)
 }
 
-function scoreOf({ words, ranking }: ShardQuery, bind: Bind): string {
+function scoreSql({ words, ranking }: ShardQuery, bind: Bind): string {
   if (words.length === 0) return '0.0'
   const norm = `(${bind(ranking.base)} * 1.0 + ${bind(ranking.slope)} * length)`
   const parts = words.map((word, index) => {
     const label = bind(` ${word}:`)
-    const found = `instr(repeats, ${label})`
-    const occurrences = `iif(${found}, CAST(substr(repeats, ${found} + length(${label}), 7) AS INTEGER), 1)`
+    const labelIndex = `instr(repeats, ${label})`
+    const occurrences = `iif(${labelIndex}, CAST(substr(repeats, ${labelIndex} + length(${label}), 7) AS INTEGER), 1)`
     return `${bind(ranking.weights[index] ?? 0)} / (1 + ${norm} / ${occurrences})`
   })
   return parts.join(' + ')

@@ -21,12 +21,12 @@ export const catalogTables: readonly string[] = [
     checkpoints TEXT NOT NULL DEFAULT '{}', UNIQUE (name, shard, copy)) STRICT, WITHOUT ROWID`,
 ]
 
-export const tableOf = (id: string): string => `holdfast_search_${id}`
+export const shardTable = (id: string): string => `holdfast_search_${id}`
 
 const wordsOf = (row: string) => `json_each(${row}.terms) WHERE instr(value, '_') = 0`
 
 function addedTrigger(id: string): string {
-  const table = tableOf(id)
+  const table = shardTable(id)
   return `CREATE TRIGGER IF NOT EXISTS ${table}_added AFTER INSERT ON ${table}
     WHEN new.body <> '' AND NOT EXISTS (SELECT 1 FROM ${bulkTable}) BEGIN
       INSERT INTO ${table}_fts (rowid, terms) VALUES (new.position, new.terms);
@@ -39,16 +39,16 @@ function addedTrigger(id: string): string {
 
 /** Finds the trigger as 0.2 creates it, which does not know bulk writes. */
 export const outdatedTrigger = (id: string): string =>
-  `SELECT name FROM sqlite_schema WHERE name = '${tableOf(id)}_added' AND instr(sql, '${bulkTable}') = 0`
+  `SELECT name FROM sqlite_schema WHERE name = '${shardTable(id)}_added' AND instr(sql, '${bulkTable}') = 0`
 
 /** The name stays, so 0.2 finds that the trigger exists, and does not create its own beside it. */
 export const triggerReplacement = (id: string): readonly string[] => [
-  `DROP TRIGGER ${tableOf(id)}_added`,
+  `DROP TRIGGER ${shardTable(id)}_added`,
   addedTrigger(id),
 ]
 
 export function shardTables(id: string): readonly string[] {
-  const table = tableOf(id)
+  const table = shardTable(id)
   return [
     `CREATE TABLE IF NOT EXISTS ${table} (
       position INTEGER PRIMARY KEY AUTOINCREMENT, id TEXT NOT NULL UNIQUE, version INTEGER NOT NULL,

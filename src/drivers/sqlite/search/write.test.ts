@@ -3,10 +3,10 @@ import fc from 'fast-check'
 import { expect, it, onTestFinished } from 'vitest'
 import type { IndexedDocument } from '../../../ports/search/search-store.ts'
 import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
-import { bulkTable, catalogTables, shardTables, tableOf } from './tables.ts'
-import { shardWrites } from './write.ts'
+import { bulkTable, catalogTables, shardTable, shardTables } from './tables.ts'
+import { createShardWriter } from './write.ts'
 
-const table = tableOf('a')
+const table = shardTable('a')
 
 function shard() {
   const database = loadSqlite().open(':memory:')
@@ -15,7 +15,7 @@ function shard() {
   database.exec(`INSERT INTO holdfast_search_shard (id, name, shard, copy) VALUES ('a', 'index', 0, 0);
     CREATE VIRTUAL TABLE postings USING fts5vocab (${table}_fts, instance)`)
   const rows = (sql: string, parameters = []) => database.prepare(sql).run(parameters).rows
-  const statementsOf = shardWrites('a')
+  const statementsOf = createShardWriter('a')
   return {
     rows,
     write: (documents: readonly IndexedDocument[]) =>
@@ -61,7 +61,7 @@ it('bulk writes and single writes give the same tables and answers', () => {
 it('a bulk write scans no table of the shard', () => {
   const { rows } = shard()
   const batch = ids.map((id) => ({ id, version: 1, body: '{}', words: ['soap'], values: {} }))
-  const steps = shardWrites('a')(batch)
+  const steps = createShardWriter('a')(batch)
     .flatMap(({ sql, parameters }) => rows(`EXPLAIN QUERY PLAN ${sql}`, parameters))
     .map(({ detail }) => String(detail))
   expect(steps).toContainEqual(expect.stringContaining('rowid>?'))

@@ -10,7 +10,7 @@ import {
   type WordTally,
   wordsColumn,
 } from '../../shared/search/inverted-index.ts'
-import { bulkTable, tableOf } from './tables.ts'
+import { bulkTable, shardTable } from './tables.ts'
 
 /** Below this, the statements of a bulk write cost more than the trigger. */
 const bulkLengthMin = 8
@@ -23,22 +23,24 @@ const statement = (sql: string, ...parameters: SqlValue[]): SqlStatement => ({ s
  * @returns a function that builds the statements for documents with distinct ids. The first statement selects the stored
  * versions that are newer.
  */
-export function shardWrites(id: string): (documents: readonly IndexedDocument[]) => SqlStatement[] {
-  const table = tableOf(id)
+export function createShardWriter(
+  id: string,
+): (documents: readonly IndexedDocument[]) => SqlStatement[] {
+  const table = shardTable(id)
   const stored = (comparison: '<' | '>') => `json_each(?1) CROSS JOIN ${table} d ON d.id = key
     WHERE (d.version, d.body) ${comparison} (value ->> 0, value ->> 1)`
   const newer = `SELECT d.id, d.version FROM ${stored('>')}`
   const deleteOlder = `DELETE FROM ${table} WHERE position IN (SELECT position FROM ${stored('<')})`
   const deleteTombstones = `DELETE FROM ${table} WHERE position IN (
     SELECT position FROM ${table} WHERE body = '' AND version < ?1 LIMIT 500)`
-  const inserts = insertsInto(table)
-  const inBulk = bulkWrites(id)
+  const inserts = createInserter(table)
+  const inBulk = createBulkWriter(id)
   return (documents) => {
     const tally: WordTally = new Map()
-    const offered = documents.map(
+    const incoming = documents.map(
       ({ id, version, body }) => `${JSON.stringify(id)}:[${version},${JSON.stringify(body)}]`,
     )
-    const versions = `{${offered.join()}}`
+    const versions = `{${incoming.join()}}`
     const inserting = inserts(documents, tally)
     return [
       statement(newer, versions),
@@ -52,7 +54,7 @@ export function shardWrites(id: string): (documents: readonly IndexedDocument[])
 const placeholders = (row: number): string =>
   `(${Array.from({ length: 8 }, (_, column) => `?${row * 8 + column + 1}`).join()})`
 
-function insertsInto(table: string) {
+function createInserter(table: string) {
   const chunks = chunkLengths.map((length) => ({
     length,
     sql: `INSERT INTO ${table} (id, version, fields, body, length, repeats, words, terms)
@@ -80,8 +82,8 @@ function insertsInto(table: string) {
 }
 
 /** Does what the trigger `added` would have done for the rows of `inserts`. */
-function bulkWrites(id: string) {
-  const table = tableOf(id)
+function createBulkWriter(id: string) {
+  const table = shardTable(id)
   const isNew = `position > (SELECT position FROM ${bulkTable})`
   const isAdded = `${isNew} AND body <> ''`
   const inserted = `(SELECT count(*) FROM ${table} WHERE ${isNew})`

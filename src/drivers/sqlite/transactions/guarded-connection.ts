@@ -19,7 +19,7 @@ export interface GuardedConnection {
   /** Call it only after the work. */
   isSameTransaction(): boolean
   /** What to throw for an error of the work. */
-  failure(error: unknown): unknown
+  mapError(error: unknown): unknown
   end(isCommitted: boolean): void
 }
 
@@ -29,18 +29,18 @@ interface Guard {
 }
 
 /** Programs keep prepared statements, so one may run in a later transaction than its own. */
-const current = new WeakMap<SyncSqlite, Guard>()
+const activeGuards = new WeakMap<SyncSqlite, Guard>()
 
 /** A transaction must be open on the connection. */
-export function guardedConnection(connection: SyncSqlite): GuardedConnection {
+export function guardConnection(connection: SyncSqlite): GuardedConnection {
   const control = transactionControl('sqlite')
   let state: 'open' | 'committed' | 'rolled-back' = 'open'
   let lost: InvalidArgumentError | undefined
   const hasEnded = (): boolean => isInTransaction(connection) === false
   // The savepoint ends with its transaction, so it also reveals a COMMIT that a BEGIN follows.
-  const mark = (): void => execute(connection, 'SAVEPOINT holdfast_work')
+  const setSavepoint = (): void => execute(connection, 'SAVEPOINT holdfast_work')
   let isSame: boolean | undefined
-  mark()
+  setSavepoint()
 
   function isSameTransaction(): boolean {
     try {
@@ -64,28 +64,29 @@ export function guardedConnection(connection: SyncSqlite): GuardedConnection {
       lost = new InvalidArgumentError(message, { cause })
       // Statements that were prepared on the connection itself are then rolled back, too.
       execute(connection, 'BEGIN')
-      mark()
+      setSavepoint()
       throw cause
     }
   }
-  current.set(connection, { run, rewrite: control.rewrite })
+  activeGuards.set(connection, { run, rewrite: control.rewrite })
 
   function prepare(sql: string, options: unknown[]): object {
-    const controls = control.concerns(sql)
+    const isControlStatement = control.concerns(sql)
     const prepared: object = Reflect.apply(connection.prepare, connection, [sql, ...options])
-    const statement: object = intercepted(prepared, (key, call) => {
-      const guard = current.get(connection)
-      if (guard === undefined && state !== 'committed') throw ended()
-      const instead = (): unknown => connection.prepare(guard?.rewrite(sql) ?? sql).run()
-      const own = controls && ['run', 'get', 'all'].includes(String(key)) ? instead : call
-      const result = guard === undefined ? call() : guard.run(own)
+    const statement: object = intercept(prepared, (key, call) => {
+      const guard = activeGuards.get(connection)
+      if (guard === undefined && state !== 'committed') throw endedError()
+      const runRewritten = (): unknown => connection.prepare(guard?.rewrite(sql) ?? sql).run()
+      const action =
+        isControlStatement && ['run', 'get', 'all'].includes(String(key)) ? runRewritten : call
+      const result = guard === undefined ? call() : guard.run(action)
       return result === prepared ? statement : result
     })
     return statement
   }
 
-  const tx = intercepted(connection, (key, call, [sql, ...options]) => {
-    if (state !== 'open') throw ended()
+  const tx = intercept(connection, (key, call, [sql, ...options]) => {
+    if (state !== 'open') throw endedError()
     if (typeof sql !== 'string') return run(call)
     if (key === 'prepare') return run(() => prepare(sql, options))
     if (key !== 'exec') return run(call)
@@ -100,20 +101,20 @@ export function guardedConnection(connection: SyncSqlite): GuardedConnection {
       if (control.isRolledBack) throw rolledBackByWork()
     },
     isSameTransaction,
-    failure: (error) => (isSameTransaction() ? error : endedByWorkError(error)),
+    mapError: (error) => (isSameTransaction() ? error : endedByWorkError(error)),
     end(isCommitted) {
       if (state !== 'open') return
       state = isCommitted ? 'committed' : 'rolled-back'
-      current.delete(connection)
+      activeGuards.delete(connection)
     },
   }
 }
 
 const execute = (connection: SyncSqlite, sql: string): void => void connection.prepare(sql).run()
 
-const ended = (): ClosedError => new ClosedError('the transaction has ended')
+const endedError = (): ClosedError => new ClosedError('the transaction has ended')
 
-function intercepted<Target extends object>(
+function intercept<Target extends object>(
   target: Target,
   around: (key: PropertyKey, call: () => unknown, values: unknown[]) => unknown,
 ): Target {

@@ -12,58 +12,58 @@ import {
   notSynchronousError,
   requireSynchronous,
 } from '../../../runtime/sqlite/synchronous-work.ts'
-import { guardedConnection } from './guarded-connection.ts'
+import { guardConnection } from './guarded-connection.ts'
 
 export function sqliteTransactions(connection: SyncSqlite): Database<SyncSqlite> {
-  const now = (text: string, ...values: (string | number)[]) =>
+  const runNow = (text: string, ...values: (string | number)[]) =>
     runSync(connection, { text, values }).rows
   function rollBack(): void {
-    if (isInTransaction(connection) !== false) now('ROLLBACK')
+    if (isInTransaction(connection) !== false) runNow('ROLLBACK')
   }
   function transact<Result>(work: (tx: SyncSqlite) => Result | Promise<Result>): Result {
-    now('BEGIN IMMEDIATE')
-    const { tx, ...guard } = guardedConnection(connection)
+    runNow('BEGIN IMMEDIATE')
+    const { tx, ...guard } = guardConnection(connection)
     const refusals = watchRefusals(tx, connection)
-    function keepNotes(): void {
+    function writeRefusals(): void {
       if (refusals.markers.length === 0) return
-      transact((own) => {
-        for (const note of refusals.markers) note.write(own)
+      transact((newTx) => {
+        for (const record of refusals.markers) record.write(newTx)
       })
     }
     let result: Result
     try {
-      const answer = work(tx)
+      const returned = work(tx)
       // An async function is not allowed. Its next statement will be refused, and the caller gets this error instead.
-      if (catchRejection(answer, () => {})) throw notSynchronousError()
-      result = answer as Result
+      if (catchRejection(returned, () => {})) throw notSynchronousError()
+      result = returned as Result
       if (!isRefusal(result)) {
         guard.requireCommittable()
-        now('COMMIT')
+        runNow('COMMIT')
         guard.end(true)
         return result
       }
       if (!guard.isSameTransaction()) guard.requireCommittable()
       refusals.claimNow(connection)
     } catch (cause) {
-      const error = guard.failure(cause)
+      const error = guard.mapError(cause)
       if (isRefusal(error)) refusals.claimNow(connection)
       rollBack()
       guard.end(false)
-      if (isRefusal(error)) keepNotes()
+      if (isRefusal(error)) writeRefusals()
       throw error
     } finally {
       refusals.end()
       guard.end(false)
     }
     rollBack()
-    keepNotes()
+    writeRefusals()
     return result
   }
   return {
     dialect: 'sqlite',
     session: async () => ({
       tx: connection,
-      ask: async (...statement) => now(...statement),
+      ask: async (...statement) => runNow(...statement),
       release() {},
     }),
     async transaction(work, options) {

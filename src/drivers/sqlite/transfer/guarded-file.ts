@@ -21,14 +21,14 @@ export interface GuardedFile extends SqlFile {
   isOpenElsewhere(): Promise<boolean>
 }
 
-const namesOf = (database: SyncDatabase, sql: string): string[] =>
+const queryColumn = (database: SyncDatabase, sql: string): string[] =>
   database
     .prepare(sql)
     .run([])
     .rows.map((row) => String(Object.values(row)[0]))
 
 /** @throws {ConfigurationError | CorruptDataError | FormatTooNewError} it is not a store that this release can read. */
-export async function guardedFile(runtime: Runtime, path: string): Promise<GuardedFile> {
+export async function openGuardedFile(runtime: Runtime, path: string): Promise<GuardedFile> {
   const exists = async (): Promise<boolean> => (await runtime.disk.stat(path)) !== undefined
   let old: readonly string[] = []
   let isPrepared = false
@@ -37,14 +37,17 @@ export async function guardedFile(runtime: Runtime, path: string): Promise<Guard
 
   /** @returns whether the attached file has the current tables. */
   function isCurrent(database: SyncDatabase): boolean {
-    const tables = namesOf(database, 'SELECT name FROM store.sqlite_master')
+    const tables = queryColumn(database, 'SELECT name FROM store.sqlite_master')
     if (tables.includes('holdfast_format')) {
-      const found = Number(namesOf(database, 'PRAGMA store.user_version'))
-      if (found <= migrations.length) return found === migrations.length
+      const version = Number(queryColumn(database, 'PRAGMA store.user_version'))
+      if (version <= migrations.length) return version === migrations.length
       throw new FormatTooNewError(`"${path}" was written by a newer release; upgrade this one`)
     }
     if (tables.includes('holdfast_work_queue')) {
-      old = namesOf(database, `${oldNamespaces} UNION SELECT namespace FROM holdfast_work_queue`)
+      old = queryColumn(
+        database,
+        `${oldNamespaces} UNION SELECT namespace FROM holdfast_work_queue`,
+      )
     } else if (tables.length > 0) {
       throw new ConfigurationError(
         `"${path}" is another application's SQLite database; name a file for Holdfast alone`,
@@ -54,8 +57,8 @@ export async function guardedFile(runtime: Runtime, path: string): Promise<Guard
   }
 
   /** It attaches the file, because some libraries keep a closed connection and its lock until its statements are collected. */
-  async function reader(): Promise<Pick<SqlFile, 'run' | 'close'>> {
-    const isThere = await exists()
+  async function openReadOnly(): Promise<Pick<SqlFile, 'run' | 'close'>> {
+    const fileExists = await exists()
     const database = loadSqlite().open(':memory:')
     let isAttached = false
     function detach(): void {
@@ -67,7 +70,7 @@ export async function guardedFile(runtime: Runtime, path: string): Promise<Guard
       database.close()
     }
     try {
-      if (isThere) {
+      if (fileExists) {
         checkHeader(path)
         database.exec('PRAGMA busy_timeout = 2000')
         database.prepare('ATTACH ?1 AS store').run([path])
@@ -83,18 +86,18 @@ export async function guardedFile(runtime: Runtime, path: string): Promise<Guard
     const batches = batchRunner(database)
     return {
       async run(batch) {
-        const verdict = batches.runBare(batch)
-        if (verdict.kind === 'failed') throw verdict.error
-        return verdict.outcome
+        const result = batches.runBare(batch)
+        if (result.kind === 'failed') throw result.error
+        return result.outcome
       },
       close,
     }
   }
 
-  function opened(): NonNullable<typeof current> {
+  function getFile(): NonNullable<typeof current> {
     // A read that was sent ahead may come after a failure has ended the move.
     if (isClosed) throw new ClosedError(`"${path}" is closed`)
-    current ??= isPrepared ? openFile(runtime, path) : reader()
+    current ??= isPrepared ? openFile(runtime, path) : openReadOnly()
     return current
   }
 
@@ -104,9 +107,9 @@ export async function guardedFile(runtime: Runtime, path: string): Promise<Guard
     await (await closing?.catch(() => undefined))?.close() // The caller that opened it has received the error.
   }
 
-  await opened()
+  await getFile()
   return {
-    run: async (batch) => (await opened()).run(batch),
+    run: async (batch) => (await getFile()).run(batch),
     listen: () => () => {},
     close() {
       isClosed = true

@@ -13,8 +13,8 @@ import {
   pageItemsMax,
 } from '../../shared/jobs/job-transfer.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { advanced, now, nowToReaders } from '../counter.ts'
-import { clockParameters, dueClock } from '../due-clock.ts'
+import { advanceCounter, now, nowForReads } from '../counter.ts'
+import { clockParameters, createDueClock } from '../due-clock.ts'
 import { insertTags, taggedJobColumns } from '../jobs/tags.ts'
 import type { SqliteTransferContext } from './context.ts'
 
@@ -32,14 +32,14 @@ const partTables: Readonly<Record<PartType, string>> = {
   output: 'holdfast_job_output',
 }
 /** Finds the rows `part` of the row `job`. */
-const ofJob: Readonly<Record<PartType, string>> = {
+const belongsToJob: Readonly<Record<PartType, string>> = {
   entry: 'part.job = job.seq',
   output: 'part.scope = job.scope AND part.job = job.id',
 }
-const partsOf = (type: PartType): string => `${partTables[type]} part WHERE ${ofJob[type]}`
+const partRows = (type: PartType): string => `${partTables[type]} part WHERE ${belongsToJob[type]}`
 const partBytes = (type: PartType): string =>
-  `(SELECT total(${bytesOf('value')}) FROM ${partsOf(type)})`
-const OUTPUTS = `(SELECT coalesce(max(position), 0) FROM ${partsOf('output')})`
+  `(SELECT total(${bytesOf('value')}) FROM ${partRows(type)})`
+const OUTPUTS = `(SELECT coalesce(max(position), 0) FROM ${partRows('output')})`
 
 /** ?1 to ?3 are the clock, ?4 the scope, and ?5 to ?7 the cursor before the page. */
 export const jobsSql: string = `
@@ -52,7 +52,7 @@ export const jobsSql: string = `
       SELECT seq FROM holdfast_job INDEXED BY holdfast_job_listed
       WHERE scope = ?4 AND (status, changed, id) > (+at_status, +at_changed, +at_id) ORDER BY status, changed, id LIMIT 1))
   SELECT ${taggedJobColumns}, seq, pinned, child, retain, debounce, latest, outputs, items, bytes,
-    state = 'ended' AND due <= ${nowToReaders} AS expired,
+    state = 'ended' AND due <= ${nowForReads} AS expired,
     (SELECT name FROM holdfast_job_unique WHERE scope = ?4 AND job = holdfast_job.id) AS unique_key
   FROM page CROSS JOIN holdfast_job ON seq = at_seq`
 
@@ -60,16 +60,16 @@ const partColumns = (type: PartType): string =>
   `job.id, position, ${type === 'entry' ? 'name, ' : ''}part.value`
 
 export const partsSql = (type: PartType): string => `
-  SELECT ${partColumns(type)} FROM json_each(?2) one CROSS JOIN holdfast_job job CROSS JOIN ${partsOf(type)}
+  SELECT ${partColumns(type)} FROM json_each(?2) one CROSS JOIN holdfast_job job CROSS JOIN ${partRows(type)}
     AND job.scope = ?1 AND job.id = one.value ORDER BY position`
 
 export const partsAfterSql = (type: PartType): string => `
   WITH RECURSIVE page (at, items, bytes) AS (
     SELECT ?3, 0, 0
     UNION ALL
-    SELECT position, items + 1, bytes + ${bytesOf('value')} FROM page CROSS JOIN holdfast_job job CROSS JOIN ${partsOf(type)}
+    SELECT position, items + 1, bytes + ${bytesOf('value')} FROM page CROSS JOIN holdfast_job job CROSS JOIN ${partRows(type)}
       AND job.scope = ?1 AND job.id = ?2 AND position = at + 1 AND ${hasRoom})
-  SELECT ${partColumns(type)} FROM holdfast_job job CROSS JOIN ${partsOf(type)}
+  SELECT ${partColumns(type)} FROM holdfast_job job CROSS JOIN ${partRows(type)}
     AND job.scope = ?1 AND job.id = ?2 AND position > ?3 AND position <= (SELECT max(at) FROM page) ORDER BY position`
 
 const WRITE_NAME = `
@@ -86,30 +86,30 @@ const RESERVE = `
   SELECT coalesce(max(seq), 0) + ?1 + 1, '', 'reserved', 'ended', 'completed', '', 0, 0, 0, 0, 0, 0, '{}', '' FROM holdfast_job
   RETURNING seq`
 
-const written = `seq, id, state, status, pinned, grp, priority, attempt, lease, receipt, entries, child, retain, debounce, latest,
+const columnNames = `seq, id, state, status, pinned, grp, priority, attempt, lease, receipt, entries, child, retain, debounce, latest,
   created, started, changed, due, meta, progress, result, input`
 /** Without the subquery, SQLite would render each row's JSON anew for every column. */
 const ROWS = '(SELECT value FROM json_each(?2) LIMIT -1 OFFSET 0)'
 const WRITE_JOBS = `
-  INSERT INTO holdfast_job (scope, ${written}) SELECT ?1, ${written.replace(/\w+/g, "value ->> '$&'")} FROM ${ROWS} WHERE true
+  INSERT INTO holdfast_job (scope, ${columnNames}) SELECT ?1, ${columnNames.replace(/\w+/g, "value ->> '$&'")} FROM ${ROWS} WHERE true
   ON CONFLICT (scope, id) DO NOTHING`
-const GIVEN = `${ROWS} one CROSS JOIN holdfast_job job ON job.scope = ?1 AND job.id = one.value ->> 'id'`
+const ROWS_WITH_JOBS = `${ROWS} one CROSS JOIN holdfast_job job ON job.scope = ?1 AND job.id = one.value ->> 'id'`
 const WRITE_TAGS = `
   ${insertTags} SELECT ?1, job.id, status, changed, tag.key, tag.value ->> 0, tag.value ->> 1
-  FROM ${GIVEN} CROSS JOIN json_each(one.value, '$.tags') tag WHERE true ON CONFLICT DO NOTHING`
+  FROM ${ROWS_WITH_JOBS} CROSS JOIN json_each(one.value, '$.tags') tag WHERE true ON CONFLICT DO NOTHING`
 const WRITE_KEYS = `
-  INSERT OR REPLACE INTO holdfast_job_unique (scope, job, name) SELECT ?1, job.id, one.value ->> 'key' FROM ${GIVEN}`
+  INSERT OR REPLACE INTO holdfast_job_unique (scope, job, name) SELECT ?1, job.id, one.value ->> 'key' FROM ${ROWS_WITH_JOBS}`
 const WRITE_ENTRIES = `
   INSERT INTO holdfast_job_entry (job, position, name, value)
-  SELECT seq, one.value ->> 'position', one.value ->> 'name', one.value ->> 'value' FROM ${GIVEN} WHERE true
+  SELECT seq, one.value ->> 'position', one.value ->> 'name', one.value ->> 'value' FROM ${ROWS_WITH_JOBS} WHERE true
   ON CONFLICT (job, position) DO NOTHING`
 const WRITE_OUTPUT = `
   INSERT INTO holdfast_job_output (scope, job, position, value)
-  SELECT ?1, job.id, one.value ->> 'position', one.value ->> 'value' FROM ${GIVEN} WHERE true ON CONFLICT DO NOTHING`
+  SELECT ?1, job.id, one.value ->> 'position', one.value ->> 'value' FROM ${ROWS_WITH_JOBS} WHERE true ON CONFLICT DO NOTHING`
 
 export function sqliteJobCollection(context: SqliteTransferContext): Collection<JobItem> {
   const { file, database, runtime, namespace } = context
-  const reading = dueClock(runtime.clock)
+  const readClock = createDueClock(runtime.clock)
   const scope = (name: string): string => scopeOf(namespace, name)
 
   async function read(sql: string, ...parameters: SqlValue[]): Promise<readonly SqlRow[]> {
@@ -124,14 +124,15 @@ export function sqliteJobCollection(context: SqliteTransferContext): Collection<
       return (await read(NAMES, namespace)).map(({ name }) => String(name))
     },
     readName: async (name) => (await read(NAME, scope(name)))[0],
-    readJobs: (name, after) => read(jobsSql, ...clockParameters(reading()), scope(name), ...after),
+    readJobs: (name, after) =>
+      read(jobsSql, ...clockParameters(readClock()), scope(name), ...after),
     readParts: (name, type, ids) => read(partsSql(type), scope(name), JSON.stringify(ids)),
     readPartsAfter: (name, type, id, after) => read(partsAfterSql(type), scope(name), id, after),
     async writeName(name, { kind, isPaused, local }) {
       const count = local.sequenceMax + 1
       const { results } = await file.run({
         statements: [
-          advanced(reading()),
+          advanceCounter(readClock()),
           { sql: WRITE_NAME, parameters: [scope(name), namespace, name, kind, Number(isPaused)] },
           { sql: DELETE_EXPIRED, parameters: [scope(name)] },
           { sql: RESERVE, parameters: [count] },
@@ -140,7 +141,7 @@ export function sqliteJobCollection(context: SqliteTransferContext): Collection<
       return Number(results.at(-1)?.rows[0]?.seq) - count
     },
     async writeRows(name, { jobs, entries, outputs }) {
-      const each = (sql: string, rows: readonly unknown[]): SqlStatement[] =>
+      const forRows = (sql: string, rows: readonly unknown[]): SqlStatement[] =>
         rows.length === 0 ? [] : [{ sql, parameters: [scope(name), JSON.stringify(rows)] }]
       const tagged = jobs.flatMap(({ id, tags }) =>
         tags === undefined ? [] : [{ id, tags: Object.entries(JSON.parse(String(tags))) }],
@@ -150,11 +151,11 @@ export function sqliteJobCollection(context: SqliteTransferContext): Collection<
       )
       await file.run({
         statements: [
-          ...each(WRITE_JOBS, jobs),
-          ...each(WRITE_TAGS, tagged),
-          ...each(WRITE_KEYS, keyed),
-          ...each(WRITE_ENTRIES, entries),
-          ...each(WRITE_OUTPUT, outputs),
+          ...forRows(WRITE_JOBS, jobs),
+          ...forRows(WRITE_TAGS, tagged),
+          ...forRows(WRITE_KEYS, keyed),
+          ...forRows(WRITE_ENTRIES, entries),
+          ...forRows(WRITE_OUTPUT, outputs),
         ],
       })
     },

@@ -12,7 +12,7 @@ import {
 } from '../../shared/transfer/message-tables.ts'
 import { sqliteLogNames } from '../logs/names.ts'
 import type { SqliteTransferContext } from './context.ts'
-import { messageTables, replacing } from './messages.ts'
+import { messageTables, replaceRows } from './messages.ts'
 
 const queries: LogQueries = {
   removed: `
@@ -31,7 +31,7 @@ const queries: LogQueries = {
   },
 }
 
-const END = 'UPDATE holdfast_log_partition SET last = ?3 WHERE log = ?1 AND partition = ?2'
+const SET_LAST = 'UPDATE holdfast_log_partition SET last = ?3 WHERE log = ?1 AND partition = ?2'
 
 const GROUPS = `
   INSERT OR IGNORE INTO holdfast_log_group (log, name) SELECT ?1, value ->> 0 FROM json_each(?2)`
@@ -53,20 +53,20 @@ export function sqliteLogTransfer(context: SqliteTransferContext): Collection<Lo
         checkpoints.map(({ group, position }) => [group, position && Number(position)]),
       )
       const statements = [
-        replacing(
+        replaceRows(
           'holdfast_log_partition',
           'log, partition, before_first, last',
           start ? [[id, partition, beforeFirst, 0]] : [],
         ),
-        replacing(
+        replaceRows(
           'holdfast_log_entry',
           'log, partition, number, appended_ms, id, key, headers, body',
-          entries.map((one) => [
-            ...[id, partition, Number(one.position), one.appendedAtMs],
-            ...[one.id, one.key, one.headers && JSON.stringify(one.headers), one.body],
+          entries.map((entry) => [
+            ...[id, partition, Number(entry.position), entry.appendedAtMs],
+            ...[entry.id, entry.key, entry.headers && JSON.stringify(entry.headers), entry.body],
           ]),
         ),
-        { sql: END, parameters: [id, partition, Number(last)] },
+        { sql: SET_LAST, parameters: [id, partition, Number(last)] },
         { sql: GROUPS, parameters: [id, groups] },
         { sql: CHECKPOINTS, parameters: [id, groups, partition] },
       ]

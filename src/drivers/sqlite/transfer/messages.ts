@@ -21,7 +21,7 @@ export function messageTables({ file, database, namespace }: SqliteTransferConte
 }
 
 /** Inserts or replaces rows, which have their values in the order of `columns`. */
-export function replacing(
+export function replaceRows(
   table: string,
   columns: string,
   rows: readonly (readonly (SqlValue | undefined)[])[],

@@ -9,15 +9,18 @@ import { clearSql, type Deletions } from '../../shared/transfer/sql-clear.ts'
 import { sqlLeftovers } from '../../shared/transfer/sql-leftovers.ts'
 import { sqlAdditions, sqlMark } from '../../shared/transfer/sql-records.ts'
 import { highestOf, type SqlStore } from '../../shared/transfer/sql-store.ts'
-import { databaseOfFile } from '../database.ts'
+import { databaseFromFile } from '../database.ts'
 import { sqliteJobSchema } from '../jobs/tables.ts'
 import { sqliteStoreSchema } from '../schema.ts'
-import { guardedFile } from './guarded-file.ts'
+import { openGuardedFile } from './guarded-file.ts'
 import { sqliteCollections } from './index.ts'
 import { sqliteRecordItems, sqliteStore } from './records.ts'
 
 /** Triggers delete what belongs to a job. */
-const ofJobs: Deletions = ['job', 'job_rate', 'job_linger'].map((table) => [table, 'scope = ?'])
+const jobDeletions: Deletions = ['job', 'job_rate', 'job_linger'].map((table) => [
+  table,
+  'scope = ?',
+])
 
 /** A power cut can roll back `last`, but not `reserved`. */
 const HIGHEST = `
@@ -27,21 +30,21 @@ const HIGHEST = `
 
 export async function sqliteTransfer(path: string, context: DriverContext): Promise<Transfer> {
   const { runtime, namespace } = context
-  const file = await guardedFile(runtime, path)
-  const database = databaseOfFile(file)
-  const own = { runtime, namespace, file, database }
-  const store = sqliteStore(own)
-  const records = sqliteRecordItems(own)
+  const file = await openGuardedFile(runtime, path)
+  const database = databaseFromFile(file)
+  const transferContext = { runtime, namespace, file, database }
+  const store = sqliteStore(transferContext)
+  const records = sqliteRecordItems(transferContext)
   const isOld = (): boolean => file.oldNamespaces().includes(namespace)
   return {
     collections: {
-      ...sqliteCollections(own),
+      ...sqliteCollections(transferContext),
       // The names in such a file are known only after its upgrade.
       records: { ...records, names: async () => (isOld() ? ['(release 0.1)'] : records.names()) },
     },
     identity: `sqlite ${(await runtime.disk.stat(path))?.id ?? path}`,
     valueBytesMax: { records: 1_000_000 },
-    namespaces: async () => [...file.oldNamespaces(), ...(await namespacesOf(store))],
+    namespaces: async () => [...file.oldNamespaces(), ...(await listNamespaces(store))],
     activity: async () =>
       (await file.isOpenElsewhere())
         ? [{ what: 'a process that has the file open', id: 'file' }]
@@ -56,17 +59,17 @@ export async function sqliteTransfer(path: string, context: DriverContext): Prom
       await ensureSchema(context, database, sqliteStoreSchema)
       if (kinds.includes('jobs')) await ensureSchema(context, database, sqliteJobSchema)
     },
-    clear: (kind) => clearSql(store, kind, ofJobs),
+    clear: (kind) => clearSql(store, kind, jobDeletions),
     close: file.close,
   }
 }
 
-async function namespacesOf({ query, queryIfExists }: SqlStore): Promise<readonly string[]> {
+async function listNamespaces({ query, queryIfExists }: SqlStore): Promise<readonly string[]> {
   const spaces = await query('SELECT DISTINCT space FROM holdfast_document')
-  const found = spaces.flatMap(({ space }) => namespaceOfScope(String(space)) ?? [])
+  const namespaces = spaces.flatMap(({ space }) => namespaceOfScope(String(space)) ?? [])
   for (const table of ['holdfast_queue', 'holdfast_log', 'holdfast_job_name']) {
     const rows = await queryIfExists(table, `SELECT DISTINCT namespace FROM ${table}`)
-    found.push(...rows.map(({ namespace }) => String(namespace)))
+    namespaces.push(...rows.map(({ namespace }) => String(namespace)))
   }
-  return [...new Set(found)]
+  return [...new Set(namespaces)]
 }

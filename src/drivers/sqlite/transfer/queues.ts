@@ -12,11 +12,11 @@ import {
   toKeyRows,
 } from '../../shared/transfer/message-tables.ts'
 import { type QueueWriter, queueCollection } from '../../shared/transfer/queues.ts'
-import { advancedReturning } from '../counter.ts'
-import { dueClock } from '../due-clock.ts'
-import { classOf } from '../queues/publish.ts'
+import { advanceAndReadCounter } from '../counter.ts'
+import { createDueClock } from '../due-clock.ts'
+import { priorityClass } from '../queues/publish.ts'
 import type { SqliteTransferContext } from './context.ts'
-import { messageTables, replacing } from './messages.ts'
+import { messageTables, replaceRows } from './messages.ts'
 
 const queries: Omit<QueueQueries, 'nowMs'> = {
   summary: `
@@ -52,7 +52,7 @@ const PAUSE = `
   SELECT id, '', 'paused' FROM holdfast_queue WHERE namespace = ?1 AND name = ?2 AND ?3`
 
 /** SQLite gives the id of a deleted queue out again, and its cancelled ids may still be there. */
-const FORGET = `
+const DELETE_CANCELLED_IDS = `
   DELETE FROM holdfast_queue_seen WHERE queue = (SELECT -id FROM holdfast_queue WHERE namespace = ?1 AND name = ?2)`
 
 /** AUTOINCREMENT remembers the position of this row after it is deleted. */
@@ -67,7 +67,7 @@ type Offsets = readonly [number: number, position: number]
 export function sqliteQueueTransfer(context: SqliteTransferContext): Collection<QueueItem> {
   const { file, runtime, namespace } = context
   const tables = messageTables(context)
-  const reading = dueClock(runtime.clock)
+  const readClock = createDueClock(runtime.clock)
   const writer: QueueWriter = {
     async create(queue, { lengthMax, retainMs, isPaused, messages, positionMax }) {
       const { results } = await file.run({
@@ -76,8 +76,8 @@ export function sqliteQueueTransfer(context: SqliteTransferContext): Collection<
           { sql: PAUSE, parameters: [namespace, queue, Number(isPaused)] },
           { sql: RESERVE, parameters: [positionMax] },
           { sql: RESERVED },
-          advancedReturning(reading(), messages),
-          { sql: FORGET, parameters: [namespace, queue] },
+          advanceAndReadCounter(readClock(), messages),
+          { sql: DELETE_CANCELLED_IDS, parameters: [namespace, queue] },
         ],
       })
       return JSON.stringify([
@@ -92,12 +92,12 @@ export function sqliteQueueTransfer(context: SqliteTransferContext): Collection<
     },
     async addIds(queue, ids) {
       const { id } = await readOwnerRow(tables, 'queue', queue)
-      const rows = ids.map((one) => [one.isCancelled ? -id : id, one.id, 0, one.expiresAtMs])
-      const statements = [replacing('holdfast_queue_seen', 'queue, id, number, until_ms', rows)]
+      const rows = ids.map((item) => [item.isCancelled ? -id : id, item.id, 0, item.expiresAtMs])
+      const statements = [replaceRows('holdfast_queue_seen', 'queue, id, number, until_ms', rows)]
       await file.run({ statements })
     },
   }
-  const nowMs = async (): Promise<number> => reading().wallMs
+  const nowMs = async (): Promise<number> => readClock().wallMs
   return queueCollection(sqlQueueReader(tables, { ...queries, nowMs }), writer)
 }
 
@@ -106,52 +106,58 @@ function messageStatements(
   messages: readonly MessageItem[],
   [numberOffset, positionOffset]: Offsets,
 ): readonly SqlStatement[] {
-  const all = messages.map((message) => {
+  const items = messages.map((message) => {
     const { isUrgent, headers, sequence } = message
     // Other engines ignore the priority of 0.1 in the headers, so it may contradict the urgency.
-    const priority = classOf(isUrgent, headers)
-    const rank = priority < 1 === isUrgent ? priority : classOf(isUrgent, undefined)
+    const priority = priorityClass(isUrgent, headers)
+    const rank = priority < 1 === isUrgent ? priority : priorityClass(isUrgent, undefined)
     return { ...message, number: numberOffset + sequence, rank }
   })
-  const inState = (state: MessageItem['state']) => all.filter((one) => one.state === state)
+  const inState = (state: MessageItem['state']) => items.filter((item) => item.state === state)
   return [
-    replacing(
+    replaceRows(
       'holdfast_queue_message',
       'number, queue, class, attempts, due_ms, published_ms, id, key, headers, body',
-      all.map((one) => [
-        ...[one.number, queue, one.rank, one.attempts, one.state === 'delayed' ? one.sinceMs : 0],
+      items.map((item) => [
         ...[
-          one.publishedAtMs,
-          one.id,
-          one.key,
-          one.headers && JSON.stringify(one.headers),
-          one.body,
+          item.number,
+          queue,
+          item.rank,
+          item.attempts,
+          item.state === 'delayed' ? item.sinceMs : 0,
+        ],
+        ...[
+          item.publishedAtMs,
+          item.id,
+          item.key,
+          item.headers && JSON.stringify(item.headers),
+          item.body,
         ],
       ]),
     ),
-    replacing(
+    replaceRows(
       'holdfast_queue_ready',
       'queue, class, number, since_ms',
-      inState('ready').map((one) => [queue, one.rank, one.number, one.sinceMs]),
+      inState('ready').map((item) => [queue, item.rank, item.number, item.sinceMs]),
     ),
-    replacing(
+    replaceRows(
       'holdfast_queue_delayed',
       'queue, class, number, due_ms',
-      inState('delayed').map((one) => [queue, one.rank, one.number, one.sinceMs]),
+      inState('delayed').map((item) => [queue, item.rank, item.number, item.sinceMs]),
     ),
-    replacing(
+    replaceRows(
       'holdfast_queue_dead',
       'queue, number, died_ms, position, reason',
-      all.flatMap(({ number, sinceMs, letter }) =>
+      items.flatMap(({ number, sinceMs, letter }) =>
         letter ? [[queue, number, sinceMs, positionOffset + letter.position, letter.reason]] : [],
       ),
     ),
-    replacing(
+    replaceRows(
       'holdfast_queue_lane',
       'queue, key, number',
-      all.flatMap(({ key, number, letter }) => (key && !letter ? [[queue, key, number]] : [])),
+      items.flatMap(({ key, number, letter }) => (key && !letter ? [[queue, key, number]] : [])),
     ),
-    replacing(
+    replaceRows(
       'holdfast_queue_parked',
       'queue, key, reason',
       toKeyRows(messages).flatMap(({ lane, parked }) =>

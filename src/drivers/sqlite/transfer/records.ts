@@ -8,8 +8,8 @@ import { numberPlaceholders } from '../../../runtime/text/sql-text.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { sqlRecordReader } from '../../shared/transfer/sql-records.ts'
 import { type SqlStore, sqlStore, type Value } from '../../shared/transfer/sql-store.ts'
-import { nowToReaders } from '../counter.ts'
-import { clockParameters, dueClock } from '../due-clock.ts'
+import { nowForReads } from '../counter.ts'
+import { clockParameters, createDueClock } from '../due-clock.ts'
 import { inlineLengthMax } from '../records/record-statements.ts'
 import type { SqliteTransferContext } from './context.ts'
 
@@ -44,10 +44,10 @@ export function sqliteStore({ file, database, namespace }: SqliteTransferContext
 
 export function sqliteRecordItems(context: SqliteTransferContext): Collection<RecordItem> {
   const { file, namespace, runtime } = context
-  const reading = dueClock(runtime.clock)
+  const readClock = createDueClock(runtime.clock)
   async function nowMs(): Promise<number> {
     const statements = [
-      { sql: `SELECT ${nowToReaders} AS now`, parameters: clockParameters(reading()) },
+      { sql: `SELECT ${nowForReads} AS now`, parameters: clockParameters(readClock()) },
     ]
     return Number((await file.run({ mode: 'read', statements })).results[0]?.rows[0]?.now)
   }
@@ -55,7 +55,7 @@ export function sqliteRecordItems(context: SqliteTransferContext): Collection<Re
     ...sqlRecordReader(sqliteStore(context), columns, nowMs),
     async write(name, items) {
       const space = scopeOf(namespace, name)
-      const statementsOf = ({ key, value, dueAtMs, expiresAtMs, local }: RecordItem) => {
+      const toStatements = ({ key, value, dueAtMs, expiresAtMs, local }: RecordItem) => {
         const isLong = value.length > inlineLengthMax
         const row: SqlValue[] = [
           space,
@@ -67,8 +67,8 @@ export function sqliteRecordItems(context: SqliteTransferContext): Collection<Re
         const long = isLong ? [{ sql: WRITE_LONG, parameters: [space, key, value] }] : []
         return [{ sql: WRITE, parameters: [...row, isLong ? null : value] }, ...long]
       }
-      for (let at = 0; at < items.length; at += batchMax) {
-        await file.run({ statements: items.slice(at, at + batchMax).flatMap(statementsOf) })
+      for (let start = 0; start < items.length; start += batchMax) {
+        await file.run({ statements: items.slice(start, start + batchMax).flatMap(toStatements) })
       }
       return undefined
     },

@@ -6,9 +6,9 @@ import type { DriverContext } from '../../../ports/driver.ts'
 import { type MovablePort, parseMark } from '../../../ports/transfer/move-mark.ts'
 import { hasTable } from '../../../runtime/migrations/sql-target.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { databaseOfFile } from '../database.ts'
+import { databaseFromFile } from '../database.ts'
 import { migrations } from '../migrations.ts'
-import { markStatement } from '../records/record-statements.ts'
+import { moveMarkerStatement } from '../records/record-statements.ts'
 
 /** ?1 is the namespace, and ?2 its scope. An unfinished saga is a record with a due time. */
 const searches = [
@@ -39,7 +39,7 @@ const searches = [
  * @param ports those that another engine serves.
  * @returns descriptions of the work of these ports that has not been moved.
  */
-export async function unfinishedWork(
+export async function findUnfinishedWork(
   { runtime, namespace }: DriverContext,
   path: string,
   ports: readonly string[],
@@ -50,17 +50,21 @@ export async function unfinishedWork(
   })
   if (file === undefined) return ['data of release 0.1']
   try {
-    const { results } = await file.run({ mode: 'read', statements: [markStatement(namespace)] })
-    const mark = parseMark(results[0]?.rows[0]?.value as string | undefined)
-    const found: string[] = []
+    const { results } = await file.run({
+      mode: 'read',
+      statements: [moveMarkerStatement(namespace)],
+    })
+    const marker = parseMark(results[0]?.rows[0]?.value as string | undefined)
+    const descriptions: string[] = []
     for (const { port, table, what, from } of searches) {
-      if (!ports.includes(port) || mark.ports[port as MovablePort]?.state === 'left') continue
-      if (!(await hasTable(databaseOfFile(file), table))) continue
+      if (!ports.includes(port) || marker.ports[port as MovablePort]?.state === 'left') continue
+      if (!(await hasTable(databaseFromFile(file), table))) continue
       const parameters = [namespace, scopeOf(namespace, '')]
       const statements = [{ sql: `SELECT 1 FROM ${from} LIMIT 1`, parameters }]
-      if ((await file.run({ mode: 'read', statements })).results[0]?.rows.length) found.push(what)
+      if ((await file.run({ mode: 'read', statements })).results[0]?.rows.length)
+        descriptions.push(what)
     }
-    return found
+    return descriptions
   } finally {
     await file.close()
   }
