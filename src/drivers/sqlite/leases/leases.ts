@@ -25,8 +25,6 @@ import {
 import { toLeaseAnswer, toRenewedLease } from '../../shared/lease-replies.ts'
 import { requireName, scopeOf } from '../../shared/names.ts'
 import { leaseSweeps } from '../../shared/polling/sweeps.ts'
-import { createLeaseWaiters } from './lease-line.ts'
-import { createLockBatcher, type LockBatcher } from './lease-locks.ts'
 import {
   acquireStatements,
   beginTurns,
@@ -41,6 +39,8 @@ import {
 } from './lease-statements.ts'
 import { retryMaxMs, turnMs } from './lease-tables.ts'
 import { type OpeningRead, openLeaseTokens } from './lease-tokens.ts'
+import { createLockBatcher, type LockBatcher } from './lock-batcher.ts'
+import { createLeaseWaiters } from './waiters.ts'
 
 const capabilities: LeaseCapabilities = {
   fencing: 'strict',

@@ -17,7 +17,7 @@ import { claimStatements, parseClaimed, parseNextSweepMs } from './claim.ts'
 import { buildExchangeBatch, heartbeatStatement, unregisterStatement } from './exchange.ts'
 import type { WaitingConsumer } from './publisher.ts'
 import { requeueStatements } from './settle.ts'
-import type { TickScheduler } from './turn-end.ts'
+import type { TickScheduler } from './tick-scheduler.ts'
 
 export interface SqliteConsumerOptions {
   readonly file: SqlFile

@@ -10,7 +10,7 @@ import { createBatcher, isRefusedValue, splitOnRefusal } from '../../shared/batc
 import { advanceCounter } from '../counter.ts'
 import type { ClockReading } from '../due-clock.ts'
 import { parsePublishResults, publishStatements } from './publish.ts'
-import type { TickScheduler } from './turn-end.ts'
+import type { TickScheduler } from './tick-scheduler.ts'
 
 /** A consumer in this process that has free capacity and is waiting for messages. */
 export interface WaitingConsumer {

@@ -31,7 +31,7 @@ import { sqliteConsumer } from './consumer.ts'
 import { sqliteQueueInspection } from './inspection.ts'
 import { createPublisher, type WaitingConsumer } from './publisher.ts'
 import { parseQueueStats, statsStatement } from './stats.ts'
-import { createTickScheduler } from './turn-end.ts'
+import { createTickScheduler } from './tick-scheduler.ts'
 
 export interface SqliteQueuesOptions {
   readonly runtime: Runtime
