@@ -192,7 +192,7 @@ export function openLink(client: RedisClient, options: LinkOptions, listener?: L
           timer.cancel()
           settle(error)
         }
-        const waiter = { go: withCleanup(() => resolve()), fail: withCleanup(reject) }
+        const waiter = { succeed: withCleanup(() => resolve()), fail: withCleanup(reject) }
         const timer = timers.schedule(connectWithinMs, () => waiter.fail(unreachableError(failure)))
         waiters.add(waiter)
         if (stall)
