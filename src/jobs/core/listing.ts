@@ -185,7 +185,7 @@ function toPartialSummary(values: JobValues, job: StoredJob) {
   return { ...toSummary(decoders, { ...job, meta }), unreadable }
 }
 
-type Decoders = Pick<JobValues, 'readInput' | 'readProgress' | 'readEnd'>
+type Decoders = Pick<JobValues, 'decodeInput' | 'decodeProgress' | 'decodeEnd'>
 
 export function toSummary(
   values: Decoders,

@@ -28,7 +28,7 @@ export interface Misfit {
 
 const plain = (value: unknown): unknown =>
   JSON.parse(encodeValue('a stored value', value, Infinity))
-const plainEntries = { readEntry: (_: string, { value }: { value: string }) => decodeValue(value) }
+const plainEntries = { decodeEntry: (_: string, { value }: { value: string }) => decodeValue(value) }
 
 export async function exportRuns(
   core: JobClient,

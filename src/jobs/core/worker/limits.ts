@@ -125,7 +125,7 @@ function parseRateState(
   return [lastMs, Math.max(0, burst - used)]
 }
 
-type RateCapacity = Omit<Capacity, 'after'> & { stateAfter(starts: number): readonly number[] }
+type RateCapacity = Omit<Capacity, 'stateAfter'> & { stateAfter(starts: number): readonly number[] }
 
 /** The state is a time, the tokens at that time, and how many were missing then. */
 function bucketCapacity(rule: RateRule, state: readonly number[], nowMs: number): RateCapacity {

@@ -80,11 +80,11 @@ export class History {
   /** Grows when an operator changes the past, so that a replay in memory is out of date. */
   revision = 0
   readonly #id: string
-  readonly #codec: Pick<JobValues, 'readEntry'>
+  readonly #codec: Pick<JobValues, 'decodeEntry'>
   readonly #unread = new Map<string, { readonly all: StoredMessage[]; from: number }>()
   readonly #children = new Map<string, CallRecord>()
 
-  constructor(id: string, codec: Pick<JobValues, 'readEntry'>) {
+  constructor(id: string, codec: Pick<JobValues, 'decodeEntry'>) {
     this.#id = id
     this.#codec = codec
   }
