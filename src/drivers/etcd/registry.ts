@@ -59,7 +59,7 @@ export function etcdRegistry(
     async openSession(options) {
       requireSession(options, capabilities.ttlMinMs)
       const number = await base()
-      const askedMs = runtime.clock.monotonicMs()
+      const sentMs = runtime.clock.monotonicMs()
       const { lease, ttlMs } = await client.grant(options.ttlMs)
       const put = { put: `${keysOf(namespace, 'sessions/')}${lease}`, value: options.owner, lease }
       const { revision } = await client.transact({ compare: [], success: [put] })
@@ -67,7 +67,7 @@ export function etcdRegistry(
       const isMine = (key: string): Condition => {
         return { keys: { key: prefix + key }, of: 'lease', is: 'equal', to: lease }
       }
-      const session = { incarnation, ttlMs: Math.min(ttlMs, options.ttlMs), askedMs }
+      const session = { incarnation, ttlMs: Math.min(ttlMs, options.ttlMs), sentMs }
       return registrySession(runtime, session, {
         keepAlive: () => client.keepAlive(lease, options.ttlMs / 4),
         async register(key, value) {

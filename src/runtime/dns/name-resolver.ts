@@ -97,7 +97,7 @@ async function queryServer(
     responseId === id &&
     (question === undefined ||
       (question.type === type && question.name.toLowerCase() === plainName(name).toLowerCase()))
-  const pending = { server, bytes: writeMessage(query), isOurs: matches, timeoutMs, signal }
+  const pending = { server, bytes: writeMessage(query), matches, timeoutMs, signal }
   const response = await queryOverUdp(runtime, pending)
   return response?.isTruncated ? queryOverTcp(runtime, pending) : response
 }

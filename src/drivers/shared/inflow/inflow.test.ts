@@ -43,7 +43,7 @@ function consuming(
       asked.push({ atMs, take: request.take, settled })
       return answer(request)
     },
-    rest: (maxMs: number, signal: AbortSignal) =>
+    waitForWork: (maxMs: number, signal: AbortSignal) =>
       sleep(runtime.timers, maxMs, { signal }).catch(() => {}),
     abandon: () => void told.push('abandoned'),
     leave: async () => void told.push('left'),

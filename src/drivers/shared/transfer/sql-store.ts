@@ -21,7 +21,7 @@ export interface SqlStore {
 export function sqlStore(
   database: DatabaseStore,
   namespace: string,
-  { query, change }: Pick<SqlStore, 'ask' | 'change'>,
+  { query, change }: Pick<SqlStore, 'query' | 'change'>,
 ): SqlStore {
   const has = (table: string): Promise<boolean> => hasTable(database, table)
   return {

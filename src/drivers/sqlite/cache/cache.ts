@@ -95,7 +95,7 @@ const bind = (sql: string, ...parameters: SqlValue[]): SqlStatement => ({ sql, p
 export function sqliteCacheEngine(
   file: SqlFile,
   { runtime, namespace, durability }: SqliteCacheOptions,
-): Required<Omit<CacheEngine, 'lookAlone'>> {
+): Required<Omit<CacheEngine, 'readOne'>> {
   const readClock = createDueClock(runtime.clock)
   const scope = (space: string): string => scopeOf(namespace, space)
 

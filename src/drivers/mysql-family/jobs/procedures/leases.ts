@@ -33,7 +33,7 @@ export const exactDue: string = `if(state = 'running', coalesce(${leaseExpiry}, 
 export const runningJobs =
   "holdfast_job force index (holdfast_job_due) where scope = ? and state = 'running'"
 
-/** What `storedJobOf` reads. */
+/** What `toStoredJob` reads. */
 export const storedJobColumns: string = `id, state, status, input, meta, grp, priority, attempt, lease, entries, progress, result,
     tags, receipt, created, started, changed, ${exactDue} as due`
 
