@@ -26,7 +26,7 @@ export interface EntryOptions {
    */
   readonly key?: string
   /**
-   * Deduplication id: each group skips a repeat for ten minutes or more, within the last 10_000 messages of the partition.
+   * Deduplication id: each group skips a repeat that is stored within ten minutes of the first.
    * Never reuse an id for another message. 1 to 200 characters.
    * @defaultValue a new id for each call
    */
