@@ -70,7 +70,7 @@ engineSuite('redis', 'Redlock on three masters', () => {
   const passMs = (durationMs: number) => sleep(timers, durationMs)
   const benchOf = (store: LeaseStore) => ({
     ...{ store, network, runtime, unique, passMs },
-    duplicate: async () => open(servers),
+    another: async () => open(servers),
   })
 
   it('warns of one server behind two clients, of a short delay, and of masters without a vote', async () => {
