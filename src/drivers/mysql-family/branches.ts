@@ -34,7 +34,7 @@ export function mariadbBranches(
       format = await checkedFormat(ask)
     },
     async begin(ask, id) {
-      // Nobody else can end a branch while its connection lives. The named lock tells which one that is.
+      // No other session can end a branch while its connection is open. The named lock identifies that connection.
       await ask('DO GET_LOCK(?, 0)', id.key)
       await ask(`XA START ${xid(id)}`)
     },

@@ -1,8 +1,8 @@
 /**
- * Stored procedures and statements on MariaDB or MySQL, over the user's own pool of mysql2.
+ * The driver's connection to MySQL or MariaDB: stored procedures and statements over the user's mysql2 pool.
  *
- * A write of several statements is a procedure. It sets READ COMMITTED for its own transaction and ends that, so a call is one round trip
- * and the pool's connections keep the settings that the user gave them.
+ * A write of several statements is a procedure, which runs its own transaction at READ COMMITTED. A call is therefore one
+ * round trip, and the pool's connections keep the user's settings.
  */
 import { isMysqlReadOnly } from '../../errors/mysql-outcome.ts'
 import { ConfigurationError } from '../../errors.ts'
@@ -39,9 +39,9 @@ export interface MariadbConnectionOptions {
   readonly prepare?: (server: ServerKind) => Promise<unknown>
   /** Created after `prepare`, for a store that is used without the driver. */
   readonly tables?: readonly Definition[]
-  /** A statement without an answer for so long is cancelled. Default: 5_000. */
+  /** A statement without a response for this long is cancelled. Default: 5_000. */
   readonly answerWithinMs?: number
-  /** Default: background failures are not reported. */
+  /** Receives background failures. By default they are not reported. */
   readonly outages?: Outages
   /** Receives the findings about the server, and `storeEmptied`. */
   readonly context?: Pick<DriverContext, 'namespace' | 'observer'>
@@ -53,23 +53,29 @@ export type MariadbValue = string | number | bigint | null
 export interface MariadbStatements {
   /** One statement, with autocommit. */
   query<Row>(text: string, values?: readonly MariadbValue[]): Promise<readonly Row[]>
-  /** Calls a procedure, and again if a deadlock rolled it back. @returns a list of rows for each of its selects. */
+  /**
+   * Calls a procedure, and retries it after a deadlock.
+   * @returns a list of rows for each of its result sets.
+   */
   call(procedure: string, values: readonly MariadbValue[]): Promise<readonly (readonly unknown[])[]>
 }
 
 export interface MariadbConnection extends MariadbStatements {
   readonly product: Product
-  /** For heartbeats and acknowledgements: they are first in line, and have a connection reserved. */
+  /** For heartbeats and acknowledgements: they have a reserved connection, and go before other statements. */
   readonly urgent: MariadbStatements
   /** For statements that do not need the driver's tables. */
   readonly connections: CheckedConnections
   /** Reads the server's settings once, and reports those that are unsafe. */
   settings(): Promise<ServerSettings>
-  /** For a schema that only some services need. The result runs `prepare` once; it runs again if tables disappear. */
+  /**
+   * Registers a schema that only some services need. The returned function runs `prepare` once, and it is rerun if tables
+   * disappear.
+   */
   prepareLater(prepare: (server: ServerKind) => Promise<unknown>): OpenOnce<void>
   /** Reports that something which this process had seen is no longer stored. */
   reportReset(lost: string): void
-  /** For the background work of the stores. */
+  /** Reports failures of the stores' background work. */
   readonly outages: Outages
   /** Cancels the statements in flight. The pool stays open: it is the user's. */
   close(): Promise<void>
@@ -102,7 +108,7 @@ export function mariadbConnection(
   })
 
   const preparedLater: ((server: ServerKind) => Promise<unknown>)[] = []
-  /** Not when the driver opens: a service that only joins transactions needs no tables, and no right to create them. */
+  /** This runs on first use, because a service that only joins transactions needs no tables, nor the privilege to create them. */
   const ready = openOnce(async () => {
     const found = await settings()
     const refusal = refusalOf(found)
@@ -119,7 +125,7 @@ export function mariadbConnection(
     return server
   })
 
-  /** Repeats a statement that the server has rolled back, if the cause is gone by then. */
+  /** Runs a statement. It retries after a deadlock, and once after missing tables or a demoted primary. */
   async function execute(
     how: StatementOptions,
     text: string,

@@ -1,5 +1,5 @@
 /**
- * The user's own database on MariaDB or MySQL, for what runs by itself and for transactions that Holdfast opens.
+ * The user's own database on MySQL or MariaDB: standalone statements, and transactions that Holdfast opens.
  */
 
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
@@ -96,7 +96,7 @@ async function begin(
   if (!readOnly) await ask('SAVEPOINT holdfast')
 }
 
-/** After a failover, the id of a connection means another one. */
+/** Identifies the server, because after a failover the same connection id refers to another connection. */
 const serverName = `CONCAT(@@hostname, ':', @@port, ':', @@server_id)`
 
 async function kill(pool: Mysql2Pool, id: number, server: string): Promise<void> {

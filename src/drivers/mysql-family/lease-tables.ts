@@ -1,6 +1,6 @@
 /**
- * Tables and procedures of leases in MariaDB. A name is a row, which outlives its leases and has the last token;
- * whoever changes its holders locks that row first.
+ * The tables and procedures for leases in MySQL and MariaDB. Each name has a row that outlives its leases and holds the last
+ * token. Every acquire or release that changes the holders locks that row first.
  */
 import {
   attemptText,
@@ -14,12 +14,12 @@ import {
 /** A namespace and a name: see `scopeOf`. */
 const nameText = textOf(620)
 
-/** Names in a page of the list, and of the sweep. */
+/** The number of names in one page of a listing, and in one sweep. */
 export const listMax = 1_000
 
 /**
- * Ends the lease of one attempt (`*`: of all) and asks for another, in one step; either may be null. `in_old_token` null:
- * whatever token it has. Refuses first without a lock, so that many who wait do not hold up the holder.
+ * Releases the lease of one attempt (`*` for all) and acquires another, atomically. Either may be null. A null `in_old_token`
+ * matches any token. A refusal is first checked without a lock, so that many waiters do not delay the holder.
  */
 const exchange: Definition = procedure({
   name: 'holdfast_lease_exchange',
@@ -65,7 +65,7 @@ const exchange: Definition = procedure({
     cast((soonest - t) / 1000 as double) as ms;`,
 })
 
-/** Gives how long it lives now; no row: it is gone. */
+/** Returns the remaining time to live, or no row if the lease is lost. */
 const renew: Definition = procedure({
   name: 'holdfast_lease_renew',
   parameters: `in_name ${nameText}, in_attempt ${attemptText}, in_token bigint, in_ttl_ms bigint`,
@@ -78,8 +78,9 @@ const renew: Definition = procedure({
 })
 
 /**
- * Forgets names that nobody has taken for an hour, among the next thousand after `in_after`. Their tokens start at the
- * clock again, so they grow unless that was set back by more. Gives where to go on; null: from the start.
+ * Deletes the names that have not been acquired for an hour, among the next thousand after `in_after`. Their tokens start from
+ * the clock again, so they still grow unless it was set back by more than that. Returns the next cursor, or null to start
+ * over.
  */
 const sweep: Definition = procedure({
   name: 'holdfast_lease_sweep',
@@ -119,6 +120,6 @@ export const readStatement: string = `select cast(token as char) as token, holde
     cast((ends - ${nowUs}) / 1000 as double) as ms
   from holdfast_lease_holder where name = ? and ends > ${nowUs} order by holdfast_lease_holder.token desc`
 
-/** Arguments: the last name of the page before, the prefix, and the end of what begins with it. */
+/** Arguments: the last name of the previous page, the prefix, and the upper bound of the names with that prefix. */
 export const listStatement: string = `select distinct name from holdfast_lease_holder
   where name > ? and name >= ? and name < ? and ends > ${nowUs} order by name limit ${listMax}`

@@ -1,5 +1,5 @@
 /**
- * LeaseStore in MariaDB. There is no line and there are no wake-ups: who waits asks again, less and less often.
+ * `LeaseStore` on MySQL and MariaDB. There is no wait queue and there are no notifications, so waiters poll with backoff.
  */
 
 import type {

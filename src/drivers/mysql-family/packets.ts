@@ -6,7 +6,10 @@ import type { LogEntry } from '../../ports/log-store.ts'
 import type { Product } from './server/errors.ts'
 import type { ServerSettings } from './server/findings.ts'
 
-/** Of text in one call. JSON writes a character in up to six bytes; the server's default packet has 16 million. */
+/**
+ * The most characters in one call. JSON needs up to six bytes for a character, and the server's default packet holds 16
+ * million.
+ */
 const lettersMax = 2_000_000
 const namesLettersMax = 1_000
 const headersLettersMax = 10_000

@@ -1,8 +1,9 @@
 /**
- * Stored procedures in MariaDB and MySQL: each is one transaction at READ COMMITTED, whatever the session's level is, and leaves
- * none open. Above that level InnoDB locks the gaps between rows, and callers with different keys deadlock.
+ * Builders for stored procedures in MySQL and MariaDB. A procedure is one transaction at READ COMMITTED, whatever the
+ * session's level, and leaves none open. At higher levels InnoDB locks the gaps between rows, and callers with different keys
+ * deadlock.
  *
- * Parameters begin with `in_`: a column of the same name would hide in them.
+ * Parameter names start with `in_`, because they would shadow a column of the same name.
  */
 import { errnoOf } from './server/errors.ts'
 import { mysqlProcedure, mysqlStatement } from './server/mysql-syntax.ts'
@@ -21,12 +22,15 @@ export const statementsFor = (
     return server === 'mysql' ? mysqlProcedure(one.text, one.loops) : one.text
   })
 
-/** The server no longer has what the caller had seen. The state 40001 makes it a refusal, should it reach the user. */
+/**
+ * Signals that the server has lost data that the caller had seen. SQLSTATE 40001 gives it the outcome `not-applied`, should it
+ * reach the user.
+ */
 export const signalReset =
   "signal sqlstate '40001' set mysql_errno = 45001, message_text = 'the store was emptied, restored or failed over';"
 export const isReset = (error: unknown): boolean => errnoOf(error) === 45_001
 
-/** Compared byte by byte, blanks at the end included. */
+/** A text type that is compared byte by byte, including trailing spaces. */
 export const textOf = (lengthMax: number): string =>
   `varchar(${lengthMax}) character set utf8mb4 collate utf8mb4_nopad_bin`
 export const longText = 'longtext character set utf8mb4 collate utf8mb4_nopad_bin'
@@ -35,7 +39,7 @@ export const attemptText = 'varchar(64) character set ascii collate ascii_bin'
 /** The server's clock in microseconds. In UTC, as local times repeat an hour each autumn. */
 export const nowUs = `timestampdiff(microsecond, '1970-01-01', utc_timestamp(6))`
 
-/** A token or version from the clock, in ms × 1,024: those of a new store start above those of the one before it. */
+/** Derives a token or version from the clock, as ms × 1,024, so that those of a new store start above those of its predecessor. */
 export const clockTokenAt = (us: string): string => `(${us} * 128 div 125)`
 
 export interface Procedure {
@@ -44,7 +48,7 @@ export interface Procedure {
   /** Declarations, each with its semicolon. */
   readonly locals?: string
   readonly body: string
-  /** What it answers, after the commit. */
+  /** The statements that select the result, after the commit. */
   readonly answer?: string
   /** The columns of each `for … in (select …)`, in order of appearance: `'id bigint, due int'`. MySQL cannot infer them. */
   readonly loops?: readonly string[]

@@ -98,7 +98,7 @@ export function mariadbQueues(
       const unlocked = await rowsAmong(unlockedRowsStatement, rows)
       return rows.filter((row) => unlocked.has(row) || !stored.has(row))
     },
-    // By empty publishes, which take the queue's lock first. A `delete` beside them could deadlock.
+    // Purges through empty publishes, which lock the queue first. A separate `delete` could deadlock with publishers.
     async purgeIds(queue, count) {
       const [row] = await connection.query<{ expired: number }>(expiredIdsStatement, [
         queue.id,

@@ -1,6 +1,6 @@
 /**
- * Tables and procedures of records in MariaDB. A deleted or expired record stays for an hour as a row without a value,
- * so that the next one of its name gets a larger version even if the clock is set back.
+ * The tables and procedures for records in MySQL and MariaDB. A deleted or expired record stays for an hour as a tombstone, so
+ * that the next record with its key gets a larger version even if the clock is set back.
  */
 import { clockTokenAt, type Definition, longText, nowUs, procedure, textOf } from './procedure.ts'
 
@@ -16,7 +16,7 @@ const put: Definition = procedure({
   locals: `
   declare t, old, ends, new_version bigint;
   declare is_there boolean default false;`,
-  // Without a row there is nothing to lock; so a creation inserts one first, and a refused one finds the row there.
+  // A missing row cannot be locked, so a creation upserts one first.
   body: `
   if in_expected is null then
     insert into holdfast_record (space, name, version) values (in_space, in_name, 0)
@@ -39,7 +39,7 @@ const put: Definition = procedure({
   answer: 'select cast(new_version as char) as answer;',
 })
 
-/** Answers null for a refusal and an empty text for what is no number. */
+/** Returns the sum, null if it is refused, or an empty string if the record is not a number. */
 const add: Definition = procedure({
   name: 'holdfast_record_add',
   parameters: `in_space ${spaceText}, in_name ${nameText}, in_by bigint, in_min bigint, in_max bigint,
@@ -88,8 +88,8 @@ const add: Definition = procedure({
 })
 
 /**
- * A select for each record that it takes, then one that says in how many milliseconds the next is due that is not now.
- * The index is named: sorted rows would all be locked, also those past the limit, and others would skip them.
+ * Returns a result set for each record that it takes, and then the milliseconds until the next record is due. The index is
+ * forced, because a sort would lock all due rows, even those past the limit, and other callers would skip them.
  */
 const take: Definition = procedure({
   name: 'holdfast_record_take',
@@ -115,7 +115,7 @@ const take: Definition = procedure({
 
 const sweepMax = 1_000
 
-/** Removes some of what has ended for an hour, and of the ids that may be forgotten. Says whether there is more. */
+/** Deletes a batch of records that expired over an hour ago, and of expired addition ids. Returns whether more are left. */
 const sweep: Definition = procedure({
   name: 'holdfast_record_sweep',
   parameters: '',

@@ -1,5 +1,5 @@
 /**
- * RecordStore in MariaDB: each write is one call of a procedure, and `SKIP LOCKED` hands out records whose time has come.
+ * `RecordStore` on MySQL and MariaDB. Each write is one procedure call, and due records are claimed with `SKIP LOCKED`.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'

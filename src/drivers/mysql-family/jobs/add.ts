@@ -61,16 +61,17 @@ export interface JoinedAdd {
   readonly digestsOf: TagDigests
   /** Letters and digits, unique to this call. */
   readonly token: string
-  /** Reads the committed job of that id, on another connection. */
+  /** Reads the committed job with that id, on another connection. */
   readCommitted(id: string): Promise<StoredJob | undefined>
 }
 
-/** As `random.id()` makes them. Such an id is new, so nothing is gained by looking for it. */
+/** Matches the ids that `random.id()` generates. Such an id is new, so checking for it is pointless. */
 const generatedId = /^[0-9a-f]{32}$/
 
 /**
- * A lock would last until the user's commit, so a repeat is recognised without one: by the transaction's snapshot, and, as that
- * may be old, by the committed row. The first statement is the one that writes, so it comes before a commit that did not wait.
+ * Adds a job in the user's transaction. A lock would last until the user's commit, so a duplicate is detected without one:
+ * from the transaction's snapshot and, since that may be stale, from the committed row. The first statement is the write, so
+ * that it precedes the commit even if the user did not await this call.
  */
 export function* addInTransaction(add: JoinedAdd): TransactionPart<AddResult> {
   const { job } = add
@@ -143,7 +144,10 @@ function* callAddIn(
   return String(outcome).split(' ')
 }
 
-/** A part can wait only for statements. The promise must have a timeout of its own. */
+/**
+ * Waits for a promise by yielding `sleep` statements, because a transaction part can wait only for statements. The promise
+ * must have its own timeout.
+ */
 function* waitFor<Value>(promise: Promise<Value>): TransactionPart<PromiseSettledResult<Value>> {
   let settled: PromiseSettledResult<Value> | undefined
   void Promise.allSettled([promise]).then(([result]) => {

@@ -19,7 +19,7 @@ export interface AdminContext {
   readonly statements: MariadbStatements
   readonly namespace: string
   createTables(): Promise<void>
-  /** Creates none. */
+  /** Returns whether the tables exist, without creating them. */
   hasTables(): Promise<boolean>
 }
 

@@ -13,7 +13,7 @@ export const isLockTimeout = (error: unknown): boolean => errnoOf(error) === 120
 /** MariaDB's errors for JSON that it cannot read, such as half of a surrogate pair. They have no SQLSTATE of their own. */
 const unreadableJson: readonly unknown[] = [4035, 4036, 4037, 4038, 4039, 4040]
 
-/** @returns the rows of all its selects. */
+/** @returns the rows of all the procedure's result sets. */
 export async function callProcedure(
   statements: MariadbStatements,
   name: string,

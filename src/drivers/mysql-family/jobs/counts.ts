@@ -1,8 +1,8 @@
 /**
  * Counts the jobs of a name by status. For a name with many ended jobs, readers store how many ended before a watermark.
  *
- * The number of those jobs is the stored one, less the removals that were logged at or after the watermark. Each stored row is
- * computed from one snapshot, so readers need no lock. Release 0.3 logs no removal, so all jobs are counted again from time to time.
+ * The current number of those jobs is the stored one, minus the removals logged at or after the watermark. Each stored row is
+ * computed from one snapshot, so readers need no lock. Release 0.3 logs no removals, so all jobs are recounted periodically.
  */
 import { endStatuses, hasEnded, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import { unfinishedStatuses, watermarkLagMs } from '../../shared/jobs/counts.ts'
@@ -14,9 +14,9 @@ import { nowMs } from './sql.ts'
 
 type Row = Rows[number]
 
-/** Fewer ended jobs are counted every time. */
+/** A count is stored only for at least this many ended jobs. Fewer are counted on every read. */
 const storedMin = 10_000
-/** More jobs are counted again less often, so that the cost for each second stays the same. */
+/** The time between recounts grows with the number of jobs, so that the cost per second stays constant. */
 const recountMsPerJob = 1
 const advanceEveryMs = 10_000
 /** The server is read-only, or the account may not write. */

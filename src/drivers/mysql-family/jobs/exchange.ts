@@ -1,5 +1,5 @@
 /**
- * The exchanges of many names as arguments of `holdfast_job_exchange_batch`, and its rows as results.
+ * Encodes the exchanges of many job names as arguments of `holdfast_job_exchange_batch`, and parses its rows.
  */
 import type {
   Exchange,
@@ -35,7 +35,7 @@ const sweepEveryMs = 10_000
 /** When maintenance that has timed out is tried again. */
 const maintenanceRetryMs = 1_000
 
-/** A lock timeout rolls the call back. It is then repeated without waiting, and at last without maintenance. */
+/** A lock timeout rolls the call back. It is then retried without waiting for locks, and finally without maintenance. */
 export async function exchangeBatch(
   context: ExchangeContext,
   requests: readonly ScopedExchange[],
@@ -212,7 +212,7 @@ function inTurns(jobs: readonly StoredJob[]): readonly StoredJob[] {
   return placed.sort((a, b) => a.place - b.place).map(({ job }) => job)
 }
 
-/** A name that is paused has no row `gate`. */
+/** A paused name has no row for the part `gate`, which holds the limiter state. */
 function surveyResultOf(rows: Rows, nowMs: number): SurveyResult | undefined {
   const parts = (wanted: string): Rows => rows.filter(({ part }) => part === wanted)
   const [name] = parts('gate')

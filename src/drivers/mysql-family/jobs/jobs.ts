@@ -1,6 +1,6 @@
 /**
- * Jobs and workflow runs in MariaDB and MySQL. Each change is one call of a procedure. Hints reach only this process;
- * the others poll.
+ * Jobs and workflow runs in MySQL and MariaDB. Each change is one procedure call. Notifications reach only this process, so
+ * other processes poll.
  */
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
@@ -76,14 +76,14 @@ export function mariadbJobs(
     return (await callProcedure(connection, 'holdfast_job_read', values)).map(toStoredJob)
   }
 
-  /** Brings them up to date if they exist. */
+  /** Returns whether the tables exist, and migrates them if so. */
   async function hasTables(): Promise<boolean> {
     if (!tables.attempt && !(await hasTable(database, 'holdfast_job_name'))) return false
     await tables()
     return true
   }
 
-  /** After the tables were emptied. */
+  /** Declares names again after the tables were emptied. */
   async function declareMissing(names: readonly string[]): Promise<void> {
     const stored = await connection.query<Row>(namesStatement, [namespace])
     for (const name of names.filter((one) => !stored.some((row) => row.name === one))) {

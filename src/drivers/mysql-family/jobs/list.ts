@@ -1,9 +1,9 @@
 /**
- * One page of `list`.
+ * `JobStore.list` on MySQL and MariaDB.
  *
- * The index of tags has neither status nor time, because release 0.3 would not update them. So a page by tags either sorts all
- * jobs of the rarest tag, or filters the jobs of the status in their order. The first is cheap for a rare tag, and the second for
- * a common one. Both are tried with a growing limit on the rows that they read, until one fits.
+ * The tag index has neither status nor time, because release 0.3 would not update them. A page with tags therefore either
+ * sorts all jobs of the rarest tag, or filters the jobs of the status in order. The first is cheap for a rare tag, and the
+ * second for a common one. Both are tried with a growing limit on the rows they read, until one fits.
  */
 import type { JobListing, JobPage, JobPosition } from '../../../ports/jobs/job-store.ts'
 import type { JobTags, StoredJob } from '../../../ports/jobs/stored-job.ts'

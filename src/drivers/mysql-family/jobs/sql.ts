@@ -17,7 +17,7 @@ export const idText: string = textOf(200)
 export const entryKeyText: string = textOf(400)
 /** A state or a status, or a list of them. */
 export const wordText = 'varchar(100) character set ascii collate ascii_bin'
-/** A list of numbers and words that a procedure collects for its answer. */
+/** A list of numbers and words that a procedure collects for its result. */
 export const listText = 'longtext character set ascii'
 
 type Fields = Readonly<Record<string, string>>

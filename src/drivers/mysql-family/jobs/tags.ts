@@ -1,10 +1,10 @@
 /**
- * Tags as the procedures take them.
+ * Encodes tags for the procedures.
  */
 import type { JobTags } from '../../../ports/jobs/stored-job.ts'
 import type { Cryptography } from '../../../runtime/runtime.ts'
 
-/** Stored: the keys of these tags in `holdfast_job_tag`, in hex. */
+/** Returns the keys of these tags in `holdfast_job_tag`, in hex. They are a stored format. */
 export type TagDigests = (scope: string, tags: JobTags) => readonly string[]
 
 const hashKey = new Uint8Array(32)

@@ -1,6 +1,6 @@
 /**
- * The entries of logs in MariaDB. All that one turn of the event loop appends is one commit, as far as it fits into a
- * packet. A position is the number of the entry in its partition.
+ * The entries of logs in MySQL and MariaDB. The appends of one event loop tick are one commit, if they fit in a packet. A
+ * position is the entry's number in its partition.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { OutcomeUnknownError } from '../../../errors.ts'
@@ -14,7 +14,7 @@ import { numberBefore } from './tables.ts'
 export interface LogAccess {
   readonly connection: MariadbConnection
   readonly logs: KnownLogs
-  /** Readers of this process need not wait for their next look. */
+  /** Wakes the readers in this process, so that they need not wait for their next poll. */
   notify(log: string): void
 }
 
@@ -73,7 +73,7 @@ export function mariadbLogEntries({
     isMoveTarget: true,
     positionPattern: /^\d{16}$/,
     isAppendAtomic: true,
-    appendsInFlight: 1, // each may have another connection
+    appendsInFlight: 1, // Concurrent appends could use different connections.
     async append(log, placed) {
       const positions: Position[] = []
       const entries = placed.map(({ entry, partition }) => ({ ...entry, partition }))
@@ -119,7 +119,7 @@ export function mariadbLogEntries({
   }
 }
 
-/** @param rows absent: nothing was appended after this position. */
+/** @param rows absent if nothing was appended after this position. */
 function pageOf(after: Position, rows: readonly EntryRow[] | undefined): PageResponse {
   const entries = rows?.map(entryOf) ?? []
   const missed = rows !== undefined && Number(rows[0]?.seq) !== Number(after) + 1

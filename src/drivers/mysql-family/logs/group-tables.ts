@@ -1,6 +1,6 @@
 /**
- * Tables and procedures of consumer groups in MariaDB: the holder and the checkpoint of each partition. Each procedure
- * that writes locks the row of its group first.
+ * The tables and procedures for consumer groups in MySQL and MariaDB: partition ownership and checkpoints. Each procedure that
+ * writes locks its group's row first.
  */
 import { attemptText, type Definition, longText, nowUs, procedure, textOf } from '../procedure.ts'
 
@@ -37,11 +37,11 @@ const announce = 'update holdfast_log_group set changes = changes + 1 where id =
 
 const holdings = (json: string): string =>
   `json_table(${json}, '$[*]' columns (p int path '$[0]', e int path '$[1]', s bigint path '$[2]')) as h`
-/** The claims among these holdings whose epoch is not over. */
+/** The claims in this JSON list whose epoch is still current. */
 const claims = (json: string): string =>
   `${holdings(json)} straight_join holdfast_log_claim c on c.group_id = own and c.part = h.p and c.epoch = h.e`
 
-/** Answers the share, the partitions that are kept, and then one select for each that is taken. */
+/** Returns the member's share, the partitions it keeps, and then a result set for each newly claimed one. */
 const attend = procedure({
   name: 'holdfast_log_attend',
   loops: ['part int, epoch int, seq bigint'],
@@ -82,7 +82,7 @@ const attend = procedure({
   end for;`,
 })
 
-/** Answers the partitions whose epoch is not over. */
+/** Returns the partitions whose epoch is still current. */
 const commit = procedure({
   name: 'holdfast_log_commit',
   parameters: `${ofGroup}, in_held ${longText}`,

@@ -1,5 +1,5 @@
 /**
- * Consumer groups of logs in MariaDB: each method calls one procedure of `group-tables.ts`.
+ * The consumer groups of logs in MySQL and MariaDB. Each method calls one procedure of `group-tables.ts`.
  */
 import type { Position } from '../../../ports/log-store.ts'
 import type { LogGroups, PartitionClaim } from '../../shared/logs/log-engine.ts'
@@ -25,7 +25,7 @@ const jsonOf = (holdings: readonly (PartitionClaim & { readonly position?: Posit
     holdings.map(({ number, epoch, position = 0 }) => [number, epoch, Number(position)]),
   )
 
-/** A partition that was taken before a reset is lost, although the server may have its epoch: its position is void. */
+/** Drops the claims from before a reset. The server may still have their epochs, but their positions are invalid. */
 const current = <Held extends PartitionClaim>(
   { epochs }: KnownLog,
   group: string,

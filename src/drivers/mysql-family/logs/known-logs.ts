@@ -1,7 +1,7 @@
 /**
- * What this process knows about each log: its id, its mark (see `verified.ts`), and the partitions that it holds. When
- * the server no longer has that history, all of it is dropped. Groups then lose their partitions, and take them again at
- * the checkpoints that the server has.
+ * A handle holds this process's state for one log: its id, its watermark (see `verified.ts`) and the partitions that it owns.
+ * If the server has lost that history, the handle is dropped. Groups then lose their partitions, and claim them again at the
+ * server's checkpoints.
  */
 import type { LogShape } from '../../../ports/log-store.ts'
 import { logDefaults } from '../../shared/logs/log-arguments.ts'
@@ -23,7 +23,7 @@ export interface KnownLog {
   readonly epochs: Map<string, number>
   /** Calls `holdfast_log_NAME_verified`. */
   call<Answer>(on: MariadbStatements, name: string, ...values: MariadbValue[]): Promise<Answer>
-  /** Moves the mark to this entry, if it is a later one. */
+  /** Advances the watermark to this entry, if it is newer. */
   saw(entry: Mark | undefined): void
 }
 

@@ -1,10 +1,11 @@
 /**
- * Logs in MariaDB and MySQL: one table of entries, and a row for each partition of a group. The writers of one log take
- * turns. There are no notifications: a process that reads a log polls it, ten times a second after a change and once when
- * idle.
+ * `LogStore` on MySQL and MariaDB, with one table of entries and a row for each partition of a consumer group. Appends to one
+ * log are serialized. There are no notifications, so a reading process polls: ten times a second after a change, and once a
+ * second when idle.
  *
- * Weaker than the port in one case: after a failover to an asynchronous replica, entries can be missing, new entries
- * get their positions, and a group can read again what it had committed. Groups skip no new entry: see `verified.ts`.
+ * The store is weaker than the port's contract in one case. After a failover to an asynchronous replica, entries can be
+ * missing, new entries reuse their positions, and a group can read committed entries again. Groups skip no new entry (see
+ * `verified.ts`).
  */
 import type { LogCapabilities } from '../../../ports/log-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'

@@ -1,14 +1,14 @@
 /**
- * Tables of logs in MariaDB, and the procedures that append, read and remove entries.
+ * The tables for logs in MySQL and MariaDB, and the procedures that append, read and delete entries.
  *
- * `auto_increment` gives numbers in another order than transactions commit, so a reader would pass over late commits.
- * Here a writer locks the row of the log and counts by itself: the numbers of a partition have no gaps.
+ * `auto_increment` does not assign numbers in commit order, so a reader would skip late commits. Instead, a writer locks the
+ * log's row and assigns the numbers itself, which leaves no gaps in a partition.
  */
 import { logDefaults } from '../../shared/logs/log-arguments.ts'
 import { type Definition, longText, nowUs, procedure, textOf } from '../procedure.ts'
 
 const nameText = textOf(200)
-/** Of each partition in one sweep. */
+/** The most entries that one sweep deletes from a partition. */
 const sweptMax = 10_000
 
 const tables: readonly string[] = [
@@ -62,7 +62,7 @@ const declare = procedure({
 const counts = `json_table(in_counts, '$[*]' columns (p int path '$[0]', n int path '$[1]')) as c
     straight_join holdfast_log_partition p on p.log = in_log and p.part = c.p`
 
-/** `n` counts the entries of partition `p` in this call, from 1. Answers where each partition ended before. */
+/** `n` numbers this call's entries of partition `p`, from 1. Returns the previous last number of each partition. */
 const append = procedure({
   name: 'holdfast_log_append',
   parameters: `in_log int, in_entries ${longText}, in_counts ${longText}`,
@@ -80,7 +80,7 @@ const append = procedure({
   update ${counts} set p.newest = p.newest + c.n;`,
 })
 
-/** Two selects for each question whose partition has moved on: the number of the question, and its entries. */
+/** Returns two result sets for each request whose partition has new entries: the request's index, and the entries. */
 const read = procedure({
   name: 'holdfast_log_read',
   loops: ['n int, p int, a bigint, l int'],

@@ -1,10 +1,9 @@
 /**
- * Procedures that check that the server still has the history which this process has seen, in the same round trip as
- * their work.
+ * Procedures that check, in the same round trip as their work, that the server still has the history this process has seen.
  *
- * A failover or a restore can remove the last entries of a log, and new entries then get their numbers. A group that
- * kept its position would skip those. So each call names a mark: the latest entry that the process knows of. Writers of a
- * log take turns, so a server that has the mark has all entries before it.
+ * A failover or a restore can remove the last entries of a log, and new entries then reuse their numbers. A group that kept
+ * its position would skip those. Each call therefore passes a watermark: the latest entry that the process knows of. Appends
+ * to a log are serialized, so a server that has that entry has all earlier ones.
  */
 import {
   attemptText,
@@ -16,8 +15,8 @@ import {
 } from '../procedure.ts'
 
 /**
- * A mark that the retention has removed is no reset: its number is still counted in `newest`. With `if exists`, the
- * query would take shared locks, and readers would wait for writers.
+ * A watermark entry that retention has deleted does not count as a reset, because `newest` still covers its number. With `if
+ * exists`, the query would take shared locks, and readers would wait for writers.
  */
 const check = `declare matches int;
   select count(*) into matches from holdfast_log l
@@ -28,7 +27,7 @@ const check = `declare matches int;
     ${signalReset}
   end if;`
 
-/** The next mark, for a caller that gets a position without its entry. */
+/** Selects the next watermark, for a caller that gets a position without its entry. */
 const latest = `select e.part, e.seq, e.appended from holdfast_log_partition p
     straight_join holdfast_log_entry e on e.log = p.log and e.part = p.part and e.seq = p.newest
     where p.log = in_log order by e.appended desc limit 1;`

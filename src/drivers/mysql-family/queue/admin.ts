@@ -1,5 +1,5 @@
 /**
- * An operator's statements and procedures for queues in MariaDB and MySQL.
+ * The admin statements and procedures for queues in MySQL and MariaDB.
  *
  * A queue is paused while `holdfast_queue_key` has a row for the empty key, which no message can have.
  */
@@ -48,7 +48,7 @@ const deleteLetter = `
 
 const letterColumns = `row_id bigint, lane ${textOf(200)}`
 
-/** The letters with these ids, and at most 500 up to a position. */
+/** Deletes the dead letters with these ids, and at most 500 up to a position. */
 const discard: Definition = procedure({
   name: 'holdfast_queue_discard',
   loops: [letterColumns, letterColumns],
@@ -92,7 +92,7 @@ const select = (place: string, index: string): string => `select cast(${place} a
 
 const number = 'cast(? as signed)'
 
-/** Parameters: name, place, place again, row, from, to, limit. */
+/** Parameters: name, the cursor's sort key (twice) and row id, from, to, limit. */
 const forwards = (place: string, index: string, condition: string): string =>
   `${select(place, index)} and ${condition}
     and ${place} >= ${number} and (${place} > ${number} or m.row_id > ${number})

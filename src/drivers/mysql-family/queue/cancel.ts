@@ -1,6 +1,6 @@
 /**
- * Cancelling a message and freeing its id. Under the negative number of its queue, a row of `holdfast_queue_seen` tells when
- * its id was cancelled.
+ * Cancels a message and frees its id. A row of `holdfast_queue_seen` under the negated queue id records when the id was
+ * cancelled.
  */
 import { type Definition, nowUs, procedure, textOf } from '../procedure.ts'
 import { lockQueue } from './tables.ts'

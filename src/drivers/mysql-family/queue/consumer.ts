@@ -27,7 +27,7 @@ export function mariadbConsumer(options: MariadbConsumerOptions): SqlConsumerEng
   const { connection, runtime, ttlMs, find, listen, idle } = options
   const woken = notifier(runtime.timers)
   let isWoken = false
-  /** The last rest ran out without a sign of work, and no exchange has followed. */
+  /** The last wait ended without finding work, and no exchange has followed. */
   let isQuiet = false
   let firstPollMs: number = pollMs.first
   let stopListening: (() => void) | undefined
@@ -63,14 +63,14 @@ export function mariadbConsumer(options: MariadbConsumerOptions): SqlConsumerEng
       if (Number(alive) !== 1) return undefined
       return {
         rows: (rows as readonly MessageRow[]).map((row) => Object.assign(row, { key: row.lane })),
-        // Capacity that stays unused although there is more: the queue is paused.
+        // If more messages are ready but none was returned, the queue is paused.
         hasMore: (Number(more) === 1 && (take === 0 || rows.length > 0)) || others !== null,
       }
     },
     async waitForWork(maxMs, signal) {
       const { clock, random } = runtime
       const { id } = await find()
-      // At a multiple, so that the heartbeats of all idle consumers are due after the same poll.
+      // The wait ends at a multiple of `maxMs`, so that the heartbeats of all idle consumers are due after the same poll.
       const endMs = (Math.floor(clock.monotonicMs() / maxMs) + 1) * maxMs
       let hasWork = false
       for (let delayMs = firstPollMs; !hasWork && clock.monotonicMs() < endMs; delayMs *= 1.5) {

@@ -1,5 +1,5 @@
 /**
- * The polls and heartbeats of the idle queue consumers of a store. Those of one turn share their statements.
+ * The polls and heartbeats of a store's idle queue consumers. Those of one event loop tick share their statements.
  */
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { createBatcher } from '../../shared/batcher.ts'

@@ -1,6 +1,6 @@
 /**
- * The procedures that deliver and settle messages of queues in MariaDB, and those for operators. Each call is one round
- * trip and one transaction.
+ * The procedures that deliver, settle, cancel and redrive queue messages in MySQL and MariaDB. Each call is one round trip and
+ * one transaction.
  */
 import {
   type Definition,
@@ -12,7 +12,10 @@ import {
 } from '../procedure.ts'
 import { lockQueue, publishTables } from './tables.ts'
 
-/** `i`: the row; `o`: outcome; `d`: delay; `c`: counts; `r`: reason; `p`: parks its key. The queue is locked. */
+/**
+ * In the JSON, `i` is the row id, `o` the outcome, `d` the delay, `c` whether the attempt counts, `r` the reason, and `p`
+ * whether to park the key. The caller has locked the queue.
+ */
 const settle: Definition = innerProcedure({
   name: 'holdfast_queue_settle',
   loops: [`i bigint, o varchar(10), d bigint, c int, r ${longText}, p int`, 'row_id bigint'],
@@ -53,7 +56,7 @@ const settle: Definition = innerProcedure({
   end for;`,
 })
 
-/** What is due and what silent consumers had becomes ready. Others may be at it: each takes what is not locked. */
+/** Promotes due messages and reclaims those of expired consumers. Concurrent calls skip each other's locked rows. */
 const tick: Definition = innerProcedure({
   name: 'holdfast_queue_tick',
   loops: ['row_id bigint', 'id bigint'],
@@ -75,8 +78,9 @@ const tick: Definition = innerProcedure({
 })
 
 /**
- * Settles, shows a sign of life, and takes the next messages. `in_known`: now and then, the rows that the consumer
- * knows of; what it has beyond them becomes ready. Answers whether it is alive and whether more is ready, then the messages.
+ * Settles deliveries, renews the consumer and claims the next messages. If `in_known` is set, it lists the rows that the
+ * consumer has received, and all others that it owns are requeued. Returns whether the consumer is alive and whether more
+ * messages are ready, and then the messages.
  */
 const exchange: Definition = procedure({
   name: 'holdfast_queue_exchange',
@@ -158,7 +162,7 @@ const cancel: Definition = procedure({
 
 const back = 'attempts = 0, since = t, reason = null, position = null'
 
-/** Letters up to a position, at most 500; with `in_ids` all that have one of them. */
+/** Redrives at most 500 dead letters up to a position. If `in_ids` is set, it takes only those with one of these ids. */
 const redrive: Definition = procedure({
   name: 'holdfast_queue_redrive',
   loops: [`row_id bigint, lane ${textOf(200)}`],
@@ -194,7 +198,7 @@ const redrive: Definition = procedure({
   answer: 'select moved;',
 })
 
-/** In the order in which they are made: later ones call earlier ones. */
+/** In order of creation. Later procedures call earlier ones. */
 export const queueTables: readonly Definition[] = [
   ...publishTables,
   settle,

@@ -16,7 +16,7 @@ const abandonedRows = `holdfast_queue_consumer c join holdfast_queue_message m o
 const [due, abandoned] = [dueRows, abandonedRows].map((rows) => `(select count(*) from ${rows})`)
 const ageOf = (since: string): string => `coalesce(${nowUs} - (${since}), 0)`
 
-/** What is due, and what a consumer had when its lease ended, is ready even if no consumer is there to move it. */
+/** Due messages and those of expired consumers count as ready, even if no consumer is running to move them. */
 export const statsStatement: string = `select ${countOf('r')} + ${due} + ${abandoned} as ready,
   ${countOf('l')} - ${due} as held_back, ${countOf('f')} - ${abandoned} as taken,
   ${countOf('b')} as blocked, ${countOf('d')} as dead,
@@ -64,7 +64,7 @@ export const storedRowsStatement: string = `select cast(row_id as char) as id fr
   where row_id in ${idList}`
 export const unlockedRowsStatement: string = `${storedRowsStatement} for update skip locked`
 
-/** The least time that the row of a consumer without messages lasts. Released routines contain this number. */
+/** The minimum time to live of a consumer without messages. Released procedures contain this number. */
 export const idleTtlMs = 15_000
 export const emptyConsumersStatement: string = `select cast(c.id as char) as id from holdfast_queue_consumer c force index (primary)
   where c.id in ${idList}

@@ -1,10 +1,9 @@
 /**
- * Tables of queues in MariaDB, and the procedures that publish.
+ * The tables for queues in MySQL and MariaDB, and the procedures that publish.
  *
- * A message is one row, in one of five states: `r` ready, `l` delayed (later), `b` blocked behind another one of its
- * key, `f` in flight, `d` dead. A key has a row while one of its messages is on its way or while it is parked. Whatever
- * touches keys or remembered ids locks the row of the queue first, so that one after the other decides; messages without
- * them never wait there.
+ * A message is one row in one of five states: `r` ready, `l` delayed (later), `b` blocked behind another message with its key,
+ * `f` in flight, `d` dead. A key has a row while one of its messages is ready, delayed or in flight, or while it is parked.
+ * Operations on keys or deduplication ids are serialized by a lock on the queue's row. Other publishes never take that lock.
  */
 import {
   type Definition,
@@ -84,7 +83,7 @@ const declare: Definition = procedure({
   answer: 'select id, length_max, retain_ms from holdfast_queue where name = in_name;',
 })
 
-/** `n`: its number in the batch. The rest has the names of the columns, shortened: they travel with each message. */
+/** `n` is the message's index in the batch. The other fields have one-letter names, because they are sent with every message. */
 const messages = `json_table(in_messages, '$[*]' columns (
     n int path '$.n', i ${nameText} path '$.i', b ${longText} path '$.b', k ${nameText} path '$.k',
     h ${longText} path '$.h', t bigint path '$.t', d bigint path '$.d', u int path '$.u',
@@ -100,7 +99,7 @@ const publish: Definition = procedure({
     from ${messages} order by m.n;`,
 })
 
-/** With keys, or with ids that are stored once. Answers the numbers of those that were stored. */
+/** Publishes messages that have keys or need deduplication. Returns the indexes of those that were stored. */
 const publishChecked: Definition = procedure({
   name: 'holdfast_queue_publish_checked',
   loops: [
@@ -146,7 +145,7 @@ const publishChecked: Definition = procedure({
   answer: 'select stored;',
 })
 
-/** The message of this key that was on its way is gone: the next one may go. The queue is locked. */
+/** Unblocks the next message of a key whose active message is gone. The caller has locked the queue. */
 const release: Definition = innerProcedure({
   name: 'holdfast_queue_release',
   parameters: `in_queue int, in_lane ${nameText}`,

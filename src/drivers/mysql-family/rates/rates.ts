@@ -1,5 +1,6 @@
 /**
- * Rates in MariaDB: one row for each limit that is not full. All that one turn of the event loop asks is one commit.
+ * `RateStore` on MySQL and MariaDB, with one row for each limit that has not fully refilled. The requests of one event loop
+ * tick are one commit.
  */
 import type { RateAsk, RateStore } from '../../../ports/rate-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'

@@ -1,6 +1,6 @@
 /**
- * Table and procedure of rates in MariaDB. A call first makes and locks all its rows in the order of their keys, so that
- * no two callers wait for each other. `shared/rates/remaining.ts` explains the three numbers of a limit.
+ * The table and procedures for rate limits in MySQL and MariaDB. A call first creates and locks all its rows in key order, so
+ * that no two callers deadlock. `shared/rates/remaining.ts` explains the three numbers of a limit.
  */
 import { type Definition, longText, nowUs, procedure, textOf } from '../procedure.ts'
 
@@ -16,7 +16,7 @@ const table = `create table if not exists holdfast_rate (
     key holdfast_rate_ends (ends_ms)
   ) engine = InnoDB row_format = dynamic`
 
-/** The limits of one question with their rows. */
+/** Selects the limits of one request, joined with their rows. */
 const limits = `select a.*, r.at_ms, r.used, r.earlier, r.every_ms from json_table(asks, '$[*]' columns (
       n for ordinality, name ${keyText} path '$[0]', kind varchar(20) character set ascii path '$[1]',
       refill bigint path '$[2]', span bigint path '$[3]', capacity bigint path '$[4]', cost bigint path '$[5]')) as a
@@ -25,7 +25,7 @@ const limits = `select a.*, r.at_ms, r.used, r.earlier, r.every_ms from json_tab
 const limitColumns = `n int, name ${keyText}, kind varchar(20), refill bigint, span bigint, capacity bigint, cost bigint,
   at_ms bigint, used bigint, earlier bigint, every_ms bigint`
 
-/** Sets `used_now` and `earlier_now` to what still counts of the limit `one`. */
+/** Sets `used_now` and `earlier_now` to the current usage of the limit `one`. */
 const presentOfBaseline = `
       if one.kind = 'bucket' then
         set earlier_now = 0, used_now = greatest(0,
@@ -53,10 +53,10 @@ const presentOfAnyRule = `
         set used_now = if(passed = 0, used_now, 0);
       end if;`
 
-/** A row that is full again by the rule that wrote it counts for no other rule. */
+/** A row that has fully refilled under the rule that wrote it is reset, so that it counts for no other rule. */
 const resetEnded = `used = if(ends_ms <= ${nowUs} div 1000, 0, used), earlier = if(used = 0, 0, earlier)`
 
-/** Answers the time, and for each question `[allowed, [used, earlier], …],`. It also removes some full limits. */
+/** Returns the time, and `[allowed, [used, earlier], …],` for each request. It also deletes some fully refilled limits. */
 const take = (name: string, present: string, onDuplicate: string): Definition =>
   procedure({
     name,

@@ -35,13 +35,13 @@ export interface CheckedConnectionsOptions {
 }
 
 export interface StatementOptions {
-  /** For a connection, and again for the answer. */
+  /** The timeout for getting a connection, and again for the response. */
   readonly withinMs: number
   /** A heartbeat or an acknowledgement. */
   readonly isUrgent?: boolean
   /** The statement without its values. Urgent statements of one kind share an overflow connection. */
   readonly kind?: string
-  /** One statement that is no procedure, so it has no effect if it is interrupted. Default `false`. */
+  /** Set for a single statement other than a procedure call, which has no effect if it is interrupted. Default: `false`. */
   readonly isAtomic?: boolean
   /** Refuses a read-only server even for a read, which could be stale. Default `false`. */
   readonly needsPrimary?: boolean
@@ -61,18 +61,21 @@ export interface CheckedConnections {
 
 interface Probe {
   readonly atMs: number
-  /** The value of `failures` when it began. */
+  /** The value of `failures` when the probe began. */
   readonly failures: number
   readonly isReadOnly: boolean
   /** Absent behind a proxy that shares its server connections, where a kill could hit another client. */
   readonly thread: ServerThread | undefined
-  /** Statements that set the session as the driver needs it, and back. Absent if it is set so. */
+  /**
+   * The statements that apply the session settings that the driver needs, and restore the user's. Absent if they already
+   * match.
+   */
   readonly session: readonly [before: string, after: string] | undefined
 }
 
 const interrupted = 1317
 const probeEveryMs = 5_000
-/** For a connection that has answered before. */
+/** The probe timeout for a connection that has responded before. */
 const probeWithinMs = 1_000
 
 const sessionDefaults = { autocommit: '1', sql_safe_updates: '0', completion_type: 'NO_CHAIN' }
@@ -276,7 +279,7 @@ export function checkedConnections(
   }
 }
 
-/** mysql2 throws at once for some arguments. */
+/** Turns the synchronous exceptions that mysql2 throws for some arguments into rejections. */
 const attempt = async <Value>(
   work: (connection: Mysql2PoolConnection) => Promise<Value>,
   connection: Mysql2PoolConnection,

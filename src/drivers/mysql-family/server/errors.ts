@@ -1,5 +1,5 @@
 /**
- * Errors of mysql2 as Holdfast's errors.
+ * Converts the errors of mysql2 to Holdfast errors.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { type MysqlClientError, mysqlOutcome } from '../../../errors/mysql-outcome.ts'
@@ -12,7 +12,7 @@ import {
   UnavailableError,
 } from '../../../errors.ts'
 
-/** For messages. It follows the name of the driver, because a server that is down cannot be asked. */
+/** The product name for messages. It follows the driver's name, because a server that is down cannot be queried. */
 export type Product = 'MariaDB' | 'MySQL'
 
 /** @param sent whether the statement may have reached the server. */

@@ -5,13 +5,13 @@ import type { ServerFinding } from '../../../ports/data/server-findings.ts'
 import type { ServerKind } from '../procedure.ts'
 import { type Mysql2PoolConnection, rowsOf } from './mysql2.ts'
 
-/** By name. A variable that the server lacks is absent. */
+/** Server variables by name. One that the server lacks is absent. */
 export type ServerSettings = Readonly<Partial<Record<string, string>>>
 
 interface Rule {
   readonly setting: string
   readonly severity: 'warning' | 'error'
-  /** The stores refuse to start. */
+  /** The stores refuse to start if this rule is violated. */
   readonly isRequired?: true
   holds(found: string, settings: ServerSettings): boolean
   readonly breaks: string

@@ -14,7 +14,10 @@ export interface ServerThread {
   readonly server: string
 }
 
-/** After a failover or a restart, an id means another connection. The upper bits of `uuid_short()` are the start time. */
+/**
+ * Identifies the server, because after a failover or a restart the same id refers to another connection. The upper bits of
+ * `uuid_short()` are the start time.
+ */
 export const serverIdentity = `concat(@@hostname, ':', @@port, ':', @@server_id, ':', uuid_short() >> 24)`
 
 const threadStatement = (id: number): string => `select ${serverIdentity} as server, state as state

@@ -7,7 +7,7 @@ import type { DriverContext } from '../../../ports/driver.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { errnoOf } from './errors.ts'
 
-/** No such table, or no right to read it yet. The first call of a store creates it, or says what is missing. */
+/** The table is missing, or not yet readable. The first call of a store creates it, or reports what is missing. */
 const unreadable: readonly unknown[] = [1146, 1142, 1046]
 
 export async function readMoveMark(
@@ -25,7 +25,10 @@ export async function readMoveMark(
   }
 }
 
-/** For a node that got its stores while the server was down, and so without the mark. @throws {ConfigurationError} */
+/**
+ * Checks the marker for a node that opened its stores while the server was down, and so could not read it.
+ * @throws {ConfigurationError}
+ */
 export async function requireUnaffected(
   database: DatabaseStore,
   context: DriverContext,

@@ -4,7 +4,7 @@
  * The output is released SQL, which must not change: `tests/migrations/released.json` has its digests.
  */
 
-/** Also for statements that are not procedures. */
+/** Applies the rewrites that both plain statements and procedures need. */
 export function mysqlStatement(text: string): string {
   return text
     .replaceAll('utf8mb4_nopad_bin', 'utf8mb4_0900_bin')
@@ -17,7 +17,7 @@ export function mysqlStatement(text: string): string {
 
 /** @param loops the columns of each loop over a query, in order of appearance: `'id bigint, due int'`. */
 export function mysqlProcedure(text: string, loops: readonly string[]): string {
-  // A reserved word. Without an alias, the quotes would become part of the column's name.
+  // `stored` is a reserved word in MySQL. Without an alias, the quotes would become part of the column's name.
   const quoted = text
     .replace('select stored;', 'select stored as stored;')
     .replace(/\bstored\b/g, '`stored`')

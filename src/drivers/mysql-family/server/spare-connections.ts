@@ -91,7 +91,7 @@ export function withSpareConnections(
     }
   }
 
-  /** Beyond the spare connections, so it is closed after use. */
+  /** Opens a connection in addition to the spare ones, which is closed after use. */
   async function checkOutExtra(model: CorePool, released?: () => void): Promise<Checkout> {
     spares ??= sparePool(model)
     const { connection, release } = await checkOut(spares, released)
@@ -166,7 +166,7 @@ export function withSpareConnections(
       ((spares && corePool(spares))?._allConnections.length ?? 0),
     close() {
       isClosed = true
-      // Nothing depends on how they end: the server rolls back what a lost connection had begun.
+      // Errors are ignored, because the server rolls back whatever a lost connection had begun.
       spares?.end().catch(() => {})
     },
   }

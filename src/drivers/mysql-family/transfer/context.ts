@@ -1,5 +1,5 @@
 /**
- * What the collections of a MariaDB or MySQL database work with.
+ * The context that the MySQL and MariaDB collections of `holdfast move` share.
  */
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'

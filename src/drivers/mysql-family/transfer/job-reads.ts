@@ -23,7 +23,7 @@ const nameStatement = `select kind, paused, low, high from holdfast_job_name,
   (select min(seq) as low, max(seq) as high from holdfast_job force index (holdfast_job_ready) where scope = ?) as bounds
   where scope = ?`
 
-// These are about a row `j` of `holdfast_job`.
+// The following fragments refer to a row `j` of `holdfast_job`.
 
 const partTables: Readonly<Record<PartType, string>> = {
   entry: 'holdfast_job_entry as part force index (primary)',

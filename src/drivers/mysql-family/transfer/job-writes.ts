@@ -61,7 +61,7 @@ const inserts = {
 /** Statements have one of these numbers of rows, so that the server prepares only a few. */
 const rowCounts = [1_000, 500, 250, 125, 64, 32, 16, 8, 4, 2, 1]
 
-/** At most: the type and length of each value, and three bytes for a UTF-16 code unit. */
+/** An upper bound that allows for the type and length of each value, and three bytes per UTF-16 code unit. */
 const bytesOf = (row: Values): number =>
   row.reduce<number>(
     (sum, value) => sum + 40 + (typeof value === 'string' ? 3 * value.length : 0),

@@ -1,5 +1,5 @@
 /**
- * What the transfers of queues and logs share on MariaDB and MySQL.
+ * Helpers that the transfers of queues and logs share on MySQL and MariaDB.
  */
 import type { MessageTables } from '../../shared/transfer/message-tables.ts'
 import type { MariadbValue } from '../client.ts'
@@ -9,7 +9,7 @@ import type { MariadbTransferContext } from './context.ts'
 
 export interface MariadbMessageTables extends MessageTables {
   isMysql(): Promise<boolean>
-  /** A statement in MariaDB's syntax. */
+  /** Runs a statement that is written in MariaDB's syntax, translating it for MySQL. */
   write(text: string, ...values: MariadbValue[]): Promise<unknown>
 }
 

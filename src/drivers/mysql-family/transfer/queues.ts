@@ -51,7 +51,7 @@ const raiseStatements = (isMysql: boolean, position: number): readonly string[] 
 const lastStatement =
   'select cast(coalesce(max(row_id), 0) as char) as last from holdfast_queue_message'
 
-/** Only if there are such rows, because the deletion locks gaps that other namespaces insert into. */
+/** These rows are deleted only if any exist, because the deletion locks gaps that other namespaces insert into. */
 const above =
   'holdfast_queue_message force index (primary) where queue = ? and row_id > cast(? as signed)'
 

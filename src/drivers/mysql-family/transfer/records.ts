@@ -18,7 +18,7 @@ const columns = {
 
 /** The server keeps a prepared statement for each number of rows, so there are few of them. */
 const rowCounts = [200, 20, 1]
-/** A larger value travels alone, so that any packet that holds each value will do. */
+/** A larger value is sent alone, so that the packet limit only has to fit a single value. */
 const sharedLengthMax = 1_500
 
 export function mariadbRecordItems(

@@ -9,7 +9,7 @@ import { addProcedure, writeProcedure } from './changes.ts'
 import { exchangeProcedure, takeProcedures } from './exchange.ts'
 import { jobColumns, jobTables } from './tables.ts'
 
-/** `in_paused` null: as it is. */
+/** A null `in_paused` leaves the flag unchanged. */
 const declare = procedure({
   name: 'holdfast_job_declare',
   parameters: `in_scope ${scopeText}, in_namespace ${textOf(100)}, in_name ${idText}, in_kind ${wordText}, in_paused boolean`,

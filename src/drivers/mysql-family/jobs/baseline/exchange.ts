@@ -22,7 +22,7 @@ export const waitingJobs =
 const follow = (status: string): string =>
   `state = '${status}', status = if(pinned, status, '${status}'), changed = if(pinned, changed, in_now)`
 
-/** Marks the jobs that are to be reported. `out_due` is when the next job is due. */
+/** Does the maintenance of one name, and marks the jobs to report. `out_due` is when the next job is due. */
 const tend = innerProcedure({
   name: 'holdfast_job_tend',
   parameters: `in_scope ${scopeText}, in_now bigint, in_mark bigint, out out_due bigint`,
@@ -56,7 +56,7 @@ const tend = innerProcedure({
   end for;`,
 })
 
-/** The first groups with waiting jobs after `in_after`, continuing from the first one at the end, as `[{ grp }]`. */
+/** Finds the first groups with waiting jobs after `in_after`, wrapping around at the end, as `[{ grp }]`. */
 const findGroups = innerProcedure({
   name: 'holdfast_job_groups',
   parameters: `in_scope ${scopeText}, in_after ${idText}, in_max int, out out_groups ${longText}, out out_count int`,
@@ -103,7 +103,7 @@ const lease = innerProcedure({
 
 const found = jsonRows('out_groups', { grp: idText })
 
-/** Every group gets the rounds that are complete, and then the first ones get one more job, up to the limit. */
+/** Every group gets an equal share of the limit, and then the first groups get one more job each until it is reached. */
 const roundRobin = innerProcedure({
   name: 'holdfast_job_take',
   parameters: `in_scope ${scopeText}, ${terms}, in_after ${idText}, in_limit int, out out_groups ${longText}`,

@@ -253,9 +253,10 @@ const insertWithoutReading = `
 const isolation = { mariadb: '@@tx_isolation', mysql: '@@transaction_isolation' }
 
 /**
- * A lock on the key's last job would last until the user's commit, and the snapshot may be old. So unless the snapshot shows that
- * the job has let go of the key, the outcome is `held`. The caller reads the committed job, and comes back with `holder`:
- * `free`; `lock`, to decide under a lock; or `absent`, which leaves a job of this transaction.
+ * A lock on the key's last job would last until the user's commit, and the snapshot may be stale. The outcome is therefore
+ * `held`, unless the snapshot shows that the job has released the key. The caller then reads the committed job, and calls
+ * again with `holder` set to `free`, to `lock` (decide under a lock), or to `absent` (only a job of this transaction can hold
+ * the key).
  */
 const checkHolder = (server: ServerKind): string => `
         set holder = if(last_id = one.holder_id and last_created = one.holder_created, one.holder, null);
@@ -279,11 +280,11 @@ const insertUniqueKey = `
 export const outcomesVariable = '@holdfast_job_outcomes'
 
 /**
- * Adds one job in the caller's transaction. A procedure keeps its own `sql_mode`, and no ROLLBACK can get between its
- * statements. Not every client returns the rows of a procedure, so the outcome is in a variable, at `in_path`.
+ * Adds one job in the caller's transaction. A procedure keeps its own `sql_mode`, and no ROLLBACK can come between its
+ * statements. Not every client returns a procedure's rows, so the outcome is stored in a session variable, at `in_path`.
  *
- * With `in_checks` it does not lock a job that is in the transaction's snapshot, and the outcome is `visible`. If that job
- * turns out to be gone, the caller comes back without. The outcome `unreadable` means that the id is taken.
+ * With `in_checks`, a job that is in the transaction's snapshot is not locked, and the outcome is `visible`. If that job turns
+ * out to be gone, the caller calls again without `in_checks`. The outcome `unreadable` means that the id is taken.
  */
 const addInTransaction = (server: ServerKind): Definition =>
   innerProcedure({

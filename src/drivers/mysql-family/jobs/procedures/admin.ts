@@ -92,8 +92,8 @@ const trim = batchProcedure('read committed', {
 const seqMargin = 1_000_000
 
 /**
- * Deletes expired jobs, whose ids a moved job may have. Once none is left, it selects the first of `in_count` values of `seq` that
- * no other job gets. The first draw only takes a lock, which keeps two moves apart.
+ * Deletes expired jobs, whose ids a moved job may have. Once none is left, it reserves `in_count` values of `seq` and selects
+ * the first. The first `drawSeq` only takes a lock, which serializes concurrent moves.
  */
 const reserve = batchProcedure('read committed', {
   name: 'holdfast_job_reserve',

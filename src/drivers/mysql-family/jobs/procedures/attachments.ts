@@ -1,9 +1,9 @@
 /**
- * What a job may have beside its journal: rows in the index of tags, and output. A job without them has two null columns.
+ * A job's attachments: its rows in the tag index, and its output. A job without them has two null columns.
  *
- * The rows belong to a `seq`, which is never used again, so a later job with the same id cannot see them. A worker deletes them
- * with their job. They are left behind if release 0.3 deletes the job, or if a new job replaces an expired one, and a sweep
- * then finds them. A foreign key would instead lock gaps until a user's commit, and a trigger needs `SUPER`.
+ * The rows belong to a `seq`, which is never reused, so a later job with the same id cannot see them. A worker deletes them
+ * with their job. They are orphaned if release 0.3 deletes the job, or if a new job replaces an expired one, and a sweep then
+ * deletes them. A foreign key would lock gaps until a user's commit, and a trigger needs `SUPER`.
  */
 import { type Definition, innerProcedure, longText } from '../../procedure.ts'
 import { idText, scopeText } from '../sql.ts'
@@ -18,7 +18,7 @@ const addColumns = innerProcedure({
   alter table holdfast_job_name add column lingers_until bigint, algorithm = instant;`,
 })
 
-/** The column `tags` decides. The index may also have a job under tags that it had earlier. */
+/** The job's column `tags` is authoritative. This index may also list a job under tags that it had earlier. */
 const tagTable = `create table if not exists holdfast_job_tag (
     job bigint not null,        -- its seq
     digest binary(16) not null, -- of the scope, the name and the value
@@ -41,7 +41,7 @@ const outputTables = [
   ) engine = InnoDB row_format = dynamic`,
 ]
 
-/** One row: where the sweep goes on. */
+/** A single row with the cursors of the sweep. */
 const sweepTable = `create table if not exists holdfast_job_sweep (
     id int not null primary key,
     next_job bigint,         -- below these two, or from the highest
@@ -58,7 +58,10 @@ export const insertTags = (seq: string, digestsVariable: string): string =>
   `insert ignore into holdfast_job_tag (job, digest) select ${seq}, unhex(d.in_hex)
         from json_table(${digestsVariable}, '$[*]' columns (in_hex char(32) character set ascii path '$')) as d;`
 
-/** Not at REPEATABLE READ, where it would lock gaps. A scan of a small table would wait for the uncommitted rows of others. */
+/**
+ * Do not use this at REPEATABLE READ, where it would lock gaps. The index is forced, because a scan of a small table would
+ * wait for the uncommitted rows of others.
+ */
 export const deleteTags = (seq: string): string =>
   `delete holdfast_job_tag from holdfast_job_tag force index (primary) where job = ${seq};`
 
@@ -77,7 +80,7 @@ const deleteOutput = innerProcedure({
 
 const sweptRowsMax = 1_000
 
-/** The next page of keys, downwards: new rows would otherwise keep a pass from ending. */
+/** Finds the next page of keys in descending order, so that new rows cannot keep a pass from ending. */
 const page = (table: string, key: string, below: string): string => `
     set ${below} = coalesce(${below}, ~0 >> 1);
     select min(${key}), count(*) = ${sweptRowsMax} into lowest, is_full from (select ${key} from ${table} force index (primary)

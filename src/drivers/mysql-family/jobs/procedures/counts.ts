@@ -19,14 +19,14 @@ export const secondOf = (ms: string): string => `(${ms} div 1000 * 1000)`
 
 interface Removal {
   readonly scope: string
-  /** Of any of the jobs. */
+  /** The `seq` of any one of the removed jobs. */
   readonly seq: string
   readonly status: string
   readonly changed: string
   readonly jobs?: string
 }
 
-/** Only an insert, so it waits for nobody. No watermark has reached a job that has just ended. */
+/** This is only an insert, so it never blocks. A job that has just ended is not logged, because no watermark has reached it. */
 export const logRemoval = ({ scope, seq, status, changed, jobs = '1' }: Removal): string => `
         if ${status} in (${sqlList(endStatuses)}) and ${changed} < ${nowMs} - ${watermarkLagMs / 2} then
           insert into holdfast_job_removal (scope, name, status, changed, jobs, expires)

@@ -1,8 +1,9 @@
 /**
- * The exchanges of many names as one call and one transaction: all writes, then maintenance and the take of each name.
+ * The procedure that runs the exchanges of many job names in one transaction: all writes, and then the maintenance and take of
+ * each name.
  *
- * Without `in_waits` it skips every locked job and name. With it, the caller sorts the writes and the names, so it waits for
- * jobs in order, and then for names in order. Only the holder of a name's row touches its rates.
+ * Without `in_waits` it skips every locked job and name. With it, the caller sorts the writes and the names, so that it locks
+ * jobs in order, and then names in order. A name's rates are changed only under the lock on its row.
  */
 import { takeLengthMax } from '../../../../ports/jobs/job-exchange.ts'
 import { neverMs } from '../../../../ports/jobs/stored-job.ts'
@@ -12,7 +13,7 @@ import { storedJobColumns } from './leases.ts'
 import { readLinger } from './maintenance.ts'
 import { waitingJobs } from './take.ts'
 
-/** The rows that maintenance changes in one call. Half of them are set aside in equal parts, so that no name starves. */
+/** The most rows that maintenance changes in one call. Half are reserved in equal parts, so that no name starves. */
 const maintainedMax = 2_000
 /** When a due job that is locked is tried again. */
 const lockedRetryMs = 100
@@ -96,7 +97,7 @@ const maintain = `
 const terms =
   'one.scope, t, one.lease, one.ttl_ms, one.pins, one.counted_max, room, is_truncated, seqs'
 
-/** Shares that find no room leave the gate and the rates as they are. */
+/** If the call has reached its size limit, a take with limits leaves the limiter state unchanged. */
 const take = `
     if one.shares is null then
       if (one.has_waiting or is_due) and one.lease is not null and not one.paused then
@@ -109,7 +110,7 @@ const take = `
       if has_name then call holdfast_job_lease_shares(${terms}, one.gate, one.rate, one.shares, one.rate_ms); end if;
     end if;`
 
-/** The gate is read before the counts. */
+/** The limiter version (`gate`) is read before the counts. */
 const survey = `
     for one in (${surveys.query}) do
       select 'gate' as part, one.request as request, gate, rate from holdfast_job_name where scope = one.scope and not paused;

@@ -1,5 +1,6 @@
 /**
- * The history of names. Every call locks its rows in one order, and deletes only rows that nobody holds, so calls cannot deadlock.
+ * Job counts per name and time bucket. Every call locks rows in the same order and deletes only unlocked rows, so calls cannot
+ * deadlock.
  */
 import { tendedMax } from '../../../../ports/jobs/job-exchange.ts'
 import {

@@ -1,6 +1,6 @@
 /**
- * The procedures that do what is due for one name: reclaim expired leases, hand out unreported children, promote due jobs, and
- * delete what has expired. Each skips locked rows, spends `io_budget`, and sets `out_is_cut` if it had to leave a row.
+ * The maintenance procedures for one name. They reclaim expired leases, claim unreported children, promote due jobs and delete
+ * expired rows. Each skips locked rows, subtracts from `io_budget`, and sets `out_is_cut` if it had to leave a row.
  */
 import { lingerMs } from '../../../../ports/jobs/job-admin.ts'
 import { reportWithinMs, tendedMax } from '../../../../ports/jobs/job-exchange.ts'
@@ -21,9 +21,9 @@ export const readLinger = (scope: string): string =>
 
 export interface Task {
   readonly name: string
-  /** Further ones, each after a comma. */
+  /** Extra parameters, each preceded by a comma. */
   readonly parameters?: string
-  /** Declared columns. */
+  /** The columns of `query`, with their types. */
   readonly columns: string
   /** A `select` of the rows that are due, earliest first. */
   readonly query: string

@@ -1,5 +1,5 @@
 /**
- * The procedures with which a worker leases jobs. Groups are found by skipping through the index of waiting jobs, so the cost
+ * The procedures with which a worker leases jobs. Groups are found by a skip scan over the index of waiting jobs, so the cost
  * does not grow with the backlog. Workers skip the rows that others have locked.
  */
 import { type Definition, innerProcedure, longText } from '../../procedure.ts'
@@ -23,7 +23,7 @@ const lease = (count: string): string =>
 /** The server reads a whole input to measure it, so jobs are read in pages. */
 const pageMax = 50
 
-/** `mark` keeps the time since when the job was ready. Release 0.3 looks there for a time in microseconds, so it is not misled. */
+/** `mark` stores the time when the job became ready. Release 0.3 compares it with a time in microseconds, which never matches. */
 const leaseGroup = innerProcedure({
   name: 'holdfast_job_lease_group',
   parameters: `${terms}, in_group ${idText}, in_count int, inout out_taken int`,
@@ -56,7 +56,7 @@ const leaseGroup = innerProcedure({
 
 const groups = jsonRows('found_groups', { grp: idText })
 
-/** Every group gets the rounds that are complete, and then the first ones get one more job, up to the limit. */
+/** Every group gets an equal share of the limit, and then the first groups get one more job each until it is reached. */
 const takeRoundRobin = innerProcedure({
   name: 'holdfast_job_lease_round_robin',
   parameters: `${terms}, in_after ${idText}, in_limit int`,

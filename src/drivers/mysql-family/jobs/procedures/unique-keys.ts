@@ -55,7 +55,10 @@ const sweptKeysMax = 1_000
 const laterKeys = `holdfast_job_unique force index (primary)
       where scope > io_scope or (scope = io_scope and name > io_name) order by scope, name`
 
-/** Deletes the keys without a job from the page after this key, and moves the key on. No scope is empty. */
+/**
+ * Deletes the keys without a job from the page after the cursor, and advances the cursor. No scope is empty, so `''` restarts
+ * it.
+ */
 const sweepKeys = innerProcedure({
   name: 'holdfast_job_sweep_unique',
   parameters: `inout io_scope ${scopeText}, inout io_name ${idText}, inout out_has_more boolean`,

@@ -60,7 +60,10 @@ const renew = `
         if is_large or its_expiry is not null then ${storeRenewal} end if;
       end if;`
 
-/** Only an insert moves `auto_increment`. Its lock on the id lasts until the commit. No name has the empty scope. */
+/**
+ * Allocates a `seq` by inserting and deleting a row, because only an insert advances `auto_increment`. The lock on the id
+ * lasts until the commit. No name has the empty scope.
+ */
 export const drawSeq = (id: string, seq = 'null'): string => `
         insert into holdfast_job (scope, id, seq, state, status, grp, priority, negated, entries, child, created, changed, due, meta, input)
           values ('', ${id}, ${seq}, '', '', '', 0, 0, 0, false, 0, 0, 0, '', '');
@@ -74,7 +77,7 @@ const requeue = `${drawSeq('concat(its_seq)')}
 const shiftEntries = (order: string): string =>
   `update holdfast_job_entry force index (primary) set position = position + shift where job = its_seq order by position ${order};`
 
-/** The later entries move to their new positions in the order in which each finds its own free. */
+/** The later entries are shifted in the order in which each finds its new position free. */
 const clearSeen = `
         delete from holdfast_job_entry where job = its_seq order by position limit seen_entries;
         set shift = one.appended - seen_entries, append_after = 0, its_entries = its_entries - seen_entries;
@@ -103,7 +106,7 @@ const uncount = logRemoval({
   changed: 'its_changed',
 })
 
-/** What is left of a long output is an orphan. */
+/** The rest of a long output is left to the sweep of orphans. */
 const remove = `${uncount}
       select unique_key, created into its_key, its_created from holdfast_job ${ofJob};
       ${deleteKeyOf('one.scope', 'one.id', 'its_key', 'its_created')}
@@ -133,7 +136,10 @@ const moveDebounce = (due: string): string => `
         update holdfast_job_debounce set due = ${due}, expires = greatest(expires, ${due} + ${keyRetentionMs})
           where scope = one.scope and name = its_key;`
 
-/** A job's own writes can keep renewals from its row, so they move `due` along, by which release 0.3 reclaims it. */
+/**
+ * A job's own writes can keep its row locked against renewals. They therefore also advance `due`, by which release 0.3
+ * reclaims it.
+ */
 const apply = `
       set new_seq = its_seq, append_after = its_entries, new_state = case one.move
           when 'release' then if(one.ms = 0, 'waiting', 'delayed')
