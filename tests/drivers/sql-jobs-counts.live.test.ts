@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Pool } from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { voidCountStatement } from '../../src/drivers/mysql-family/jobs/counts.ts'
+import { invalidateCountStatement } from '../../src/drivers/mysql-family/jobs/counts.ts'
 import { postgres } from '../../src/drivers/postgres/index.ts'
 import { postgresJobSchema } from '../../src/drivers/postgres/jobs/schema.ts'
 import { toJobScope } from '../../src/drivers/postgres/jobs/tables.ts'
@@ -310,7 +310,7 @@ onBothServers('stored counts', ({ open }) => {
     expect(await readsOf(pool, () => store.counts('a'))).toBeLessThan(200)
 
     await fill(subject, 30_000, 100)
-    await pool.query(voidCountStatement, [scope])
+    await pool.query(invalidateCountStatement, [scope])
     await expectExact(subject)
     await query(`delete from holdfast_job ${where} and id = '7'`)
     await query(`update holdfast_job_count set recount_at = recount_at - 600000 ${where}`)

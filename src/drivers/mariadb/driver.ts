@@ -4,7 +4,11 @@
 
 import type { MigrateOption } from '../../ports/options/migrate-option.ts'
 import type { Mysql2Pool } from '../mysql-family/client.ts'
-import { type Mysql2CallbackPool, type Mysql2Driver, mysql2Driver } from '../mysql-family/driver.ts'
+import {
+  createMysql2Driver,
+  type Mysql2CallbackPool,
+  type Mysql2Driver,
+} from '../mysql-family/driver.ts'
 
 export interface MariadbOptions extends MigrateOption {}
 
@@ -21,5 +25,5 @@ export function mariadb(
   server: string | Mysql2Pool | Mysql2CallbackPool,
   options?: MariadbOptions,
 ): Mysql2Driver {
-  return mysql2Driver('MariaDB', server, options)
+  return createMysql2Driver('MariaDB', server, options)
 }

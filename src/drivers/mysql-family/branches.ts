@@ -7,13 +7,13 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import type { RunSql } from '../shared/branches/branch-markers.ts'
 import { sqlBranches } from '../shared/branches/sql-branches.ts'
 import { type Mysql2Pool, mariadbError } from './client.ts'
-import { type Mysql2Transaction, mariadbSession } from './database.ts'
+import { type Mysql2Transaction, mysqlSession } from './database.ts'
 import type { Product } from './server/errors.ts'
 import { isSupportedVersion } from './server/findings.ts'
 
 const unknownXid = 1397
 
-export function mariadbBranches(
+export function mysqlBranches(
   pool: Mysql2Pool,
   runtime: Runtime,
   { migrate, product }: { readonly migrate: boolean; readonly product: Product },
@@ -28,50 +28,50 @@ export function mariadbBranches(
     pool: inner ?? pool,
     // 0 means no limit.
     poolSize: (inner?.config?.connectionLimit ?? 10) || Number.POSITIVE_INFINITY,
-    connect: () => mariadbSession(pool),
+    connect: () => mysqlSession(pool),
     error: (cause) => mariadbError(cause, 'sent', product),
-    async check(ask) {
-      format = await checkedFormat(ask)
+    async check(query) {
+      format = await checkServerAndGetFormat(query)
     },
-    async begin(ask, id) {
+    async begin(query, id) {
       // No other session can end a branch while its connection is open. The named lock identifies that connection.
-      await ask('DO GET_LOCK(?, 0)', id.key)
-      await ask(`XA START ${xid(id)}`)
+      await query('DO GET_LOCK(?, 0)', id.key)
+      await query(`XA START ${xid(id)}`)
     },
-    async prepare(ask, id, last) {
-      await ask(last)
-      await ask(`XA END ${xid(id)}`)
-      await ask(`XA PREPARE ${xid(id)}`)
+    async prepare(query, id, last) {
+      await query(last)
+      await query(`XA END ${xid(id)}`)
+      await query(`XA PREPARE ${xid(id)}`)
     },
-    async rollback(ask, id) {
-      await ask(`XA END ${xid(id)}`)
-      await ask(`XA ROLLBACK ${xid(id)}`)
-      await ask('DO RELEASE_LOCK(?)', id.key)
+    async rollback(query, id) {
+      await query(`XA END ${xid(id)}`)
+      await query(`XA ROLLBACK ${xid(id)}`)
+      await query('DO RELEASE_LOCK(?)', id.key)
     },
-    async finish(ask, id, outcome) {
-      await ask(`XA ${outcome === 'committed' ? 'COMMIT' : 'ROLLBACK'} ${xid(id)}`)
-      await ask('DO RELEASE_LOCK(?)', id.key)
+    async finish(query, id, outcome) {
+      await query(`XA ${outcome === 'committed' ? 'COMMIT' : 'ROLLBACK'} ${xid(id)}`)
+      await query('DO RELEASE_LOCK(?)', id.key)
     },
     isAbsent: (cause) => (cause as { errno?: number } | undefined)?.errno === unknownXid,
-    async evict(ask, { key }) {
-      const [found] = await ask('SELECT IS_USED_LOCK(?) AS holder', key)
-      if (!found?.holder) return false
-      await ask(`KILL CONNECTION ${Number(found.holder)}`)
+    async evict(query, { key }) {
+      const [row] = await query('SELECT IS_USED_LOCK(?) AS holder', key)
+      if (!row?.holder) return false
+      await query(`KILL CONNECTION ${Number(row.holder)}`)
       return true
     },
-    async prepared(ask) {
-      const own = (await ask('XA RECOVER')).filter((row) => Number(row.formatID) === format)
-      return own.map((row) => {
-        const [both, length] = [String(row.data), Number(row.gtrid_length)]
-        return { key: both.slice(0, length), label: both.slice(length) }
+    async prepared(query) {
+      const rows = (await query('XA RECOVER')).filter((row) => Number(row.formatID) === format)
+      return rows.map((row) => {
+        const [data, length] = [String(row.data), Number(row.gtrid_length)]
+        return { key: data.slice(0, length), label: data.slice(length) }
       })
     },
   })
 }
 
 /** @throws {ConfigurationError} */
-async function checkedFormat(ask: RunSql): Promise<number> {
-  const [facts] = await ask(
+async function checkServerAndGetFormat(query: RunSql): Promise<number> {
+  const [facts] = await query(
     'SELECT VERSION() AS version, @@autocommit AS autocommit, CRC32(DATABASE()) & 2147483647 AS format',
   )
   if (!isSupportedVersion(String(facts?.version))) {

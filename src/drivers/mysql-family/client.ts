@@ -15,23 +15,23 @@ import { requireFits } from './packets.ts'
 import { type Definition, type ServerKind, statementsFor } from './procedure.ts'
 import {
   type CheckedConnections,
-  checkedConnections,
+  createCheckedConnections,
   type StatementOptions,
 } from './server/checked-connections.ts'
 import { errnoOf, type Product } from './server/errors.ts'
 import {
+  findRefusalReason,
   readSettings,
-  refusalOf,
   type ServerSettings,
   serverFindings,
   serverKindOf,
 } from './server/findings.ts'
-import { type Mysql2Pool, rowOptions, rowsOf } from './server/mysql2.ts'
+import { type Mysql2Pool, queryRows, rowOptions } from './server/mysql2.ts'
 
-export { mariadbError } from './server/errors.ts'
+export { toMysqlError as mariadbError } from './server/errors.ts'
 export type { Mysql2Pool, Mysql2PoolConnection } from './server/mysql2.ts'
 
-export interface MariadbConnectionOptions {
+export interface MysqlConnectionOptions {
   readonly runtime: Pick<Runtime, 'clock' | 'timers'>
   /** Default: `'MariaDB'`. */
   readonly product?: Product
@@ -47,23 +47,23 @@ export interface MariadbConnectionOptions {
   readonly context?: Pick<DriverContext, 'namespace' | 'observer'>
 }
 
-export type MariadbValue = string | number | bigint | null
+export type MysqlValue = string | number | bigint | null
 
 /** @throws {UnavailableError} the statement had no effect. @throws {OutcomeUnknownError} it may have. */
-export interface MariadbStatements {
+export interface MysqlStatements {
   /** One statement, with autocommit. */
-  query<Row>(text: string, values?: readonly MariadbValue[]): Promise<readonly Row[]>
+  query<Row>(text: string, values?: readonly MysqlValue[]): Promise<readonly Row[]>
   /**
    * Calls a procedure, and retries it after a deadlock.
    * @returns a list of rows for each of its result sets.
    */
-  call(procedure: string, values: readonly MariadbValue[]): Promise<readonly (readonly unknown[])[]>
+  call(procedure: string, values: readonly MysqlValue[]): Promise<readonly (readonly unknown[])[]>
 }
 
-export interface MariadbConnection extends MariadbStatements {
+export interface MysqlConnection extends MysqlStatements {
   readonly product: Product
   /** For heartbeats and acknowledgements: they have a reserved connection, and go before other statements. */
-  readonly urgent: MariadbStatements
+  readonly urgent: MysqlStatements
   /** For statements that do not need the driver's tables. */
   readonly connections: CheckedConnections
   /** Reads the server's settings once, and reports those that are unsafe. */
@@ -82,104 +82,107 @@ export interface MariadbConnection extends MariadbStatements {
 }
 
 const deadlockRetriesMax = 20
-const deadlocks: readonly unknown[] = [1020, 1213]
+const deadlockCodes: readonly unknown[] = [1020, 1213]
 /** No such table, no such procedure. */
-const missingObjects: readonly unknown[] = [1146, 1305]
+const missingObjectCodes: readonly unknown[] = [1146, 1305]
 /** The stores read `BIGINT` columns as numbers, and cast those that may not fit. */
 const numberOptions = { supportBigNumbers: false, bigNumberStrings: false }
 
 export function mariadbConnection(
   pool: Mysql2Pool,
-  options: MariadbConnectionOptions,
-): MariadbConnection {
+  options: MysqlConnectionOptions,
+): MysqlConnection {
   const { runtime, product = 'MariaDB', prepare, tables = [], context } = options
   const { answerWithinMs: withinMs = 5_000, outages = unreported } = options
   const driver = product.toLowerCase()
-  const connections = checkedConnections(pool, { runtime, product, outages })
+  const connections = createCheckedConnections(pool, { runtime, product, outages })
   /** A procedure takes its row locks before it commits, so this timeout is `not-applied`. MySQL has no such clause. */
   const rowLockTimeout = `set statement innodb_lock_wait_timeout = ${Math.max(1, Math.floor(withinMs / 1_000) - 1)} for `
   const reportReset = (lost: string): void =>
     context?.observer.event('storeEmptied', { driver, namespace: context.namespace, lost })
 
   const settings = openOnce(async () => {
-    const found = await connections.use({ withinMs }, readSettings)
-    if (context) reportFindings(context.observer, driver, serverFindings(found))
-    return found
+    const current = await connections.use({ withinMs }, readSettings)
+    if (context) reportFindings(context.observer, driver, serverFindings(current))
+    return current
   })
 
-  const preparedLater: ((server: ServerKind) => Promise<unknown>)[] = []
+  const extraSchemaSteps: ((server: ServerKind) => Promise<unknown>)[] = []
   /** This runs on first use, because a service that only joins transactions needs no tables, nor the privilege to create them. */
-  const ready = openOnce(async () => {
-    const found = await settings()
-    const refusal = refusalOf(found)
+  const ensureReady = openOnce(async () => {
+    const current = await settings()
+    const refusal = findRefusalReason(current)
     if (refusal !== undefined) {
       settings.forget()
       throw new ConfigurationError(`${product}: ${refusal}`)
     }
-    const server = serverKindOf(found.version)
+    const server = serverKindOf(current.version)
     await prepare?.(server)
-    for (const step of preparedLater) await step(server)
+    for (const step of extraSchemaSteps) await step(server)
     for (const text of statementsFor(server, tables)) {
-      await connections.use({ withinMs }, (connection) => rowsOf(connection, text))
+      await connections.use({ withinMs }, (connection) => queryRows(connection, text))
     }
     return server
   })
 
   /** Runs a statement. It retries after a deadlock, and once after missing tables or a demoted primary. */
   async function execute(
-    how: StatementOptions,
+    statementOptions: StatementOptions,
     text: string,
-    given: readonly MariadbValue[],
+    parameters: readonly MysqlValue[],
   ): Promise<unknown> {
-    const values = given.map((value) => (typeof value === 'bigint' ? String(value) : value))
+    const values = parameters.map((value) => (typeof value === 'bigint' ? String(value) : value))
     for (let retries = 0; ; retries += 1) {
-      const prepared = ready()
-      const sql = (await prepared) === 'mariadb' && !how.isAtomic ? rowLockTimeout + text : text
+      const prepared = ensureReady()
+      const sql =
+        (await prepared) === 'mariadb' && !statementOptions.isAtomic ? rowLockTimeout + text : text
       requireFits(product, await settings(), sql, values)
       try {
-        const [found] = await connections.use(how, (connection) =>
+        const [result] = await connections.use(statementOptions, (connection) =>
           connection.execute({ sql, values, ...numberOptions, ...rowOptions(connection) }),
         )
-        return found
+        return result
       } catch (error) {
-        if (retries === 0 && missingObjects.includes(errnoOf(error))) {
-          if (ready.attempt === prepared) reportReset('the tables')
-          ready.forget(prepared)
+        if (retries === 0 && missingObjectCodes.includes(errnoOf(error))) {
+          if (ensureReady.attempt === prepared) reportReset('the tables')
+          ensureReady.forget(prepared)
           continue
         }
         // The next attempt probes its connection, and fails with another error if no primary is found.
         const isDemoted = retries === 0 && isMysqlReadOnly((error as Error).cause)
-        const isDeadlock = retries < deadlockRetriesMax && deadlocks.includes(errnoOf(error))
+        const isDeadlock = retries < deadlockRetriesMax && deadlockCodes.includes(errnoOf(error))
         if (!isDemoted && !isDeadlock) throw error
       }
     }
   }
 
-  function statements(isUrgent: boolean): MariadbStatements {
-    const how = { withinMs, isUrgent, needsPrimary: true }
+  function createStatements(isUrgent: boolean): MysqlStatements {
+    const statementOptions = { withinMs, isUrgent, needsPrimary: true }
     return {
-      query: <Row>(text: string, values: readonly MariadbValue[] = []) =>
-        execute({ ...how, kind: text, isAtomic: true }, text, values) as Promise<readonly Row[]>,
+      query: <Row>(text: string, values: readonly MysqlValue[] = []) =>
+        execute({ ...statementOptions, kind: text, isAtomic: true }, text, values) as Promise<
+          readonly Row[]
+        >,
       async call(procedure, values) {
-        const found = await execute(
-          { ...how, kind: procedure },
+        const result = await execute(
+          { ...statementOptions, kind: procedure },
           `call ${procedure}(${values.map(() => '?')})`,
           values,
         )
         // Without a select there is only a header.
-        return Array.isArray(found) ? found.filter((rows) => Array.isArray(rows)) : []
+        return Array.isArray(result) ? result.filter((rows) => Array.isArray(rows)) : []
       },
     }
   }
 
   return {
-    ...statements(false),
-    urgent: statements(true),
+    ...createStatements(false),
+    urgent: createStatements(true),
     ...{ product, connections, settings, reportReset, outages },
     prepareLater: (step) =>
       openOnce(async () => {
-        await step(await ready())
-        preparedLater.push(step)
+        await step(await ensureReady())
+        extraSchemaSteps.push(step)
       }),
     close: connections.close,
   }

@@ -14,23 +14,23 @@ import { driverOutages } from '../shared/connection/outages.ts'
 import { noClientError } from '../shared/connection/url.ts'
 import { publishPool } from '../shared/pool-snapshot.ts'
 import { attachStoredValues } from '../shared/stored-values/store-columns.ts'
-import { mariadbBranches } from './branches.ts'
+import { mysqlBranches } from './branches.ts'
 import { type Mysql2Pool, mariadbConnection } from './client.ts'
-import { type Mysql2Transaction, mariadbDatabase, mariadbTransactions } from './database.ts'
-import { mariadbJobs } from './jobs/jobs.ts'
-import { mariadbLeases } from './leases.ts'
-import { mariadbLogs } from './logs/logs.ts'
-import { mariadbQueues } from './queues.ts'
-import { mariadbRates } from './rates/rates.ts'
-import { mariadbRecords } from './records.ts'
+import { type Mysql2Transaction, mysqlDatabase, mysqlTransactions } from './database.ts'
+import { mysqlJobs } from './jobs/jobs.ts'
+import { mysqlLeases } from './leases.ts'
+import { mysqlLogs } from './logs/logs.ts'
+import { mysqlQueues } from './queues.ts'
+import { mysqlRates } from './rates/rates.ts'
+import { mysqlRecords } from './records.ts'
 import { mariadbStoreSchema, mysqlStoreSchema } from './schema.ts'
-import { mariadbError, type Product } from './server/errors.ts'
+import { type Product, toMysqlError } from './server/errors.ts'
 import { examineServer } from './server/examine.ts'
-import { readMoveMark, requireUnaffected } from './server/move-mark.ts'
+import { readMoveMarker, requireNotMoved } from './server/move-mark.ts'
 import { corePool } from './server/mysql2.ts'
-import { urlPool } from './server/url-pool.ts'
+import { createUrlPool } from './server/url-pool.ts'
 
-const names = optionNames<MigrateOption>({ migrate: true })
+const knownOptions = optionNames<MigrateOption>({ migrate: true })
 
 export interface Mysql2CallbackPool {
   promise(): Mysql2Pool
@@ -43,20 +43,20 @@ export type Mysql2Driver = Driver<
   Database<Mysql2Transaction>
 
 /** The product only names the driver. Its SQL follows the version that the server reports. */
-export function mysql2Driver(
+export function createMysql2Driver(
   product: Product,
   server: string | Mysql2Pool | Mysql2CallbackPool,
   options?: MigrateOption,
 ): Mysql2Driver {
   const name = product.toLowerCase()
-  const owned = typeof server === 'string' ? urlPool(server, `${name}()`) : undefined
-  const promised = owned ?? promisedPool(server, `${name}()`)
+  const owned = typeof server === 'string' ? createUrlPool(server, `${name}()`) : undefined
+  const promisePool = owned ?? toPromisePool(server, `${name}()`)
   requireOptions(`options of ${name}()`, options)
   const migrate = migrateOption(options)
   const retain = async (timers: Timers) =>
-    (await owned?.retain(timers)) ?? { pool: promised, release: async () => {} }
+    (await owned?.retain(timers)) ?? { pool: promisePool, release: async () => {} }
   return {
-    ...mariadbTransactions(promised, product),
+    ...mysqlTransactions(promisePool, product),
     migrate,
     name,
     offers: {
@@ -68,11 +68,11 @@ export function mysql2Driver(
       jobs: true,
       database: true,
     },
-    branches: (runtime) => mariadbBranches(promised, runtime, { migrate, product }),
+    branches: (runtime) => mysqlBranches(promisePool, runtime, { migrate, product }),
     async namespaces({ runtime }) {
       const { release } = await retain(runtime.timers)
-      return listSqlNamespaces(mariadbTransactions(promised, product))
-        .catch((error: unknown) => Promise.reject(mariadbError(error, 'not sent', product)))
+      return listSqlNamespaces(mysqlTransactions(promisePool, product))
+        .catch((error: unknown) => Promise.reject(toMysqlError(error, 'not sent', product)))
         .finally(release)
     },
     async examine(context) {
@@ -80,11 +80,11 @@ export function mysql2Driver(
       return examineServer(pool, context.runtime, product).finally(release)
     },
     async transfer(context) {
-      const { mariadbTransfer } = await import('./transfer/open.ts')
-      return mariadbTransfer(await retain(context.runtime.timers), context, { product, migrate })
+      const { mysqlTransfer } = await import('./transfer/open.ts')
+      return mysqlTransfer(await retain(context.runtime.timers), context, { product, migrate })
     },
     async open(context) {
-      checkOptionNames(context, `${name}()`, options, names)
+      checkOptionNames(context, `${name}()`, options, knownOptions)
       const { runtime, namespace, observer } = context
       const { timers } = runtime
       const { pool, release } = await retain(timers)
@@ -93,7 +93,7 @@ export function mysql2Driver(
       const connection = mariadbConnection(pool, {
         ...{ runtime, product, outages, context },
         async prepare(kind) {
-          if (wasDown) await requireUnaffected(database, context)
+          if (wasDown) await requireNotMoved(database, context)
           await ensureSchema(
             context,
             database,
@@ -101,22 +101,22 @@ export function mysql2Driver(
           )
         },
       })
-      const database: DatabaseStore = { ...mariadbDatabase(connection.connections), migrate }
+      const database: DatabaseStore = { ...mysqlDatabase(connection.connections), migrate }
       // A server that is down does not stop the node from starting. The first call reads the settings again, and fails.
-      const reading = context.ports?.length ? connection.settings() : undefined
-      const moveMark = await reading
-        ?.then(() => readMoveMark(database, context))
+      const pendingSettings = context.ports?.length ? connection.settings() : undefined
+      const moveMark = await pendingSettings
+        ?.then(() => readMoveMarker(database, context))
         .catch(() => {
           wasDown = true
           return undefined
         })
-      const records = mariadbRecords(connection, { timers, namespace })
-      const queues = mariadbQueues(connection, { runtime, namespace })
-      const logs = mariadbLogs(connection, { runtime, namespace })
-      const jobs = mariadbJobs(connection, database, context)
+      const records = mysqlRecords(connection, { timers, namespace })
+      const queues = mysqlQueues(connection, { runtime, namespace })
+      const logs = mysqlLogs(connection, { runtime, namespace })
+      const jobs = mysqlJobs(connection, database, context)
       attachStoredValues({ queues, logs, jobs }, database, namespace)
       const core = corePool(pool)
-      const withdraw =
+      const unpublishPool =
         core &&
         publishPool(observer, name, () => ({
           open: core._allConnections.length,
@@ -125,17 +125,17 @@ export function mysql2Driver(
           connectionsMax: core.config.connectionLimit,
         }))
       return {
-        leases: mariadbLeases(connection, { runtime, namespace }),
+        leases: mysqlLeases(connection, { runtime, namespace }),
         records,
         queues,
         logs,
-        rates: mariadbRates(connection, { timers, namespace }),
+        rates: mysqlRates(connection, { timers, namespace }),
         jobs,
         database,
         moveMark,
         async close() {
           endReports()
-          withdraw?.()
+          unpublishPool?.()
           await Promise.all([queues.close(), logs.close()])
           records.close()
           await connection.close()
@@ -147,9 +147,9 @@ export function mysql2Driver(
 }
 
 /** @throws {InvalidArgumentError} */
-function promisedPool(given: unknown, driver: string): Mysql2Pool {
-  const pool: Partial<Mysql2Pool> = Object(given).promise?.() ?? Object(given)
+function toPromisePool(value: unknown, driver: string): Mysql2Pool {
+  const pool: Partial<Mysql2Pool> = Object(value).promise?.() ?? Object(value)
   if (typeof pool.query === 'function' && typeof pool.getConnection === 'function')
     return pool as Mysql2Pool
-  throw noClientError(`pool of ${driver}`, given, 'a pool of mysql2, or a mysql:// URL')
+  throw noClientError(`pool of ${driver}`, value, 'a pool of mysql2, or a mysql:// URL')
 }

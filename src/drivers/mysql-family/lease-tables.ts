@@ -8,11 +8,11 @@ import {
   type Definition,
   nowUs,
   procedure,
-  textOf,
+  varchar,
 } from './procedure.ts'
 
 /** A namespace and a name: see `scopeOf`. */
-const nameText = textOf(620)
+const nameText = varchar(620)
 
 /** The number of names in one page of a listing, and in one sweep. */
 export const listMax = 1_000
@@ -24,7 +24,7 @@ export const listMax = 1_000
 const exchange: Definition = procedure({
   name: 'holdfast_lease_exchange',
   parameters: `in_name ${nameText}, in_old ${attemptText}, in_old_token bigint, in_attempt ${attemptText},
-    in_ttl_ms bigint, in_holder ${textOf(200)}, in_capacity int`,
+    in_ttl_ms bigint, in_holder ${varchar(200)}, in_capacity int`,
   locals: `
   declare t bigint default ${nowUs};
   declare others, smallest int;
@@ -61,7 +61,7 @@ const exchange: Definition = procedure({
       end if;
     end if;
   end if;`,
-  answer: `select was_held as held, cast(coalesce(new_token, 0) as char) as token,
+  afterCommit: `select was_held as held, cast(coalesce(new_token, 0) as char) as token,
     cast((soonest - t) / 1000 as double) as ms;`,
 })
 
@@ -73,7 +73,7 @@ const renew: Definition = procedure({
   body: `
   update holdfast_lease_holder set ends = greatest(ends, t + in_ttl_ms * 1000)
     where name = in_name and attempt = in_attempt and token = in_token and ends > t;`,
-  answer: `select cast((ends - t) / 1000 as double) as ms from holdfast_lease_holder
+  afterCommit: `select cast((ends - t) / 1000 as double) as ms from holdfast_lease_holder
     where name = in_name and attempt = in_attempt and token = in_token and ends > t;`,
 })
 
@@ -94,7 +94,7 @@ const sweep: Definition = procedure({
   delete from holdfast_lease_holder where name > in_after and name <= last_name and ends < old;
   delete from holdfast_lease where name > in_after and name <= last_name and token < ${clockTokenAt('old')}
     and not exists (select 1 from holdfast_lease_holder h where h.name = holdfast_lease.name);`,
-  answer: 'select last_name as last;',
+  afterCommit: 'select last_name as last;',
 })
 
 export const leaseTables: readonly Definition[] = [
@@ -108,7 +108,7 @@ export const leaseTables: readonly Definition[] = [
     token bigint not null,
     ends bigint not null,      -- in microseconds, by the server's clock
     capacity int not null,     -- how many may hold the name at once, as this holder sees it
-    holder ${textOf(200)} not null,
+    holder ${varchar(200)} not null,
     primary key (name, attempt)
   ) engine = InnoDB row_format = dynamic`,
   exchange,

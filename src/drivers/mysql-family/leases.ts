@@ -20,7 +20,7 @@ import { toLeaseAnswer, toRenewedLease } from '../shared/lease-replies.ts'
 import { scopeOf } from '../shared/names.ts'
 import { leasePolls } from '../shared/polling/lease-polls.ts'
 import { leaseSweeps } from '../shared/polling/sweeps.ts'
-import type { MariadbConnection, MariadbValue } from './client.ts'
+import type { MysqlConnection, MysqlValue } from './client.ts'
 import { listMax, listStatement, readStatement } from './lease-tables.ts'
 
 const capabilities: LeaseCapabilities = {
@@ -39,41 +39,49 @@ const capabilities: LeaseCapabilities = {
     'repeat only if the clocks of the machines differ by more than it took.',
 }
 
-export interface MariadbLeasesOptions {
+export interface MysqlLeasesOptions {
   readonly namespace: string
   readonly runtime: Pick<Runtime, 'clock' | 'random'>
 }
 
-interface Answer {
+interface ExchangeRow {
   readonly held: number
   readonly token: string
   readonly ms: number
 }
 
 /** The connection must have `leaseTables`. */
-export function mariadbLeases(
-  connection: MariadbConnection,
-  { namespace, runtime }: MariadbLeasesOptions,
+export function mysqlLeases(
+  connection: MysqlConnection,
+  { namespace, runtime }: MysqlLeasesOptions,
 ): LeaseStore {
   const { clock, random } = runtime
   const keyOf = (name: string): string => scopeOf(namespace, name)
   const polls = leasePolls(random)
 
-  type Old = readonly [attemptId: string | null, token: bigint | null]
-  async function exchange(name: string, old: Old, next?: LeaseRequest): Promise<Answer> {
-    const asked: MariadbValue[] = next
+  type LeaseToRelease = readonly [attemptId: string | null, token: bigint | null]
+  async function exchange(
+    name: string,
+    old: LeaseToRelease,
+    next?: LeaseRequest,
+  ): Promise<ExchangeRow> {
+    const nextValues: MysqlValue[] = next
       ? [next.attemptId, next.ttlMs, next.holder ?? '', next.capacity ?? 1]
       : [null, null, null, null]
-    const values = [keyOf(name), ...old, ...asked]
-    const [answers = []] = await connection.call('holdfast_lease_exchange', values)
-    return answers[0] as Answer
+    const values = [keyOf(name), ...old, ...nextValues]
+    const [rows = []] = await connection.call('holdfast_lease_exchange', values)
+    return rows[0] as ExchangeRow
   }
-  function answered(request: LeaseRequest, sentMs: number, { token, ms }: Answer): LeaseAnswer {
-    const answer = toLeaseAnswer(request, sentMs, { token: BigInt(token), ms })
-    if (!answer.lease) return { askAgainInMs: polls.nextInMs(request, answer.askAgainInMs) }
+  function toResult(
+    request: LeaseRequest,
+    sentMs: number,
+    { token, ms }: ExchangeRow,
+  ): LeaseAnswer {
+    const result = toLeaseAnswer(request, sentMs, { token: BigInt(token), ms })
+    if (!result.lease) return { askAgainInMs: polls.nextInMs(request, result.askAgainInMs) }
     polls.forget(request.attemptId)
     sweep(keyOf(request.name))
-    return answer
+    return result
   }
   const sweep = leaseSweeps(
     () => connection.outages(`the sweep of expired leases in ${connection.product}`),
@@ -89,7 +97,7 @@ export function mariadbLeases(
     async acquire(request) {
       requireRequest(request, capabilities)
       const sentMs = clock.monotonicMs()
-      return answered(request, sentMs, await exchange(request.name, [null, null], request))
+      return toResult(request, sentMs, await exchange(request.name, [null, null], request))
     },
 
     async renew(lease, ttlMs) {
@@ -108,9 +116,9 @@ export function mariadbLeases(
       if (next) requireNext(lease, next, capabilities)
       const { name, attemptId, token = 0n } = lease
       const sentMs = clock.monotonicMs()
-      const answer = await exchange(name, [attemptId, token], next)
-      const held = Number(answer.held) === 1
-      return next ? { held, next: answered(next, sentMs, answer) } : { held }
+      const row = await exchange(name, [attemptId, token], next)
+      const held = Number(row.held) === 1
+      return next ? { held, next: toResult(next, sentMs, row) } : { held }
     },
 
     async withdraw(name, attemptId) {
@@ -122,7 +130,7 @@ export function mariadbLeases(
 
     async read(name) {
       requireLeaseName(name)
-      const rows = await connection.query<Omit<Answer, 'held'> & { readonly holder: string }>(
+      const rows = await connection.query<Omit<ExchangeRow, 'held'> & { readonly holder: string }>(
         readStatement,
         [keyOf(name)],
       )

@@ -10,23 +10,22 @@ import type { ServerSettings } from './server/findings.ts'
  * The most characters in one call. JSON needs up to six bytes for a character, and the server's default packet holds 16
  * million.
  */
-const lettersMax = 2_000_000
-const namesLettersMax = 1_000
-const headersLettersMax = 10_000
+const packetLengthMax = 2_000_000
+const namesLengthMax = 1_000
+const headersLengthMax = 10_000
 
-export function packetsOf<Message extends LogEntry>(
+export function splitIntoPackets<Message extends LogEntry>(
   messages: readonly Message[],
 ): readonly Message[][] {
   const packets: Message[][] = []
   let room = 0
   for (const message of messages) {
-    const letters =
-      message.body.length + namesLettersMax + (message.headers ? headersLettersMax : 0)
-    if (letters > room) {
+    const length = message.body.length + namesLengthMax + (message.headers ? headersLengthMax : 0)
+    if (length > room) {
       packets.push([])
-      room = lettersMax
+      room = packetLengthMax
     }
-    room -= letters
+    room -= length
     packets.at(-1)?.push(message)
   }
   return packets

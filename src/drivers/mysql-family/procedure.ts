@@ -6,7 +6,7 @@
  * Parameter names start with `in_`, because they would shadow a column of the same name.
  */
 import { errnoOf } from './server/errors.ts'
-import { mysqlProcedure, mysqlStatement } from './server/mysql-syntax.ts'
+import { toMysqlProcedure, toMysqlStatement } from './server/mysql-syntax.ts'
 
 export type ServerKind = 'mariadb' | 'mysql'
 
@@ -17,9 +17,12 @@ export const statementsFor = (
   server: ServerKind,
   definitions: readonly Definition[],
 ): readonly string[] =>
-  definitions.map((one) => {
-    if (typeof one === 'string') return server === 'mysql' ? mysqlStatement(one) : one
-    return server === 'mysql' ? mysqlProcedure(one.text, one.loops) : one.text
+  definitions.map((definition) => {
+    if (typeof definition === 'string')
+      return server === 'mysql' ? toMysqlStatement(definition) : definition
+    return server === 'mysql'
+      ? toMysqlProcedure(definition.text, definition.loops)
+      : definition.text
   })
 
 /**
@@ -31,7 +34,7 @@ export const signalReset =
 export const isReset = (error: unknown): boolean => errnoOf(error) === 45_001
 
 /** A text type that is compared byte by byte, including trailing spaces. */
-export const textOf = (lengthMax: number): string =>
+export const varchar = (lengthMax: number): string =>
   `varchar(${lengthMax}) character set utf8mb4 collate utf8mb4_nopad_bin`
 export const longText = 'longtext character set utf8mb4 collate utf8mb4_nopad_bin'
 export const attemptText = 'varchar(64) character set ascii collate ascii_bin'
@@ -49,7 +52,7 @@ export interface Procedure {
   readonly locals?: string
   readonly body: string
   /** The statements that select the result, after the commit. */
-  readonly answer?: string
+  readonly afterCommit?: string
   /** The columns of each `for … in (select …)`, in order of appearance: `'id bigint, due int'`. MySQL cannot infer them. */
   readonly loops?: readonly string[]
 }
@@ -59,7 +62,7 @@ export const procedure = ({
   parameters,
   locals = '',
   body,
-  answer = '',
+  afterCommit = '',
   loops = [],
 }: Procedure): Definition => ({
   loops,
@@ -72,7 +75,7 @@ begin
   start transaction;
   ${body}
   commit;
-  ${answer}
+  ${afterCommit}
 end`,
 })
 

@@ -13,20 +13,20 @@ import {
   type SqlQueueEngine,
 } from '../shared/sql-queue/engine.ts'
 import { type SqlQueuesOptions, sqlQueues } from '../shared/sql-queue/queues.ts'
-import type { MariadbConnection, MariadbValue } from './client.ts'
-import { packetsOf } from './packets.ts'
+import type { MysqlConnection, MysqlValue } from './client.ts'
+import { splitIntoPackets } from './packets.ts'
 import { isReset } from './procedure.ts'
 import { findStatement, isPausedStatement, listStatements, namesStatement } from './queue/admin.ts'
 import { cancelledStatement } from './queue/cancel.ts'
-import { mariadbConsumer } from './queue/consumer.ts'
-import { idleConsumers } from './queue/idle-consumers.ts'
+import { mysqlConsumer } from './queue/consumer.ts'
+import { createIdleConsumers } from './queue/idle-consumers.ts'
 import {
   deadLettersStatement,
   expiredIdsStatement,
   isFullStatement,
   lastPositionStatement,
   lengthStatement,
-  paddedIds,
+  padIds,
   rowsPerStatement,
   statsStatement,
   storedRowsStatement,
@@ -39,37 +39,36 @@ type StatsRow = Record<'ready' | 'held_back' | 'taken' | 'blocked' | 'dead' | 'o
 const positionMax = String(2n ** 63n - 1n)
 
 /** The connection must have `queueTables`, `cancelProcedure`, `verifiedQueueProcedures` and `adminProcedures`. */
-export function mariadbQueues(
-  connection: MariadbConnection,
+export function mysqlQueues(
+  connection: MysqlConnection,
   options: SqlQueuesOptions,
 ): ClosableQueueStore {
   const { runtime } = options
   const { add: listen, notify } = topicSubscribers()
-  const idle = idleConsumers(connection, runtime)
+  const idle = createIdleConsumers(connection, runtime)
 
-  async function callForRow<Row>(procedure: string, values: readonly MariadbValue[]): Promise<Row> {
+  async function callForRow<Row>(procedure: string, values: readonly MysqlValue[]): Promise<Row> {
     const [rows = []] = await connection.call(procedure, values)
     return rows[0] as Row
   }
   /** For the rare operations, which can afford a second round trip. */
-  async function verifiedId({ id, name }: SqlQueue): Promise<number> {
+  async function verifyId({ id, name }: SqlQueue): Promise<number> {
     await connection.call('holdfast_queue_verify', [id, name])
     return id
   }
   async function redrive(queue: SqlQueue, ids: string | null, last: string): Promise<number> {
-    const id = await verifiedId(queue)
+    const id = await verifyId(queue)
     const row = await callForRow<{ moved: number }>('holdfast_queue_redrive', [id, ids, last])
     return row.moved
   }
 
-  async function rowsAmong(text: string, rows: readonly string[]): Promise<ReadonlySet<string>> {
-    const found = new Set<string>()
+  async function selectIds(text: string, rows: readonly string[]): Promise<ReadonlySet<string>> {
+    const ids = new Set<string>()
     for (let from = 0; from < rows.length; from += rowsPerStatement) {
-      const values = paddedIds(rows.slice(from, from + rowsPerStatement))
-      for (const { id } of await connection.urgent.query<{ id: string }>(text, values))
-        found.add(id)
+      const values = padIds(rows.slice(from, from + rowsPerStatement))
+      for (const { id } of await connection.urgent.query<{ id: string }>(text, values)) ids.add(id)
     }
-    return found
+    return ids
   }
 
   const engine: SqlQueueEngine = {
@@ -80,10 +79,10 @@ export function mariadbQueues(
     async isFull({ id, name }) {
       const [row] = await connection.query<{ most: number }>(lengthStatement, [id, name])
       if (row === undefined) return false // `publish` finds that the queue is gone
-      const found = await connection.query(isFullStatement, [id, String(row.most - 1)])
-      return found.length > 0
+      const rows = await connection.query(isFullStatement, [id, String(row.most - 1)])
+      return rows.length > 0
     },
-    split: packetsOf,
+    split: splitIntoPackets,
     publish: ({ id, name }, json) =>
       connection.call('holdfast_queue_publish_verified', [id, name, json]),
     async publishChecked({ id, name }, json) {
@@ -94,8 +93,8 @@ export function mariadbQueues(
     hasLockTimeouts: false,
     isLockTimeout,
     async unlockedRows(rows) {
-      const stored = await rowsAmong(storedRowsStatement, rows)
-      const unlocked = await rowsAmong(unlockedRowsStatement, rows)
+      const stored = await selectIds(storedRowsStatement, rows)
+      const unlocked = await selectIds(unlockedRowsStatement, rows)
       return rows.filter((row) => unlocked.has(row) || !stored.has(row))
     },
     // Purges through empty publishes, which lock the queue first. A separate `delete` could deadlock with publishers.
@@ -108,43 +107,43 @@ export function mariadbQueues(
       for (let call = 0; call < calls; call++) await engine.publishChecked(queue, '[]', 0)
     },
     wake: ({ name }) => notify(name),
-    consumer: (ttlMs, find) => mariadbConsumer({ connection, runtime, ttlMs, find, listen, idle }),
+    consumer: (ttlMs, find) => mysqlConsumer({ connection, runtime, ttlMs, find, listen, idle }),
     async stats(queue) {
-      const [row] = await connection.query<StatsRow>(statsStatement, [await verifiedId(queue)])
+      const [row] = await connection.query<StatsRow>(statsStatement, [await verifyId(queue)])
       if (row === undefined) throw new Error('a declared queue has a row')
       const { ready, blocked, dead, held_back: delayed, taken: inFlight, oldest } = row
       return { ready, delayed, inFlight, blocked, dead, oldestMs: Math.floor(oldest) }
     },
     async cancel(queue, id) {
       const procedure = 'holdfast_queue_cancel_and_forget'
-      const row = await callForRow<{ cancelled: number }>(procedure, [await verifiedId(queue), id])
+      const row = await callForRow<{ cancelled: number }>(procedure, [await verifyId(queue), id])
       return Number(row.cancelled) === 1
     },
     async cancelledAgoMs(queue, id) {
       const [row] = await connection.query<{ ago: number }>(cancelledStatement, [
-        await verifiedId(queue),
+        await verifyId(queue),
         id,
       ])
       return row === undefined ? undefined : Number(row.ago)
     },
     deadLetters: async (queue, after, limit) =>
       connection.query<DeadLetterRow>(deadLettersStatement, [
-        await verifiedId(queue),
+        await verifyId(queue),
         after,
         String(limit),
       ]),
     async lastDeadPosition(queue) {
       const [row] = await connection.query<{ last: string }>(lastPositionStatement, [
-        await verifiedId(queue),
+        await verifyId(queue),
       ])
       return row?.last ?? '0'
     },
     async redrive(queue, ids) {
-      let all = 0
-      for (let moved = -1; moved !== 0; all += moved) {
+      let total = 0
+      for (let moved = -1; moved !== 0; total += moved) {
         moved = await redrive(queue, JSON.stringify(ids), positionMax)
       }
-      return all
+      return total
     },
     redriveUpTo: (queue, position) => redrive(queue, null, position),
     async names(after, before) {
@@ -158,11 +157,11 @@ export function mariadbQueues(
     find: (name, id) => connection.query<ListedRow>(findStatement, [name, id]),
     isPaused: async (name) => (await connection.query(isPausedStatement, [name])).length > 0,
     async pause(queue, isPaused) {
-      await connection.call('holdfast_queue_pause', [await verifiedId(queue), Number(isPaused)])
+      await connection.call('holdfast_queue_pause', [await verifyId(queue), Number(isPaused)])
       notify(queue.name)
     },
     async discard(queue, ids, position) {
-      const values = [await verifiedId(queue), ids && JSON.stringify(ids), position]
+      const values = [await verifyId(queue), ids && JSON.stringify(ids), position]
       return Number((await callForRow<{ gone: number }>('holdfast_queue_discard', values)).gone)
     },
     isGone: isReset,

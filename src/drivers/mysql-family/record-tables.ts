@@ -2,10 +2,10 @@
  * The tables and procedures for records in MySQL and MariaDB. A deleted or expired record stays for an hour as a tombstone, so
  * that the next record with its key gets a larger version even if the clock is set back.
  */
-import { clockTokenAt, type Definition, longText, nowUs, procedure, textOf } from './procedure.ts'
+import { clockTokenAt, type Definition, longText, nowUs, procedure, varchar } from './procedure.ts'
 
-const spaceText = textOf(210)
-const nameText = textOf(512)
+const spaceText = varchar(210)
+const nameText = varchar(512)
 
 const versionAfter = (old: string): string => `greatest(${old} + 1, ${clockTokenAt('t')})`
 
@@ -36,14 +36,14 @@ const put: Definition = procedure({
       woke = if(in_wakes, new_version, woke)
       where space = in_space and name = in_name;
   end if;`,
-  answer: 'select cast(new_version as char) as answer;',
+  afterCommit: 'select cast(new_version as char) as answer;',
 })
 
 /** Returns the sum, null if it is refused, or an empty string if the record is not a number. */
 const add: Definition = procedure({
   name: 'holdfast_record_add',
   parameters: `in_space ${spaceText}, in_name ${nameText}, in_by bigint, in_min bigint, in_max bigint,
-    in_id ${textOf(200)}, in_retain_ms bigint`,
+    in_id ${varchar(200)}, in_retain_ms bigint`,
   locals: `
   declare t, old, ends bigint;
   declare old_value ${longText};
@@ -84,7 +84,7 @@ const add: Definition = procedure({
       end if;
     end if;
   end if;`,
-  answer: 'select result as answer;',
+  afterCommit: 'select result as answer;',
 })
 
 /**
@@ -109,7 +109,7 @@ const take: Definition = procedure({
     select name, value, cast(version as char) as version from holdfast_record
       where space = in_space and name = taken.name;
   end for;`,
-  answer: `select cast((min(due) - t) / 1000 as double) as next from holdfast_record
+  afterCommit: `select cast((min(due) - t) / 1000 as double) as next from holdfast_record
     where space = in_space and due > t;`,
 })
 
@@ -127,7 +127,7 @@ const sweep: Definition = procedure({
   set more = row_count() = ${sweepMax};
   delete from holdfast_record_addition where forget < t order by forget limit ${sweepMax};
   set more = more or row_count() = ${sweepMax};`,
-  answer: 'select more;',
+  afterCommit: 'select more;',
 })
 
 export const recordTables: readonly Definition[] = [
@@ -156,13 +156,13 @@ export const recordTables: readonly Definition[] = [
   sweep,
 ]
 
-const isThere = `value is not null and (expires is null or expires > ${nowUs})`
+const isLive = `value is not null and (expires is null or expires > ${nowUs})`
 
 export const getStatement: string = `select name, value, cast(version as char) as version
-  from holdfast_record where space = ? and name = ? and ${isThere}`
+  from holdfast_record where space = ? and name = ? and ${isLive}`
 
 export const listStatement: string = `select name, value, cast(version as char) as version
-  from holdfast_record where space = ? and name > ? and ${isThere} order by name limit ?`
+  from holdfast_record where space = ? and name > ? and ${isLive} order by name limit ?`
 
-export const wokeStatement =
+export const lastWakeStatement =
   'select cast(max(woke) as char) as woke from holdfast_record where space = ?'

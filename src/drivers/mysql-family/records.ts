@@ -22,8 +22,8 @@ import {
   requireWrite,
   retainMsDefault,
 } from '../shared/record-arguments.ts'
-import type { MariadbConnection, MariadbStatements, MariadbValue } from './client.ts'
-import { getStatement, listStatement, wokeStatement } from './record-tables.ts'
+import type { MysqlConnection, MysqlStatements, MysqlValue } from './client.ts'
+import { getStatement, lastWakeStatement, listStatement } from './record-tables.ts'
 
 const capabilities: RecordCapabilities = {
   valueMaxBytes: 4_000_000,
@@ -37,7 +37,7 @@ const capabilities: RecordCapabilities = {
     'of a change within a second.',
 }
 
-export interface MariadbRecordsOptions {
+export interface MysqlRecordsOptions {
   readonly namespace: string
   readonly timers: Timers
 }
@@ -49,20 +49,20 @@ interface Row {
 }
 
 /** The connection must have `recordTables`. */
-export function mariadbRecords(
-  connection: MariadbConnection,
-  { namespace, timers }: MariadbRecordsOptions,
+export function mysqlRecords(
+  connection: MysqlConnection,
+  { namespace, timers }: MysqlRecordsOptions,
 ): RecordStore & { close(): void } {
   const scope = (space: string): string => scopeOf(namespace, space)
   const changes = polledChanges(
     timers,
     connection.outages(`polling for changed records in ${connection.product}`),
     async (topic) => {
-      const [row] = await connection.query<{ woke: string | null }>(wokeStatement, [topic])
+      const [row] = await connection.query<{ woke: string | null }>(lastWakeStatement, [topic])
       return row?.woke ?? null
     },
   )
-  const willExpire = recordSweeps(
+  const scheduleSweep = recordSweeps(
     timers,
     () => connection.outages(`the sweep of expired records in ${connection.product}`),
     async () => {
@@ -72,10 +72,10 @@ export function mariadbRecords(
   )
   async function write(
     procedure: string,
-    values: readonly MariadbValue[],
-    on: MariadbStatements = connection,
+    values: readonly MysqlValue[],
+    statements: MysqlStatements = connection,
   ): Promise<string | null> {
-    const [rows = []] = await on.call(procedure, values)
+    const [rows = []] = await statements.call(procedure, values)
     return (rows[0] as { readonly answer: string | null }).answer
   }
 
@@ -85,22 +85,22 @@ export function mariadbRecords(
     async get(space, key) {
       requireRecordName(space, key)
       const [row] = await connection.query<Row>(getStatement, [scope(space), key])
-      return row && recordOf(row)
+      return row && parseRecord(row)
     },
 
-    async put(asked) {
-      requireWrite(asked, capabilities)
-      const { space, key, expected, value = null, dueInMs = null, expiresInMs = null } = asked
-      if (expiresInMs !== null) willExpire()
+    async put(request) {
+      requireWrite(request, capabilities)
+      const { space, key, expected, value = null, dueInMs = null, expiresInMs = null } = request
+      if (expiresInMs !== null) scheduleSweep()
       const values = [
         ...[scope(space), key, expected === 'absent' ? null : expected, value],
-        ...[dueInMs === 'never' ? -1 : dueInMs, expiresInMs, asked.wakes ? 1 : 0],
+        ...[dueInMs === 'never' ? -1 : dueInMs, expiresInMs, request.wakes ? 1 : 0],
       ]
       // A write without a value extends a claim.
-      const on = value === null ? connection.urgent : connection
-      const version = await write('holdfast_record_put', values, on)
+      const statements = value === null ? connection.urgent : connection
+      const version = await write('holdfast_record_put', values, statements)
       if (version === null) return undefined
-      if (asked.wakes) changes.notify(scope(space))
+      if (request.wakes) changes.notify(scope(space))
       return BigInt(version)
     },
 
@@ -109,7 +109,7 @@ export function mariadbRecords(
       requireAddition(addition)
       const { by, min = null, max = null, id = null, retainMs = retainMsDefault } = addition
       const values = [scope(space), key, by, min, max, id, retainMs]
-      willExpire()
+      scheduleSweep()
       const sum = await write('holdfast_record_add', values)
       if (sum === '') {
         throw new InvalidArgumentError(
@@ -122,13 +122,13 @@ export function mariadbRecords(
     async take(space, options) {
       requireTake(space, options, capabilities)
       const values = [scope(space), options.limit, options.holdMs]
-      return takenOf(await connection.call('holdfast_record_take', values), options)
+      return toTakeResult(await connection.call('holdfast_record_take', values), options)
     },
 
     async list(space, { after = '', limit }) {
       requirePage(space, { after, limit })
       const rows = await connection.query<Row>(listStatement, [scope(space), after, String(limit)])
-      return rows.map(recordOf)
+      return rows.map(parseRecord)
     },
 
     watch(space, wake) {
@@ -139,17 +139,17 @@ export function mariadbRecords(
   }
 }
 
-function recordOf({ name, value, version }: Row): StoredRecord {
+function parseRecord({ name, value, version }: Row): StoredRecord {
   return { key: name, value, version: BigInt(version) }
 }
 
-function takenOf(
-  selects: readonly (readonly unknown[])[],
+function toTakeResult(
+  resultSets: readonly (readonly unknown[])[],
   { limit, holdMs }: { readonly limit: number; readonly holdMs: number },
 ): Taken {
-  const records = selects.slice(0, -1).map(([row]) => recordOf(row as Row))
+  const records = resultSets.slice(0, -1).map(([row]) => parseRecord(row as Row))
   if (records.length === limit) return { records, nextInMs: 0 } // there may be more
-  const [last] = (selects.at(-1) ?? []) as readonly { readonly next: number | null }[]
+  const [last] = (resultSets.at(-1) ?? []) as readonly { readonly next: number | null }[]
   const nextInMs = Math.ceil(last?.next ?? (records.length > 0 ? holdMs : 0))
   return last?.next || records.length > 0 ? { records, nextInMs } : { records }
 }

@@ -5,9 +5,9 @@ import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { type EngineServer, engineSuiteWith, mariadbServer } from '../../testing/engines/index.ts'
 import { mariadbConnection } from './client.ts'
 import { leaseTables } from './lease-tables.ts'
-import { mariadbLeases } from './leases.ts'
+import { mysqlLeases } from './leases.ts'
 import { recordTables } from './record-tables.ts'
-import { mariadbRecords } from './records.ts'
+import { mysqlRecords } from './records.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 
@@ -36,7 +36,7 @@ engineSuite('mariadb', 'the sweeps in MariaDB', () => {
 
   it('G-11: forgets names that nobody took for an hour, but none that is held', async () => {
     const { pool, connection, column } = open()
-    const leases = mariadbLeases(connection, { namespace: 'sweep', runtime })
+    const leases = mysqlLeases(connection, { namespace: 'sweep', runtime })
     for (const name of ['held', 'old', 'fresh']) {
       const { lease } = await leases.acquire({ name, attemptId: name, ttlMs: 86_400_000 })
       if (lease && name !== 'held') await leases.release(lease)
@@ -52,7 +52,7 @@ engineSuite('mariadb', 'the sweeps in MariaDB', () => {
 
   it('G-11: removes records that have ended for an hour, and ids that may be forgotten', async () => {
     const { pool, connection, column } = open()
-    const records = mariadbRecords(connection, { namespace: 'sweep', timers })
+    const records = mysqlRecords(connection, { namespace: 'sweep', timers })
     const creation = { space: 's', value: '1', expected: 'absent' } as const
     await records.put({ ...creation, key: 'kept' })
     await records.put({ ...creation, key: 'later', expiresInMs: 14_400_000 })
@@ -76,7 +76,7 @@ engineSuite('mariadb', 'the sweeps in MariaDB', () => {
     const { pool, connection } = open()
     await pool.query('set global transaction isolation level serializable')
     const strict = open({ connectionLimit: 8 })
-    const records = mariadbRecords(strict.connection, { namespace: 'strict', timers })
+    const records = mysqlRecords(strict.connection, { namespace: 'strict', timers })
     const keys = Array.from({ length: 200 }, (_, index) => `k${index % 20}`)
     await Promise.all(keys.map((key) => records.add('s', key, { by: 1 })))
     expect((await records.get('s', 'k7'))?.value).toBe('10')

@@ -32,10 +32,10 @@ async function open() {
   if (engine === 'mariadb') {
     const { default: mysql } = await import('mysql2/promise')
     const { mariadbConnection } = await import('../../../dist/drivers/mysql-family/client.js')
-    const { mariadbQueues } = await import('../../../dist/drivers/mysql-family/queues.js')
+    const { mysqlQueues } = await import('../../../dist/drivers/mysql-family/queues.js')
     // The test has made the tables.
     const connection = mariadbConnection(mysql.createPool(url), { runtime })
-    return mariadbQueues(connection, { runtime, namespace: 'test' })
+    return mysqlQueues(connection, { runtime, namespace: 'test' })
   }
   const { default: pg } = await import('pg')
   const { postgresConnection } = await import('../../../dist/drivers/postgres/client.js')

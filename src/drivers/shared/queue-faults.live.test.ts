@@ -27,7 +27,7 @@ import { mariadbConnection } from '../mysql-family/client.ts'
 import { adminProcedures } from '../mysql-family/queue/admin.ts'
 import { queueTables as mariadbQueueTables } from '../mysql-family/queue/procedures.ts'
 import { verifiedQueueProcedures } from '../mysql-family/queue/verified.ts'
-import { mariadbQueues } from '../mysql-family/queues.ts'
+import { mysqlQueues } from '../mysql-family/queues.ts'
 import { postgresConnection } from '../postgres/client.ts'
 import { postgresQueues } from '../postgres/queues.ts'
 import { postgresStoreSchema } from '../postgres/server/schema.ts'
@@ -61,7 +61,7 @@ const engines: Readonly<Record<'redis' | 'postgres' | 'mariadb', Engine>> = {
       const pool = mysql.createPool(url)
       const tables = [...mariadbQueueTables, ...verifiedQueueProcedures, ...adminProcedures]
       const connection = mariadbConnection(pool, { runtime, tables })
-      const store = mariadbQueues(connection, { runtime, namespace: 'test' })
+      const store = mysqlQueues(connection, { runtime, namespace: 'test' })
       await store.declare(queue, {})
       onTestFinished(async () => {
         await store.close()

@@ -5,12 +5,12 @@ import { UnavailableError } from '../../../errors.ts'
 import type { AddResult, JobBatchStore, Locked, NewJob } from '../../../ports/jobs/job-store.ts'
 import { hasEnded, neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { TransactionPart } from '../../../ports/transaction.ts'
-import type { MariadbStatements } from '../client.ts'
+import type { MysqlStatements } from '../client.ts'
 import { callProcedure, isLockTimeout } from './call.ts'
 import { outcomesVariable } from './procedures/add.ts'
-import { type TagDigests, tagFields } from './tags.ts'
+import { encodeTags, type TagDigests } from './tags.ts'
 
-function fieldsOf(digestsOf: TagDigests, scope: string, job: NewJob): object {
+function encodeJob(digestsOf: TagDigests, scope: string, job: NewJob): object {
   const { id, input, meta, group, priority, delayMs, hasParent, debounce, unique, entry } = job
   return {
     ...{ scope, id, input, meta, grp: group, priority, delay: Math.ceil(delayMs) },
@@ -19,23 +19,23 @@ function fieldsOf(digestsOf: TagDigests, scope: string, job: NewJob): object {
     due_at: job.dueAtMs && Math.min(neverMs, Math.ceil(job.dueAtMs)),
     ...(unique && { unique_key: unique.key, until_started: Number(unique.until === 'started') }),
     ...{ entry: entry?.value, entry_key: entry?.key },
-    ...(job.tags && tagFields(digestsOf, scope, job.tags)),
+    ...(job.tags && encodeTags(digestsOf, scope, job.tags)),
   }
 }
 
 /** A row of `holdfast_job_add_batch`. `n` counts from 1. */
-type NotAdded = (Exclude<AddResult, { outcome: 'added' }> | Locked) & { readonly n: number }
+type NotAddedRow = (Exclude<AddResult, { outcome: 'added' }> | Locked) & { readonly n: number }
 
 const locked: Locked = { outcome: 'locked' }
 
-export function batchAdd(
-  connection: MariadbStatements,
+export function createBatchAdd(
+  connection: MysqlStatements,
   scopeOf: (name: string) => string,
   digestsOf: TagDigests,
 ): JobBatchStore['add'] {
   return async (jobs, options) => {
     const json = JSON.stringify(
-      jobs.map(({ name, job }) => fieldsOf(digestsOf, scopeOf(name), job)),
+      jobs.map(({ name, job }) => encodeJob(digestsOf, scopeOf(name), job)),
     )
     const hasKeys = Number(jobs.some(({ job }) => job.debounce ?? job.unique))
     // A timeout rolls the call back. The second call does not wait, and finds out which jobs are locked.
@@ -44,7 +44,7 @@ export function batchAdd(
         const values = [json, hasKeys, Number(waits)]
         const rows = await callProcedure(connection, 'holdfast_job_add_batch', values)
         const results = jobs.map((): AddResult | Locked => ({ outcome: 'added' }))
-        for (const { n, ...result } of rows as unknown as NotAdded[])
+        for (const { n, ...result } of rows as unknown as NotAddedRow[])
           results[n - 1] = result.outcome === 'locked' ? locked : result
         return results
       } catch (error) {
@@ -55,7 +55,7 @@ export function batchAdd(
   }
 }
 
-export interface JoinedAdd {
+export interface TransactionalAdd {
   readonly scope: string
   readonly job: NewJob
   readonly digestsOf: TagDigests
@@ -73,12 +73,12 @@ const generatedId = /^[0-9a-f]{32}$/
  * from the transaction's snapshot and, since that may be stale, from the committed row. The first statement is the write, so
  * that it precedes the commit even if the user did not await this call.
  */
-export function* addInTransaction(add: JoinedAdd): TransactionPart<AddResult> {
+export function* addInTransaction(add: TransactionalAdd): TransactionPart<AddResult> {
   const { job } = add
-  let checks = !generatedId.test(job.id)
+  let checksSnapshot = !generatedId.test(job.id)
   let holder: Holder | undefined
   for (;;) {
-    const [outcome, first = '', second = ''] = yield* callAddIn(add, checks, holder)
+    const [outcome, first = '', second = ''] = yield* callAddIn(add, checksSnapshot, holder)
     if (outcome === 'added') return { outcome }
     if (outcome === 'debounced' || outcome === 'joined') return { outcome, id: fromHex(first) }
     if (outcome === 'exists') return { outcome, input: fromHex(first), meta: fromHex(second) }
@@ -90,7 +90,7 @@ export function* addInTransaction(add: JoinedAdd): TransactionPart<AddResult> {
     const read = yield* waitFor(add.readCommitted(job.id))
     const committed = read.status === 'fulfilled' ? read.value : undefined
     // The next call finds out under a lock.
-    checks = false
+    checksSnapshot = false
     if (outcome === 'visible' && committed === undefined) continue
     if (read.status === 'rejected') {
       const message = `the id "${job.id}" is taken, and its job could not be read`
@@ -110,14 +110,22 @@ interface Holder {
 }
 
 /** The transaction has locked the key, so no other job can take it meanwhile. */
-function* readHolder(add: JoinedAdd, id: string, createdAtMs: number): TransactionPart<Holder> {
-  const is = (holder: Holder['holder']) => ({ holder_id: id, holder_created: createdAtMs, holder })
+function* readHolder(
+  add: TransactionalAdd,
+  id: string,
+  createdAtMs: number,
+): TransactionPart<Holder> {
+  const withDecision = (holder: Holder['holder']) => ({
+    holder_id: id,
+    holder_created: createdAtMs,
+    holder,
+  })
   const read = yield* waitFor(add.readCommitted(id))
-  if (read.status === 'rejected') return is('lock')
-  if (read.value?.createdAtMs !== createdAtMs) return is('absent')
-  if (hasEnded(read.value.status)) return is('free')
-  if (add.job.unique?.until === 'ended') return is('joined')
-  return is(read.value.startedAtMs === undefined ? 'lock' : 'free')
+  if (read.status === 'rejected') return withDecision('lock')
+  if (read.value?.createdAtMs !== createdAtMs) return withDecision('absent')
+  if (hasEnded(read.value.status)) return withDecision('free')
+  if (add.job.unique?.until === 'ended') return withDecision('joined')
+  return withDecision(read.value.startedAtMs === undefined ? 'lock' : 'free')
 }
 
 const outcomes = `convert(${outcomesVariable} using utf8mb4)`
@@ -125,14 +133,17 @@ const fromHex = (hex: string): string => Buffer.from(hex, 'hex').toString()
 
 /** No value is empty or needs escaping, so the session's `sql_mode` changes none. */
 function* callAddIn(
-  { scope, job, digestsOf, token }: JoinedAdd,
-  checks: boolean,
+  { scope, job, digestsOf, token }: TransactionalAdd,
+  checksSnapshot: boolean,
   holder: Holder | undefined,
 ): TransactionPart<string[]> {
   const path = `$.t${token}`
-  const fields = { ...fieldsOf(digestsOf, scope, job), ...holder }
+  const fields = { ...encodeJob(digestsOf, scope, job), ...holder }
   const base64 = Buffer.from(JSON.stringify([fields])).toString('base64')
-  yield { text: 'call holdfast_job_add_in(?, ?, ?)', values: [base64, Number(checks), path] }
+  yield {
+    text: 'call holdfast_job_add_in(?, ?, ?)',
+    values: [base64, Number(checksSnapshot), path],
+  }
   // Some clients return a text with a binary collation as bytes.
   const { rows } = yield {
     text: `select convert(json_unquote(json_extract(${outcomes}, ?)) using utf8mb4) as outcome`,

@@ -10,17 +10,17 @@ import {
 } from '../../shared/jobs/history-rows.ts'
 import { optionalText } from '../../shared/jobs/job-rows.ts'
 import { scopeOf } from '../../shared/names.ts'
-import type { MariadbStatements } from '../client.ts'
+import type { MysqlStatements } from '../client.ts'
 import type { Rows } from '../server/mysql2.ts'
 import { exactDue, runningJobs } from './procedures/leases.ts'
 import { nowMs } from './sql.ts'
 
 export interface AdminContext {
-  readonly statements: MariadbStatements
+  readonly statements: MysqlStatements
   readonly namespace: string
-  createTables(): Promise<void>
+  ensureTables(): Promise<void>
   /** Returns whether the tables exist, without creating them. */
-  hasTables(): Promise<boolean>
+  openIfExists(): Promise<boolean>
 }
 
 type Row = Rows[number]
@@ -30,15 +30,15 @@ const announcementsStatement = `select value, ${nowMs} - announced as age from h
   where namespace = ? and expires > ${nowMs}`
 const keepStatement = `update holdfast_job_name set lingers_until = ${nowMs} + ${2 * lingerMs} where scope = ?`
 
-export function jobAdmin(context: AdminContext): JobAdmin {
+export function mysqlJobAdmin(context: AdminContext): JobAdmin {
   const { statements, namespace } = context
   return {
     async announce(id, value, ttlMs) {
-      await context.createTables()
+      await context.ensureTables()
       await statements.call('holdfast_job_announce', [namespace, id, value, Math.ceil(ttlMs)])
     },
     async announcements() {
-      if (!(await context.hasTables())) return []
+      if (!(await context.openIfExists())) return []
       const rows = await statements.query<Row>(announcementsStatement, [namespace])
       return rows.map((row) => ({ value: String(row.value), ageMs: Math.max(0, Number(row.age)) }))
     },
@@ -63,11 +63,11 @@ export function jobAdmin(context: AdminContext): JobAdmin {
       await statements.query(keepStatement, [scopeOf(namespace, name)])
     },
     async addHistory(buckets) {
-      await context.createTables()
+      await context.ensureTables()
       await statements.call('holdfast_job_add_history', [namespace, bucketsJson(buckets)])
     },
     async history(range) {
-      if (!(await context.hasTables())) return []
+      if (!(await context.openIfExists())) return []
       const sql = rangeSql(range, () => '?')
       return (await statements.query<Row>(sql, rangeValues(namespace, range))).map(toHistoryBucket)
     },

@@ -3,7 +3,7 @@
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../../errors.ts'
-import type { MariadbStatements, MariadbValue } from '../client.ts'
+import type { MysqlStatements, MysqlValue } from '../client.ts'
 import { errnoOf } from '../server/errors.ts'
 import type { Rows } from '../server/mysql2.ts'
 
@@ -11,18 +11,18 @@ import type { Rows } from '../server/mysql2.ts'
 export const isLockTimeout = (error: unknown): boolean => errnoOf(error) === 1205
 
 /** MariaDB's errors for JSON that it cannot read, such as half of a surrogate pair. They have no SQLSTATE of their own. */
-const unreadableJson: readonly unknown[] = [4035, 4036, 4037, 4038, 4039, 4040]
+const invalidJsonCodes: readonly unknown[] = [4035, 4036, 4037, 4038, 4039, 4040]
 
 /** @returns the rows of all the procedure's result sets. */
 export async function callProcedure(
-  statements: MariadbStatements,
+  statements: MysqlStatements,
   name: string,
-  values: readonly MariadbValue[],
+  values: readonly MysqlValue[],
 ): Promise<Rows> {
   try {
     return (await statements.call(name, values)).flat() as Rows
   } catch (error) {
-    if (!unreadableJson.includes(errnoOf(error))) throw error
+    if (!invalidJsonCodes.includes(errnoOf(error))) throw error
     throw new InvalidArgumentError(errorMessage(error), { cause: (error as Error).cause })
   }
 }

@@ -6,7 +6,7 @@
  */
 import { endStatuses, hasEnded, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import { unfinishedStatuses, watermarkLagMs } from '../../shared/jobs/counts.ts'
-import type { MariadbStatements } from '../client.ts'
+import type { MysqlStatements } from '../client.ts'
 import { errnoOf } from '../server/errors.ts'
 import type { Rows } from '../server/mysql2.ts'
 import { recountMaxMs, removalKeptMs, sqlList } from './procedures/counts.ts'
@@ -20,15 +20,15 @@ const storedMin = 10_000
 const recountMsPerJob = 1
 const advanceEveryMs = 10_000
 /** The server is read-only, or the account may not write. */
-const readOnly: readonly unknown[] = [1142, 1290, 1370, 1792, 1836]
+const readOnlyCodes: readonly unknown[] = [1142, 1290, 1370, 1792, 1836]
 
 const storedStatement = `select ${nowMs} as now_ms, version, recount_at, watermark, ${endStatuses.join(', ')}
   from (select 1) as one left join holdfast_job_count on scope = ?`
 
-export const voidCountStatement = `insert into holdfast_job_count (scope, version) values (?, 1)
+export const invalidateCountStatement = `insert into holdfast_job_count (scope, version) values (?, 1)
   on duplicate key update version = version + 1, recount_at = 0`
 
-const listed = 'holdfast_job force index (holdfast_job_listed) where scope = :scope'
+const byStatus = 'holdfast_job force index (holdfast_job_listed) where scope = :scope'
 const bigint = (name: string): string => `cast(:${name} as signed)`
 const [from, to] = [bigint('from'), bigint('to')]
 const removedBefore = (watermark: string): string =>
@@ -39,10 +39,10 @@ const removedBefore = (watermark: string): string =>
  * does not say which jobs have expired, so those that `keepExpired` has kept are subtracted.
  */
 const statusesTemplate = `select status, sum(jobs) as jobs, sum(older) as older from (
-    select status, count(*) as jobs, sum(changed < ${to}) as older from ${listed}
+    select status, count(*) as jobs, sum(changed < ${to}) as older from ${byStatus}
       and status in (${sqlList(endStatuses)}) and changed >= ${from} group by status
     union all
-    select status, count(*), 0 from ${listed} and status in (${sqlList(unfinishedStatuses)}) group by status
+    select status, count(*), 0 from ${byStatus} and status in (${sqlList(unfinishedStatuses)}) group by status
     union all
     select status, -${removedBefore(from)}, ${removedBefore(to)} - ${removedBefore(from)}
       from holdfast_job_removal force index (holdfast_job_removal_expires)
@@ -58,7 +58,7 @@ const parameterNames = [...statusesTemplate.matchAll(placeholder)].map(
 )
 
 /** @returns a row with `status` and `count` for each status that has jobs. */
-export async function countStatuses(statements: MariadbStatements, scope: string): Promise<Rows> {
+export async function countStatuses(statements: MysqlStatements, scope: string): Promise<Rows> {
   const [stored] = (await statements.query<Row>(storedStatement, [scope])) as [Row]
   const now = Number(stored.now_ms)
   const latest = Math.floor((now - watermarkLagMs) / 1_000) * 1_000
@@ -81,7 +81,7 @@ export async function countStatuses(statements: MariadbStatements, scope: string
     const recountAt = isValid ? Number(stored.recount_at) : now + recountInMs
     const row = [Number(stored.version), recountAt, latest, ...older].map(String)
     await statements.call('holdfast_job_store_count', [scope, ...row]).catch((error: unknown) => {
-      if (!readOnly.includes(errnoOf(error))) throw error
+      if (!readOnlyCodes.includes(errnoOf(error))) throw error
     })
   }
   return [...unfinishedStatuses, ...endStatuses]

@@ -13,10 +13,10 @@ import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { Clock } from '../../../runtime/clock.ts'
 import { optionalText, toStoredJob } from '../../shared/jobs/job-rows.ts'
 import { allowedStateList, keepsLaterEntries, repeatKeyOf } from '../../shared/jobs/write-rules.ts'
-import type { MariadbStatements } from '../client.ts'
+import type { MysqlStatements } from '../client.ts'
 import type { Rows } from '../server/mysql2.ts'
 import { callProcedure, isLockTimeout } from './call.ts'
-import { type TagDigests, tagFields } from './tags.ts'
+import { encodeTags, type TagDigests } from './tags.ts'
 
 export interface ScopedExchange {
   readonly scope: string
@@ -24,7 +24,7 @@ export interface ScopedExchange {
 }
 
 export interface ExchangeContext {
-  readonly statements: MariadbStatements
+  readonly statements: MysqlStatements
   readonly digestsOf: TagDigests
   readonly clock: Clock
   /** When a call with maintenance next sweeps orphaned tags and output, by the monotonic clock. All calls of a store share it. */
@@ -48,8 +48,11 @@ export async function exchangeBatch(
     if (waits) return exchangeBatch(context, requests, false)
     // Promoting a debounced job can meet a gap lock, which a transaction of release 0.3 may hold.
     if (!requests.some(({ exchange }) => exchange.tends)) throw error
-    const rest = requests.map((one) => ({ ...one, exchange: { ...one.exchange, tends: false } }))
-    return (await callExchange(context, rest, false)).map((result, index) =>
+    const withoutMaintenance = requests.map((request) => ({
+      ...request,
+      exchange: { ...request.exchange, tends: false },
+    }))
+    return (await callExchange(context, withoutMaintenance, false)).map((result, index) =>
       requests[index]?.exchange.tends ? { ...result, nextInMs: maintenanceRetryMs } : result,
     )
   }
@@ -59,22 +62,22 @@ const compare = (a: string, b: string): number => Number(a > b) - Number(a < b)
 
 async function callExchange(
   { statements, digestsOf, clock, sweep }: ExchangeContext,
-  given: readonly ScopedExchange[],
+  unsorted: readonly ScopedExchange[],
   waits: boolean,
 ): Promise<readonly BatchExchangeResult[]> {
-  const requests = given.map(({ scope, exchange }, index) => {
+  const requests = unsorted.map(({ scope, exchange }, index) => {
     const writes = exchange.writes.map((write, place) => ({ write, place }))
     if (waits) writes.sort((a, b) => compare(a.write.id, b.write.id))
     return { scope, exchange, index, writes }
   })
   if (waits) requests.sort((a, b) => compare(a.scope, b.scope))
   const sweeps =
-    given.some(({ exchange }) => exchange.tends) && sweep.dueAtMs <= clock.monotonicMs()
+    unsorted.some(({ exchange }) => exchange.tends) && sweep.dueAtMs <= clock.monotonicMs()
   if (sweeps) sweep.dueAtMs = clock.monotonicMs() + sweepEveryMs
   const rows = await callProcedure(statements, 'holdfast_job_exchange_batch', [
-    writesJson(digestsOf, requests),
-    JSON.stringify(requests.map(requestFields)),
-    jsonOrNull(requests.flatMap(surveyFields)),
+    encodeWrites(digestsOf, requests),
+    JSON.stringify(requests.map(encodeRequest)),
+    toJsonOrNull(requests.flatMap(encodeSurvey)),
     Number(waits),
     Number(sweeps),
   ])
@@ -93,15 +96,15 @@ async function callExchange(
   const results: BatchExchangeResult[] = []
   for (const [position, { exchange, index, writes }] of requests.entries()) {
     const written: (WriteResult | Locked)[] = []
-    for (const { place } of writes) written[place] = writeResultOf(outcomes.next().value)
+    for (const { place } of writes) written[place] = parseWriteResult(outcomes.next().value)
     const [dueMs, hasMoreDue, isTruncated, ...seqs] = summaries[position] as Summary
     results[index] = {
       written,
-      ...jobsOf(exchange, seqs, jobs),
+      ...collectJobs(exchange, seqs, jobs),
       nextInMs: dueMs >= neverMs ? undefined : Math.max(0, dueMs - nowMs),
       ...(hasMoreDue === 1 && { hasMoreDue: true }),
       ...(isTruncated === 1 && { isTruncated: true }),
-      surveyed: surveyResultOf(surveys[position] ?? [], nowMs),
+      surveyed: parseSurvey(surveys[position] ?? [], nowMs),
     }
   }
   return results
@@ -109,10 +112,10 @@ async function callExchange(
 
 type Summary = [dueMs: number, hasMoreDue: number, isTruncated: number, ...seqs: number[]]
 
-const jsonOrNull = (list: readonly object[]): string | null =>
+const toJsonOrNull = (list: readonly object[]): string | null =>
   list.length > 0 ? JSON.stringify(list) : null
 
-function writesJson(
+function encodeWrites(
   digestsOf: TagDigests,
   requests: readonly { scope: string; writes: readonly { write: JobWrite }[] }[],
 ): string | null {
@@ -122,21 +125,21 @@ function writesJson(
     for (const { write } of writes) {
       const job = numbers.get(write.id) ?? list.length
       numbers.set(write.id, job)
-      list.push(writeFields(digestsOf, scope, job, write))
+      list.push(encodeWrite(digestsOf, scope, job, write))
     }
   }
-  return jsonOrNull(list)
+  return toJsonOrNull(list)
 }
 
 const roundUp = (ms: number | undefined): number | undefined => ms && Math.ceil(ms)
 
-function changesJson(move: Extract<JobMove, { to: 'reschedule' }>): string {
+function encodeReschedule(move: Extract<JobMove, { to: 'reschedule' }>): string {
   const times = { ms: roundUp(move.inMs), at_ms: roundUp(move.atMs) }
   const { priority, input, meta } = move
   return JSON.stringify([{ ...times, new_priority: priority, new_input: input, new_meta: meta }])
 }
 
-function writeFields(digestsOf: TagDigests, scope: string, job: number, write: JobWrite): object {
+function encodeWrite(digestsOf: TagDigests, scope: string, job: number, write: JobWrite): object {
   const { id, lease, receipt, seen, progress, attempt, move, entries = [], output, tags } = write
   const end = move?.to === 'end' ? move : undefined
   return {
@@ -146,75 +149,77 @@ function writeFields(digestsOf: TagDigests, scope: string, job: number, write: J
     entries: entries.length > 0 ? JSON.stringify(entries) : undefined,
     move: move?.to === 'renew' && move.isProbe ? 'probe' : (move?.to ?? 'none'),
     ms: roundUp(move !== undefined && 'inMs' in move ? move.inMs : undefined),
-    changes: move?.to === 'reschedule' ? changesJson(move) : undefined,
+    changes: move?.to === 'reschedule' ? encodeReschedule(move) : undefined,
     requeues: move?.to === 'release' && move.requeue ? 1 : undefined,
     ...{ end_status: end?.status, result: end?.result },
     keeps_later: keepsLaterEntries(write) ? 1 : undefined,
     output: output?.length ? JSON.stringify(output) : undefined,
-    ...(tags && tagFields(digestsOf, scope, tags)),
+    ...(tags && encodeTags(digestsOf, scope, tags)),
   }
 }
 
-function requestFields({ scope, exchange: { tends, take } }: ScopedExchange): object {
+function encodeRequest({ scope, exchange: { tends, take } }: ScopedExchange): object {
   const request = { scope, maintains: Number(tends === true) }
   if (take === undefined) return request
   const { lease, ttlMs, pins, countedAttemptsMax } = take
-  const terms = { lease, ttl_ms: ttlMs, pins: Number(pins), counted_max: countedAttemptsMax }
+  const leaseFields = { lease, ttl_ms: ttlMs, pins: Number(pins), counted_max: countedAttemptsMax }
   if (!('shares' in take))
-    return { ...request, ...terms, after_group: take.after, take_max: take.limit }
+    return { ...request, ...leaseFields, after_group: take.after, take_max: take.limit }
   const shares = take.shares.map(({ group, count, rate }) => ({ grp: group, share: count, rate }))
   return {
-    ...{ ...request, ...terms, gate: take.gate, rate: take.rate, rate_ms: take.rateMs },
+    ...{ ...request, ...leaseFields, gate: take.gate, rate: take.rate, rate_ms: take.rateMs },
     shares: JSON.stringify(shares),
     take_max: shares.reduce((sum, { share }) => sum + share, 0),
   }
 }
 
-function surveyFields({ scope, exchange: { survey } }: ScopedExchange, request: number): object[] {
+function encodeSurvey({ scope, exchange: { survey } }: ScopedExchange, request: number): object[] {
   if (survey === undefined) return []
   const { after, groupsMax, waitingMax } = survey
   return [{ request, scope, after_group: after, groups_max: groupsMax, waiting_max: waitingMax }]
 }
 
-function writeResultOf(text = ''): WriteResult | Locked {
+function parseWriteResult(text = ''): WriteResult | Locked {
   const [outcome, state, status, entries] = text.split(' ')
   if (outcome === 'absent' || outcome === 'locked') return { outcome }
   return { outcome, state, status, entries: Number(entries) } as WriteResult
 }
 
 /** The rows were read after the commit, so a job may have been cancelled or deleted since. */
-function jobsOf(
+function collectJobs(
   { take }: Exchange,
   seqs: readonly number[],
   jobs: ReadonlyMap<number, StoredJob>,
 ): Pick<BatchExchangeResult, 'taken' | 'unreported'> {
-  const found = seqs.flatMap((seq) => {
+  const selected = seqs.flatMap((seq) => {
     const job = jobs.get(Math.abs(seq))
     if (job === undefined) return []
     return seq < 0 ? { ...job, attempt: job.attempt + 1 } : job
   })
   return {
-    taken: inTurns(found.filter(({ lease }) => take !== undefined && lease === take.lease)),
-    unreported: found.filter(({ state }) => state === 'reporting'),
+    taken: interleaveGroups(
+      selected.filter(({ lease }) => take !== undefined && lease === take.lease),
+    ),
+    unreported: selected.filter(({ state }) => state === 'reporting'),
   }
 }
 
 /** The first job of every group, then the second of every group, and so on. */
-function inTurns(jobs: readonly StoredJob[]): readonly StoredJob[] {
+function interleaveGroups(jobs: readonly StoredJob[]): readonly StoredJob[] {
   const groups = new Set(jobs.map(({ group }) => group))
   if (groups.size <= 1) return jobs
-  const nextPlace = new Map([...groups].map((group, place) => [group, place]))
-  const placed = jobs.map((job) => {
-    const place = nextPlace.get(job.group) ?? 0
-    nextPlace.set(job.group, place + groups.size)
-    return { job, place }
+  const nextRank = new Map([...groups].map((group, rank) => [group, rank]))
+  const ranked = jobs.map((job) => {
+    const rank = nextRank.get(job.group) ?? 0
+    nextRank.set(job.group, rank + groups.size)
+    return { job, place: rank }
   })
-  return placed.sort((a, b) => a.place - b.place).map(({ job }) => job)
+  return ranked.sort((a, b) => a.place - b.place).map(({ job }) => job)
 }
 
 /** A paused name has no row for the part `gate`, which holds the limiter state. */
-function surveyResultOf(rows: Rows, nowMs: number): SurveyResult | undefined {
-  const parts = (wanted: string): Rows => rows.filter(({ part }) => part === wanted)
+function parseSurvey(rows: Rows, nowMs: number): SurveyResult | undefined {
+  const parts = (partName: string): Rows => rows.filter(({ part }) => part === partName)
   const [name] = parts('gate')
   if (name === undefined) return undefined
   const running = new Map(parts('running').map((row) => [row.grp, Number(row.running)]))

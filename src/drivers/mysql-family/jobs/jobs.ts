@@ -12,11 +12,11 @@ import { toJobCounts, toJournalEntry, toStoredJob } from '../../shared/jobs/job-
 import { withSingleName } from '../../shared/jobs/single-name.ts'
 import { possibleNotifications } from '../../shared/jobs/write-rules.ts'
 import { scopeOf } from '../../shared/names.ts'
-import type { MariadbConnection } from '../client.ts'
+import type { MysqlConnection } from '../client.ts'
 import { isReset } from '../procedure.ts'
 import type { Rows } from '../server/mysql2.ts'
-import { addInTransaction, batchAdd } from './add.ts'
-import { jobAdmin } from './admin.ts'
+import { addInTransaction, createBatchAdd } from './add.ts'
+import { mysqlJobAdmin } from './admin.ts'
 import { callProcedure } from './call.ts'
 import { countStatuses } from './counts.ts'
 import { exchangeBatch } from './exchange.ts'
@@ -24,7 +24,7 @@ import { type ListSource, listJobs } from './list.ts'
 import { exactDue, runningJobs } from './procedures/leases.ts'
 import { mysqlJobSchemas } from './schema.ts'
 import { isRetained, nowMs } from './sql.ts'
-import { tagDigests } from './tags.ts'
+import { createTagDigests } from './tags.ts'
 
 type Row = Rows[number]
 
@@ -37,7 +37,7 @@ const outputStatement = `select value from holdfast_job_output_value
   where output_id = (select output_id from holdfast_job where scope = ? and id = ? and ${isRetained}) and position > ?
   order by position limit ?`
 
-const loadStatement = `select queued + running - leased as ready, leased,
+const totalsStatement = `select queued + running - leased as ready, leased,
     ${nowMs} - least(coalesce(queued_since, ${neverMs}), coalesce(first_expiry, ${neverMs})) as oldest,
     (select paused from holdfast_job_name where scope = ?) as paused
   from (select count(*) as queued, min(due) as queued_since from holdfast_job
@@ -45,22 +45,22 @@ const loadStatement = `select queued + running - leased as ready, leased,
     (select count(*) as running, count(if(${exactDue} > ${nowMs}, 1, null)) as leased, min(${exactDue}) as first_expiry
       from ${runningJobs}) as leases`
 
-export function mariadbJobs(
-  connection: MariadbConnection,
+export function mysqlJobs(
+  connection: MysqlConnection,
   database: DatabaseStore,
   context: DriverContext,
 ): JobStore {
   const { runtime, namespace } = context
   const scope = (name: string): string => scopeOf(namespace, name)
-  const tables = connection.prepareLater((server) =>
+  const ensureTables = connection.prepareLater((server) =>
     ensureSchema(context, database, mysqlJobSchemas[server]),
   )
   const kinds = new Map<string, JobKind>()
-  const hints = topicSubscribers()
-  const hint = (name: string, which: JobHint): void => hints.notify(`${which}:${name}`)
+  const watchers = topicSubscribers()
+  const notify = (name: string, kind: JobHint): void => watchers.notify(`${kind}:${name}`)
 
   async function declare(name: string, kind: JobKind, paused: number | null): Promise<JobKind> {
-    await tables()
+    await ensureTables()
     const values = [scope(name), namespace, name, kind, paused]
     const [[row]] = (await connection.call('holdfast_job_declare', values)) as [[{ kind: JobKind }]]
     kinds.set(name, row.kind)
@@ -77,42 +77,46 @@ export function mariadbJobs(
   }
 
   /** Returns whether the tables exist, and migrates them if so. */
-  async function hasTables(): Promise<boolean> {
-    if (!tables.attempt && !(await hasTable(database, 'holdfast_job_name'))) return false
-    await tables()
+  async function openIfExists(): Promise<boolean> {
+    if (!ensureTables.attempt && !(await hasTable(database, 'holdfast_job_name'))) return false
+    await ensureTables()
     return true
   }
 
   /** Declares names again after the tables were emptied. */
   async function declareMissing(names: readonly string[]): Promise<void> {
     const stored = await connection.query<Row>(namesStatement, [namespace])
-    for (const name of names.filter((one) => !stored.some((row) => row.name === one))) {
+    for (const name of names.filter((candidate) => !stored.some((row) => row.name === candidate))) {
       connection.reportReset(`the jobs "${name}"`)
       await declare(name, kinds.get(name) ?? 'job', null)
     }
   }
 
-  const digestsOf = tagDigests(runtime.cryptography)
-  const shared = { digestsOf, clock: runtime.clock, sweep: { dueAtMs: Number.NEGATIVE_INFINITY } }
-  const addAll = batchAdd(connection, scope, digestsOf)
+  const digestsOf = createTagDigests(runtime.cryptography)
+  const exchangeContext = {
+    digestsOf,
+    clock: runtime.clock,
+    sweep: { dueAtMs: Number.NEGATIVE_INFINITY },
+  }
+  const addAll = createBatchAdd(connection, scope, digestsOf)
   const batch: JobBatchStore = {
     async add(jobs, options) {
       const results = await addAll(jobs, options)
-      for (const name of new Set(jobs.map((one) => one.name))) hint(name, 'ready')
+      for (const name of new Set(jobs.map((item) => item.name))) notify(name, 'ready')
       return results
     },
     async exchange(requests, { isHeartbeat = false, waitsForLocks = false } = {}) {
       const scoped = requests.map(({ name, exchange }) => ({ scope: scope(name), exchange }))
       const statements = isHeartbeat ? connection.urgent : connection
-      const call = () => exchangeBatch({ ...shared, statements }, scoped, waitsForLocks)
+      const call = () => exchangeBatch({ ...exchangeContext, statements }, scoped, waitsForLocks)
       const results = await call().catch(async (error: unknown) => {
         if (!isReset(error)) throw error
         await declareMissing(requests.map(({ name }) => name))
         return call()
       })
       for (const [index, { name, exchange }] of requests.entries())
-        for (const which of possibleNotifications(exchange.writes, results[index]?.written))
-          hint(name, which)
+        for (const kind of possibleNotifications(exchange.writes, results[index]?.written))
+          notify(name, kind)
       return results
     },
   }
@@ -121,7 +125,7 @@ export function mariadbJobs(
     pollMs: 250,
     declare: (name, kind) => declare(name, kind, null),
     async names() {
-      if (!(await hasTables())) return []
+      if (!(await openIfExists())) return []
       const rows = await connection.query<Row>(namesStatement, [namespace])
       return rows.map(({ name, kind, paused }) => ({
         name: String(name),
@@ -131,7 +135,7 @@ export function mariadbJobs(
     },
     async pause(name, isPaused) {
       await declare(name, kinds.get(name) ?? 'job', Number(isPaused))
-      hint(name, 'ready')
+      notify(name, 'ready')
     },
     ...withSingleName(batch),
     database,
@@ -140,7 +144,7 @@ export function mariadbJobs(
         ...{ scope: scope(name), job, digestsOf, token: runtime.random.id('job-mark') },
         readCommitted: async (id) => (await get(name, [id]))[0],
       }),
-    notify: (name) => hint(name, 'ready'),
+    notify: (name) => notify(name, 'ready'),
     get,
     async journal(name, id, after, limit) {
       const values = [scope(name), id, after, String(limit)]
@@ -162,13 +166,13 @@ export function mariadbJobs(
     },
     async counts(name) {
       const key = scope(name)
-      const [statuses, [load]] = await Promise.all([
+      const [statuses, [totals]] = await Promise.all([
         countStatuses(connection, key),
-        connection.query<Row>(loadStatement, [key, key, key]),
+        connection.query<Row>(totalsStatement, [key, key, key]),
       ])
-      return toJobCounts(statuses, load)
+      return toJobCounts(statuses, totals)
     },
-    admin: jobAdmin({ statements: connection, namespace, createTables: tables, hasTables }),
-    watch: (name, which, wake) => hints.add(`${which}:${name}`, wake),
+    admin: mysqlJobAdmin({ statements: connection, namespace, ensureTables, openIfExists }),
+    watch: (name, kind, wake) => watchers.add(`${kind}:${name}`, wake),
   }
 }

@@ -8,25 +8,25 @@
 import type { JobListing, JobPage, JobPosition } from '../../../ports/jobs/job-store.ts'
 import type { JobTags, StoredJob } from '../../../ports/jobs/stored-job.ts'
 import { pageStart, toJobListing } from '../../shared/jobs/job-rows.ts'
-import type { MariadbStatements, MariadbValue } from '../client.ts'
+import type { MysqlStatements, MysqlValue } from '../client.ts'
 import type { Rows } from '../server/mysql2.ts'
 import { storedJobColumns } from './procedures/leases.ts'
 import { isRetained } from './sql.ts'
 
 export interface ListSource {
-  readonly statements: MariadbStatements
+  readonly statements: MysqlStatements
   readonly scope: string
   digestsOf(tags: JobTags): readonly string[]
   get(ids: readonly string[]): Promise<readonly StoredJob[]>
 }
 
-type Clause = readonly [text: string, ...values: MariadbValue[]]
+type Clause = readonly [text: string, ...values: MysqlValue[]]
 
 /** A text that may be empty. MariaDB's mode `EMPTY_STRING_IS_NULL` turns such a value, and the literal, into null. */
 const maybeEmpty = 'coalesce(?, space(0))'
 const byStatus = 'holdfast_job force index (holdfast_job_listed)'
 const byDigest = 'holdfast_job_tag force index (holdfast_job_tag_digest)'
-const readRows = { first: 1_000, growth: 4, max: 16_000 } as const
+const scanLimits = { first: 1_000, growth: 4, max: 16_000 } as const
 
 const query = ({ statements }: ListSource, ...clauses: readonly Clause[]): Promise<Rows> =>
   statements.query<Rows[number]>(
@@ -35,7 +35,7 @@ const query = ({ statements }: ListSource, ...clauses: readonly Clause[]): Promi
   )
 
 /** The servers use no index for a comparison of rows, so it is written out. */
-const beyond = (
+const afterCursor = (
   sign: '<' | '>',
   changedAtMs: number,
   id: string,
@@ -46,33 +46,37 @@ const beyond = (
 ]
 
 /** The conditions that `holdfast_job_listed` answers by itself. */
-function rangeOf(scope: string, page: JobPage): readonly Clause[] {
+function rangeClauses(scope: string, page: JobPage): readonly Clause[] {
   const { status, isNewestFirst, fromMs, toMs } = page
   return [
     ['where scope = ? and status = ? and', scope, status],
-    beyond(isNewestFirst ? '<' : '>', ...pageStart(page)),
+    afterCursor(isNewestFirst ? '<' : '>', ...pageStart(page)),
     isNewestFirst ? ['and changed >= ?', fromMs] : ['and changed <= ?', toMs],
   ]
 }
 
-function filterOf({ group, includesExpired }: JobPage): Clause {
+function filterClause({ group, includesExpired }: JobPage): Clause {
   const retained = includesExpired ? '' : `and ${isRetained}`
   return group === undefined ? [retained] : [`${retained} and grp = ${maybeEmpty}`, group]
 }
 
-const orderOf = ({ isNewestFirst }: JobPage, limit: number): Clause => [
+const orderClause = ({ isNewestFirst }: JobPage, limit: number): Clause => [
   isNewestFirst ? 'order by changed desc, id desc limit ?' : 'order by changed, id limit ?',
   String(limit),
 ]
 
-const positionOf = (row: Rows[number]): JobPosition => ({
+const toPosition = (row: Rows[number]): JobPosition => ({
   changedAtMs: Number(row.changed),
   id: String(row.id),
 })
 
 export async function listJobs(source: ListSource, page: JobPage): Promise<JobListing> {
   if (page.tags !== undefined) return listByTags(source, page, page.tags)
-  const clauses = [...rangeOf(source.scope, page), filterOf(page), orderOf(page, page.limit)]
+  const clauses = [
+    ...rangeClauses(source.scope, page),
+    filterClause(page),
+    orderClause(page, page.limit),
+  ]
   return toJobListing(
     await query(source, [`select ${storedJobColumns} from ${byStatus}`], ...clauses),
     page,
@@ -93,7 +97,7 @@ async function listByTags(source: ListSource, page: JobPage, tags: JobTags): Pro
 }
 
 async function findByTags(source: ListSource, page: JobPage, tags: JobTags) {
-  const range = rangeOf(source.scope, page)
+  const range = rangeClauses(source.scope, page)
   // In odd cases this also matches inside another tag's text.
   const hasTags = Object.entries(tags).map(
     (pair): Clause => [
@@ -105,22 +109,22 @@ async function findByTags(source: ListSource, page: JobPage, tags: JobTags) {
     const upToEnd: readonly Clause[] =
       end === undefined
         ? []
-        : [['and'], beyond(page.isNewestFirst ? '>' : '<', end.changedAtMs, end.id, '=')]
-    const conditions = [...range, ...upToEnd, filterOf(page), ...hasTags]
+        : [['and'], afterCursor(page.isNewestFirst ? '>' : '<', end.changedAtMs, end.id, '=')]
+    const conditions = [...range, ...upToEnd, filterClause(page), ...hasTags]
     const rows = await query(
       source,
       ['select changed, id from'],
       from,
       ...conditions,
-      orderOf(page, page.limit),
+      orderClause(page, page.limit),
     )
-    const positions = rows.map(positionOf)
+    const positions = rows.map(toPosition)
     return { positions, next: positions[page.limit - 1] ?? end }
   }
 
   const digests = source.digestsOf(tags)
-  for (let rowsMax: number = readRows.first; ; rowsMax *= readRows.growth) {
-    const rarest = await rarestOf(source, digests, rowsMax)
+  for (let rowsMax: number = scanLimits.first; ; rowsMax *= scanLimits.growth) {
+    const rarest = await findRarestTag(source, digests, rowsMax)
     if (rarest !== undefined) {
       const join = 'straight_join holdfast_job force index (holdfast_job_seq)'
       return find([`${byDigest} ${join} on seq = job and digest = unhex(?)`, rarest])
@@ -129,17 +133,17 @@ async function findByTags(source: ListSource, page: JobPage, tags: JobTags) {
       source,
       [`select changed, id from ${byStatus}`],
       ...range,
-      orderOf(page, 1),
+      orderClause(page, 1),
       ['offset ?', String(rowsMax)],
     )
-    const found = await find([byStatus], last && positionOf(last))
-    const isComplete = last === undefined || found.positions.length === page.limit
-    if (isComplete || rowsMax >= readRows.max) return found
+    const result = await find([byStatus], last && toPosition(last))
+    const isComplete = last === undefined || result.positions.length === page.limit
+    if (isComplete || rowsMax >= scanLimits.max) return result
   }
 }
 
 /** @returns the digest with the fewest jobs, if those are fewer than `rowsMax`. */
-async function rarestOf(
+async function findRarestTag(
   source: ListSource,
   digests: readonly string[],
   rowsMax: number,

@@ -33,7 +33,7 @@ const readJobs = innerProcedure({
     straight_join holdfast_job force index (primary) on scope = in_scope and id = wanted where in_includes_expired or ${isRetained};`,
 })
 
-const batches = (server: ServerKind): readonly Definition[] => [
+const batchDefinitions = (server: ServerKind): readonly Definition[] => [
   ...[...attachmentDefinitions, leaseTable, ...uniqueKeyDefinitions, ...adminDefinitions],
   ...[...addDefinitions(server), readJobs, writeProcedure],
   ...[...maintenanceProcedures, ...takeProcedures, exchangeProcedure],
@@ -44,7 +44,7 @@ const batches = (server: ServerKind): readonly Definition[] => [
 const schemaFor = (server: ServerKind): SqlSchema => ({
   name: 'jobs',
   baseline: { mysql: statementsFor(server, baseline) },
-  migrations: [{ name: 'batches', mysql: statementsFor(server, batches(server)) }],
+  migrations: [{ name: 'batches', mysql: statementsFor(server, batchDefinitions(server)) }],
 })
 
 export const mysqlJobSchemas: Readonly<Record<ServerKind, SqlSchema>> = {

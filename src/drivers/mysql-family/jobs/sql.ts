@@ -5,16 +5,16 @@
  * The procedures read only with `select`: InnoDB takes shared locks for a subquery of `if` or `set`, which would wait for
  * a user's transaction that adds a job.
  */
-import { type Definition, innerProcedure, nowUs, type Procedure, textOf } from '../procedure.ts'
+import { type Definition, innerProcedure, nowUs, type Procedure, varchar } from '../procedure.ts'
 
 export const nowMs: string = `(${nowUs} div 1000)`
 /** A job whose retention is over is absent, although its row may still be there. */
 export const isRetained: string = `(state <> 'ended' or due > ${nowMs})`
 
-export const scopeText: string = textOf(310)
+export const scopeText: string = varchar(310)
 /** An id, a group, a debounce key, a lease or a receipt. */
-export const idText: string = textOf(200)
-export const entryKeyText: string = textOf(400)
+export const idText: string = varchar(200)
+export const entryKeyText: string = varchar(400)
 /** A state or a status, or a list of them. */
 export const wordText = 'varchar(100) character set ascii collate ascii_bin'
 /** A list of numbers and words that a procedure collects for its result. */
@@ -52,11 +52,11 @@ export const deleteJob = (scope: string, id: string, seq: string): string =>
 
 /**
  * A procedure that is one transaction, and waits at most a second for a row. It restores the session's timeout. An error in
- * `answer` comes after the commit, so it gets a number whose outcome is `unknown`.
+ * `afterCommit` comes after the commit, so it gets a number whose outcome is `unknown`.
  */
 export const batchProcedure = (
   isolation: 'read committed' | 'read uncommitted',
-  { locals = '', body, answer = '', ...rest }: Procedure,
+  { locals = '', body, afterCommit = '', ...rest }: Procedure,
 ): Definition =>
   innerProcedure({
     ...rest,
@@ -77,5 +77,5 @@ export const batchProcedure = (
   commit;
   set is_committed = true;
   set session innodb_lock_wait_timeout = session_timeout;
-  ${answer}`,
+  ${afterCommit}`,
   })

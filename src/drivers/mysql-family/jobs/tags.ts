@@ -9,14 +9,14 @@ export type TagDigests = (scope: string, tags: JobTags) => readonly string[]
 
 const hashKey = new Uint8Array(32)
 
-export const tagDigests =
+export const createTagDigests =
   (cryptography: Cryptography): TagDigests =>
   (scope, tags) =>
     Object.entries(tags).map((pair) =>
       cryptography.hmac(hashKey, [scope, ...pair].join('\0')).slice(0, 32),
     )
 
-export const tagFields = (digestsOf: TagDigests, scope: string, tags: JobTags): object => ({
+export const encodeTags = (digestsOf: TagDigests, scope: string, tags: JobTags): object => ({
   tags: JSON.stringify(tags),
   digests: JSON.stringify(digestsOf(scope, tags)),
 })

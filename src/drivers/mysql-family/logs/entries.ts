@@ -6,34 +6,34 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { OutcomeUnknownError } from '../../../errors.ts'
 import type { LogEntry, Position, StoredEntry } from '../../../ports/log-store.ts'
 import type { LogEntries, PageResponse } from '../../shared/logs/log-engine.ts'
-import type { MariadbConnection } from '../client.ts'
-import { packetsOf } from '../packets.ts'
-import type { Counted, KnownLogs, Mark } from './known-logs.ts'
+import type { MysqlConnection } from '../client.ts'
+import { splitIntoPackets } from '../packets.ts'
+import type { LogHandles, NumericColumn, Watermark } from './known-logs.ts'
 import { numberBefore } from './tables.ts'
 
 export interface LogAccess {
-  readonly connection: MariadbConnection
-  readonly logs: KnownLogs
+  readonly connection: MysqlConnection
+  readonly logs: LogHandles
   /** Wakes the readers in this process, so that they need not wait for their next poll. */
   notify(log: string): void
 }
 
-export const positionOf = (number: Counted): Position => String(number).padStart(16, '0')
+export const formatPosition = (number: NumericColumn): Position => String(number).padStart(16, '0')
 
 interface EntryRow {
-  readonly seq: Counted
-  readonly appended: Counted
+  readonly seq: NumericColumn
+  readonly appended: NumericColumn
   readonly id: string
   readonly lane: string | null
   readonly headers: string | null
   readonly body: string
 }
 
-const ofPartition = 'from holdfast_log_partition where log = ? and part = ?'
-const newestStatement = `select newest as seq ${ofPartition}`
-const atStatement = `select ${numberBefore('?', '?', 'cast(? as signed)', 'newest')} as seq ${ofPartition}`
+const fromPartition = 'from holdfast_log_partition where log = ? and part = ?'
+const newestStatement = `select newest as seq ${fromPartition}`
+const atStatement = `select ${numberBefore('?', '?', 'cast(? as signed)', 'newest')} as seq ${fromPartition}`
 
-export function mariadbLogEntries({
+export function mysqlLogEntries({
   connection,
   logs,
   notify,
@@ -49,24 +49,24 @@ export function mariadbLogEntries({
       return { p: partition, n, i: id, k: key, h: headers && JSON.stringify(headers), b: body }
     })
     const values = [JSON.stringify(rows), JSON.stringify([...counts])]
-    const [ends] = await logs.use(log, (known) =>
-      known.call<[{ part: number; newest: Counted }[]]>(connection, 'append', ...values),
+    const [ends] = await logs.use(log, (handle) =>
+      handle.call<[{ part: number; newest: NumericColumn }[]]>(connection, 'append', ...values),
     )
     const before = new Map(ends.map(({ part, newest }) => [part, newest]))
     notify(log)
-    return rows.map(({ p, n }) => positionOf(Number(before.get(p)) + n))
+    return rows.map(({ p, n }) => formatPosition(Number(before.get(p)) + n))
   }
 
-  const position = (
+  const queryPosition = (
     log: string,
     statement: string,
     values: (id: number) => number[],
   ): Promise<Position> =>
-    logs.use(log, async (known) => {
-      const [row] = await connection.query<{ seq: Counted }>(statement, values(known.id))
-      const [[latest]] = await known.call<[Mark[]]>(connection, 'latest')
-      known.saw(latest)
-      return positionOf(row?.seq ?? 0)
+    logs.use(log, async (handle) => {
+      const [row] = await connection.query<{ seq: NumericColumn }>(statement, values(handle.id))
+      const [[latest]] = await handle.call<[Watermark[]]>(connection, 'latest')
+      handle.advanceWatermark(latest)
+      return formatPosition(row?.seq ?? 0)
     })
 
   return {
@@ -78,7 +78,7 @@ export function mariadbLogEntries({
       const positions: Position[] = []
       const entries = placed.map(({ entry, partition }) => ({ ...entry, partition }))
       try {
-        for (const packet of packetsOf(entries))
+        for (const packet of splitIntoPackets(entries))
           positions.push(...(await appendPacket(log, packet)))
       } catch (cause) {
         if (positions.length === 0) throw cause
@@ -89,50 +89,56 @@ export function mariadbLogEntries({
       }
       return positions
     },
-    async read(log, questions) {
-      const asked = questions.map(({ partition, after, limit }) => [
+    async read(log, requests) {
+      const requestRows = requests.map(({ partition, after, limit }) => [
         partition,
         Number(after),
         limit,
       ])
-      return logs.use(log, async (known) => {
-        const found = await known.call<unknown[]>(connection, 'read', JSON.stringify(asked))
+      return logs.use(log, async (handle) => {
+        const resultSets = await handle.call<unknown[]>(
+          connection,
+          'read',
+          JSON.stringify(requestRows),
+        )
         const pages = new Map<number, readonly EntryRow[]>()
-        for (let at = 0; at < found.length; at += 2) {
-          const [{ question }] = found[at] as [{ question: Counted }]
-          pages.set(Number(question), found[at + 1] as readonly EntryRow[])
+        for (let index = 0; index < resultSets.length; index += 2) {
+          const [{ question }] = resultSets[index] as [{ question: NumericColumn }]
+          pages.set(Number(question), resultSets[index + 1] as readonly EntryRow[])
         }
-        return questions.map(({ partition, after }, index) => {
+        return requests.map(({ partition, after }, index) => {
           const rows = pages.get(index)
           const last = rows?.at(-1)
-          known.saw(last && { part: partition, seq: last.seq, appended: last.appended })
-          return pageOf(after, rows)
+          handle.advanceWatermark(
+            last && { part: partition, seq: last.seq, appended: last.appended },
+          )
+          return toPage(after, rows)
         })
       })
     },
-    newest: (log, partition) => position(log, newestStatement, (id) => [id, partition]),
+    newest: (log, partition) => queryPosition(log, newestStatement, (id) => [id, partition]),
     at: (log, partition, timeMs) =>
-      position(log, atStatement, (id) => [id, partition, timeMs * 1_000, id, partition]),
+      queryPosition(log, atStatement, (id) => [id, partition, timeMs * 1_000, id, partition]),
     async sweep(log) {
-      await logs.use(log, (known) => known.call(connection, 'sweep'))
+      await logs.use(log, (handle) => handle.call(connection, 'sweep'))
     },
   }
 }
 
 /** @param rows absent if nothing was appended after this position. */
-function pageOf(after: Position, rows: readonly EntryRow[] | undefined): PageResponse {
-  const entries = rows?.map(entryOf) ?? []
+function toPage(after: Position, rows: readonly EntryRow[] | undefined): PageResponse {
+  const entries = rows?.map(parseEntry) ?? []
   const missed = rows !== undefined && Number(rows[0]?.seq) !== Number(after) + 1
   return { entries, next: entries.at(-1)?.position ?? after, missed }
 }
 
-function entryOf({ seq, appended, id, lane, headers, body }: EntryRow): StoredEntry {
+function parseEntry({ seq, appended, id, lane, headers, body }: EntryRow): StoredEntry {
   return {
     id,
     body,
     ...(lane === null ? {} : { key: lane }),
     ...(headers === null ? {} : { headers: JSON.parse(headers) as Record<string, string> }),
-    position: positionOf(seq),
+    position: formatPosition(seq),
     appendedAtMs: Math.floor(Number(appended) / 1_000),
   }
 }

@@ -2,13 +2,13 @@
  * The tables and procedures for consumer groups in MySQL and MariaDB: partition ownership and checkpoints. Each procedure that
  * writes locks its group's row first.
  */
-import { attemptText, type Definition, longText, nowUs, procedure, textOf } from '../procedure.ts'
+import { attemptText, type Definition, longText, nowUs, procedure, varchar } from '../procedure.ts'
 
 const tables: readonly string[] = [
   `create table if not exists holdfast_log_group (
     id int not null auto_increment primary key,
     log int not null,
-    name ${textOf(200)} not null,
+    name ${varchar(200)} not null,
     changes bigint not null default 0, -- grows when members should look at their share
     unique (log, name)
   ) engine = InnoDB row_format = dynamic`,
@@ -29,23 +29,23 @@ const tables: readonly string[] = [
   ) engine = InnoDB`,
 ]
 
-const ofGroup = `in_log int, in_group ${textOf(200)}`
+const groupParameters = `in_log int, in_group ${varchar(200)}`
 const findGroup =
   'select max(id) into own from holdfast_log_group where log = in_log and name = in_group;'
 const lockGroup = `${findGroup} select id into own from holdfast_log_group where id = own for update;`
 const announce = 'update holdfast_log_group set changes = changes + 1 where id = own;'
 
-const holdings = (json: string): string =>
+const claimRows = (json: string): string =>
   `json_table(${json}, '$[*]' columns (p int path '$[0]', e int path '$[1]', s bigint path '$[2]')) as h`
 /** The claims in this JSON list whose epoch is still current. */
-const claims = (json: string): string =>
-  `${holdings(json)} straight_join holdfast_log_claim c on c.group_id = own and c.part = h.p and c.epoch = h.e`
+const currentClaims = (json: string): string =>
+  `${claimRows(json)} straight_join holdfast_log_claim c on c.group_id = own and c.part = h.p and c.epoch = h.e`
 
 /** Returns the member's share, the partitions it keeps, and then a result set for each newly claimed one. */
-const attend = procedure({
+const heartbeat = procedure({
   name: 'holdfast_log_attend',
   loops: ['part int, epoch int, seq bigint'],
-  parameters: `${ofGroup}, in_member ${attemptText}, in_ttl_ms bigint, in_is_newest boolean,
+  parameters: `${groupParameters}, in_member ${attemptText}, in_ttl_ms bigint, in_is_newest boolean,
     in_keeps ${longText}, in_held ${longText}`,
   locals: 'declare own, members, ahead, due, wanted int; declare t, ending bigint;',
   body: `
@@ -68,12 +68,12 @@ const attend = procedure({
   select parts div members + (ahead < parts % members) into due from holdfast_log where id = in_log;
   select due;
 
-  update ${claims('in_keeps')} set c.ends = ending;
-  select c.part from ${claims('in_keeps')};
-  select greatest(0, due - count(*)) into wanted from ${claims('in_keeps')};
+  update ${currentClaims('in_keeps')} set c.ends = ending;
+  select c.part from ${currentClaims('in_keeps')};
+  select greatest(0, due - count(*)) into wanted from ${currentClaims('in_keeps')};
   for one in (select c.part, c.epoch, c.seq from holdfast_log_claim c
     where c.group_id = own and (c.ends <= t or c.holder = in_member)
-      and (c.part, c.epoch) not in (select h.p, h.e from ${holdings('in_held')})
+      and (c.part, c.epoch) not in (select h.p, h.e from ${claimRows('in_held')})
     order by c.part limit wanted)
   do
     update holdfast_log_claim set epoch = epoch + 1, holder = in_member, ends = ending
@@ -85,27 +85,27 @@ const attend = procedure({
 /** Returns the partitions whose epoch is still current. */
 const commit = procedure({
   name: 'holdfast_log_commit',
-  parameters: `${ofGroup}, in_held ${longText}`,
+  parameters: `${groupParameters}, in_held ${longText}`,
   locals: 'declare own int;',
   body: `
   ${lockGroup}
-  update ${claims('in_held')} set c.seq = greatest(coalesce(c.seq, 0), h.s);
-  select c.part from ${claims('in_held')};`,
+  update ${currentClaims('in_held')} set c.seq = greatest(coalesce(c.seq, 0), h.s);
+  select c.part from ${currentClaims('in_held')};`,
 })
 
 const release = procedure({
   name: 'holdfast_log_release',
-  parameters: `${ofGroup}, in_held ${longText}`,
+  parameters: `${groupParameters}, in_held ${longText}`,
   locals: 'declare own int;',
   body: `
   ${lockGroup}
-  update ${claims('in_held')} set c.epoch = c.epoch + 1, c.holder = null, c.ends = 0;
+  update ${currentClaims('in_held')} set c.epoch = c.epoch + 1, c.holder = null, c.ends = 0;
   ${announce}`,
 })
 
 const leave = procedure({
   name: 'holdfast_log_leave',
-  parameters: `${ofGroup}, in_member ${attemptText}`,
+  parameters: `${groupParameters}, in_member ${attemptText}`,
   locals: 'declare own int;',
   body: `
   ${lockGroup}
@@ -117,7 +117,7 @@ const leave = procedure({
 const stats = procedure({
   name: 'holdfast_log_stats',
   loops: ['part int, newest bigint, done bigint', 'seq bigint, appended bigint'],
-  parameters: ofGroup,
+  parameters: groupParameters,
   locals: `declare own int; declare waiting bigint default 0; declare t, oldest bigint default ${nowUs};`,
   body: `
   ${findGroup}
@@ -130,8 +130,15 @@ const stats = procedure({
       set waiting = waiting + one.newest - head.seq + 1, oldest = least(oldest, head.appended);
     end for;
   end for;`,
-  answer: `select waiting, greatest(0, t - oldest) div 1000 as oldest_ms, count(*) as members
+  afterCommit: `select waiting, greatest(0, t - oldest) div 1000 as oldest_ms, count(*) as members
     from holdfast_log_member where group_id = own and ends > t;`,
 })
 
-export const groupTables: readonly Definition[] = [...tables, attend, commit, release, leave, stats]
+export const groupTables: readonly Definition[] = [
+  ...tables,
+  heartbeat,
+  commit,
+  release,
+  leave,
+  stats,
+]

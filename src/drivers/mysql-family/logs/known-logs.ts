@@ -5,52 +5,55 @@
  */
 import type { LogShape } from '../../../ports/log-store.ts'
 import { logDefaults } from '../../shared/logs/log-arguments.ts'
-import type { MariadbConnection, MariadbStatements, MariadbValue } from '../client.ts'
+import type { MysqlConnection, MysqlStatements, MysqlValue } from '../client.ts'
 import { isReset } from '../procedure.ts'
 
 /** A `bigint` or `decimal` column: the settings of the user's pool decide its type. */
-export type Counted = number | string
+export type NumericColumn = number | string
 
-export interface Mark {
+export interface Watermark {
   readonly part: number
-  readonly seq: Counted
-  readonly appended: Counted
+  readonly seq: NumericColumn
+  readonly appended: NumericColumn
 }
 
-export interface KnownLog {
+export interface LogHandle {
   readonly id: number
   /** The epoch with which a partition was taken, by `partition:group`. */
   readonly epochs: Map<string, number>
   /** Calls `holdfast_log_NAME_verified`. */
-  call<Answer>(on: MariadbStatements, name: string, ...values: MariadbValue[]): Promise<Answer>
+  call<Result>(statements: MysqlStatements, name: string, ...values: MysqlValue[]): Promise<Result>
   /** Advances the watermark to this entry, if it is newer. */
-  saw(entry: Mark | undefined): void
+  advanceWatermark(entry: Watermark | undefined): void
 }
 
-export interface KnownLogs {
-  declare(log: string, wanted: Partial<LogShape>): Promise<LogShape>
+export interface LogHandles {
+  declare(log: string, requested: Partial<LogShape>): Promise<LogShape>
   /** Runs `work`, and again from scratch if it finds that the history has changed. */
-  use<Result>(log: string, work: (known: KnownLog) => Promise<Result>): Promise<Result>
+  use<Result>(log: string, work: (handle: LogHandle) => Promise<Result>): Promise<Result>
 }
 
 interface LogRow {
   readonly id: number
   readonly parts: number
-  readonly retain_ms: Counted
+  readonly retain_ms: NumericColumn
   readonly length_max: number
 }
 
-export function knownLogs(
-  connection: MariadbConnection,
+export function createLogHandles(
+  connection: MysqlConnection,
   namespace: string,
   onReset: (log: string) => void,
-): KnownLogs {
-  const logs = new Map<string, KnownLog>()
+): LogHandles {
+  const logs = new Map<string, LogHandle>()
   /** A log that is gone is declared again as it was. */
   const shapes = new Map<string, LogShape>()
 
-  async function declare(log: string, wanted: Partial<LogShape>): Promise<[KnownLog, LogShape]> {
-    const { partitions = logDefaults.partitions, retainMs = null, lengthMax = null } = wanted
+  async function declare(
+    log: string,
+    requested: Partial<LogShape>,
+  ): Promise<[LogHandle, LogShape]> {
+    const { partitions = logDefaults.partitions, retainMs = null, lengthMax = null } = requested
     const name = `${namespace}:${log}`
     const values = [name, partitions, retainMs, lengthMax]
     const [[row]] = (await connection.call('holdfast_log_declare', values)) as [[LogRow]]
@@ -59,23 +62,23 @@ export function knownLogs(
       retainMs: Number(row.retain_ms),
       lengthMax: row.length_max,
     }
-    const known = logs.get(log) ?? knownLog(row.id, name)
-    logs.set(log, known)
+    const handle = logs.get(log) ?? createLogHandle(row.id, name)
+    logs.set(log, handle)
     shapes.set(log, shape)
-    return [known, shape]
+    return [handle, shape]
   }
-  const find = async (log: string): Promise<KnownLog> =>
+  const find = async (log: string): Promise<LogHandle> =>
     logs.get(log) ?? (await declare(log, shapes.get(log) ?? {}))[0]
 
   return {
-    declare: async (log, wanted) => (await declare(log, wanted))[1],
+    declare: async (log, requested) => (await declare(log, requested))[1],
     async use(log, work) {
-      const known = await find(log)
+      const handle = await find(log)
       try {
-        return await work(known)
+        return await work(handle)
       } catch (error) {
         if (!isReset(error)) throw error
-        if (logs.get(log) === known) {
+        if (logs.get(log) === handle) {
           logs.delete(log)
           connection.reportReset(`the latest entries of the log "${log}"`)
           onReset(log)
@@ -86,18 +89,19 @@ export function knownLogs(
   }
 }
 
-function knownLog(id: number, name: string): KnownLog {
-  let mark: Mark = { part: 0, seq: 0, appended: 0 }
+function createLogHandle(id: number, name: string): LogHandle {
+  let watermark: Watermark = { part: 0, seq: 0, appended: 0 }
   return {
     id,
     epochs: new Map(),
-    call: <Answer>(on: MariadbStatements, procedure: string, ...values: MariadbValue[]) =>
-      on.call(`holdfast_log_${procedure}_verified`, [
-        ...[id, name, mark.part, mark.seq, mark.appended],
+    call: <Result>(statements: MysqlStatements, procedure: string, ...values: MysqlValue[]) =>
+      statements.call(`holdfast_log_${procedure}_verified`, [
+        ...[id, name, watermark.part, watermark.seq, watermark.appended],
         ...values,
-      ]) as Promise<Answer>,
-    saw(entry) {
-      if (entry !== undefined && Number(entry.appended) > Number(mark.appended)) mark = entry
+      ]) as Promise<Result>,
+    advanceWatermark(entry) {
+      if (entry !== undefined && Number(entry.appended) > Number(watermark.appended))
+        watermark = entry
     },
   }
 }

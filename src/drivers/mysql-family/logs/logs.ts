@@ -12,12 +12,12 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { ClosableLogStore, LogEngine } from '../../shared/logs/log-engine.ts'
 import { logStore } from '../../shared/logs/log-store.ts'
 import { polledChanges } from '../../shared/polling/polled-changes.ts'
-import type { MariadbConnection } from '../client.ts'
+import type { MysqlConnection } from '../client.ts'
 import type { Definition } from '../procedure.ts'
-import { mariadbLogEntries } from './entries.ts'
+import { mysqlLogEntries } from './entries.ts'
 import { groupTables } from './group-tables.ts'
-import { mariadbLogGroups } from './groups.ts'
-import { type Counted, knownLogs } from './known-logs.ts'
+import { mysqlLogGroups } from './groups.ts'
+import { createLogHandles, type NumericColumn } from './known-logs.ts'
 import { entryTables } from './tables.ts'
 
 export const logTables: readonly Definition[] = [...entryTables, ...groupTables]
@@ -29,30 +29,30 @@ const capabilities: LogCapabilities = {
 }
 
 /** The connection must have `logTables` and `verifiedLogProcedures`. */
-export function mariadbLogs(
-  connection: MariadbConnection,
+export function mysqlLogs(
+  connection: MysqlConnection,
   { runtime, namespace }: { readonly runtime: Runtime; readonly namespace: string },
 ): ClosableLogStore {
-  const logs = knownLogs(connection, namespace, (log) => members.notify(log))
+  const logs = createLogHandles(connection, namespace, (log) => members.notify(log))
 
-  const polled = (statement: string) =>
+  const pollWith = (statement: string) =>
     polledChanges(
       runtime.timers,
       connection.outages(`polling for log entries in ${connection.product}`),
       async (log) => {
         const values = [`${namespace}:${log}`]
-        const [row] = await connection.query<{ seen: Counted | null }>(statement, values)
+        const [row] = await connection.query<{ seen: NumericColumn | null }>(statement, values)
         return String(row?.seen)
       },
     )
-  const entries = polled('select appended as seen from holdfast_log where name = ?')
-  const members = polled(`select sum(g.changes) as seen from holdfast_log l
+  const entries = pollWith('select appended as seen from holdfast_log where name = ?')
+  const members = pollWith(`select sum(g.changes) as seen from holdfast_log l
     join holdfast_log_group g on g.log = l.id where l.name = ?`)
 
   const engine: LogEngine = {
     capabilities,
-    ...mariadbLogEntries({ connection, logs, notify: entries.notify }),
-    ...mariadbLogGroups({ connection, logs, notify: members.notify }),
+    ...mysqlLogEntries({ connection, logs, notify: entries.notify }),
+    ...mysqlLogGroups({ connection, logs, notify: members.notify }),
     declare: logs.declare,
     listen(log, listener) {
       const endEntries = entries.watch(log, () => listener.entries())

@@ -5,16 +5,16 @@
  * log's row and assigns the numbers itself, which leaves no gaps in a partition.
  */
 import { logDefaults } from '../../shared/logs/log-arguments.ts'
-import { type Definition, longText, nowUs, procedure, textOf } from '../procedure.ts'
+import { type Definition, longText, nowUs, procedure, varchar } from '../procedure.ts'
 
-const nameText = textOf(200)
+const nameText = varchar(200)
 /** The most entries that one sweep deletes from a partition. */
 const sweptMax = 10_000
 
 const tables: readonly string[] = [
   `create table if not exists holdfast_log (
     id int not null auto_increment primary key,
-    name ${textOf(310)} not null unique,
+    name ${varchar(310)} not null unique,
     parts int not null,
     retain_ms bigint not null default ${logDefaults.retainMs},
     length_max int not null default ${logDefaults.lengthMax},
@@ -42,7 +42,7 @@ const tables: readonly string[] = [
 
 const declare = procedure({
   name: 'holdfast_log_declare',
-  parameters: `in_name ${textOf(310)}, in_parts int, in_retain_ms bigint, in_length_max int`,
+  parameters: `in_name ${varchar(310)}, in_parts int, in_retain_ms bigint, in_length_max int`,
   body: `
   if not exists (select 1 from holdfast_log where name = in_name) then
     insert ignore into holdfast_log (name, parts) values (in_name, in_parts);
@@ -56,7 +56,7 @@ const declare = procedure({
     update holdfast_log set length_max = coalesce(in_length_max, length_max),
       retain_ms = coalesce(in_retain_ms, retain_ms) where name = in_name;
   end if;`,
-  answer: 'select id, parts, retain_ms, length_max from holdfast_log where name = in_name;',
+  afterCommit: 'select id, parts, retain_ms, length_max from holdfast_log where name = in_name;',
 })
 
 const counts = `json_table(in_counts, '$[*]' columns (p int path '$[0]', n int path '$[1]')) as c

@@ -11,7 +11,7 @@ import {
   innerProcedure,
   longText,
   signalReset,
-  textOf,
+  varchar,
 } from '../procedure.ts'
 
 /**
@@ -32,16 +32,16 @@ const latest = `select e.part, e.seq, e.appended from holdfast_log_partition p
     straight_join holdfast_log_entry e on e.log = p.log and e.part = p.part and e.seq = p.newest
     where p.log = in_log order by e.appended desc limit 1;`
 
-const ofMark = `in_log int, in_name ${textOf(310)}, in_part int, in_seq bigint, in_appended bigint`
-const group = `in_group ${textOf(200)}`
+const watermarkParameters = `in_log int, in_name ${varchar(310)}, in_part int, in_seq bigint, in_appended bigint`
+const group = `in_group ${varchar(200)}`
 const member = `in_member ${attemptText}`
 const held = `in_held ${longText}`
 
-function verified(name: string, parameters: readonly string[], after = ''): Definition {
+function verifiedProcedure(name: string, parameters: readonly string[], after = ''): Definition {
   const values = ['in_log', ...parameters.map((parameter) => parameter.split(' ')[0])]
   return innerProcedure({
     name: `holdfast_log_${name}_verified`,
-    parameters: [ofMark, ...parameters].join(', '),
+    parameters: [watermarkParameters, ...parameters].join(', '),
     body: `${check}
   call holdfast_log_${name}(${values.join(', ')});
   ${after}`,
@@ -51,19 +51,19 @@ function verified(name: string, parameters: readonly string[], after = ''): Defi
 export const verifiedLogProcedures: readonly Definition[] = [
   innerProcedure({
     name: 'holdfast_log_latest_verified',
-    parameters: ofMark,
+    parameters: watermarkParameters,
     body: `${check}\n  ${latest}`,
   }),
-  verified('append', [`in_entries ${longText}`, `in_counts ${longText}`]),
-  verified('read', [`in_questions ${longText}`]),
-  verified('sweep', []),
-  verified(
+  verifiedProcedure('append', [`in_entries ${longText}`, `in_counts ${longText}`]),
+  verifiedProcedure('read', [`in_questions ${longText}`]),
+  verifiedProcedure('sweep', []),
+  verifiedProcedure(
     'attend',
     [group, member, 'in_ttl_ms bigint', 'in_is_newest boolean', `in_keeps ${longText}`, held],
     latest,
   ),
-  verified('commit', [group, held]),
-  verified('release', [group, held]),
-  verified('leave', [group, member]),
-  verified('stats', [group]),
+  verifiedProcedure('commit', [group, held]),
+  verifiedProcedure('release', [group, held]),
+  verifiedProcedure('leave', [group, member]),
+  verifiedProcedure('stats', [group]),
 ]

@@ -10,7 +10,7 @@ import {
   longText,
   nowUs,
   procedure,
-  textOf,
+  varchar,
 } from '../procedure.ts'
 import { lockQueue } from './tables.ts'
 
@@ -36,7 +36,7 @@ const pause: Definition = procedure({
   end if;`,
 })
 
-const deleteLetter = `
+const deleteDeadLetter = `
     delete from holdfast_queue_message where row_id = letter.row_id;
     set gone = gone + row_count();
     if letter.lane is not null then
@@ -46,7 +46,7 @@ const deleteLetter = `
         where other is null and queue = in_queue and name = letter.lane and parked is not null;
     end if;`
 
-const letterColumns = `row_id bigint, lane ${textOf(200)}`
+const letterColumns = `row_id bigint, lane ${varchar(200)}`
 
 /** Deletes the dead letters with these ids, and at most 500 up to a position. */
 const discard: Definition = procedure({
@@ -59,16 +59,16 @@ const discard: Definition = procedure({
   body: `
   ${lockQueue}
   for letter in (select m.row_id, m.lane
-    from json_table(coalesce(in_ids, '[]'), '$[*]' columns (i ${textOf(200)} path '$')) as ids
+    from json_table(coalesce(in_ids, '[]'), '$[*]' columns (i ${varchar(200)} path '$')) as ids
     straight_join holdfast_queue_message m force index (holdfast_queue_id)
       on m.queue = in_queue and m.id = ids.i and m.state = 'd')
-  do${deleteLetter}
+  do${deleteDeadLetter}
   end for;
   for letter in (select row_id, lane from holdfast_queue_message
     where queue = in_queue and state = 'd' and position <= in_up_to order by position limit 500)
-  do${deleteLetter}
+  do${deleteDeadLetter}
   end for;`,
-  answer: 'select gone;',
+  afterCommit: 'select gone;',
 })
 
 export const adminProcedures: readonly Definition[] = [exchange, pause, discard]
@@ -76,31 +76,35 @@ export const adminProcedures: readonly Definition[] = [exchange, pause, discard]
 export const namesStatement: string = `select name from holdfast_queue where name > ? and name < ?
   order by name limit ${namesMax}`
 
-const named = '(select q.id from holdfast_queue q where q.name = ?)'
+const queueIdByName = '(select q.id from holdfast_queue q where q.name = ?)'
 
-export const isPausedStatement: string = `select 1 as found from holdfast_queue_key where queue = ${named} and name = ''`
+export const isPausedStatement: string = `select 1 as found from holdfast_queue_key where queue = ${queueIdByName} and name = ''`
 
 const isAbandoned = `exists (select 1 from holdfast_queue_consumer c where c.id = m.consumer and c.alive_until < ${nowUs})`
 
-const select = (place: string, index: string): string => `select cast(${place} as char) as place,
+const select = (
+  sortKey: string,
+  index: string,
+): string => `select cast(${sortKey} as char) as place,
     cast(m.row_id as char) as row_id, m.id, m.lane as \`key\`, m.headers, m.body, m.attempts, m.reason, m.published_ms,
     cast(m.since / 1000 as double) as since_ms,
     case m.state when 'r' then 'ready' when 'b' then 'blocked' when 'd' then 'dead'
       when 'l' then if(m.since <= ${nowUs}, 'due', 'delayed')
       else if(${isAbandoned}, 'abandoned', 'in-flight') end as segment
-  from holdfast_queue_message m force index (${index}) where m.queue = ${named}`
+  from holdfast_queue_message m force index (${index}) where m.queue = ${queueIdByName}`
 
 const number = 'cast(? as signed)'
 
 /** Parameters: name, the cursor's sort key (twice) and row id, from, to, limit. */
-const forwards = (place: string, index: string, condition: string): string =>
-  `${select(place, index)} and ${condition}
-    and ${place} >= ${number} and (${place} > ${number} or m.row_id > ${number})
-    and m.published_ms between ? and ? order by ${place}, m.row_id limit ?`
+const selectPage = (sortKey: string, index: string, condition: string): string =>
+  `${select(sortKey, index)} and ${condition}
+    and ${sortKey} >= ${number} and (${sortKey} > ${number} or m.row_id > ${number})
+    and m.published_ms between ? and ? order by ${sortKey}, m.row_id limit ?`
 
-const byRow = (condition: string): string => forwards('m.class', 'holdfast_queue_ready', condition)
+const byRow = (condition: string): string =>
+  selectPage('m.class', 'holdfast_queue_ready', condition)
 const byDueTime = (comparison: string): string =>
-  forwards('m.since', 'holdfast_queue_due', `m.state = 'l' and m.since ${comparison} ${nowUs}`)
+  selectPage('m.since', 'holdfast_queue_due', `m.state = 'l' and m.since ${comparison} ${nowUs}`)
 
 export const listStatements: Readonly<Record<Segment, string>> = {
   urgent: byRow(`m.state = 'r' and m.class < 1`),

@@ -2,16 +2,16 @@
  * Cancels a message and frees its id. A row of `holdfast_queue_seen` under the negated queue id records when the id was
  * cancelled.
  */
-import { type Definition, nowUs, procedure, textOf } from '../procedure.ts'
+import { type Definition, nowUs, procedure, varchar } from '../procedure.ts'
 import { lockQueue } from './tables.ts'
 
 export const cancelProcedure: Definition = procedure({
   name: 'holdfast_queue_cancel_and_forget',
-  parameters: `in_queue int, in_id ${textOf(200)}`,
+  parameters: `in_queue int, in_id ${varchar(200)}`,
   locals: `
   declare locked int;
   declare its_row bigint;
-  declare its_lane ${textOf(200)};
+  declare its_lane ${varchar(200)};
   declare its_state char(1) character set ascii;`,
   body: `
   ${lockQueue}
@@ -27,7 +27,7 @@ export const cancelProcedure: Definition = procedure({
         select -in_queue, in_id, ${nowUs} + retain_ms * 1000 from holdfast_queue where id = in_queue;
     end if;
   end if;`,
-  answer: 'select its_row is not null as cancelled;',
+  afterCommit: 'select its_row is not null as cancelled;',
 })
 
 export const cancelledStatement: string = `

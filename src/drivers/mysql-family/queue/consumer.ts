@@ -4,26 +4,26 @@
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SqlConsumerEngine, SqlQueue, TakenRow } from '../../shared/sql-queue/engine.ts'
-import type { MariadbConnection } from '../client.ts'
+import type { MysqlConnection } from '../client.ts'
 import type { IdleConsumers } from './idle-consumers.ts'
 import { idleTtlMs } from './statements.ts'
 
-export interface MariadbConsumerOptions {
-  readonly connection: MariadbConnection
+export interface MysqlConsumerOptions {
+  readonly connection: MysqlConnection
   readonly runtime: Runtime
   readonly ttlMs: number
   readonly idle: IdleConsumers
   find(): Promise<SqlQueue>
   /** Calls back when this process has made a message ready. @returns a function that unsubscribes. */
-  listen(queue: string, woken: () => void): () => void
+  listen(queue: string, onWake: () => void): () => void
 }
 
 type MessageRow = Omit<TakenRow, 'key'> & { readonly lane: string | null }
 
 /** The poll interval of an idle consumer grows from the first value to the second. */
-const pollMs = { first: 10, most: 500 } as const
+const pollMs = { first: 10, max: 500 } as const
 
-export function mariadbConsumer(options: MariadbConsumerOptions): SqlConsumerEngine {
+export function mysqlConsumer(options: MysqlConsumerOptions): SqlConsumerEngine {
   const { connection, runtime, ttlMs, find, listen, idle } = options
   const woken = notifier(runtime.timers)
   let isWoken = false
@@ -39,14 +39,16 @@ export function mariadbConsumer(options: MariadbConsumerOptions): SqlConsumerEng
         woken.notify()
       })
       // After a failover, `auto_increment` can repeat the id of a running consumer. A negative id does not move it.
-      const me = String(-1 - Number.parseInt(runtime.random.id('consumer').slice(0, 13), 16))
+      const consumerId = String(
+        -1 - Number.parseInt(runtime.random.id('consumer').slice(0, 13), 16),
+      )
       await connection.urgent.call('holdfast_queue_begin', [
         id,
         name,
-        me,
+        consumerId,
         Math.max(ttlMs, idleTtlMs),
       ])
-      return me
+      return consumerId
     },
     async exchange({ id }, { consumer, take, left, done, others, known }) {
       const needsOnlyHeartbeat = isQuiet && left === 0 && done.length === 0 && others === null
@@ -75,11 +77,11 @@ export function mariadbConsumer(options: MariadbConsumerOptions): SqlConsumerEng
       let hasWork = false
       for (let delayMs = firstPollMs; !hasWork && clock.monotonicMs() < endMs; delayMs *= 1.5) {
         const jittered =
-          Math.min(pollMs.most, maxMs, delayMs) * (0.75 + random.fraction('queue-look') / 4)
+          Math.min(pollMs.max, maxMs, delayMs) * (0.75 + random.fraction('queue-look') / 4)
         woken.clear()
         if (!isWoken) await idle.wait(woken, jittered, signal)
         hasWork = isWoken || signal.aborted || (await idle.poll(id))
-        firstPollMs = hasWork ? pollMs.first : Math.min(pollMs.most, delayMs)
+        firstPollMs = hasWork ? pollMs.first : Math.min(pollMs.max, delayMs)
       }
       isQuiet = !hasWork && !isWoken
       isWoken = false

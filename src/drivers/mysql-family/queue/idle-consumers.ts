@@ -4,11 +4,11 @@
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { createBatcher } from '../../shared/batcher.ts'
 import { type AlignedWait, alignedWaits } from '../../shared/sql-queue/aligned-waits.ts'
-import type { MariadbConnection } from '../client.ts'
+import type { MysqlConnection } from '../client.ts'
 import {
   emptyConsumersStatement,
   idleHeartbeatStatement,
-  paddedIds,
+  padIds,
   pollStatement,
   rowsPerStatement,
   sharedPollStatement,
@@ -22,7 +22,7 @@ export interface IdleConsumers {
   heartbeat(consumer: string): Promise<boolean>
 }
 
-export function idleConsumers(connection: MariadbConnection, runtime: Runtime): IdleConsumers {
+export function createIdleConsumers(connection: MysqlConnection, runtime: Runtime): IdleConsumers {
   const batching = { defer: runtime.timers.defer, inFlightMax: Number.POSITIVE_INFINITY }
   return {
     wait: alignedWaits(runtime),
@@ -37,8 +37,8 @@ export function idleConsumers(connection: MariadbConnection, runtime: Runtime): 
           return queueIds.map(() => Number(row?.found) === 1)
         }
         const rows = await connection.query<{ id: number }>(sharedPollStatement, [`[${distinct}]`])
-        const found = new Set(rows.map(({ id }) => Number(id)))
-        return queueIds.map((id) => found.has(id))
+        const withWork = new Set(rows.map(({ id }) => Number(id)))
+        return queueIds.map((id) => withWork.has(id))
       },
     }),
     heartbeat: createBatcher<string, boolean>({
@@ -46,9 +46,9 @@ export function idleConsumers(connection: MariadbConnection, runtime: Runtime): 
       sizeMax: rowsPerStatement,
       async send(consumers) {
         const { query } = connection.urgent
-        const rows = await query<{ id: string }>(emptyConsumersStatement, paddedIds(consumers))
+        const rows = await query<{ id: string }>(emptyConsumersStatement, padIds(consumers))
         const empty = rows.map(({ id }) => id)
-        if (empty.length > 0) await query(idleHeartbeatStatement, paddedIds(empty))
+        if (empty.length > 0) await query(idleHeartbeatStatement, padIds(empty))
         return consumers.map((consumer) => empty.includes(consumer))
       },
     }),

@@ -8,7 +8,7 @@ import {
   longText,
   nowUs,
   procedure,
-  textOf,
+  varchar,
 } from '../procedure.ts'
 import { lockQueue, publishTables } from './tables.ts'
 
@@ -23,7 +23,7 @@ const settle: Definition = innerProcedure({
   locals: `
   declare t bigint default ${nowUs};
   declare is_mine int;
-  declare its_lane ${textOf(200)};`,
+  declare its_lane ${varchar(200)};`,
   body: `
   for one in (select * from json_table(in_settlements, '$[*]' columns (
     i bigint path '$.i', o varchar(10) character set ascii path '$.o', d bigint path '$.d', c int path '$.c',
@@ -57,7 +57,7 @@ const settle: Definition = innerProcedure({
 })
 
 /** Promotes due messages and reclaims those of expired consumers. Concurrent calls skip each other's locked rows. */
-const tick: Definition = innerProcedure({
+const maintenance: Definition = innerProcedure({
   name: 'holdfast_queue_tick',
   loops: ['row_id bigint', 'id bigint'],
   parameters: 'in_queue int, in_me bigint',
@@ -124,7 +124,7 @@ const exchange: Definition = procedure({
     update holdfast_queue_consumer
       set alive_until = t + if(in_held + taken > 0, in_ttl_ms, greatest(in_ttl_ms, 15000)) * 1000 where id = me;
   end if;`,
-  answer: `
+  afterCommit: `
   select me is not null as alive, taken >= in_take and exists (
     select 1 from holdfast_queue_message where queue = in_queue and state = 'r') as more;
   select cast(row_id as char) as row_id, id, lane, headers, body, published_ms, attempts
@@ -145,11 +145,11 @@ const leave: Definition = procedure({
 
 const cancel: Definition = procedure({
   name: 'holdfast_queue_cancel',
-  parameters: `in_queue int, in_id ${textOf(200)}`,
+  parameters: `in_queue int, in_id ${varchar(200)}`,
   locals: `
   declare locked int;
   declare its_row bigint;
-  declare its_lane ${textOf(200)};
+  declare its_lane ${varchar(200)};
   declare its_state char(1) character set ascii;`,
   body: `
   ${lockQueue}
@@ -157,15 +157,15 @@ const cancel: Definition = procedure({
     where queue = in_queue and id = in_id and state in ('r', 'l', 'b') order by row_id limit 1 for update;
   delete from holdfast_queue_message where row_id = its_row;
   if its_lane is not null and its_state <> 'b' then call holdfast_queue_release(in_queue, its_lane); end if;`,
-  answer: 'select its_row is not null as cancelled;',
+  afterCommit: 'select its_row is not null as cancelled;',
 })
 
-const back = 'attempts = 0, since = t, reason = null, position = null'
+const resetColumns = 'attempts = 0, since = t, reason = null, position = null'
 
 /** Redrives at most 500 dead letters up to a position. If `in_ids` is set, it takes only those with one of these ids. */
 const redrive: Definition = procedure({
   name: 'holdfast_queue_redrive',
-  loops: [`row_id bigint, lane ${textOf(200)}`],
+  loops: [`row_id bigint, lane ${varchar(200)}`],
   parameters: `in_queue int, in_ids ${longText}, in_up_to bigint`,
   locals: `
   declare t bigint default ${nowUs};
@@ -176,33 +176,33 @@ const redrive: Definition = procedure({
   ${lockQueue}
   for letter in (select row_id, lane from holdfast_queue_message
     where queue = in_queue and state = 'd' and position <= in_up_to and (in_ids is null
-      or id in (select i from json_table(in_ids, '$[*]' columns (i ${textOf(200)} path '$')) as ids))
+      or id in (select i from json_table(in_ids, '$[*]' columns (i ${varchar(200)} path '$')) as ids))
     order by row_id limit 500)
   do
     -- One before it may have brought the whole key back.
     select count(*) into is_dead from holdfast_queue_message where row_id = letter.row_id and state = 'd';
     if is_dead = 1 and letter.lane is null then
-      update holdfast_queue_message set state = 'r', ${back} where row_id = letter.row_id;
+      update holdfast_queue_message set state = 'r', ${resetColumns} where row_id = letter.row_id;
       set moved = moved + 1;
     elseif is_dead = 1 then
       select count(*), max(parked) into is_used, why from holdfast_queue_key
         where queue = in_queue and name = letter.lane;
       if is_used = 0 then insert into holdfast_queue_key (queue, name) values (in_queue, letter.lane); end if;
-      update holdfast_queue_message set state = 'b', ${back}
+      update holdfast_queue_message set state = 'b', ${resetColumns}
         where queue = in_queue and lane = letter.lane and state = 'd' and (why is not null or row_id = letter.row_id);
       set moved = moved + row_count();
       update holdfast_queue_key set parked = null where queue = in_queue and name = letter.lane;
       if is_used = 0 or why is not null then call holdfast_queue_release(in_queue, letter.lane); end if;
     end if;
   end for;`,
-  answer: 'select moved;',
+  afterCommit: 'select moved;',
 })
 
 /** In order of creation. Later procedures call earlier ones. */
 export const queueTables: readonly Definition[] = [
   ...publishTables,
   settle,
-  tick,
+  maintenance,
   exchange,
   leave,
   cancel,

@@ -8,7 +8,7 @@ export const lengthStatement =
 export const isFullStatement = `select 1 as found from holdfast_queue_message m where m.queue = ? and m.state in ('r', 'b')
   limit 1 offset ?`
 
-const countOf = (state: string): string =>
+const countInState = (state: string): string =>
   `(select count(*) from holdfast_queue_message where queue = q.id and state = '${state}')`
 const dueRows = `holdfast_queue_message where queue = q.id and state = 'l' and since <= ${nowUs}`
 const abandonedRows = `holdfast_queue_consumer c join holdfast_queue_message m on m.consumer = c.id and m.state = 'f'
@@ -17,9 +17,9 @@ const [due, abandoned] = [dueRows, abandonedRows].map((rows) => `(select count(*
 const ageOf = (since: string): string => `coalesce(${nowUs} - (${since}), 0)`
 
 /** Due messages and those of expired consumers count as ready, even if no consumer is running to move them. */
-export const statsStatement: string = `select ${countOf('r')} + ${due} + ${abandoned} as ready,
-  ${countOf('l')} - ${due} as held_back, ${countOf('f')} - ${abandoned} as taken,
-  ${countOf('b')} as blocked, ${countOf('d')} as dead,
+export const statsStatement: string = `select ${countInState('r')} + ${due} + ${abandoned} as ready,
+  ${countInState('l')} - ${due} as held_back, ${countInState('f')} - ${abandoned} as taken,
+  ${countInState('b')} as blocked, ${countInState('d')} as dead,
   cast(greatest(0, ${ageOf("select min(since) from holdfast_queue_message where queue = q.id and state = 'r'")},
     ${ageOf(`select min(since) from ${dueRows}`)},
     ${ageOf(`select min(c.alive_until) from ${abandonedRows}`)}) / 1000 as double) as oldest
@@ -57,8 +57,8 @@ export const expiredIdsStatement: string = `select count(*) as expired from (
 export const rowsPerStatement = 100
 const idList = `(${Array(rowsPerStatement).fill('cast(? as signed)')})`
 /** The values for one list of ids. No row has the id 0. */
-export const paddedIds = (ids: readonly string[]): string[] =>
-  Array.from({ length: rowsPerStatement }, (_, at) => ids[at] ?? '0')
+export const padIds = (ids: readonly string[]): string[] =>
+  Array.from({ length: rowsPerStatement }, (_, index) => ids[index] ?? '0')
 
 export const storedRowsStatement: string = `select cast(row_id as char) as id from holdfast_queue_message force index (primary)
   where row_id in ${idList}`

@@ -11,17 +11,17 @@ import {
   longText,
   nowUs,
   procedure,
-  textOf,
+  varchar,
 } from '../procedure.ts'
 
-const nameText = textOf(200)
+const nameText = varchar(200)
 
 export const lockQueue = 'select id into locked from holdfast_queue where id = in_queue for update;'
 
 const tables: readonly string[] = [
   `create table if not exists holdfast_queue (
     id int not null auto_increment primary key,
-    name ${textOf(310)} not null unique,
+    name ${varchar(310)} not null unique,
     length_max int not null default 1000000,
     retain_ms int not null default 600000
   ) engine = InnoDB row_format = dynamic`,
@@ -71,7 +71,7 @@ const tables: readonly string[] = [
 
 const declare: Definition = procedure({
   name: 'holdfast_queue_declare',
-  parameters: `in_name ${textOf(310)}, in_length_max int, in_retain_ms int`,
+  parameters: `in_name ${varchar(310)}, in_length_max int, in_retain_ms int`,
   body: `
   if not exists (select 1 from holdfast_queue where name = in_name) then
     insert ignore into holdfast_queue (name) values (in_name);
@@ -80,7 +80,7 @@ const declare: Definition = procedure({
     update holdfast_queue set length_max = coalesce(in_length_max, length_max),
       retain_ms = coalesce(in_retain_ms, retain_ms) where name = in_name;
   end if;`,
-  answer: 'select id, length_max, retain_ms from holdfast_queue where name = in_name;',
+  afterCommit: 'select id, length_max, retain_ms from holdfast_queue where name = in_name;',
 })
 
 /** `n` is the message's index in the batch. The other fields have one-letter names, because they are sent with every message. */
@@ -142,7 +142,7 @@ const publishChecked: Definition = procedure({
       set stored = concat(stored, one.n, ' ');
     end if;
   end for;`,
-  answer: 'select stored;',
+  afterCommit: 'select stored;',
 })
 
 /** Unblocks the next message of a key whose active message is gone. The caller has locked the queue. */

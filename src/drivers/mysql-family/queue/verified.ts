@@ -8,15 +8,15 @@ import {
   longText,
   nowUs,
   signalReset,
-  textOf,
+  varchar,
 } from '../procedure.ts'
 
-const ofQueue = `in_queue int, in_name ${textOf(310)}`
+const queueParameters = `in_queue int, in_name ${varchar(310)}`
 
-const verified = (name: string, parameters: string, body: string): Definition =>
+const verifiedProcedure = (name: string, parameters: string, body: string): Definition =>
   innerProcedure({
     name: `holdfast_queue_${name}`,
-    parameters: `${ofQueue}${parameters}`,
+    parameters: `${queueParameters}${parameters}`,
     locals: 'declare matches int;',
     // Not `if exists`, which would take a shared lock and wait for the senders of messages with keys.
     body: `select count(*) into matches from holdfast_queue where id = in_queue and name = in_name;
@@ -27,15 +27,15 @@ const verified = (name: string, parameters: string, body: string): Definition =>
   })
 
 export const verifiedQueueProcedures: readonly Definition[] = [
-  verified('verify', '', ''),
+  verifiedProcedure('verify', '', ''),
   ...['publish', 'publish_checked'].map((name) =>
-    verified(
+    verifiedProcedure(
       `${name}_verified`,
       `, in_messages ${longText}`,
       `call holdfast_queue_${name}(in_queue, in_messages);`,
     ),
   ),
-  verified(
+  verifiedProcedure(
     'begin',
     ', in_me bigint, in_ttl_ms bigint',
     `insert into holdfast_queue_consumer (id, queue, alive_until) values (in_me, in_queue, ${nowUs} + in_ttl_ms * 1000);`,

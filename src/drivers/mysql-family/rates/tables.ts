@@ -2,9 +2,9 @@
  * The table and procedures for rate limits in MySQL and MariaDB. A call first creates and locks all its rows in key order, so
  * that no two callers deadlock. `shared/rates/remaining.ts` explains the three numbers of a limit.
  */
-import { type Definition, longText, nowUs, procedure, textOf } from '../procedure.ts'
+import { type Definition, longText, nowUs, procedure, varchar } from '../procedure.ts'
 
-const keyText = textOf(512)
+const keyText = varchar(512)
 
 const table = `create table if not exists holdfast_rate (
     name ${keyText} not null primary key,
@@ -26,7 +26,7 @@ const limitColumns = `n int, name ${keyText}, kind varchar(20), refill bigint, s
   at_ms bigint, used bigint, earlier bigint, every_ms bigint`
 
 /** Sets `used_now` and `earlier_now` to the current usage of the limit `one`. */
-const presentOfBaseline = `
+const baselineUsage = `
       if one.kind = 'bucket' then
         set earlier_now = 0, used_now = greatest(0,
           cast(one.used as decimal(40)) * one.span div one.every_ms - greatest(0, t - one.at_ms) * one.refill);
@@ -41,7 +41,7 @@ const perCall = `if(one.used >= one.every_ms and one.earlier = 0
           and (one.kind = 'bucket' or one.used > one.refill or one.every_ms <> one.span), one.every_ms, 1)`
 
 /** Sets the same variables, also from a row that another rule wrote. */
-const presentOfAnyRule = `
+const convertedUsage = `
       if one.kind = 'bucket' then
         set earlier_now = 0, used_now = greatest(0,
           least(cast(one.used as decimal(40)), one.capacity * ${perCall}) * one.span div ${perCall}
@@ -57,7 +57,7 @@ const presentOfAnyRule = `
 const resetEnded = `used = if(ends_ms <= ${nowUs} div 1000, 0, used), earlier = if(used = 0, 0, earlier)`
 
 /** Returns the time, and `[allowed, [used, earlier], …],` for each request. It also deletes some fully refilled limits. */
-const take = (name: string, present: string, onDuplicate: string): Definition =>
+const takeProcedure = (name: string, computeUsage: string, onDuplicate: string): Definition =>
   procedure({
     name,
     loops: [limitColumns, limitColumns, `name ${keyText}`],
@@ -75,14 +75,14 @@ const take = (name: string, present: string, onDuplicate: string): Definition =>
   for question in 0 .. json_length(in_questions) - 1 do
     set allowed = true, asks = json_extract(in_questions, concat('$[', question, ']'));
     for one in (${limits}) do
-      ${present}
+      ${computeUsage}
       set allowed = allowed and one.cost * one.span <= one.capacity * one.span
         - if(one.kind = 'bucket', used_now, cast(used_now as decimal(40)) * one.span)
         - if(one.kind = 'sliding-window', cast(earlier_now as decimal(40)) * (one.span - t % one.span), 0);
     end for;
     set answers = concat(answers, '[', if(allowed, 'true', 'false'));
     for one in (${limits}) do
-      ${present}
+      ${computeUsage}
       if allowed and one.cost > 0 then
         set used_now = used_now + one.cost * if(one.kind = 'bucket', one.span, 1);
         update holdfast_rate set at_ms = t, every_ms = one.span, used = used_now, earlier = earlier_now,
@@ -97,12 +97,16 @@ const take = (name: string, present: string, onDuplicate: string): Definition =>
   do
     delete from holdfast_rate where name = ended.name and ends_ms <= t;
   end for;`,
-    answer: 'select t as now_ms, answers;',
+    afterCommit: 'select t as now_ms, answers;',
   })
 
 export const rateTables: readonly Definition[] = [
   table,
-  take('holdfast_rate_take', presentOfBaseline, 'used = used'),
+  takeProcedure('holdfast_rate_take', baselineUsage, 'used = used'),
 ]
 
-export const takeAnyRule: Definition = take('holdfast_rate_take_v2', presentOfAnyRule, resetEnded)
+export const takeAnyRule: Definition = takeProcedure(
+  'holdfast_rate_take_v2',
+  convertedUsage,
+  resetEnded,
+)

@@ -23,9 +23,14 @@ import {
 } from '../../shared/connection/cancellation.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { awaitResponse } from '../../shared/response-timeout.ts'
-import { errnoOf, mariadbError, type Product } from './errors.ts'
-import { isInTransaction, queryKiller, type ServerThread, serverIdentity } from './kill-query.ts'
-import { coreConnection, type Mysql2Pool, type Mysql2PoolConnection, rowsOf } from './mysql2.ts'
+import { errnoOf, type Product, toMysqlError } from './errors.ts'
+import {
+  createQueryKiller,
+  isInTransaction,
+  type ServerThread,
+  serverIdentity,
+} from './kill-query.ts'
+import { coreConnection, type Mysql2Pool, type Mysql2PoolConnection, queryRows } from './mysql2.ts'
 import { type Checkout, withSpareConnections } from './spare-connections.ts'
 
 export interface CheckedConnectionsOptions {
@@ -84,13 +89,13 @@ const probeStatement = `select concat(@@read_only) as read_only, concat(@@innodb
   @@completion_type as completion_type, @@sql_mode as sql_mode,
   concat(connection_id()) as thread, ${serverIdentity} as server`
 
-export function checkedConnections(
+export function createCheckedConnections(
   pool: Mysql2Pool,
   { runtime: { clock, timers }, product, outages }: CheckedConnectionsOptions,
 ): CheckedConnections {
   const outage = () => outages(`opening a spare connection to ${product}`)
   const source = withSpareConnections(pool, { clock, timers, outage })
-  const killQuery = queryKiller(timers, source.takeExtra)
+  const killQuery = createQueryKiller(timers, source.takeExtra)
   const inFlight = trackStatements(timers)
   const probes = new WeakMap<object, Probe>()
   let failures = 0
@@ -102,18 +107,18 @@ export function checkedConnections(
 
   async function probe(connection: Mysql2PoolConnection, withinMs: number): Promise<Probe> {
     const key = coreConnection(connection)
-    const began = { atMs: clock.monotonicMs(), failures }
+    const start = { atMs: clock.monotonicMs(), failures }
     const limitMs = probes.has(key) ? Math.min(probeWithinMs, withinMs) : withinMs
-    const asked = rowsOf(connection, probeStatement)
-    const [row = {}] = await awaitResponse(timers, limitMs, asked, () => {})
+    const request = queryRows(connection, probeStatement)
+    const [row = {}] = await awaitResponse(timers, limitMs, request, () => {})
     const isReadOnly = [row.read_only, row.innodb_read_only].some(isOn)
     const id = Number(row.thread)
     const thread = id === (key.threadId ?? id) ? { id, server: String(row.server) } : undefined
-    const found = { ...began, isReadOnly, thread, session: sessionChanges(row) }
-    probes.set(key, found)
+    const result = { ...start, isReadOnly, thread, session: sessionChanges(row) }
+    probes.set(key, result)
     hasConnected = true
     hasSeenPrimary ||= !isReadOnly
-    return found
+    return result
   }
 
   function freshProbe(connection: Mysql2PoolConnection): Probe | undefined {
@@ -131,10 +136,10 @@ export function checkedConnections(
       const checkout = await source.take(isUrgent, kind)
       const isLast = attemptsLeft === 0 || isAbandoned()
       try {
-        const found =
+        const lastProbe =
           freshProbe(checkout.connection) ?? (await probe(checkout.connection, withinMs))
-        if (!found.isReadOnly || (!needsPrimary && (isLast || !hasSeenPrimary))) {
-          return [checkout, found]
+        if (!lastProbe.isReadOnly || (!needsPrimary && (isLast || !hasSeenPrimary))) {
+          return [checkout, lastProbe]
         }
         throw new UnavailableError(
           `${product} refused: the server is read-only; expected the primary`,
@@ -148,8 +153,8 @@ export function checkedConnections(
   }
 
   /** A login that has worked can work again, as after the rotation of a password. */
-  function connectError(cause: unknown): HoldfastError {
-    const error = mariadbError(cause, 'not sent', product)
+  function toConnectError(cause: unknown): HoldfastError {
+    const error = toMysqlError(cause, 'not sent', product)
     if (!hasConnected || error.outcome !== 'invalid') return error
     return new UnavailableError(error.message, { cause })
   }
@@ -169,12 +174,12 @@ export function checkedConnections(
       isAbandoned = true
       // The timeout is the error that the caller gets.
       connecting.then(([late]) => late.release(true)).catch(() => {})
-      throw connectError(cause)
+      throw toConnectError(cause)
     }
   }
 
   /** The result of a statement that is being killed, if it finishes first. */
-  async function outcomeOf<Value>(
+  async function resolveOutcome<Value>(
     working: Promise<Value>,
     isRolledBack: Promise<boolean>,
     { withinMs }: StatementOptions,
@@ -204,16 +209,16 @@ export function checkedConnections(
     const expiry = new Promise<never>((_, reject) => {
       stop = () => reject(new Error('the node has stopped'))
     })
-    const giveUp = (): void => {
+    const markExpired = (): void => {
       isExpired = true
     }
-    const forget = inFlight.add(() => {
-      giveUp()
+    const untrack = inFlight.add(() => {
+      markExpired()
       stop()
     })
     const [{ connection, release }, { session, thread }] = await connect(options, expiry).catch(
       (error: unknown) => {
-        forget()
+        untrack()
         throw error
       },
     )
@@ -223,14 +228,14 @@ export function checkedConnections(
       isReusable = false
     }
     const working = session
-      ? inSession(connection, session, work, discard)
-      : attempt(work, connection)
+      ? withSessionSettings(connection, session, work, discard)
+      : callAsync(work, connection)
     try {
       return await awaitResponse(
         timers,
         options.withinMs,
         Promise.race([working, expiry]),
-        giveUp,
+        markExpired,
       ).catch((cause: unknown) => {
         if (!isExpired) throw cause
         // A procedure can also be interrupted after its commit. Closing the connection rolls an open transaction back.
@@ -245,10 +250,10 @@ export function checkedConnections(
           isRolledBack,
           async () => thread !== undefined && !isDrained && killQuery(thread),
         )
-        return outcomeOf(working, isRolledBack, options)
+        return resolveOutcome(working, isRolledBack, options)
       })
     } catch (cause) {
-      const error = mariadbError(cause, 'sent', product)
+      const error = toMysqlError(cause, 'sent', product)
       if (error.outcome === 'unknown' || isMysqlReadOnly(cause)) {
         discard()
         failures += 1
@@ -256,10 +261,10 @@ export function checkedConnections(
       throw error
     } finally {
       // After a kill, the connection is never reused: a late one would hit the next statement.
-      if (killing) void killing.then(() => release(false)).finally(forget)
+      if (killing) void killing.then(() => release(false)).finally(untrack)
       else {
         release(isReusable)
-        forget()
+        untrack()
       }
     }
   }
@@ -280,7 +285,7 @@ export function checkedConnections(
 }
 
 /** Turns the synchronous exceptions that mysql2 throws for some arguments into rejections. */
-const attempt = async <Value>(
+const callAsync = async <Value>(
   work: (connection: Mysql2PoolConnection) => Promise<Value>,
   connection: Mysql2PoolConnection,
 ): Promise<Value> => work(connection)
@@ -302,16 +307,16 @@ function sessionChanges(row: Readonly<Record<string, unknown>>): Probe['session'
   ]
 }
 
-async function inSession<Value>(
+async function withSessionSettings<Value>(
   connection: Mysql2PoolConnection,
   [before, after]: NonNullable<Probe['session']>,
   work: (connection: Mysql2PoolConnection) => Promise<Value>,
-  giveUp: () => void,
+  discard: () => void,
 ): Promise<Value> {
-  await rowsOf(connection, before)
+  await queryRows(connection, before)
   try {
     return await work(connection)
   } finally {
-    await rowsOf(connection, after).catch(giveUp)
+    await queryRows(connection, after).catch(discard)
   }
 }

@@ -16,7 +16,7 @@ import {
 export type Product = 'MariaDB' | 'MySQL'
 
 /** @param sent whether the statement may have reached the server. */
-export function mariadbError(
+export function toMysqlError(
   cause: unknown,
   sent: 'sent' | 'not sent',
   product: Product = 'MariaDB',
@@ -35,8 +35,8 @@ export function mariadbError(
   if (sent === 'not sent') {
     return new UnavailableError(`${product} could not be reached: ${message}`, { cause })
   }
-  const what = sqlState ? 'failed' : 'did not answer'
-  return new OutcomeUnknownError(`${product} ${what}: ${message}`, { cause })
+  const description = sqlState ? 'failed' : 'did not answer'
+  return new OutcomeUnknownError(`${product} ${description}: ${message}`, { cause })
 }
 
 /** The server's error number, from an error of mysql2 or from one of ours that wraps it. */

@@ -5,10 +5,10 @@ import type { ServerFinding } from '../../../ports/data/server-findings.ts'
 import { sqlTarget } from '../../../runtime/migrations/sql-target.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { unreported } from '../../shared/connection/outages.ts'
-import { mariadbDatabase } from '../database.ts'
+import { mysqlDatabase } from '../database.ts'
 import { mysqlJobSchemas } from '../jobs/schema.ts'
 import { mariadbStoreSchema, mysqlStoreSchema } from '../schema.ts'
-import { checkedConnections } from './checked-connections.ts'
+import { createCheckedConnections } from './checked-connections.ts'
 import type { Product } from './errors.ts'
 import { readSettings, serverFindings, serverKindOf } from './findings.ts'
 import type { Mysql2Pool } from './mysql2.ts'
@@ -18,11 +18,11 @@ export async function examineServer(
   runtime: Runtime,
   product: Product,
 ): Promise<readonly ServerFinding[]> {
-  const connections = checkedConnections(pool, { runtime, product, outages: unreported })
+  const connections = createCheckedConnections(pool, { runtime, product, outages: unreported })
   try {
     const settings = await connections.use({ withinMs: 10_000 }, readSettings)
     const server = serverKindOf(settings.version)
-    const database = mariadbDatabase(connections)
+    const database = mysqlDatabase(connections)
     const pending: string[] = []
     for (const schema of [
       server === 'mysql' ? mysqlStoreSchema : mariadbStoreSchema,

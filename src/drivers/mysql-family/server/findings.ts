@@ -3,7 +3,7 @@
  */
 import type { ServerFinding } from '../../../ports/data/server-findings.ts'
 import type { ServerKind } from '../procedure.ts'
-import { type Mysql2PoolConnection, rowsOf } from './mysql2.ts'
+import { type Mysql2PoolConnection, queryRows } from './mysql2.ts'
 
 /** Server variables by name. One that the server lacks is absent. */
 export type ServerSettings = Readonly<Partial<Record<string, string>>>
@@ -13,7 +13,7 @@ interface Rule {
   readonly severity: 'warning' | 'error'
   /** The stores refuse to start if this rule is violated. */
   readonly isRequired?: true
-  holds(found: string, settings: ServerSettings): boolean
+  isSatisfied(found: string, settings: ServerSettings): boolean
   readonly breaks: string
   readonly change: string
 }
@@ -24,8 +24,8 @@ export const serverKindOf = (version = ''): ServerKind =>
 /** MySQL 8.0.29 added `CREATE PROCEDURE IF NOT EXISTS` and detached XA transactions. */
 export function isSupportedVersion(version: string): boolean {
   const [major = 0, minor = 0, patch = 0] = version.match(/\d+/g)?.map(Number) ?? []
-  const least = serverKindOf(version) === 'mariadb' ? 10_06_000 : 8_00_029
-  return (major * 100 + minor) * 1_000 + patch >= least
+  const versionMin = serverKindOf(version) === 'mariadb' ? 10_06_000 : 8_00_029
+  return (major * 100 + minor) * 1_000 + patch >= versionMin
 }
 
 const isOff = (found?: string): boolean => found === 'OFF'
@@ -35,7 +35,7 @@ const rules: readonly Rule[] = [
     setting: 'version',
     severity: 'error',
     isRequired: true,
-    holds: isSupportedVersion,
+    isSatisfied: isSupportedVersion,
     breaks: 'locks, records, queues, topics and rate limits cannot run',
     change: 'use MariaDB 10.6 or MySQL 8.0.29, or newer',
   },
@@ -43,7 +43,7 @@ const rules: readonly Rule[] = [
     setting: 'character_set_client',
     severity: 'error',
     isRequired: true,
-    holds: (found) => found === 'utf8mb4',
+    isSatisfied: (found) => found === 'utf8mb4',
     breaks: 'the connection loses characters',
     change: "create the pool with `charset: 'utf8mb4'`",
   },
@@ -51,21 +51,21 @@ const rules: readonly Rule[] = [
     setting: 'binlog_format',
     severity: 'error',
     isRequired: true,
-    holds: (found, { log_bin }) => found !== 'STATEMENT' || isOff(log_bin),
+    isSatisfied: (found, { log_bin }) => found !== 'STATEMENT' || isOff(log_bin),
     breaks: 'the server refuses writes at READ COMMITTED, which the driver uses',
     change: 'set binlog_format = ROW',
   },
   {
     setting: 'innodb_flush_log_at_trx_commit',
     severity: 'error',
-    holds: (found) => found === '1' || found === '3',
+    isSatisfied: (found) => found === '1' || found === '3',
     breaks: 'a crash of the machine loses the last second of acknowledged writes',
     change: 'set innodb_flush_log_at_trx_commit = 1',
   },
   {
     setting: 'sync_binlog',
     severity: 'warning',
-    holds: (found, { log_bin }) => found === '1' || isOff(log_bin),
+    isSatisfied: (found, { log_bin }) => found === '1' || isOff(log_bin),
     breaks:
       'after a crash of the machine, acknowledged writes can be rolled back or missing from replicas',
     change: 'set sync_binlog = 1',
@@ -73,21 +73,21 @@ const rules: readonly Rule[] = [
   {
     setting: 'max_allowed_packet',
     severity: 'warning',
-    holds: (found) => Number(found) >= 16 * 2 ** 20,
+    isSatisfied: (found) => Number(found) >= 16 * 2 ** 20,
     breaks: 'the server refuses large messages and records',
     change: 'set max_allowed_packet = 16M or more',
   },
   {
     setting: 'read_only',
     severity: 'error',
-    holds: isOff,
+    isSatisfied: isOff,
     breaks: 'nothing can be stored',
     change: 'connect to the primary',
   },
   {
     setting: 'wsrep_on',
     severity: 'warning',
-    holds: isOff,
+    isSatisfied: isOff,
     breaks:
       'row locks do not span Galera nodes, so processes on different nodes conflict and read stale data',
     change: 'send all connections to one node',
@@ -95,7 +95,7 @@ const rules: readonly Rule[] = [
   {
     setting: 'group_replication_single_primary_mode',
     severity: 'warning',
-    holds: (found) => !isOff(found),
+    isSatisfied: (found) => !isOff(found),
     breaks:
       'row locks do not span primaries, so processes on different ones conflict and read stale data',
     change: 'use single-primary mode, or send all connections to one member',
@@ -106,25 +106,25 @@ const names = [...rules.map(({ setting }) => setting), 'log_bin']
 const settingsStatement = `show variables where variable_name in (${names.map((name) => `'${name}'`)})`
 
 export async function readSettings(connection: Mysql2PoolConnection): Promise<ServerSettings> {
-  const rows = await rowsOf(connection, settingsStatement)
+  const rows = await queryRows(connection, settingsStatement)
   return Object.fromEntries(rows.map((row) => [String(row.Variable_name), String(row.Value)]))
 }
 
 /** One finding for each setting that the server has. */
 export function serverFindings(settings: ServerSettings): readonly ServerFinding[] {
-  return rules.flatMap(({ setting, severity, holds, breaks, change }): ServerFinding[] => {
+  return rules.flatMap(({ setting, severity, isSatisfied, breaks, change }): ServerFinding[] => {
     const found = settings[setting]
     if (found === undefined) return []
-    if (holds(found, settings)) return [{ setting, found, severity: 'ok' }]
+    if (isSatisfied(found, settings)) return [{ setting, found, severity: 'ok' }]
     return [{ setting, found, severity, breaks, change }]
   })
 }
 
 /** @returns why the stores cannot run on this server, if so. */
-export function refusalOf(settings: ServerSettings): string | undefined {
-  for (const { setting, isRequired, holds, breaks, change } of rules) {
+export function findRefusalReason(settings: ServerSettings): string | undefined {
+  for (const { setting, isRequired, isSatisfied, breaks, change } of rules) {
     const found = settings[setting]
-    if (isRequired && found !== undefined && !holds(found, settings)) {
+    if (isRequired && found !== undefined && !isSatisfied(found, settings)) {
       return `${setting} is ${found}, so ${breaks}; ${change}`
     }
   }

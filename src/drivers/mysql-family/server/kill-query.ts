@@ -5,7 +5,7 @@
 import type { Timers } from '../../../runtime/clock.ts'
 import { awaitResponse } from '../../shared/response-timeout.ts'
 import { errnoOf } from './errors.ts'
-import { type Mysql2PoolConnection, rowsOf } from './mysql2.ts'
+import { type Mysql2PoolConnection, queryRows } from './mysql2.ts'
 import type { Checkout } from './spare-connections.ts'
 
 /** The server's thread of one connection. */
@@ -31,25 +31,25 @@ const killWithinMs = 2_000
 export type KillQuery = (thread: ServerThread) => Promise<boolean>
 
 /** Concurrent kills share one connection. */
-export function queryKiller(timers: Timers, connect: () => Promise<Checkout>): KillQuery {
+export function createQueryKiller(timers: Timers, connect: () => Promise<Checkout>): KillQuery {
   let shared:
     | { readonly checkout: Promise<Checkout>; users: number; isHealthy: boolean }
     | undefined
   return async (thread) => {
     shared ??= { checkout: connect(), users: 0, isHealthy: true }
-    const own = shared
-    own.users += 1
+    const current = shared
+    current.users += 1
     try {
-      const killing = own.checkout.then(({ connection }) => kill(connection, thread))
+      const killing = current.checkout.then(({ connection }) => kill(connection, thread))
       return await awaitResponse(timers, killWithinMs, killing, () => {})
     } catch (error) {
-      own.isHealthy = false
+      current.isHealthy = false
       return connectionLimits.includes(errnoOf(error))
     } finally {
-      own.users -= 1
-      if (shared === own && (own.users === 0 || !own.isHealthy)) shared = undefined
-      if (own.users === 0)
-        own.checkout.then(({ release }) => release(own.isHealthy)).catch(() => {})
+      current.users -= 1
+      if (shared === current && (current.users === 0 || !current.isHealthy)) shared = undefined
+      if (current.users === 0)
+        current.checkout.then(({ release }) => release(current.isHealthy)).catch(() => {})
     }
   }
 }
@@ -58,10 +58,10 @@ async function kill(
   connection: Mysql2PoolConnection,
   { id, server }: ServerThread,
 ): Promise<boolean> {
-  const [found] = await rowsOf(connection, threadStatement(id))
-  if (found === undefined || String(found.server) !== server) return false
+  const [row] = await queryRows(connection, threadStatement(id))
+  if (row === undefined || String(row.server) !== server) return false
   // Ending this wait would publish a commit that the replica lacks.
-  if (!/semi-sync/i.test(String(found.state))) await rowsOf(connection, `kill query ${id}`)
+  if (!/semi-sync/i.test(String(row.state))) await queryRows(connection, `kill query ${id}`)
   return true
 }
 

@@ -8,9 +8,9 @@ import { scopeOf } from '../../shared/names.ts'
 import { errnoOf } from './errors.ts'
 
 /** The table is missing, or not yet readable. The first call of a store creates it, or reports what is missing. */
-const unreadable: readonly unknown[] = [1146, 1142, 1046]
+const unreadableCodes: readonly unknown[] = [1146, 1142, 1046]
 
-export async function readMoveMark(
+export async function readMoveMarker(
   database: DatabaseStore,
   { namespace, ports }: DriverContext,
 ): Promise<string | undefined> {
@@ -20,7 +20,7 @@ export async function readMoveMark(
     const [row] = (await database.run({ text, values: [scopeOf(namespace, '')] })).rows
     return row && String(row.value)
   } catch (error) {
-    if (unreadable.includes(errnoOf(error))) return undefined
+    if (unreadableCodes.includes(errnoOf(error))) return undefined
     throw error
   }
 }
@@ -29,20 +29,20 @@ export async function readMoveMark(
  * Checks the marker for a node that opened its stores while the server was down, and so could not read it.
  * @throws {ConfigurationError}
  */
-export async function requireUnaffected(
+export async function requireNotMoved(
   database: DatabaseStore,
   context: DriverContext,
 ): Promise<void> {
-  const text = await readMoveMark(database, context)
+  const text = await readMoveMarker(database, context)
   if (text === undefined) return
   const { movedError, parseMark } = await import('../../../ports/transfer/move-mark.ts')
-  for (const [port, mark] of Object.entries(parseMark(text).ports)) {
-    if (context.ports?.some((one) => one === port) === false) continue
-    const refusal = movedError(context.namespace, port, mark)
+  for (const [port, marker] of Object.entries(parseMark(text).ports)) {
+    if (context.ports?.some((name) => name === port) === false) continue
+    const refusal = movedError(context.namespace, port, marker)
     if (refusal) throw refusal
     if (
-      mark.offset !== undefined ||
-      (mark.additionsUntilMs ?? 0) > context.runtime.clock.wallMs()
+      marker.offset !== undefined ||
+      (marker.additionsUntilMs ?? 0) > context.runtime.clock.wallMs()
     ) {
       throw new ConfigurationError(
         `the ${port} of "${context.namespace}" were moved here, which this process could not read while the server was down; restart it`,

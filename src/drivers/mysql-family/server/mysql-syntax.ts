@@ -5,7 +5,7 @@
  */
 
 /** Applies the rewrites that both plain statements and procedures need. */
-export function mysqlStatement(text: string): string {
+export function toMysqlStatement(text: string): string {
   return text
     .replaceAll('utf8mb4_nopad_bin', 'utf8mb4_0900_bin')
     .replace('create or replace procedure', 'create procedure if not exists')
@@ -16,16 +16,16 @@ export function mysqlStatement(text: string): string {
 }
 
 /** @param loops the columns of each loop over a query, in order of appearance: `'id bigint, due int'`. */
-export function mysqlProcedure(text: string, loops: readonly string[]): string {
+export function toMysqlProcedure(text: string, loops: readonly string[]): string {
   // `stored` is a reserved word in MySQL. Without an alias, the quotes would become part of the column's name.
   const quoted = text
     .replace('select stored;', 'select stored as stored;')
     .replace(/\bstored\b/g, '`stored`')
-  return mysqlStatement(withoutSequences(withoutForLoops(quoted, loops)))
+  return toMysqlStatement(rewriteSequences(rewriteForLoops(quoted, loops)))
 }
 
 /** A sequence is an `auto_increment` table that stays empty. The server keeps its counter across restarts. */
-const withoutSequences = (text: string): string =>
+const rewriteSequences = (text: string): string =>
   text.replace(
     /\b((?:update|set) [^;]*?)nextval\((\w+)\)/g,
     'insert into $2 () values (); delete from $2 where id = last_insert_id();\n    $1last_insert_id()',
@@ -35,7 +35,7 @@ const loopHead = /\bfor (\w+) in (?:\((select\b[^;]*?)\)|([^;]+?) \.\. ([^;]+?))
 const loopEnd = 'end for;'
 
 /** The last head in the text belongs to a loop that contains no other, so loops are rewritten from last to first. */
-function withoutForLoops(text: string, loops: readonly string[]): string {
+function rewriteForLoops(text: string, loops: readonly string[]): string {
   const heads = [...text.matchAll(loopHead)]
   const columnLists = [...loops]
   if (heads.filter(([, , query]) => query !== undefined).length !== loops.length) {

@@ -67,11 +67,11 @@ export const rowOptions = (connection: object): { readonly rowsAsArray: false } 
 export type Rows = readonly Readonly<Record<string, unknown>>[]
 
 /** Runs a statement in the text protocol. @returns its rows, or none for a write. */
-export async function rowsOf(
+export async function queryRows(
   connection: Mysql2PoolConnection,
   sql: string,
   values: (string | number | null)[] = [],
 ): Promise<Rows> {
-  const [found] = await connection.query({ sql, values, ...rowOptions(connection) })
-  return Array.isArray(found) ? found : []
+  const [result] = await connection.query({ sql, values, ...rowOptions(connection) })
+  return Array.isArray(result) ? result : []
 }

@@ -59,60 +59,60 @@ export function withSpareConnections(
   let suspendedUntilMs = 0
   let isClosed = false
 
-  async function checkOut(from: Mysql2Pool, released?: () => void): Promise<Checkout> {
+  async function checkOut(from: Mysql2Pool, onRelease?: () => void): Promise<Checkout> {
     const connection = await from.getConnection()
     return {
       connection,
       release(isReusable) {
         if (isReusable) connection.release()
         else connection.destroy()
-        released?.()
-        serve()
+        onRelease?.()
+        serveWaiters()
       },
     }
   }
 
-  async function checkOutSpare(model: CorePool): Promise<Checkout> {
-    const released = (): void => {
+  async function checkOutSpare(template: CorePool): Promise<Checkout> {
+    const onRelease = (): void => {
       sparesInUse -= 1
     }
     sparesInUse += 1
     try {
-      spares ??= sparePool(model)
-      const checkout = await checkOut(spares, released)
+      spares ??= createSparePool(template)
+      const checkout = await checkOut(spares, onRelease)
       outage().recovered()
       return checkout
     } catch (error) {
       outage().failed(error)
       suspendedUntilMs = clock.monotonicMs() + suspendMs
-      released()
-      serve()
+      onRelease()
+      serveWaiters()
       return checkOut(pool)
     }
   }
 
   /** Opens a connection in addition to the spare ones, which is closed after use. */
-  async function checkOutExtra(model: CorePool, released?: () => void): Promise<Checkout> {
-    spares ??= sparePool(model)
-    const { connection, release } = await checkOut(spares, released)
+  async function checkOutExtra(template: CorePool, onRelease?: () => void): Promise<Checkout> {
+    spares ??= createSparePool(template)
+    const { connection, release } = await checkOut(spares, onRelease)
     return { connection, release: () => release(false) }
   }
 
-  function serveOverdue(model: CorePool): void {
+  function serveOverdue(template: CorePool): void {
     for (const [waiter, kind] of overdue) {
       if (!overflow.isFree(kind)) continue
       const free = overflow.take(kind)
       overdue.delete(waiter)
       waiting.urgent.splice(waiting.urgent.indexOf(waiter), 1)
-      const orWait = (error: unknown): Promise<Checkout> => {
+      const requeue = (error: unknown): Promise<Checkout> => {
         outage().failed(error)
         free()
         return new Promise((resolve) => {
           waiting.urgent.unshift(resolve)
-          serve()
+          serveWaiters()
         })
       }
-      waiter(checkOutExtra(model, free).catch(orWait))
+      waiter(checkOutExtra(template, free).catch(requeue))
     }
   }
 
@@ -123,7 +123,7 @@ export function withSpareConnections(
   }
 
   /** A statement waits only while others of ours have the spare connections, so a release always follows. */
-  function serve(): void {
+  function serveWaiters(): void {
     for (const lane of ['urgent', 'ordinary'] as const) {
       while (waiting[lane].length > 0) {
         const taken = tryTake(lane)
@@ -147,11 +147,11 @@ export function withSpareConnections(
         }
         const promote = (): void => {
           overdue.set(waiter, kind)
-          serve()
+          serveWaiters()
         }
         const timer = isUrgent ? timers.schedule(overflowAfterMs, promote) : undefined
         waiting[lane].push(waiter)
-        serve()
+        serveWaiters()
       })
     },
     takeExtra() {
@@ -178,24 +178,24 @@ function hasRoom({ config, _allConnections, _freeConnections, _closed }: CorePoo
   return _freeConnections.length > 0 || _allConnections.length < limit || _closed === true
 }
 
-const copyOf = <Value extends object>(value: Value, changes: object = {}): Value =>
+const clone = <Value extends object>(value: Value, changes: object = {}): Value =>
   Object.assign(
     Object.create(Object.getPrototypeOf(value), Object.getOwnPropertyDescriptors(value)),
     changes,
   )
 
-function sparePool(model: CorePool): ReturnType<CorePool['promise']> {
-  const config = copyOf(model.config, {
-    connectionConfig: copyOf(model.config.connectionConfig),
+function createSparePool(template: CorePool): ReturnType<CorePool['promise']> {
+  const config = clone(template.config, {
+    connectionConfig: clone(template.config.connectionConfig),
     connectionLimit: sparePoolSize,
     maxIdle: sparePoolSize,
     waitForConnections: true,
     resetOnRelease: false,
   })
-  const Pool = model.constructor as new (options: object) => CorePool
+  const Pool = template.constructor as new (options: object) => CorePool
   const spares = new Pool({ config })
   // Such listeners often set session variables, or choose the database.
-  for (const listener of model.listeners('connection')) spares.on('connection', listener)
+  for (const listener of template.listeners('connection')) spares.on('connection', listener)
   // The pool drops a broken connection, and the statement on it fails.
   spares.on('connection', (connection) => connection.on('error', () => {}))
   spares.on('acquire', ({ stream }) => stream?.ref?.())

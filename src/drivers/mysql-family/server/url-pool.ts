@@ -8,12 +8,12 @@ import { unref } from '../../shared/connection/process-hold.ts'
 import { parseConnectionUrl } from '../../shared/connection/url.ts'
 import type { CoreConnection, Mysql2Pool } from './mysql2.ts'
 
-interface EndingPool extends Mysql2Pool {
+interface ClosablePool extends Mysql2Pool {
   on(event: string, listener: (connection: CoreConnection) => void): void
   end(): Promise<void>
 }
 interface Mysql2 {
-  createPool(url: string): EndingPool
+  createPool(url: string): ClosablePool
 }
 
 export interface UrlPool extends Mysql2Pool {
@@ -21,7 +21,7 @@ export interface UrlPool extends Mysql2Pool {
 }
 
 /** @throws {InvalidArgumentError} */
-export function urlPool(url: string, driver: string): UrlPool {
+export function createUrlPool(url: string, driver: string): UrlPool {
   const { href } = parseConnectionUrl(url, {
     driver,
     schemes: ['mysql', 'mariadb'],
@@ -29,12 +29,12 @@ export function urlPool(url: string, driver: string): UrlPool {
     path: /^\/[^/]+$/,
   })
   const { pool, retain } = ownedPool(async () => {
-    const made = (await loadMysql2(driver)).createPool(href)
+    const newPool = (await loadMysql2(driver)).createPool(href)
     // The pool drops a broken connection, and the statement on it fails.
-    made.on('connection', (connection) => connection.on('error', () => {}))
-    made.on('acquire', ({ stream }) => stream?.ref?.())
-    made.on('release', ({ stream }) => unref(stream))
-    return made
+    newPool.on('connection', (connection) => connection.on('error', () => {}))
+    newPool.on('acquire', ({ stream }) => stream?.ref?.())
+    newPool.on('release', ({ stream }) => unref(stream))
+    return newPool
   })
   return {
     query: async (text, values) => (await pool()).query(text, values),

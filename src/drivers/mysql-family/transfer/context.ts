@@ -3,11 +3,11 @@
  */
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { MariadbConnection } from '../client.ts'
+import type { MysqlConnection } from '../client.ts'
 
-export interface MariadbTransferContext {
+export interface MysqlTransferContext {
   /** Creates no tables by itself. A statement may take two minutes. */
-  readonly connection: MariadbConnection
+  readonly connection: MysqlConnection
   /** The same pool, for `hasTable` and sessions. */
   readonly database: DatabaseStore
   readonly runtime: Runtime

@@ -2,15 +2,15 @@
  * The collections of a MariaDB or MySQL database, for `holdfast move`.
  */
 import type { Collections } from '../../../ports/transfer/transfer.ts'
-import type { MariadbTransferContext } from './context.ts'
-import { mariadbJobCollection } from './jobs.ts'
-import { mariadbLogTransfer } from './logs.ts'
-import { mariadbQueueTransfer } from './queues.ts'
+import type { MysqlTransferContext } from './context.ts'
+import { mysqlJobCollection } from './jobs.ts'
+import { mysqlLogTransfer } from './logs.ts'
+import { mysqlQueueTransfer } from './queues.ts'
 
-export function mariadbCollections(context: MariadbTransferContext): Collections {
+export function mysqlCollections(context: MysqlTransferContext): Collections {
   return {
-    jobs: mariadbJobCollection(context),
-    queues: mariadbQueueTransfer(context),
-    logs: mariadbLogTransfer(context),
+    jobs: mysqlJobCollection(context),
+    queues: mysqlQueueTransfer(context),
+    logs: mysqlLogTransfer(context),
   }
 }

@@ -9,13 +9,13 @@ import {
   pageItemsMax,
 } from '../../shared/jobs/job-transfer.ts'
 import { scopeOf } from '../../shared/names.ts'
-import type { MariadbValue } from '../client.ts'
+import type { MysqlValue } from '../client.ts'
 import { storedJobColumns } from '../jobs/procedures/leases.ts'
 import { idText, isRetained } from '../jobs/sql.ts'
 import { statementsFor } from '../procedure.ts'
 import { serverKindOf } from '../server/findings.ts'
 import type { Rows } from '../server/mysql2.ts'
-import type { MariadbTransferContext } from './context.ts'
+import type { MysqlTransferContext } from './context.ts'
 
 type Row = Rows[number]
 
@@ -29,18 +29,18 @@ const partTables: Readonly<Record<PartType, string>> = {
   entry: 'holdfast_job_entry as part force index (primary)',
   output: 'holdfast_job_output_value as part force index (primary)',
 }
-const ofJob: Readonly<Record<PartType, string>> = {
+const belongsToJob: Readonly<Record<PartType, string>> = {
   entry: 'part.job = j.seq',
   output: 'part.output_id = j.output_id',
 }
-const overParts = (type: PartType, hasAny: string, total: string): string =>
-  `if(${hasAny} and ${isRetained}, (select coalesce(${total}, 0) from ${partTables[type]} where ${ofJob[type]}), 0)`
+const aggregateParts = (type: PartType, hasAny: string, total: string): string =>
+  `if(${hasAny} and ${isRetained}, (select coalesce(${total}, 0) from ${partTables[type]} where ${belongsToJob[type]}), 0)`
 
-const outputs = overParts('output', 'j.output_id is not null', 'count(*)')
+const outputs = aggregateParts('output', 'j.output_id is not null', 'count(*)')
 const jobSizes = `status, changed, id, 1 + entries + ${outputs} as items,
     length(input) + length(meta) + coalesce(length(progress), 0) + coalesce(length(result), 0)
-      + ${overParts('entry', 'entries > 0', 'sum(length(value))')}
-      + ${overParts('output', 'j.output_id is not null', 'sum(length(value))')} as bytes`
+      + ${aggregateParts('entry', 'entries > 0', 'sum(length(value))')}
+      + ${aggregateParts('output', 'j.output_id is not null', 'sum(length(value))')} as bytes`
 
 /**
  * A job has its debounce key in its own column or in `holdfast_job_debounce`: see `drivers/mysql-family/jobs/procedures/add.ts`. If two jobs have one
@@ -69,7 +69,7 @@ const partValues = (type: PartType): string =>
 const partsStatement = (type: PartType): string => `select ${partValues(type)}
   from json_table(?, '$[*]' columns (wanted ${idText} path '$')) as ids
   straight_join holdfast_job as j force index (primary) on j.scope = ? and j.id = wanted
-  straight_join ${partTables[type]} on ${ofJob[type]}`
+  straight_join ${partTables[type]} on ${belongsToJob[type]}`
 
 interface PageSize {
   readonly rows: number
@@ -98,15 +98,15 @@ async function measurePage(
   }
 }
 
-export function jobReads({
+export function createJobReader({
   connection,
   namespace,
-}: MariadbTransferContext): Pick<
+}: MysqlTransferContext): Pick<
   JobTransferTables,
   'readName' | 'readJobs' | 'readParts' | 'readPartsAfter'
 > {
   const scope = (name: string): string => scopeOf(namespace, name)
-  const query = (text: string, ...values: MariadbValue[]) => connection.query<Row>(text, values)
+  const query = (text: string, ...values: MysqlValue[]) => connection.query<Row>(text, values)
 
   /** The servers use no index for a comparison of rows, so it is written out. */
   function jobsAfter(
@@ -127,16 +127,16 @@ export function jobReads({
   return {
     readName: async (name) => (await query(nameStatement, scope(name), scope(name)))[0],
     async readJobs(name, after) {
-      const placeOf = (row: Row): JobSortKey => [
+      const toSortKey = (row: Row): JobSortKey => [
         String(row.status),
         Number(row.changed),
         String(row.id),
       ]
       const { rows, ...totals } = await measurePage((last, limit) =>
-        jobsAfter(name, jobSizes, last === undefined ? after : placeOf(last), limit),
+        jobsAfter(name, jobSizes, last === undefined ? after : toSortKey(last), limit),
       )
       const jobs = await jobsAfter(name, jobValues, after, rows)
-      return jobs.map((job, at) => (at === jobs.length - 1 ? { ...job, ...totals } : job))
+      return jobs.map((job, index) => (index === jobs.length - 1 ? { ...job, ...totals } : job))
     },
     /** Sorted here, because a long value does not fit the server's sort buffer. */
     async readParts(name, type, ids) {
@@ -148,7 +148,7 @@ export function jobReads({
     async readPartsAfter(name, type, id, after) {
       const partsAfter = (columns: string, position: number, limit: number) =>
         query(
-          `select ${columns} from holdfast_job as j straight_join ${partTables[type]} on ${ofJob[type]}
+          `select ${columns} from holdfast_job as j straight_join ${partTables[type]} on ${belongsToJob[type]}
             where j.scope = ? and j.id = ? and position > ? order by position limit ?`,
           ...[scope(name), id, position, String(limit)],
         )

@@ -4,12 +4,12 @@
  */
 import type { JobRow, JobTransferTables, PageRows } from '../../shared/jobs/job-transfer.ts'
 import { scopeOf } from '../../shared/names.ts'
-import type { MariadbConnection, MariadbValue } from '../client.ts'
+import type { MysqlConnection, MysqlValue } from '../client.ts'
 import { callProcedure } from '../jobs/call.ts'
-import { voidCountStatement } from '../jobs/counts.ts'
+import { invalidateCountStatement } from '../jobs/counts.ts'
 import { keyRetentionMs } from '../jobs/procedures/add.ts'
-import { type TagDigests, tagDigests } from '../jobs/tags.ts'
-import type { MariadbTransferContext } from './context.ts'
+import { createTagDigests, type TagDigests } from '../jobs/tags.ts'
+import type { MysqlTransferContext } from './context.ts'
 
 type Values = readonly (string | number | boolean | undefined)[]
 
@@ -62,41 +62,41 @@ const inserts = {
 const rowCounts = [1_000, 500, 250, 125, 64, 32, 16, 8, 4, 2, 1]
 
 /** An upper bound that allows for the type and length of each value, and three bytes per UTF-16 code unit. */
-const bytesOf = (row: Values): number =>
+const estimateBytes = (row: Values): number =>
   row.reduce<number>(
     (sum, value) => sum + 40 + (typeof value === 'string' ? 3 * value.length : 0),
     0,
   )
 
 /** Numbers are sent as text, for which mysql2 needs a third of the time. */
-const parameterOf = (value: Values[number]): MariadbValue =>
+const toParameter = (value: Values[number]): MysqlValue =>
   value === undefined ? null : String(typeof value === 'boolean' ? Number(value) : value)
 
 /** `insert … select` would be shorter, but on MariaDB it keeps other namespaces from adding jobs while it runs. */
 async function insertRows(
-  connection: MariadbConnection,
+  connection: MysqlConnection,
   { into, row, onDuplicate }: Insert,
   rows: readonly Values[],
 ): Promise<void> {
   const bytesMax = Number((await connection.settings()).max_allowed_packet) - into.length * 2
   for (let from = 0; from < rows.length; ) {
     let bytes = 0
-    const tooMany = rows.slice(from, from + 1_000).findIndex((one) => {
-      bytes += bytesOf(one)
+    const tooMany = rows.slice(from, from + 1_000).findIndex((values) => {
+      bytes += estimateBytes(values)
       return bytes > bytesMax
     })
     const fitting = tooMany === -1 ? rows.length - from : tooMany
-    const some = rows.slice(from, from + (rowCounts.find((count) => count <= fitting) ?? 1))
-    const placeholders = `(${row ?? some[0]?.map(() => '?')})`
+    const chunk = rows.slice(from, from + (rowCounts.find((count) => count <= fitting) ?? 1))
+    const placeholders = `(${row ?? chunk[0]?.map(() => '?')})`
     await connection.query(
-      `insert into ${into} values ${some.map(() => placeholders)} on duplicate key update ${onDuplicate}`,
-      some.flatMap((one) => one.map(parameterOf)),
+      `insert into ${into} values ${chunk.map(() => placeholders)} on duplicate key update ${onDuplicate}`,
+      chunk.flatMap((values) => values.map(toParameter)),
     )
-    from += some.length
+    from += chunk.length
   }
 }
 
-function indexRowsOf(digestsOf: TagDigests, scope: string, jobs: readonly JobRow[]) {
+function buildIndexRows(digestsOf: TagDigests, scope: string, jobs: readonly JobRow[]) {
   const rows = { tag: [] as Values[], debounce: [] as Values[], unique: [] as Values[] }
   for (const { id, seq, tags, debounce, unique_key: key, created, due, latest } of jobs) {
     if (tags !== undefined)
@@ -110,12 +110,12 @@ function indexRowsOf(digestsOf: TagDigests, scope: string, jobs: readonly JobRow
   return rows
 }
 
-export function jobWrites({
+export function createJobWriter({
   connection,
   runtime,
   namespace,
-}: MariadbTransferContext): Pick<JobTransferTables, 'writeName' | 'writeRows'> {
-  const digestsOf = tagDigests(runtime.cryptography)
+}: MysqlTransferContext): Pick<JobTransferTables, 'writeName' | 'writeRows'> {
+  const digestsOf = createTagDigests(runtime.cryptography)
   const insert = (table: keyof typeof inserts, rows: readonly Values[]) =>
     insertRows(connection, inserts[table], rows)
 
@@ -154,8 +154,8 @@ export function jobWrites({
     async writeRows(name, page) {
       const scope = scopeOf(namespace, name)
       const seqs = await writeJobs(scope, page)
-      await connection.query(voidCountStatement, [scope])
-      const indexRows = indexRowsOf(digestsOf, scope, page.jobs)
+      await connection.query(invalidateCountStatement, [scope])
+      const indexRows = buildIndexRows(digestsOf, scope, page.jobs)
       for (const table of ['tag', 'debounce', 'unique'] as const)
         await insert(table, indexRows[table])
       const entries = page.entries.filter(({ id }) => seqs.has(id))

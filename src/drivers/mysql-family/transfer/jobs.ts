@@ -5,13 +5,13 @@ import type { Collection } from '../../../ports/transfer/collection.ts'
 import type { JobItem } from '../../../ports/transfer/job-items.ts'
 import { hasTable } from '../../../runtime/migrations/sql-target.ts'
 import { jobCollection } from '../../shared/jobs/job-transfer.ts'
-import type { MariadbTransferContext } from './context.ts'
-import { jobReads } from './job-reads.ts'
-import { jobWrites } from './job-writes.ts'
+import type { MysqlTransferContext } from './context.ts'
+import { createJobReader } from './job-reads.ts'
+import { createJobWriter } from './job-writes.ts'
 
 const namesStatement = 'select name from holdfast_job_name where namespace = ? order by name'
 
-export function mariadbJobCollection(context: MariadbTransferContext): Collection<JobItem> {
+export function mysqlJobCollection(context: MysqlTransferContext): Collection<JobItem> {
   const { connection, database, namespace } = context
   return jobCollection({
     async names() {
@@ -19,7 +19,7 @@ export function mariadbJobCollection(context: MariadbTransferContext): Collectio
       const rows = await connection.query<{ name: unknown }>(namesStatement, [namespace])
       return rows.map(({ name }) => String(name))
     },
-    ...jobReads(context),
-    ...jobWrites(context),
+    ...createJobReader(context),
+    ...createJobWriter(context),
   })
 }

@@ -10,12 +10,12 @@ import {
   readOwnerRow,
   sqlLogReader,
 } from '../../shared/transfer/message-tables.ts'
-import { packetsOf } from '../packets.ts'
-import { longText, textOf } from '../procedure.ts'
-import type { MariadbTransferContext } from './context.ts'
+import { splitIntoPackets } from '../packets.ts'
+import { longText, varchar } from '../procedure.ts'
+import type { MysqlTransferContext } from './context.ts'
 import { jsonRows, messageTables } from './messages.ts'
 
-const nameText = textOf(200)
+const nameText = varchar(200)
 
 const queries: LogQueries = {
   removed: `select position from (
@@ -44,7 +44,7 @@ const groupsStatement = `insert ignore into holdfast_log_group (log, name) selec
 const checkpointsStatement = `replace into holdfast_log_claim (group_id, part, seq)
   select g.id, ?, j.seq from ${checkpointRows} straight_join holdfast_log_group g on g.log = ? and g.name = j.name`
 
-export function mariadbLogTransfer(context: MariadbTransferContext): Collection<LogItem> {
+export function mysqlLogTransfer(context: MysqlTransferContext): Collection<LogItem> {
   const { connection, runtime, namespace } = context
   const tables = messageTables(context)
   const { write } = tables
@@ -58,7 +58,7 @@ export function mariadbLogTransfer(context: MariadbTransferContext): Collection<
       ]),
     async add(log, { partition, entries, last, checkpoints }) {
       const { id } = await readOwnerRow(tables, 'log', log)
-      for (const packet of packetsOf(entries)) {
+      for (const packet of splitIntoPackets(entries)) {
         const rows = packet.map(({ position, appendedAtMs: ms, key: lane, headers, ...entry }) => {
           return {
             ...entry,

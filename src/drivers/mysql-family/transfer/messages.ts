@@ -2,18 +2,18 @@
  * Helpers that the transfers of queues and logs share on MySQL and MariaDB.
  */
 import type { MessageTables } from '../../shared/transfer/message-tables.ts'
-import type { MariadbValue } from '../client.ts'
+import type { MysqlValue } from '../client.ts'
 import { serverKindOf } from '../server/findings.ts'
-import { mysqlStatement } from '../server/mysql-syntax.ts'
-import type { MariadbTransferContext } from './context.ts'
+import { toMysqlStatement } from '../server/mysql-syntax.ts'
+import type { MysqlTransferContext } from './context.ts'
 
-export interface MariadbMessageTables extends MessageTables {
+export interface MysqlMessageTables extends MessageTables {
   isMysql(): Promise<boolean>
   /** Runs a statement that is written in MariaDB's syntax, translating it for MySQL. */
-  write(text: string, ...values: MariadbValue[]): Promise<unknown>
+  write(text: string, ...values: MysqlValue[]): Promise<unknown>
 }
 
-export function messageTables(context: MariadbTransferContext): MariadbMessageTables {
+export function messageTables(context: MysqlTransferContext): MysqlMessageTables {
   const { connection, database, namespace } = context
   const isMysql = async () => serverKindOf((await connection.settings()).version) === 'mysql'
   return {
@@ -22,7 +22,7 @@ export function messageTables(context: MariadbTransferContext): MariadbMessageTa
     isMysql,
     query: (text, values) => connection.query(text, values),
     write: async (text, ...values) =>
-      connection.query((await isMysql()) ? mysqlStatement(text) : text, values),
+      connection.query((await isMysql()) ? toMysqlStatement(text) : text, values),
   }
 }
 

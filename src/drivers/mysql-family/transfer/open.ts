@@ -12,16 +12,16 @@ import { listNamespaces, loadForeignTest } from '../../shared/transfer/sql-owner
 import { sqlMark } from '../../shared/transfer/sql-records.ts'
 import { highestOf, prefixRange, type SqlStore, sqlStore } from '../../shared/transfer/sql-store.ts'
 import { type Mysql2Pool, mariadbConnection } from '../client.ts'
-import { mariadbDatabase } from '../database.ts'
+import { mysqlDatabase } from '../database.ts'
 import { mysqlJobSchemas } from '../jobs/schema.ts'
 import { nowUs } from '../procedure.ts'
 import { mariadbStoreSchema, mysqlStoreSchema } from '../schema.ts'
 import type { Product } from '../server/errors.ts'
 import { serverKindOf } from '../server/findings.ts'
-import { mariadbCollections } from './index.ts'
-import { mariadbAdditions, mariadbRecordItems } from './records.ts'
+import { mysqlCollections } from './index.ts'
+import { mysqlAdditions, mysqlRecordItems } from './records.ts'
 
-const ofJobs: Deletions = [
+const jobDeletions: Deletions = [
   ['job_entry', 'job in (select seq from holdfast_job where scope = ?)'],
   ['job_tag', 'job in (select seq from holdfast_job where scope = ?)'],
   [
@@ -97,7 +97,7 @@ const SERVER = `select concat_ws(' ', @@hostname, @@port, @@datadir, database())
 const packetBytesDefault = 16 * 2 ** 20
 const statementBytes = 16_384
 
-export async function mariadbTransfer(
+export async function mysqlTransfer(
   { pool, release }: { readonly pool: Mysql2Pool; release(): Promise<void> },
   context: DriverContext,
   { product, migrate }: { readonly product: Product; readonly migrate: boolean },
@@ -105,7 +105,7 @@ export async function mariadbTransfer(
   const { runtime, namespace } = context
   const connection = mariadbConnection(pool, { runtime, product, answerWithinMs: 120_000 })
   const close = (): Promise<void> => connection.close().finally(release)
-  const database = { ...mariadbDatabase(connection.connections), migrate }
+  const database = { ...mysqlDatabase(connection.connections), migrate }
   const query: SqlStore['query'] = connection.query
   const store = sqlStore(database, namespace, {
     query,
@@ -122,8 +122,8 @@ export async function mariadbTransfer(
   const max = packetBytes - statementBytes
   return {
     collections: {
-      ...mariadbCollections({ runtime, namespace, connection, database }),
-      records: mariadbRecordItems(store, nowMs),
+      ...mysqlCollections({ runtime, namespace, connection, database }),
+      records: mysqlRecordItems(store, nowMs),
     },
     ...{ identity: `mysql ${row?.server}`, nowMs, close },
     valueBytesMax:
@@ -141,7 +141,7 @@ export async function mariadbTransfer(
       const versions = await highest('holdfast_record', 'version', 'space')
       return highestOf([...versions, ...(await highest('holdfast_lease', 'token', 'name'))])
     },
-    additions: mariadbAdditions(store),
+    additions: mysqlAdditions(store),
     leftovers: () => sqlLeftovers(store),
     ...sqlMark(store, 'holdfast_record'),
     async prepare(kinds) {
@@ -153,6 +153,6 @@ export async function mariadbTransfer(
       )
       if (kinds.includes('jobs')) await ensureSchema(context, database, mysqlJobSchemas[server])
     },
-    clear: (kind) => clearSql(store, kind, ofJobs),
+    clear: (kind) => clearSql(store, kind, jobDeletions),
   }
 }

@@ -12,18 +12,19 @@ import {
   toMessageRow,
 } from '../../shared/transfer/message-tables.ts'
 import { type QueueWriter, queueCollection } from '../../shared/transfer/queues.ts'
-import { packetsOf } from '../packets.ts'
-import { longText, nowUs, textOf } from '../procedure.ts'
-import type { MariadbTransferContext } from './context.ts'
+import { splitIntoPackets } from '../packets.ts'
+import { longText, nowUs, varchar } from '../procedure.ts'
+import type { MysqlTransferContext } from './context.ts'
 import { jsonRows, messageTables } from './messages.ts'
 
-const nameText = textOf(200)
-const letters = "from holdfast_queue_message where queue = q.id and state = 'd'"
-const all = 'from holdfast_queue_message force index (holdfast_queue_ready) where queue = q.id'
+const nameText = varchar(200)
+const fromDeadLetters = "from holdfast_queue_message where queue = q.id and state = 'd'"
+const fromMessages =
+  'from holdfast_queue_message force index (holdfast_queue_ready) where queue = q.id'
 
 const queries: Omit<QueueQueries, 'nowMs'> = {
-  summary: `select (select count(*) ${all}) as messages, (select cast(min(row_id) - 1 as char) ${all}) as start,
-    (select min(position) ${letters}) as position_min, (select max(position) ${letters}) as position_max,
+  summary: `select (select count(*) ${fromMessages}) as messages, (select cast(min(row_id) - 1 as char) ${fromMessages}) as start,
+    (select min(position) ${fromDeadLetters}) as position_min, (select max(position) ${fromDeadLetters}) as position_max,
     (select count(*) from holdfast_queue_key where queue = q.id and name = '') as pauses
     from holdfast_queue q where q.id = ?`,
   messages: {
@@ -52,14 +53,14 @@ const lastStatement =
   'select cast(coalesce(max(row_id), 0) as char) as last from holdfast_queue_message'
 
 /** These rows are deleted only if any exist, because the deletion locks gaps that other namespaces insert into. */
-const above =
+const rowsAbove =
   'holdfast_queue_message force index (primary) where queue = ? and row_id > cast(? as signed)'
 
 const messagesStatement = `insert into holdfast_queue_message
     (queue, state, class, attempts, since, id, lane, headers, body, published_ms, reason, position)
   select ?, j.state, 1 - j.urgent, j.attempts, j.since * 1000, j.id, j.lane, j.headers, j.body, j.published, j.reason, j.place
   from ${jsonRows({
-    ...{ n: 'int', state: textOf(1), urgent: 'int', attempts: 'int', since: 'bigint' },
+    ...{ n: 'int', state: varchar(1), urgent: 'int', attempts: 'int', since: 'bigint' },
     ...{ id: nameText, lane: nameText, headers: longText, body: longText },
     ...{ published: 'bigint', reason: longText, place: 'bigint' },
   })} order by j.n`
@@ -70,12 +71,12 @@ const keysStatement = `replace into holdfast_queue_key (queue, name, parked)
 const idsStatement = `replace into holdfast_queue_seen (queue, id, ends)
   select j.queue, j.id, j.ends * 1000 from ${jsonRows({ queue: 'int', id: nameText, ends: 'bigint' })}`
 
-export function mariadbQueueTransfer(context: MariadbTransferContext): Collection<QueueItem> {
+export function mysqlQueueTransfer(context: MysqlTransferContext): Collection<QueueItem> {
   const { connection, namespace } = context
   const tables = messageTables(context)
   const { query, write } = tables
-  const idOf = async (queue: string) => (await readOwnerRow(tables, 'queue', queue)).id
-  const last = async (text: string) => String((await query(text, []))[0]?.last)
+  const readQueueId = async (queue: string) => (await readOwnerRow(tables, 'queue', queue)).id
+  const queryLast = async (text: string) => String((await query(text, []))[0]?.last)
   const writer: QueueWriter = {
     async create(queue, { lengthMax, retainMs, isPaused, positionMax }) {
       await connection.call('holdfast_queue_declare', [
@@ -83,30 +84,30 @@ export function mariadbQueueTransfer(context: MariadbTransferContext): Collectio
         lengthMax,
         retainMs,
       ])
-      if (isPaused) await write(pauseStatement, await idOf(queue))
+      if (isPaused) await write(pauseStatement, await readQueueId(queue))
       if (positionMax > 0)
         for (const text of raiseStatements(await tables.isMysql(), positionMax)) await write(text)
-      return last(lastStatement)
+      return queryLast(lastStatement)
     },
     async addMessages(queue, messages, state) {
-      const id = await idOf(queue)
-      if ((await query(`select 1 from ${above} limit 1`, [id, state])).length > 0)
-        await write(`delete holdfast_queue_message from ${above}`, id, state)
-      for (const packet of packetsOf(messages)) {
+      const id = await readQueueId(queue)
+      if ((await query(`select 1 from ${rowsAbove} limit 1`, [id, state])).length > 0)
+        await write(`delete holdfast_queue_message from ${rowsAbove}`, id, state)
+      for (const packet of splitIntoPackets(messages)) {
         const keys = toKeyRows(packet)
         if (keys.length > 0) await write(keysStatement, id, JSON.stringify(keys))
         await write(messagesStatement, id, JSON.stringify(packet.map(toMessageRow)))
       }
-      return last(lastStatement)
+      return queryLast(lastStatement)
     },
     async addIds(queue, ids) {
-      const own = await idOf(queue)
+      const queueId = await readQueueId(queue)
       const rows = ids.map(({ id, isCancelled, expiresAtMs }) => {
-        return { queue: isCancelled ? -own : own, id, ends: expiresAtMs }
+        return { queue: isCancelled ? -queueId : queueId, id, ends: expiresAtMs }
       })
       await write(idsStatement, JSON.stringify(rows))
     },
   }
-  const nowMs = async () => Number(await last(`select ${nowUs} div 1000 as last`))
+  const nowMs = async () => Number(await queryLast(`select ${nowUs} div 1000 as last`))
   return queueCollection(sqlQueueReader(tables, { ...queries, nowMs }), writer)
 }

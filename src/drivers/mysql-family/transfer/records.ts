@@ -21,17 +21,17 @@ const rowCounts = [200, 20, 1]
 /** A larger value is sent alone, so that the packet limit only has to fit a single value. */
 const sharedLengthMax = 1_500
 
-export function mariadbRecordItems(
+export function mysqlRecordItems(
   store: SqlStore,
   nowMs: () => Promise<number>,
 ): Collection<RecordItem> {
-  const micros = (ms: number | undefined): string | null => (ms === undefined ? null : `${ms}000`)
+  const toMicros = (ms: number | undefined): string | null => (ms === undefined ? null : `${ms}000`)
   function write(space: string, items: readonly RecordItem[]): Promise<number> {
     const rows = items.map(() => '(?, ?, ?, ?, ?, ?)')
     return store.change(
       `replace into holdfast_record (space, name, version, value, due, expires) values ${rows}`,
       items.flatMap(({ key, value, dueAtMs, expiresAtMs, local }) => [
-        ...[space, key, local.version, value, micros(dueAtMs), micros(expiresAtMs)],
+        ...[space, key, local.version, value, toMicros(dueAtMs), toMicros(expiresAtMs)],
       ]),
     )
   }
@@ -53,7 +53,7 @@ export function mariadbRecordItems(
 const pageMax = 1_000
 
 /** The table has only digests, so these are the ids of all namespaces. */
-export const mariadbAdditions =
+export const mysqlAdditions =
   ({ queryIfExists }: SqlStore): Transfer['additions'] =>
   async (after = '') => {
     const rows = await queryIfExists(

@@ -13,13 +13,13 @@ export async function scanPage(
 ): Promise<TransferPage<string>> {
   const { keyPrefix } = connection
   const [index, cursor = '0'] = after.split('/')
-  const [primary, ...later] = (await connection.primaries()).slice(Number(index))
+  const [primary, ...remainingPrimaries] = (await connection.primaries()).slice(Number(index))
   if (!primary) return { items: [] }
   const scan = ['SCAN', cursor, 'MATCH', escapeGlob(keyPrefix) + pattern, 'COUNT', 5_000]
   const [next, keys] = (await primary.command(...scan)) as [string, string[]]
   const items = keys.map((key) => key.slice(keyPrefix.length))
   if (next !== '0') return { items, next: `${index}/${next}` }
-  return { items, next: later.length === 0 ? undefined : `${Number(index) + 1}/0` }
+  return { items, next: remainingPrimaries.length === 0 ? undefined : `${Number(index) + 1}/0` }
 }
 
 export async function* scanKeys(

@@ -17,7 +17,7 @@ import { mariadbConnection } from '../../mysql-family/client.ts'
 import { adminProcedures } from '../../mysql-family/queue/admin.ts'
 import { queueTables as mariadbTables } from '../../mysql-family/queue/procedures.ts'
 import { verifiedQueueProcedures } from '../../mysql-family/queue/verified.ts'
-import { mariadbQueues } from '../../mysql-family/queues.ts'
+import { mysqlQueues } from '../../mysql-family/queues.ts'
 import { postgresConnection } from '../../postgres/client.ts'
 import { postgresQueues } from '../../postgres/queues.ts'
 import { postgresStoreSchema } from '../../postgres/server/schema.ts'
@@ -59,7 +59,7 @@ async function open(url: string, { createsTables = false } = {}) {
     : []
   const connection = mariadbConnection(pool, { runtime, tables })
   await connection.query('select 1')
-  const store = mariadbQueues(recording(connection, sent), options)
+  const store = mysqlQueues(recording(connection, sent), options)
   const close = () =>
     store
       .close()

@@ -3,7 +3,7 @@
  * procedures on the same rows. The text must keep its digest in `tests/migrations/released.json`.
  */
 
-import { type Definition, innerProcedure, longText, procedure, textOf } from '../../procedure.ts'
+import { type Definition, innerProcedure, longText, procedure, varchar } from '../../procedure.ts'
 import { idText, isRetained, scopeText, wordText } from '../sql.ts'
 import { addProcedure, writeProcedure } from './changes.ts'
 import { exchangeProcedure, takeProcedures } from './exchange.ts'
@@ -12,12 +12,12 @@ import { jobColumns, jobTables } from './tables.ts'
 /** A null `in_paused` leaves the flag unchanged. */
 const declare = procedure({
   name: 'holdfast_job_declare',
-  parameters: `in_scope ${scopeText}, in_namespace ${textOf(100)}, in_name ${idText}, in_kind ${wordText}, in_paused boolean`,
+  parameters: `in_scope ${scopeText}, in_namespace ${varchar(100)}, in_name ${idText}, in_kind ${wordText}, in_paused boolean`,
   body: `
   insert into holdfast_job_name (scope, namespace, name, kind, paused)
     values (in_scope, in_namespace, in_name, in_kind, coalesce(in_paused, false))
     on duplicate key update paused = coalesce(in_paused, paused);`,
-  answer: 'select kind from holdfast_job_name where scope = in_scope;',
+  afterCommit: 'select kind from holdfast_job_name where scope = in_scope;',
 })
 
 const get = innerProcedure({

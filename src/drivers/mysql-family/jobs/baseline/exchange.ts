@@ -19,11 +19,11 @@ export const waitingJobs =
   "holdfast_job force index (holdfast_job_ready) where scope = in_scope and state = 'waiting'"
 
 /** Unless the status is pinned, it follows the state. */
-const follow = (status: string): string =>
+const moveTo = (status: string): string =>
   `state = '${status}', status = if(pinned, status, '${status}'), changed = if(pinned, changed, in_now)`
 
 /** Does the maintenance of one name, and marks the jobs to report. `out_due` is when the next job is due. */
-const tend = innerProcedure({
+const maintenance = innerProcedure({
   name: 'holdfast_job_tend',
   parameters: `in_scope ${scopeText}, in_now bigint, in_mark bigint, out out_due bigint`,
   loops: [`id ${idText}, seq bigint`, `grp ${idText}`],
@@ -42,7 +42,7 @@ const tend = innerProcedure({
         elseif its_state = 'reporting' then
           update holdfast_job set due = in_now + ${reportWithinMs}, mark = in_mark where scope = in_scope and id = one.id;
         else
-          update holdfast_job set ${follow('waiting')}, lease = null, debounce = null where scope = in_scope and id = one.id;
+          update holdfast_job set ${moveTo('waiting')}, lease = null, debounce = null where scope = in_scope and id = one.id;
         end if;
       end for;
       select min(due) into soonest from holdfast_job where scope = in_scope and state = its_state;
@@ -82,42 +82,42 @@ const findGroups = innerProcedure({
   set out_groups = concat('[', out_groups, ']');`,
 })
 
-const terms = `in_now bigint, in_mark bigint, in_lease ${idText}, in_ttl_ms bigint, in_pins boolean`
-const leaseOf = (count: string): string =>
+const leaseParameters = `in_now bigint, in_mark bigint, in_lease ${idText}, in_ttl_ms bigint, in_pins boolean`
+const callLease = (count: string): string =>
   `call holdfast_job_lease(in_scope, in_now, in_mark, in_lease, in_ttl_ms, in_pins, one.grp, ${count}, taken);`
 
 const lease = innerProcedure({
   name: 'holdfast_job_lease',
-  parameters: `in_scope ${scopeText}, ${terms}, in_group ${idText}, in_count int, inout out_taken int`,
+  parameters: `in_scope ${scopeText}, ${leaseParameters}, in_group ${idText}, in_count int, inout out_taken int`,
   loops: [`id ${idText}`],
   body: `
   for one in (select id from ${waitingJobs} and grp = in_group
     order by negated, seq limit in_count for update skip locked)
   do
-    update holdfast_job set ${follow('running')}, pinned = pinned or in_pins, lease = in_lease, mark = in_mark,
+    update holdfast_job set ${moveTo('running')}, pinned = pinned or in_pins, lease = in_lease, mark = in_mark,
       due = in_now + in_ttl_ms, attempt = attempt + 1, started = coalesce(started, in_now)
       where scope = in_scope and id = one.id;
     set out_taken = out_taken + 1;
   end for;`,
 })
 
-const found = jsonRows('out_groups', { grp: idText })
+const groups = jsonRows('out_groups', { grp: idText })
 
 /** Every group gets an equal share of the limit, and then the first groups get one more job each until it is reached. */
 const roundRobin = innerProcedure({
   name: 'holdfast_job_take',
-  parameters: `in_scope ${scopeText}, ${terms}, in_after ${idText}, in_limit int, out out_groups ${longText}`,
-  loops: [found.columns, found.columns],
+  parameters: `in_scope ${scopeText}, ${leaseParameters}, in_after ${idText}, in_limit int, out out_groups ${longText}`,
+  loops: [groups.columns, groups.columns],
   locals: 'declare group_count, taken int default 0;',
   body: `
   call holdfast_job_groups(in_scope, in_after, in_limit, out_groups, group_count);
   if group_count > 0 then
-    for one in (${found.query}) do
-      ${leaseOf('in_limit div group_count')}
+    for one in (${groups.query}) do
+      ${callLease('in_limit div group_count')}
     end for;
     if in_limit % group_count > 0 then
-      for one in (${found.query}) do
-        if taken < in_limit then ${leaseOf('1')} end if;
+      for one in (${groups.query}) do
+        if taken < in_limit then ${callLease('1')} end if;
       end for;
     end if;
   end if;`,
@@ -127,7 +127,7 @@ const shares = jsonRows('in_shares', { grp: idText, share: 'int', rate: longText
 
 const takeShares = innerProcedure({
   name: 'holdfast_job_take_shares',
-  parameters: `in_scope ${scopeText}, ${terms}, in_gate bigint, in_rate ${longText}, in_shares ${longText}, in_rate_ms bigint`,
+  parameters: `in_scope ${scopeText}, ${leaseParameters}, in_gate bigint, in_rate ${longText}, in_shares ${longText}, in_rate_ms bigint`,
   loops: [shares.columns],
   locals: 'declare taken int default 0;',
   body: `
@@ -138,13 +138,13 @@ const takeShares = innerProcedure({
         insert into holdfast_job_rate (scope, grp, rate, expires) values (in_scope, one.grp, one.rate, in_now + in_rate_ms)
           on duplicate key update rate = one.rate, expires = in_now + in_rate_ms;
       end if;
-      ${leaseOf('one.share')}
+      ${callLease('one.share')}
     end for;
   end if;`,
 })
 
 export const takeProcedures: readonly Definition[] = [
-  tend,
+  maintenance,
   findGroups,
   lease,
   roundRobin,
@@ -153,10 +153,10 @@ export const takeProcedures: readonly Definition[] = [
 
 const surveyed = jsonRows('found_groups', { grp: idText })
 
-const marked = (state: string, dueInMs: string): string =>
+const selectMarked = (state: string, dueInMs: string): string =>
   `select ${jobColumns} from holdfast_job force index (holdfast_job_due)
     where scope = in_scope and state = '${state}' and due = t + ${dueInMs} and mark = t_us`
-const termValues = 'in_scope, t, t_us, in_lease, in_ttl_ms, in_pins'
+const leaseArguments = 'in_scope, t, t_us, in_lease, in_ttl_ms, in_pins'
 
 /**
  * Its selects: one row about the call; with `in_tends`, the jobs to report; with `in_lease`, the jobs that were taken. A
@@ -183,14 +183,14 @@ export const exchangeProcedure: Definition = procedure({
   if in_writes is not null then call holdfast_job_write(in_scope, t, in_writes, written); end if;
   if in_tends then call holdfast_job_tend(in_scope, t, t_us, next_due); end if;
   if in_shares is not null then
-    call holdfast_job_take_shares(${termValues}, in_gate, in_rate, in_shares, in_rate_ms);
+    call holdfast_job_take_shares(${leaseArguments}, in_gate, in_rate, in_shares, in_rate_ms);
   elseif in_lease is not null and not is_paused then
-    call holdfast_job_take(${termValues}, in_after, in_limit, found_groups);
+    call holdfast_job_take(${leaseArguments}, in_after, in_limit, found_groups);
   end if;`,
-  answer: `
+  afterCommit: `
   select written, t, next_due, found_groups, is_paused;
-  if in_tends then ${marked('reporting', String(reportWithinMs))}; end if;
-  if in_lease is not null then ${marked('running', 'in_ttl_ms')} and lease = in_lease order by negated, seq; end if;
+  if in_tends then ${selectMarked('reporting', String(reportWithinMs))}; end if;
+  if in_lease is not null then ${selectMarked('running', 'in_ttl_ms')} and lease = in_lease order by negated, seq; end if;
   if in_groups_max is not null and not is_paused then
     select gate, rate from holdfast_job_name where scope = in_scope;
     select grp, count(*) as running from holdfast_job where scope = in_scope and state = 'running' group by grp;

@@ -1,13 +1,13 @@
 /**
  * Frozen: the tables of jobs as release 0.3 created them. The text must keep its digest in `tests/migrations/released.json`.
  */
-import { longText, textOf } from '../../procedure.ts'
+import { longText, varchar } from '../../procedure.ts'
 import { entryKeyText, idText, scopeText, wordText } from '../sql.ts'
 
 export const jobTables: readonly string[] = [
   `create table if not exists holdfast_job_name (
     scope ${scopeText} not null primary key,
-    namespace ${textOf(100)} not null,
+    namespace ${varchar(100)} not null,
     name ${idText} not null,
     kind ${wordText} not null,
     paused boolean not null default false,

@@ -62,8 +62,8 @@ const locals = `
   declare other_changed bigint;
   declare digests_json ${digestsText};`
 
-const ofJob = (id: string): string => `where scope = one.scope and id = ${id}`
-const ofKey = 'where scope = one.scope and name = one.debounce'
+const whereJob = (id: string): string => `where scope = one.scope and id = ${id}`
+const whereKey = 'where scope = one.scope and name = one.debounce'
 
 /** Unlike a failed insert, an upsert locks the row exclusively, so two transactions do not deadlock over it. */
 const lockKey = (row: string): string =>
@@ -72,20 +72,20 @@ const lockKey = (row: string): string =>
 
 /** Leaves `last_due` null if another transaction holds the key. */
 const readKey = `
-      select job_id, due into last_id, last_due from holdfast_job_debounce ${ofKey} for update skip locked;
+      select job_id, due into last_id, last_due from holdfast_job_debounce ${whereKey} for update skip locked;
       set other_id = if(last_due > t, last_id, null), indexed_key = if(last_id is null, one.debounce, null);`
 
-const updateKey = `update holdfast_job_debounce set job_id = other_id, due = other_due, expires = other_latest + ${keyRetentionMs} ${ofKey};`
+const updateKey = `update holdfast_job_debounce set job_id = other_id, due = other_due, expires = other_latest + ${keyRetentionMs} ${whereKey};`
 
 /** Replaces the input and tags of the job `other_id`, if that is still in its first delay. */
 const debounce = `
       set other_latest = null;
       select if(state = 'delayed' and started is null and due > t, latest, null), seq, tags is not null
         into other_latest, debounced_seq, had_tags
-        from holdfast_job ${ofJob('other_id')} for update;
+        from holdfast_job ${whereJob('other_id')} for update;
       if other_latest is not null then
         set outcome = 'debounced', other_due = least(other_latest, t + one.delay);
-        ${updateJob} set input = one.input, meta = one.meta, tags = one.tags, due = other_due ${ofJob('other_id')};
+        ${updateJob} set input = one.input, meta = one.meta, tags = one.tags, due = other_due ${whereJob('other_id')};
       end if;`
 
 const due = 'greatest(t, coalesce(one.due_at, t + one.delay))'
@@ -107,13 +107,13 @@ const insertJob = `
         set other_seq = null, other_id = null;
         select seq, entries, debounce, state = 'ended' and due <= t, status, changed
           into other_seq, other_entries, other_key, is_expired, other_status, other_changed
-          from holdfast_job ${ofJob('one.id')} for update;
+          from holdfast_job ${whereJob('one.id')} for update;
         if indexed_key is not null and (other_seq is null or other_key = indexed_key) then
           select id into other_id from holdfast_job force index (holdfast_job_debounce)
             where scope = one.scope and debounce = indexed_key for update;
           set indexed_key = null;${debounce}
         elseif is_expired then${logRemoval({ scope: 'one.scope', seq: 'other_seq', status: 'other_status', changed: 'other_changed' })}
-          delete from holdfast_job ${ofJob('one.id')};
+          delete from holdfast_job ${whereJob('one.id')};
           for place in 1 .. other_entries do -- one range would lock its gaps
             delete from holdfast_job_entry where job = other_seq and position = place;
           end for;
@@ -133,8 +133,8 @@ const batchJobs = jsonRows('in_jobs', jobFields)
 const isPresent = '(select true from holdfast_job where scope = j.scope and id = j.id)'
 
 const skipIfLocked = (id: string): string => `
-      select count(*) into lockable from holdfast_job ${ofJob(id)} for update skip locked;
-      if lockable = 0 then select if(count(*) > 0, 'locked', null) into outcome from holdfast_job ${ofJob(id)}; end if;`
+      select count(*) into lockable from holdfast_job ${whereJob(id)} for update skip locked;
+      if lockable = 0 then select if(count(*) > 0, 'locked', null) into outcome from holdfast_job ${whereJob(id)}; end if;`
 
 /**
  * Selects a row for each job that it did not add. It locks debounce keys, unique keys and then, with `in_waits`, existing jobs,
@@ -197,7 +197,7 @@ const addBatch = batchProcedure('read uncommitted', {
       ${updateUniqueKey}
     end if;${indexTags}
     if outcome = 'exists' then
-      select one.n as n, outcome, input, meta from holdfast_job ${ofJob('one.id')};
+      select one.n as n, outcome, input, meta from holdfast_job ${whereJob('one.id')};
     elseif outcome <> 'added' then
       select one.n as n, outcome, other_id as id;
     elseif one.entry is not null then
@@ -313,7 +313,7 @@ const addInTransaction = (server: ServerKind): Definition =>
     elseif one.unique_key is not null then${insertUniqueKey}
     end if;
     if outcome is null and in_checks and can_read_jobs and ${isolation[server]} <> 'SERIALIZABLE' then
-      select 'visible' into outcome from holdfast_job ${ofJob('one.id')};
+      select 'visible' into outcome from holdfast_job ${whereJob('one.id')};
     end if;
     if can_read_jobs then${insertJob}
     else${insertWithoutReading}
@@ -324,7 +324,7 @@ const addInTransaction = (server: ServerKind): Definition =>
       ${updateUniqueKey}
     end if;${indexTags}
     if outcome = 'exists' then
-      select concat(hex(input), ' ', hex(meta)) into details from holdfast_job ${ofJob('one.id')} for update;
+      select concat(hex(input), ' ', hex(meta)) into details from holdfast_job ${whereJob('one.id')} for update;
     elseif outcome in ('debounced', 'joined') then
       set details = hex(other_id);
     end if;

@@ -2,13 +2,13 @@
  * The procedures of `JobAdmin`, and the one that prepares a name for `holdfast move`.
  */
 import { tendedMax } from '../../../../ports/jobs/job-exchange.ts'
-import { type Definition, longText, procedure, textOf } from '../../procedure.ts'
+import { type Definition, longText, procedure, varchar } from '../../procedure.ts'
 import { batchProcedure, idText, listText, nowMs, scopeText, updateJob, wordText } from '../sql.ts'
-import { readLinger, task } from './maintenance.ts'
+import { maintenanceProcedure, readLinger } from './maintenance.ts'
 import { drawSeq } from './write.ts'
 
 const announcementTable = `create table if not exists holdfast_job_announcement (
-    namespace ${textOf(100)} not null,
+    namespace ${varchar(100)} not null,
     id ${idText} not null,
     announced bigint not null,
     expires bigint not null,
@@ -20,7 +20,7 @@ const expired = 'where namespace = in_namespace and expires <= t'
 
 const announce = procedure({
   name: 'holdfast_job_announce',
-  parameters: `in_namespace ${textOf(100)}, in_id ${idText}, in_value ${longText}, in_ttl_ms bigint`,
+  parameters: `in_namespace ${varchar(100)}, in_id ${idText}, in_value ${longText}, in_ttl_ms bigint`,
   loops: [`id ${idText}`],
   locals: `
   declare t bigint default ${nowMs};
@@ -38,25 +38,25 @@ const announce = procedure({
   end for;`,
 })
 
-const ofStatus =
+const jobsWithStatus =
   'holdfast_job force index (holdfast_job_listed) where scope = in_scope and status = in_status'
-const upToCut = '(changed < in_changed or (changed = in_changed and id <= in_id))'
+const upToCutoff = '(changed < in_changed or (changed = in_changed and id <= in_id))'
 
 /** Ends the retention of the jobs up to this position, oldest first. */
-const expireOldest = task({
+const expireOldest = maintenanceProcedure({
   name: 'holdfast_job_expire_oldest',
   parameters: `, in_status ${wordText}, in_changed bigint, in_id ${idText}`,
   columns: `id ${idText}, changed bigint`,
-  query: `select id, changed from ${ofStatus} and ${upToCut} and state = 'ended' and due > in_now order by changed, id`,
+  query: `select id, changed from ${jobsWithStatus} and ${upToCutoff} and state = 'ended' and due > in_now order by changed, id`,
   row: `holdfast_job force index (primary) where scope = in_scope and id = one.id
         and state = 'ended' and due > in_now and changed = one.changed`,
   each: `
       ${updateJob} set due = in_now where scope = in_scope and id = one.id;`,
 })
 
-const findCut = (filter: string): string => `
+const findCutoff = (filter: string): string => `
     set cut_id = null;
-    select changed, id into cut_changed, cut_id from ${ofStatus} ${filter} order by changed desc, id desc limit 1 offset in_keep;`
+    select changed, id into cut_changed, cut_id from ${jobsWithStatus} ${filter} order by changed desc, id desc limit 1 offset in_keep;`
 
 /**
  * The newest jobs are counted in the index alone. Their rows are read only if one of them has expired, and so does not count.
@@ -72,20 +72,20 @@ const trim = batchProcedure('read committed', {
   declare budget int default ${2 * tendedMax};
   declare has_expired, has_more, is_cut boolean default false;
   declare seqs ${listText} default '';`,
-  body: `${findCut('')}
+  body: `${findCutoff('')}
   if cut_id is not null then
     select true into has_expired from holdfast_job force index (holdfast_job_due)
       where scope = in_scope and state = 'ended' and due <= t and status = in_status
         and (changed > cut_changed or (changed = cut_changed and id > cut_id)) limit 1;
   end if;
-  if has_expired then${findCut("and (state <> 'ended' or due > t)")}
+  if has_expired then${findCutoff("and (state <> 'ended' or due > t)")}
   end if;
   if cut_id is not null then
     call holdfast_job_expire_oldest(in_scope, t, budget, has_more, seqs, in_status, cut_changed, cut_id);
     ${readLinger('in_scope')}
     call holdfast_job_delete_expired(in_scope, t - linger_ms, budget, is_cut, seqs);
   end if;`,
-  answer: 'select has_more;',
+  afterCommit: 'select has_more;',
 })
 
 /** More jobs than other namespaces can add between two statements, each of which waits for a second at most. */
@@ -108,7 +108,7 @@ const reserve = batchProcedure('read committed', {
   if not is_cut then${drawSeq("'lock'")}${drawSeq("'first'")}
     set first_seq = last_insert_id() + ${seqMargin};${drawSeq("'last'", 'first_seq + in_count')}
   end if;`,
-  answer: 'select first_seq;',
+  afterCommit: 'select first_seq;',
 })
 
 export const adminDefinitions: readonly Definition[] = [

@@ -15,7 +15,7 @@ export const sqlList = (statuses: readonly string[]): string =>
   statuses.map((status) => `'${status}'`).join(', ')
 
 /** Watermarks are whole seconds, so the jobs of one second can share a row. */
-export const secondOf = (ms: string): string => `(${ms} div 1000 * 1000)`
+export const floorToSecond = (ms: string): string => `(${ms} div 1000 * 1000)`
 
 interface Removal {
   readonly scope: string
@@ -53,18 +53,18 @@ const removalTable = `create table if not exists holdfast_job_removal (
     key holdfast_job_removal_expires (scope, expires)
   ) engine = InnoDB row_format = dynamic`
 
-const stored = ['recount_at', 'watermark', ...endStatuses]
+const storedColumns = ['recount_at', 'watermark', ...endStatuses]
 
 const storeCount = procedure({
   name: 'holdfast_job_store_count',
-  parameters: `in_scope ${scopeText}, in_version bigint, ${stored.map((column) => `in_${column} bigint`).join(', ')}`,
+  parameters: `in_scope ${scopeText}, in_version bigint, ${storedColumns.map((column) => `in_${column} bigint`).join(', ')}`,
   locals: `
   declare budget int default 1000;
   declare is_cut boolean default false;
   declare seqs ${listText} default '';`,
   body: `
   insert into holdfast_job_count (scope) values (in_scope) on duplicate key update version = version;
-  update holdfast_job_count set ${stored.map((column) => `${column} = in_${column}`).join(', ')}
+  update holdfast_job_count set ${storedColumns.map((column) => `${column} = in_${column}`).join(', ')}
     where scope = in_scope and version = in_version;
   call holdfast_job_delete_removals(in_scope, ${nowMs}, budget, is_cut, seqs);`,
 })

@@ -94,20 +94,20 @@ const maintain = `
       select ${earliest(nextTimes)} into next_due;
       set next_due = case when is_cut or has_more_due then t when next_due <= t then t + ${lockedRetryMs} else next_due end;`
 
-const terms =
+const leaseArguments =
   'one.scope, t, one.lease, one.ttl_ms, one.pins, one.counted_max, room, is_truncated, seqs'
 
 /** If the call has reached its size limit, a take with limits leaves the limiter state unchanged. */
 const take = `
     if one.shares is null then
       if (one.has_waiting or is_due) and one.lease is not null and not one.paused then
-        call holdfast_job_lease_round_robin(${terms}, one.after_group, one.take_max);
+        call holdfast_job_lease_round_robin(${leaseArguments}, one.after_group, one.take_max);
       end if;
     elseif room <= 0 and one.take_max > 0 then
       set is_truncated = true;
     else
       if in_waits then ${lockName}; else ${lockName} skip locked; end if;
-      if has_name then call holdfast_job_lease_shares(${terms}, one.gate, one.rate, one.shares, one.rate_ms); end if;
+      if has_name then call holdfast_job_lease_shares(${leaseArguments}, one.gate, one.rate, one.shares, one.rate_ms); end if;
     end if;`
 
 /** The limiter version (`gate`) is read before the counts. */
@@ -159,7 +159,7 @@ export const exchangeProcedure: Definition = batchProcedure('read committed', {
     set results = concat(results, ',[', next_due, ',', has_more_due, ',', is_truncated, seqs, ']'), all_seqs = concat(all_seqs, seqs);
   end for;
   if in_sweeps then call holdfast_job_sweep_orphans(has_more_orphans); end if;`,
-  answer: `
+  afterCommit: `
   select 'call' as part, t, written, has_more_orphans, substring(results, 2) as results;
   if all_seqs <> '' then
     set seqs_json = concat('[', substring(replace(all_seqs, '-', ''), 2), ']');

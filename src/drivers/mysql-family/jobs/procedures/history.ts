@@ -9,13 +9,13 @@ import {
   bucketWidthsMs,
 } from '../../../../ports/jobs/job-history.ts'
 import { addCountsSql, bucketColumns, countColumns } from '../../../shared/jobs/history-rows.ts'
-import { type Definition, longText, procedure, textOf } from '../../procedure.ts'
+import { type Definition, longText, procedure, varchar } from '../../procedure.ts'
 import { jsonRows, nowMs } from '../sql.ts'
 
-const nameText = textOf(200)
+const nameText = varchar(200)
 
 const table = `create table if not exists holdfast_job_history (
-    namespace ${textOf(100)} not null,
+    namespace ${varchar(100)} not null,
     width bigint not null,
     start_ms bigint not null,
     name ${nameText} not null,
@@ -26,23 +26,25 @@ const table = `create table if not exists holdfast_job_history (
 
 const buckets = jsonRows(
   'in_buckets',
-  Object.fromEntries(bucketColumns.map((one) => [one, one === 'name' ? nameText : 'bigint'])),
+  Object.fromEntries(
+    bucketColumns.map((column) => [column, column === 'name' ? nameText : 'bigint']),
+  ),
 )
 
-const ofWidth = (widthMs: BucketWidthMs): string =>
+const whereWidth = (widthMs: BucketWidthMs): string =>
   `where namespace = in_namespace and width = ${widthMs}`
 
 const deleteOld = (widthMs: BucketWidthMs): string => `
-  for one in (select start_ms, name from holdfast_job_history force index (primary) ${ofWidth(widthMs)}
+  for one in (select start_ms, name from holdfast_job_history force index (primary) ${whereWidth(widthMs)}
       and start_ms < t - ${bucketKeptMs(widthMs)} limit ${tendedMax}) do
-    select count(*) into has_lock from holdfast_job_history force index (primary) ${ofWidth(widthMs)}
+    select count(*) into has_lock from holdfast_job_history force index (primary) ${whereWidth(widthMs)}
       and start_ms = one.start_ms and name = one.name for update skip locked;
-    if has_lock then delete from holdfast_job_history ${ofWidth(widthMs)} and start_ms = one.start_ms and name = one.name; end if;
+    if has_lock then delete from holdfast_job_history ${whereWidth(widthMs)} and start_ms = one.start_ms and name = one.name; end if;
   end for;`
 
 const add = procedure({
   name: 'holdfast_job_add_history',
-  parameters: `in_namespace ${textOf(100)}, in_buckets ${longText}`,
+  parameters: `in_namespace ${varchar(100)}, in_buckets ${longText}`,
   loops: [buckets.columns, ...bucketWidthsMs.map(() => `start_ms bigint, name ${nameText}`)],
   locals: `
   declare t bigint default ${nowMs};

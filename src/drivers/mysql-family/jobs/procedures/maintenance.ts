@@ -8,8 +8,8 @@ import { watermarkLagMs } from '../../../shared/jobs/counts.ts'
 import { type Definition, innerProcedure } from '../../procedure.ts'
 import { deleteJob, idText, listText, nowMs, scopeText, updateJob, wordText } from '../sql.ts'
 import { deletedValuesMax, deleteTags } from './attachments.ts'
-import { logRemoval, secondOf } from './counts.ts'
-import { deleteKeyOf } from './unique-keys.ts'
+import { floorToSecond, logRemoval } from './counts.ts'
+import { deleteUniqueKey } from './unique-keys.ts'
 
 /** Unless the status is pinned, it follows the state. */
 export const moveTo = (state: string): string =>
@@ -19,7 +19,7 @@ export const moveTo = (state: string): string =>
 export const readLinger = (scope: string): string =>
   `select if(max(lingers_until) > t, ${lingerMs}, 0) into linger_ms from holdfast_job_name where scope = ${scope};`
 
-export interface Task {
+export interface MaintenanceTask {
   readonly name: string
   /** Extra parameters, each preceded by a comma. */
   readonly parameters?: string
@@ -43,7 +43,7 @@ const skippedMax = 2_000
  * It scans without locks, and locks each row by its primary key. A locking scan would keep its locks on the index entries of
  * skipped rows and of the first row that is not due, and deadlock with the transactions that change those.
  */
-export const task = ({
+export const maintenanceProcedure = ({
   name,
   parameters = '',
   columns,
@@ -52,7 +52,7 @@ export const task = ({
   each,
   after = '',
   locals = '',
-}: Task): Definition =>
+}: MaintenanceTask): Definition =>
   innerProcedure({
     name,
     parameters: `in_scope ${scopeText}, in_now bigint, inout io_budget int, inout out_is_cut boolean, inout out_seqs ${listText}${parameters}`,
@@ -74,64 +74,64 @@ export const task = ({
   end for;${after}`,
   })
 
-const ofJob = 'where scope = in_scope and id = one.id'
-const ofLease = 'where job_scope = in_scope and job_id = one.id'
+const whereJob = 'where scope = in_scope and id = one.id'
+const whereLease = 'where job_scope = in_scope and job_id = one.id'
 
-const dueJobs = (state: string): Pick<Task, 'columns' | 'query' | 'row'> => ({
+const dueJobs = (state: string): Pick<MaintenanceTask, 'columns' | 'query' | 'row'> => ({
   columns: `id ${idText}, seq bigint, lease ${idText}, has_tags boolean, output_id bigint, unique_key ${idText}, created bigint,
     status ${wordText}, changed bigint`,
   query: `select id, seq, lease, tags is not null as has_tags, output_id, unique_key, created, status, changed
     from holdfast_job force index (holdfast_job_due)
     where scope = in_scope and state = '${state}' and due <= in_now order by due`,
-  row: `holdfast_job force index (primary) ${ofJob}
+  row: `holdfast_job force index (primary) ${whereJob}
         and state = '${state}' and due <= in_now and seq = one.seq and lease <=> one.lease`,
 })
 
-const reclaimJobs = task({
+const reclaimJobs = maintenanceProcedure({
   name: 'holdfast_job_reclaim',
   ...dueJobs('running'),
   locals: 'declare its_expiry bigint;',
   each: `
-      select max(expires) into its_expiry from holdfast_job_lease ${ofLease} and job_lease = one.lease for update;
+      select max(expires) into its_expiry from holdfast_job_lease ${whereLease} and job_lease = one.lease for update;
       if its_expiry > in_now then
-        ${updateJob} set due = its_expiry ${ofJob};
+        ${updateJob} set due = its_expiry ${whereJob};
       else
-        ${updateJob} set ${moveTo('waiting')}, receipt = one.lease, lease = null ${ofJob};
-        if its_expiry is not null then delete from holdfast_job_lease ${ofLease}; end if;
+        ${updateJob} set ${moveTo('waiting')}, receipt = one.lease, lease = null ${whereJob};
+        if its_expiry is not null then delete from holdfast_job_lease ${whereLease}; end if;
       end if;`,
 })
 
 /** Reclaims the jobs that have expired by `holdfast_job_lease`, and deletes the rows of leases that have ended otherwise. */
-const reclaimLargeJobs = task({
+const reclaimLargeJobs = maintenanceProcedure({
   name: 'holdfast_job_reclaim_large',
   columns: `id ${idText}, lease ${idText}, expires bigint`,
   query: `select job_id as id, job_lease as lease, expires from holdfast_job_lease force index (holdfast_job_lease_expires)
     where job_scope = in_scope and expires <= in_now order by expires`,
-  row: `holdfast_job_lease force index (primary) ${ofLease} and job_lease = one.lease and expires <= in_now`,
+  row: `holdfast_job_lease force index (primary) ${whereLease} and job_lease = one.lease and expires <= in_now`,
   locals: 'declare leased int;',
   each: `
-      select count(*) into leased from holdfast_job ${ofJob} and lease = one.lease for update skip locked;
+      select count(*) into leased from holdfast_job ${whereJob} and lease = one.lease for update skip locked;
       if leased > 0 then
-        ${updateJob} set ${moveTo('waiting')}, receipt = one.lease, lease = null, due = one.expires ${ofJob};
+        ${updateJob} set ${moveTo('waiting')}, receipt = one.lease, lease = null, due = one.expires ${whereJob};
       end if;
-      select count(*) into leased from holdfast_job ${ofJob} and lease = one.lease;
-      if leased = 0 then delete from holdfast_job_lease ${ofLease}; end if;`,
+      select count(*) into leased from holdfast_job ${whereJob} and lease = one.lease;
+      if leased = 0 then delete from holdfast_job_lease ${whereLease}; end if;`,
 })
 
 /** Appends their `seq` to `out_seqs`. */
-const claimUnreported = task({
+const claimUnreported = maintenanceProcedure({
   name: 'holdfast_job_claim_unreported',
   ...dueJobs('reporting'),
   each: `
-      ${updateJob} set due = in_now + ${reportWithinMs} ${ofJob};
+      ${updateJob} set due = in_now + ${reportWithinMs} ${whereJob};
       set out_seqs = concat(out_seqs, ',', one.seq);`,
 })
 
-const promoteDue = task({
+const promoteDue = maintenanceProcedure({
   name: 'holdfast_job_promote',
   ...dueJobs('delayed'),
   each: `
-      ${updateJob} set ${moveTo('waiting')}, debounce = null ${ofJob};`,
+      ${updateJob} set ${moveTo('waiting')}, debounce = null ${whereJob};`,
 })
 
 /** How many values of output count as one row of the budget. */
@@ -144,7 +144,7 @@ const logRun = logRemoval({
 })
 
 /** A job stays until its output is gone, which can take several calls. */
-const deleteExpired = task({
+const deleteExpired = maintenanceProcedure({
   name: 'holdfast_job_delete_expired',
   ...dueJobs('ended'),
   locals: `
@@ -164,18 +164,18 @@ const deleteExpired = task({
           io_budget = io_budget + rows_left, is_cut = values_left = 0, out_is_cut = out_is_cut or is_cut;
       end if;
       if not is_cut then
-        if not (run_status <=> one.status and run_second <=> ${secondOf('one.changed')}) then${logRun}
-          set run_seq = one.seq, run_status = one.status, run_second = ${secondOf('one.changed')}, run_jobs = 0;
+        if not (run_status <=> one.status and run_second <=> ${floorToSecond('one.changed')}) then${logRun}
+          set run_seq = one.seq, run_status = one.status, run_second = ${floorToSecond('one.changed')}, run_jobs = 0;
         end if;
         set run_jobs = run_jobs + 1;
         ${deleteJob('in_scope', 'one.id', 'one.seq')}
         if one.has_tags then ${deleteTags('one.seq')} end if;
-        ${deleteKeyOf('in_scope', 'one.id', 'one.unique_key', 'one.created')}
+        ${deleteUniqueKey('in_scope', 'one.id', 'one.unique_key', 'one.created')}
       end if;`,
 })
 
 const deleteExpiredRows = (name: string, table: string, key: string): Definition =>
-  task({
+  maintenanceProcedure({
     name,
     columns: `${key} ${idText}`,
     query: `select ${key} from ${table} force index (${table}_expires) where scope = in_scope and expires <= in_now`,

@@ -14,9 +14,9 @@ export const waitingJobs = (scope: string): string =>
  * `io_room` is how many more bytes of input the call may lease. `out_seqs` gets the `seq` of each leased job, negated if its
  * attempt was not counted.
  */
-const terms = `in_scope ${scopeText}, in_now bigint, in_lease ${idText}, in_ttl_ms bigint, in_pins boolean, in_counted_max int,
+const leaseParameters = `in_scope ${scopeText}, in_now bigint, in_lease ${idText}, in_ttl_ms bigint, in_pins boolean, in_counted_max int,
     inout io_room bigint, inout out_is_truncated boolean, inout out_seqs ${listText}`
-const lease = (count: string): string =>
+const callLease = (count: string): string =>
   `call holdfast_job_lease_group(in_scope, in_now, in_lease, in_ttl_ms, in_pins, in_counted_max,
         io_room, out_is_truncated, out_seqs, one.grp, ${count}, taken);`
 
@@ -26,7 +26,7 @@ const pageMax = 50
 /** `mark` stores the time when the job became ready. Release 0.3 compares it with a time in microseconds, which never matches. */
 const leaseGroup = innerProcedure({
   name: 'holdfast_job_lease_group',
-  parameters: `${terms}, in_group ${idText}, in_count int, inout out_taken int`,
+  parameters: `${leaseParameters}, in_group ${idText}, in_count int, inout out_taken int`,
   loops: [`id ${idText}, seq bigint, attempt int, due bigint, bytes bigint, is_large boolean`],
   locals: `
   declare wanted int default in_count;
@@ -59,7 +59,7 @@ const groups = jsonRows('found_groups', { grp: idText })
 /** Every group gets an equal share of the limit, and then the first groups get one more job each until it is reached. */
 const takeRoundRobin = innerProcedure({
   name: 'holdfast_job_lease_round_robin',
-  parameters: `${terms}, in_after ${idText}, in_limit int`,
+  parameters: `${leaseParameters}, in_after ${idText}, in_limit int`,
   loops: [groups.columns, groups.columns],
   locals: `
   declare group_count, taken int default 0;
@@ -68,11 +68,11 @@ const takeRoundRobin = innerProcedure({
   call holdfast_job_groups(in_scope, in_after, in_limit, found_groups, group_count);
   if group_count > 0 then
     for one in (${groups.query}) do
-      ${lease('in_limit div group_count')}
+      ${callLease('in_limit div group_count')}
     end for;
     if in_limit % group_count > 0 then
       for one in (${groups.query}) do
-        if taken < in_limit then ${lease('1')} end if;
+        if taken < in_limit then ${callLease('1')} end if;
       end for;
     end if;
   end if;`,
@@ -83,7 +83,7 @@ const shares = jsonRows('in_shares', { grp: idText, share: 'int', rate: longText
 /** The caller holds the lock on the name. */
 const takeShares = innerProcedure({
   name: 'holdfast_job_lease_shares',
-  parameters: `${terms}, in_gate bigint, in_rate ${longText}, in_shares ${longText}, in_rate_ms bigint`,
+  parameters: `${leaseParameters}, in_gate bigint, in_rate ${longText}, in_shares ${longText}, in_rate_ms bigint`,
   loops: [shares.columns],
   locals: 'declare taken int default 0;',
   body: `
@@ -94,7 +94,7 @@ const takeShares = innerProcedure({
         insert into holdfast_job_rate (scope, grp, rate, expires) values (in_scope, one.grp, one.rate, in_now + in_rate_ms)
           on duplicate key update rate = one.rate, expires = in_now + in_rate_ms;
       end if;
-      ${lease('one.share')}
+      ${callLease('one.share')}
     end for;
   end if;`,
 })

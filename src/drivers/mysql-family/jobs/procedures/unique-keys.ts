@@ -16,7 +16,7 @@ const keyTable = `create table if not exists holdfast_job_unique (
     primary key (scope, name)
   ) engine = InnoDB row_format = dynamic`
 
-const ofKey = 'where scope = one.scope and name = one.unique_key'
+const whereKey = 'where scope = one.scope and name = one.unique_key'
 
 /** Unlike a failed insert, an upsert locks the row exclusively, so two transactions do not deadlock over it. */
 export const lockUniqueKey = (row: string): string =>
@@ -25,9 +25,9 @@ export const lockUniqueKey = (row: string): string =>
 /** The outcome is `locked` if another transaction holds the key. */
 export const readUniqueKey: string = `
       set outcome = 'locked', last_id = null;
-      select null, job_id, job_created into outcome, last_id, last_created from holdfast_job_unique ${ofKey} for update skip locked;`
+      select null, job_id, job_created into outcome, last_id, last_created from holdfast_job_unique ${whereKey} for update skip locked;`
 
-export const updateUniqueKey: string = `update holdfast_job_unique set job_id = one.id, job_created = t ${ofKey};`
+export const updateUniqueKey: string = `update holdfast_job_unique set job_id = one.id, job_created = t ${whereKey};`
 
 export const lastJob =
   'holdfast_job force index (primary) where scope = one.scope and id = last_id and created = last_created and unique_key = one.unique_key'
@@ -48,7 +48,7 @@ const deleteKey = innerProcedure({
   if has_lock then delete from holdfast_job_unique where scope = in_scope and name = in_key; end if;`,
 })
 
-export const deleteKeyOf = (scope: string, id: string, key: string, created: string): string =>
+export const deleteUniqueKey = (scope: string, id: string, key: string, created: string): string =>
   `if ${key} is not null then call holdfast_job_delete_unique(${scope}, ${key}, ${id}, ${created}); end if;`
 
 const sweptKeysMax = 1_000

@@ -19,7 +19,7 @@ import { keyRetentionMs } from './add.ts'
 import { deletedValuesMax, deleteTags, digestsText, insertTags } from './attachments.ts'
 import { logRemoval } from './counts.ts'
 import { isLarge, leaseExpiry, slackMs, storeExpiry } from './leases.ts'
-import { deleteKeyOf } from './unique-keys.ts'
+import { deleteUniqueKey } from './unique-keys.ts'
 
 /** `job` is a number that the writes of one job share. `changes` has the fields of the move `reschedule`, as JSON. */
 const writes = jsonRows('in_writes', {
@@ -31,13 +31,13 @@ const writes = jsonRows('in_writes', {
   ...{ keeps_later: 'int', output: longText, tags: longText, digests: digestsText },
 })
 
-const ofJob = 'where scope = one.scope and id = one.id'
+const whereJob = 'where scope = one.scope and id = one.id'
 
 const readJob = `select seq, entries, state, status, lease, receipt, pinned, child, due, latest is not null and started is null,
           tags is not null, output_id, changed
         into its_seq, its_entries, its_state, its_status, its_lease, its_receipt, is_pinned, is_child, its_due, is_debounced,
           has_tags, its_output, its_changed
-        from holdfast_job ${ofJob}`
+        from holdfast_job ${whereJob}`
 
 const storeRenewal = storeExpiry('one.scope', 'one.id', 'one.lease', 'new_expiry')
 
@@ -47,15 +47,15 @@ const storeRenewal = storeExpiry('one.scope', 'one.id', 'one.lease', 'new_expiry
  */
 const renew = `
       set new_expiry = least(${neverMs}, in_now + one.ms), is_large = false;
-      select ${leaseExpiry} into its_expiry from holdfast_job ${ofJob};
+      select ${leaseExpiry} into its_expiry from holdfast_job ${whereJob};
       if not has_lock then
         if ${nowMs} < coalesce(its_expiry, its_due) then ${storeRenewal} end if;
         if ${nowMs} >= coalesce(its_expiry, its_due) then set outcome = 'locked'; end if;
       else
         if its_due < new_expiry or its_expiry is null then
-          select ${isLarge} into is_large from holdfast_job ${ofJob};
+          select ${isLarge} into is_large from holdfast_job ${whereJob};
           ${updateJob}
-            set due = new_expiry + is_large * least(${slackMs.max}, greatest(${slackMs.min}, in_now - started)) ${ofJob};
+            set due = new_expiry + is_large * least(${slackMs.max}, greatest(${slackMs.min}, in_now - started)) ${whereJob};
         end if;
         if is_large or its_expiry is not null then ${storeRenewal} end if;
       end if;`
@@ -99,7 +99,7 @@ const replaceTags = `
         set has_tags = one.tags <> '{}', appended_json = one.digests;
         ${insertTags('its_seq', 'appended_json')}`
 
-const uncount = logRemoval({
+const logJobRemoval = logRemoval({
   scope: 'one.scope',
   seq: 'its_seq',
   status: 'its_status',
@@ -107,9 +107,9 @@ const uncount = logRemoval({
 })
 
 /** The rest of a long output is left to the sweep of orphans. */
-const remove = `${uncount}
-      select unique_key, created into its_key, its_created from holdfast_job ${ofJob};
-      ${deleteKeyOf('one.scope', 'one.id', 'its_key', 'its_created')}
+const remove = `${logJobRemoval}
+      select unique_key, created into its_key, its_created from holdfast_job ${whereJob};
+      ${deleteUniqueKey('one.scope', 'one.id', 'its_key', 'its_created')}
       ${deleteJob('one.scope', 'one.id', 'its_seq')}
       if has_tags then ${deleteTags('its_seq')} end if;
       if its_output is not null then call holdfast_job_delete_output(its_output, deletable_values); end if;`
@@ -126,7 +126,7 @@ const reschedule = `
           into new_due, given_priority, given_input, given_meta from ${changes.table};
         set new_state = case when new_due > in_now then 'delayed' when new_due = in_now then 'waiting' else its_state end;
         ${updateJob} set due = coalesce(new_due, due), priority = coalesce(given_priority, priority),
-          negated = coalesce(-given_priority, negated), input = coalesce(given_input, input), meta = coalesce(given_meta, meta) ${ofJob};`
+          negated = coalesce(-given_priority, negated), input = coalesce(given_input, input), meta = coalesce(given_meta, meta) ${whereJob};`
 
 /** Moves the end of the first delay in the job's debounce key. With 0, the next job of the key does not lock this one. */
 const moveDebounce = (due: string): string => `
@@ -155,7 +155,7 @@ const apply = `
       end if;
       set new_status = coalesce(one.end_status, one.pin,
           if(one.move in ('retry', 'promote') or (one.move in ('release', 'reschedule') and not is_pinned), new_state, its_status));
-      if its_state in ('ended', 'reporting') and new_status <> its_status then${uncount}
+      if its_state in ('ended', 'reporting') and new_status <> its_status then${logJobRemoval}
       end if;
       if one.keeps_later = 1 and one.seen < its_entries then
         set seen_entries = one.seen;${clearSeen}
@@ -185,7 +185,7 @@ const apply = `
         end if;
         if has_lease_rows then delete from holdfast_job_lease where job_scope = one.scope and job_id = one.id; end if;
       end if;
-      if new_state = 'running' then select ${leaseExpiry} into its_expiry from holdfast_job ${ofJob}; end if;
+      if new_state = 'running' then select ${leaseExpiry} into its_expiry from holdfast_job ${whereJob}; end if;
       ${updateJob} set seq = new_seq, state = new_state, status = new_status, entries = its_entries,
         changed = if(new_status = its_status, changed, in_now),
         pinned = one.pin is not null or (is_pinned and one.move <> 'retry'),
@@ -204,7 +204,7 @@ const apply = `
           when new_state = 'running' then greatest(due, coalesce(its_expiry, 0))
           else due end,
         retain_ms = if(one.move = 'end', one.ms, retain_ms)
-        ${ofJob};
+        ${whereJob};
       set its_state = new_state, its_status = new_status;`
 
 /** Appends `outcome state status entries;` to `out_written` for each write. The move `probe` is a renewal that writes nothing. */
