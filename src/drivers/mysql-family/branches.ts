@@ -9,7 +9,7 @@ import { sqlBranches } from '../shared/branches/sql-branches.ts'
 import { type Mysql2Pool, mariadbError } from './client.ts'
 import { type Mysql2Transaction, mysqlSession } from './database.ts'
 import type { Product } from './server/errors.ts'
-import { isSupportedVersion } from './server/findings.ts'
+import { isSupportedVersion } from './server/preflight.ts'
 
 const unknownXid = 1397
 

@@ -19,14 +19,14 @@ import {
   type StatementOptions,
 } from './server/checked-connections.ts'
 import { errnoOf, type Product } from './server/errors.ts'
+import { type Mysql2Pool, queryRows, rowOptions } from './server/mysql2.ts'
 import {
   findRefusalReason,
   readSettings,
   type ServerSettings,
   serverFindings,
   serverKindOf,
-} from './server/findings.ts'
-import { type Mysql2Pool, queryRows, rowOptions } from './server/mysql2.ts'
+} from './server/preflight.ts'
 
 export { toMysqlError as mariadbError } from './server/errors.ts'
 export type { Mysql2Pool, Mysql2PoolConnection } from './server/mysql2.ts'

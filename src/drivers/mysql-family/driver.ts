@@ -26,7 +26,7 @@ import { mysqlRecords } from './records.ts'
 import { mariadbStoreSchema, mysqlStoreSchema } from './schema.ts'
 import { type Product, toMysqlError } from './server/errors.ts'
 import { examineServer } from './server/examine.ts'
-import { readMoveMarker, requireNotMoved } from './server/move-mark.ts'
+import { readMoveMarker, requireNotMoved } from './server/move-marker.ts'
 import { corePool } from './server/mysql2.ts'
 import { createUrlPool } from './server/url-pool.ts'
 

@@ -4,7 +4,7 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import type { LogEntry } from '../../ports/log-store.ts'
 import type { Product } from './server/errors.ts'
-import type { ServerSettings } from './server/findings.ts'
+import type { ServerSettings } from './server/preflight.ts'
 
 /**
  * The most characters in one call. JSON needs up to six bytes for a character, and the server's default packet holds 16

@@ -6,7 +6,7 @@ import type { AddResult, JobBatchStore, Locked, NewJob } from '../../../ports/jo
 import { hasEnded, neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { TransactionPart } from '../../../ports/transaction.ts'
 import type { MysqlStatements } from '../client.ts'
-import { callProcedure, isLockTimeout } from './call.ts'
+import { callProcedure, isLockTimeout } from './call-procedure.ts'
 import { outcomesVariable } from './procedures/add.ts'
 import { encodeTags, type TagDigests } from './tags.ts'
 

@@ -15,7 +15,7 @@ import { optionalText, toStoredJob } from '../../shared/jobs/job-rows.ts'
 import { allowedStateList, keepsLaterEntries, repeatKeyOf } from '../../shared/jobs/write-rules.ts'
 import type { MysqlStatements } from '../client.ts'
 import type { Rows } from '../server/mysql2.ts'
-import { callProcedure, isLockTimeout } from './call.ts'
+import { callProcedure, isLockTimeout } from './call-procedure.ts'
 import { encodeTags, type TagDigests } from './tags.ts'
 
 export interface ScopedExchange {

@@ -8,7 +8,7 @@ import type { LogEntry, Position, StoredEntry } from '../../../ports/log-store.t
 import type { LogEntries, PageResponse } from '../../shared/logs/log-engine.ts'
 import type { MysqlConnection } from '../client.ts'
 import { splitIntoPackets } from '../packets.ts'
-import type { LogHandles, NumericColumn, Watermark } from './known-logs.ts'
+import type { LogHandles, NumericColumn, Watermark } from './handles.ts'
 import { numberBefore } from './tables.ts'
 
 export interface LogAccess {

@@ -4,7 +4,7 @@
 import type { Position } from '../../../ports/log-store.ts'
 import type { LogGroups, PartitionClaim } from '../../shared/logs/log-engine.ts'
 import { formatPosition, type LogAccess } from './entries.ts'
-import type { LogHandle, NumericColumn, Watermark } from './known-logs.ts'
+import type { LogHandle, NumericColumn, Watermark } from './handles.ts'
 
 interface ClaimRow {
   readonly part: number

@@ -17,7 +17,7 @@ import type { Definition } from '../procedure.ts'
 import { mysqlLogEntries } from './entries.ts'
 import { groupTables } from './group-tables.ts'
 import { mysqlLogGroups } from './groups.ts'
-import { createLogHandles, type NumericColumn } from './known-logs.ts'
+import { createLogHandles, type NumericColumn } from './handles.ts'
 import { entryTables } from './tables.ts'
 
 export const logTables: readonly Definition[] = [...entryTables, ...groupTables]

@@ -10,8 +10,8 @@ import { mysqlJobSchemas } from '../jobs/schema.ts'
 import { mariadbStoreSchema, mysqlStoreSchema } from '../schema.ts'
 import { createCheckedConnections } from './checked-connections.ts'
 import type { Product } from './errors.ts'
-import { readSettings, serverFindings, serverKindOf } from './findings.ts'
 import type { Mysql2Pool } from './mysql2.ts'
+import { readSettings, serverFindings, serverKindOf } from './preflight.ts'
 
 export async function examineServer(
   pool: Mysql2Pool,

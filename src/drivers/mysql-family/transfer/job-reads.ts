@@ -13,8 +13,8 @@ import type { MysqlValue } from '../client.ts'
 import { storedJobColumns } from '../jobs/procedures/leases.ts'
 import { idText, isRetained } from '../jobs/sql.ts'
 import { statementsFor } from '../procedure.ts'
-import { serverKindOf } from '../server/findings.ts'
 import type { Rows } from '../server/mysql2.ts'
+import { serverKindOf } from '../server/preflight.ts'
 import type { MysqlTransferContext } from './context.ts'
 
 type Row = Rows[number]

@@ -5,7 +5,7 @@
 import type { JobRow, JobTransferTables, PageRows } from '../../shared/jobs/job-transfer.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { MysqlConnection, MysqlValue } from '../client.ts'
-import { callProcedure } from '../jobs/call.ts'
+import { callProcedure } from '../jobs/call-procedure.ts'
 import { invalidateCountStatement } from '../jobs/counts.ts'
 import { keyRetentionMs } from '../jobs/procedures/add.ts'
 import { createTagDigests, type TagDigests } from '../jobs/tags.ts'

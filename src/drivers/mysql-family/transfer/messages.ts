@@ -3,8 +3,8 @@
  */
 import type { MessageTables } from '../../shared/transfer/message-tables.ts'
 import type { MysqlValue } from '../client.ts'
-import { serverKindOf } from '../server/findings.ts'
 import { toMysqlStatement } from '../server/mysql-syntax.ts'
+import { serverKindOf } from '../server/preflight.ts'
 import type { MysqlTransferContext } from './context.ts'
 
 export interface MysqlMessageTables extends MessageTables {

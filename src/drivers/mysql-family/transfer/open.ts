@@ -17,7 +17,7 @@ import { mysqlJobSchemas } from '../jobs/schema.ts'
 import { nowUs } from '../procedure.ts'
 import { mariadbStoreSchema, mysqlStoreSchema } from '../schema.ts'
 import type { Product } from '../server/errors.ts'
-import { serverKindOf } from '../server/findings.ts'
+import { serverKindOf } from '../server/preflight.ts'
 import { mysqlCollections } from './index.ts'
 import { mysqlAdditions, mysqlRecordItems } from './records.ts'
 
