@@ -144,7 +144,7 @@ export async function advisoryLeases(
     }
     if (pendingAcquires.has(name)) return toRefusal(request)
     const sentMs = clock.monotonicMs()
-    const pending = { attemptId, isOver: false }
+    const pending = { attemptId, isWithdrawn: false }
     pendingAcquires.set(name, pending)
     try {
       const row = await current.query<TokenRow>(lockStatement, [keyOf(name), attemptId, holder])

@@ -56,7 +56,7 @@ export const advanceSql: string = `
   SELECT ?1, ?2, ?3, count(*) FROM ${afterWatermark('?1', '?2')} AND changed < ?3
   ON CONFLICT DO UPDATE SET watermark = max(watermark, excluded.watermark), jobs = jobs + excluded.jobs`
 
-type Statements = Pick<JobTables, 'read' | 'change'>
+type Statements = Pick<JobTables, 'read' | 'write'>
 
 /** Moves the watermarks of a name in short transactions. Workers drain `waiting`, so a row for it would only cost them writes. */
 async function advanceWatermarks({ read, write }: Statements, scope: string): Promise<void> {
