@@ -41,7 +41,7 @@ export async function attempt(config: ConsumerConfig, claim: Claim): Promise<voi
   const { job, attemptsMax = config.attemptsMax } = claim
   const startedAtMs = Math.round(runtime.clock.wallMs())
   const decoded = readInput(config, claim)
-  if ('lacks' in decoded) return skipJob(core, claim, decoded)
+  if ('skipReason' in decoded) return skipJob(core, claim, decoded)
   if (job.attempt > attemptsMax) return failExhaustedJob(config, claim)
   const context = new AttemptContext(core, claim, attemptsMax)
   core.internals.recorder.countStart(name, job)
@@ -186,7 +186,7 @@ function withTimeout(
 async function skipJob(
   core: JobClient,
   claim: Claim,
-  { lacks: reason, version }: { lacks: string; version?: number },
+  { skipReason: reason, version }: { skipReason: string; version?: number },
 ): Promise<void> {
   const { node, name } = core.options
   const { id, createdAtMs } = claim.job

@@ -40,7 +40,7 @@ async function recordCrash(config: ConsumerConfig, claim: Claim): Promise<void> 
   const { id, receipt } = claim.job
   const attempt = claim.job.attempt - 1
   const decoded = readInput(config, claim)
-  if (attempt === 0 || 'lacks' in decoded || claim.journalLength >= entriesMax) return
+  if (attempt === 0 || 'skipReason' in decoded || claim.journalLength >= entriesMax) return
   const earlier = await readEntriesSinceRetry(core, id)
   // The attempt failed with an ordinary error, or an earlier worker has recorded the crash.
   if (earlier.some((entry) => endsAttempt(entry) && entry.attempt === attempt)) return
