@@ -37,7 +37,7 @@ export interface Batch {
   readonly hasMore: boolean
 }
 
-/** A longer line is cut into pieces. */
+/** A longer line is split. */
 export const batchBytesMax = 524_288
 /** How far the clocks of collectors and readers may differ. */
 export const clockSkewMaxMs = 300_000

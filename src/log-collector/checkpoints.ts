@@ -1,13 +1,13 @@
 /**
  * Checkpoints of log files: one record for each stream, which is the content of one file under all its names.
  *
- * Streams are numbered without gaps, and every write is a compare-and-set. So two collectors of the same files agree on
- * streams and batches without a lease: the one that knows less meets a conflict.
+ * Streams are numbered without gaps, and every write is a compare-and-set. Two collectors of the same files therefore agree on
+ * streams and batches without a lease, because the one with stale state gets a conflict.
  */
 import { FormatTooNewError } from '../errors.ts'
 import type { RecordStore } from '../ports/record-store.ts'
 
-/** This is a format. */
+/** This is a stored format. */
 export interface FileCheckpoint {
   readonly format: 1
   readonly number: number
@@ -33,7 +33,7 @@ export interface FileCheckpoint {
 }
 
 export interface FileCheckpoints {
-  /** By rising number. */
+  /** Returns them in ascending order of `number`. */
   load(): Promise<FileCheckpoint[]>
   isStored(checkpoint: FileCheckpoint): boolean
   /** Safe to repeat. @returns `false` if another collector has written: load again. */
@@ -77,7 +77,7 @@ export function fileCheckpoints(
       const write = { ...placeOf(checkpoint), value: JSON.stringify(checkpoint) }
       let version = await records.put(write)
       if (version === undefined) {
-        // An earlier attempt with an unknown outcome may be what stands in the way.
+        // The conflict may come from our own earlier attempt with an unknown outcome.
         const stored = await records.get(space, write.key)
         if (stored?.value !== write.value) return false
         version = stored.version

@@ -50,7 +50,7 @@ const unranked = {
   limit: pageLength,
 }
 
-/** Ends the wait for the store, not the work. */
+/** A timeout or abort ends the wait, but does not cancel the work. */
 export function inTime<Answer>(
   timers: Timers,
   name: string,
@@ -108,7 +108,10 @@ export function chunkStore(node: HoldfastNode, name: string, machine: string): C
     work: (shard: SearchShard) => Promise<Answer>,
   ) => inTime(timers, name, { signal, timeoutMs: readTimeoutMs }, ask(work))
 
-  /** An engine sorts all matches. So this asks for one hour, and only after finding nothing for a day, and then for all. A selective query asks for all at once. */
+  /**
+   * An engine sorts all matches, so this queries one hour at a time. After empty results it widens the query to a day, and
+   * then to all time. A selective query covers all time at once.
+   */
   async function* list({ equal, sinceMs, untilMs, signal, isSelective }: ChunkQuery) {
     const few =
       isSelective && (await read(signal, async (shard) => shard.lookup?.(equal, groupLength)))

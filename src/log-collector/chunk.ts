@@ -31,7 +31,7 @@ export interface ChunkSummary {
   readonly body?: string | undefined
 }
 
-/** Time and position are distances from the line before. */
+/** Time and position are deltas from the previous line. */
 type Row = [laterMs: number, furtherBytes: number, level: number, length: number]
 type Header = [machine: string, file: string, stream: string, rows: Row[]]
 /** The three strings at the start of a header. */
@@ -40,7 +40,7 @@ const headerNames = /^\[(?:"(?:[^"\\]|\\.)*",){3}/
 export const minuteMs = 60_000
 export const hourMs = 3_600_000
 export const dayMs = 86_400_000
-/** A chunk ends with the line that passes it. */
+/** A chunk ends with the line that crosses this size. */
 const chunkBytes = 65_536
 const largest = 9e14
 

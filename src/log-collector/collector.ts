@@ -20,14 +20,14 @@ export interface CollectorOptions {
   readonly everyMs: number
   readonly zone: ReadOptions['zone']
   readonly signal: AbortSignal
-  /** Must bear repeating. */
+  /** Must be idempotent. */
   send(batch: Batch): Promise<void>
   /** For how long `send` is certain to fail. */
   readonly pauseMs?: (() => number) | undefined
 }
 
 export interface LogStats {
-  /** With the rotated ones. */
+  /** The number of files, including rotated ones. */
   readonly files: number
   /** What the last scan saw in plain files beyond their checkpoints. */
   readonly lagBytes: number
@@ -38,7 +38,7 @@ export interface LogStats {
 }
 
 export interface Collector {
-  /** Until the signal aborts. */
+  /** Runs until the signal aborts. */
   run(): Promise<void>
   /** Resolves when the complete lines that the files have now are stored, or `run` has ended. */
   flush(isFinal?: boolean): Promise<void>
@@ -47,7 +47,7 @@ export interface Collector {
   failure(): unknown
 }
 
-/** What a collector knows from loading the checkpoints until it meets a conflict. */
+/** The collector's state, from loading the checkpoints until the first conflict. */
 interface Session extends CollectorOptions {
   readonly node: HoldfastNode
   readonly patterns: FilePatterns
@@ -55,7 +55,7 @@ interface Session extends CollectorOptions {
   readonly checkpoints: FileCheckpoints
   /** Repeats the work until it succeeds. */
   retried<Result>(work: () => Promise<Result>, pauseMinMs?: () => number): Promise<Result>
-  /** Scans while it waits. */
+  /** Keeps scanning for files while it waits for the work. */
   scanning(work: Promise<unknown>): Promise<void>
   lost(bytes: number): void
 }
@@ -131,7 +131,10 @@ async function nextBatch(
   return undefined
 }
 
-/** One batch of each file; small ones share commits. A file waits for those rotated before it. @returns whether more is there. */
+/**
+ * Delivers one batch of each file, and small ones share commits. A file waits for those rotated before it.
+ * @returns whether more data is ready.
+ */
 async function round(session: Session, flush: ReadOptions['flush']): Promise<boolean> {
   const behind = new Set<string>()
   const group = new Map<string, [Tail, Batch]>()
@@ -176,7 +179,7 @@ export function collector(node: HoldfastNode, options: CollectorOptions): Collec
   let wake = (): void => {}
   signal.addEventListener('abort', () => wake())
 
-  /** Once a minute for each path. */
+  /** Reports each path at most once a minute. */
   function failed(path: string, error: unknown): undefined {
     const nowMs = clock.monotonicMs()
     if (nowMs > reported.untilMs) reported = { untilMs: nowMs + 60_000, paths: new Set() }

@@ -18,7 +18,7 @@ export interface FilePatterns {
   find(): Promise<FoundFile[]>
 }
 
-/** With the rotated ones. Past it the oldest are left out. */
+/** The limit includes rotated files. Above it, the oldest are skipped. */
 const filesMax = 4_096
 const rotationSuffix = /(?:\.(\d{1,4})|[.-]\d{4}-?\d\d-?\d\d[\d_-]*)?(?:\.gz)?$/
 

@@ -134,7 +134,7 @@ export function fileTracker(
       assign(tail, file, fingerprint)
       return true
     })
-    // What cannot be read at the moment is not gone.
+    // A file that is unreadable for the moment does not count as gone.
     if (isSame === undefined) tail.seenAtMs = clock.monotonicMs()
     if (isSame !== false) return true
     Object.assign(tail, { file: undefined, fileId: '', finished: undefined })

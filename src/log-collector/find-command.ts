@@ -13,7 +13,7 @@ export interface FoundLogs extends LogStats {
   readonly lines: readonly (Omit<LogLine, 'at'> & { readonly atMs: number })[]
   /** For `after`, if there are older lines. */
   readonly next: string | undefined
-  /** Of all lines, whatever was searched for. The last minute is that of `nowMs`. */
+  /** The counts of all lines, regardless of the search. The last minute is that of `nowMs`. */
   readonly minutes: readonly LevelCounts[]
   readonly nowMs: number
   readonly retainMs: number
@@ -29,7 +29,7 @@ interface Source {
 
 const linesMax = 100
 const minutesShown = 30
-/** Of the lines as JSON. A longer page ends early, so that it fits an answer. */
+/** The length of the lines as JSON. A longer page ends early, so that it fits into a response. */
 const pageLengthMax = 200_000
 
 const cut = (text: string): string => (text.length > 4_000 ? `${text.slice(0, 4_000)}…` : text)
@@ -37,7 +37,7 @@ const cut = (text: string): string => (text.length > 4_000 ? `${text.slice(0, 4_
 export function findCommand({ find, byMinute, stats, retainMs, clock }: Source): Command {
   return async (input, { signal }): Promise<FoundLogs> => {
     const { text = '', level, trace, process, after } = Object(input)
-    // Taken first: without lag now, the answer has all that the collector has seen.
+    // Read before the search, so that zero lag means the result has all that the collector has seen.
     const before = stats()
     const lines: FoundLogs['lines'][number][] = []
     let length = 0

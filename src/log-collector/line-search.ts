@@ -87,7 +87,7 @@ export async function countLines(
 }
 
 export interface LogLine {
-  /** For `after`. */
+  /** Pass it as `after` to get the next page. */
   readonly id: string
   /** The line's own time; without one, that of its neighbour or of its collection. */
   readonly at: Date
@@ -106,7 +106,7 @@ export interface LogLine {
 
 export interface LogFilter extends Waiting {
   readonly since?: Date | undefined
-  /** Exactly this one. */
+  /** Only lines of exactly this level. */
   readonly level?: LogLevel | undefined
   /** 32 hex digits. */
   readonly trace?: string | undefined

@@ -62,7 +62,10 @@ function hasWord(text: string, word: string): boolean {
   return false
 }
 
-/** Has a line all of these words? @param words from the analyzer. */
+/**
+ * Returns a test of whether a line has all of these words.
+ * @param words the output of the analyzer.
+ */
 export function wordFilter(words: readonly string[]): (raw: string) => boolean {
   if (words.length === 0) return () => true
   return (raw) => {

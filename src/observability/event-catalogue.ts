@@ -1,9 +1,10 @@
 /**
- * The event catalogue: every event that Holdfast tells, with its level and its sentence for people.
+ * The event catalogue: every event that Holdfast emits, with its level and its message template.
  *
- * A sentence says what happened, to which name and id, and what happens next. `{field}` stands for a field of the
- * event. What is in brackets is left out if a field in it is missing, so that an older or a shorter event still
- * reads well. `{next}` is what comes next: `retry in 2 s`, by `retryMs`, or the field `next`. `docs/reference/events.md` is made from this file by `scripts/events-page.mjs`.
+ * A message says what happened, to which name and id, and what happens next. `{field}` stands for a field of the event. Text
+ * in brackets is left out if a field in it is missing, so that an event with fewer fields still reads well. `{next}` becomes
+ * `retry in 2 s` from `retryMs`, or else the field `next`. `scripts/events-page.mjs` generates `docs/reference/events.md` from
+ * this file.
  */
 
 import { computeSections } from './events/compute.ts'
@@ -22,7 +23,7 @@ import type { Fields } from './observer.ts'
 
 export type { EventDescription, EventLevel }
 
-/** By topic, for the page. */
+/** Grouped by topic, as on the reference page. */
 export const eventSections: Readonly<Record<string, Section>> = {
   'Node, tasks and retries': node,
   'Alerts and the inspector': alerts,
@@ -55,7 +56,7 @@ export function describeEvent(name: string): EventDescription | undefined {
   return catalogue.get(name)
 }
 
-/** Events of strangers' features are `info`: only their authors know what is serious. */
+/** Third-party events are `info`, because only their authors know how serious they are. */
 export function levelOf(name: string, fields: Fields = {}): EventLevel {
   const known = catalogue.get(name)
   if (known === undefined) return 'info'

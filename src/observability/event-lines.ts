@@ -1,14 +1,14 @@
 /**
- * Rate limiting of log lines: of equal events only the first few become lines, the rest is counted and told in one
- * line at the end of the interval. So a dead database is a handful of lines, not a flood that hides the cause.
+ * Rate limiting of log lines. Only the first few similar events are written. The rest are counted and summarized in one line
+ * at the end of the interval, so that an outage does not flood the log and hide its cause.
  */
 import { describeEvent, type EventLevel, levelOf } from './event-catalogue.ts'
 import { duration, eventSentence, oneLine } from './event-sentence.ts'
 import type { Fields } from './observer.ts'
 
-/** Lines of equal events in one interval. */
+/** The most lines for one group in one interval. */
 const linesMax = 5
-/** Kinds that are told apart in one interval; past it, those that come new count as one. */
+/** The most groups in one interval. Further events share an overflow group. */
 const kindsMax = 50
 export const intervalMs = 10_000
 
@@ -20,18 +20,21 @@ interface Kind {
 }
 
 export interface EventLines {
-  /** @returns the line, or `undefined` for what is not loud or only counted. */
+  /** @returns the line, or `undefined` if the event's level is not logged or the line is suppressed. */
   line(name: string, fields?: Fields): string | undefined
-  /** Ends the interval. @returns a line for each kind of which more came than was told. */
+  /**
+   * Ends the interval.
+   * @returns a line for each group with suppressed events.
+   */
   gathered(): string[]
 }
 
-/** @param wallMs the time that stands in front of each line. */
+/** @param wallMs gives the timestamp of each line. */
 export function eventLines(wallMs: () => number): EventLines {
   const kinds = new Map<string, Kind>()
   let others = otherKinds()
 
-  /** Equal are events of one name and level about the same queue, saga, service or lock. */
+  /** A group is the events of one name and level about the same queue, saga, service or lock. */
   function kindOf(name: string, level: EventLevel, fields: Fields): Kind {
     const about = subjectOf(fields)
     const key = `${level} ${name} ${about}`

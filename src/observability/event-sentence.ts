@@ -1,6 +1,6 @@
 /**
- * Formatting of events for people: the sentence of the catalogue, filled with the event's fields. Texts come from
- * outside, so control characters are taken out: none can begin a line of its own or colour a terminal.
+ * Formats an event by filling its message template with its fields. Values are untrusted, so control characters are removed,
+ * which prevents forged log lines and terminal escapes.
  */
 import { errorText } from '../errors/describe-error.ts'
 import { redact } from '../errors/redact.ts'
@@ -12,7 +12,7 @@ const valueLengthMax = 300
 const explanationLengthMax = 1_000
 const othersMax = 12
 
-/** Features name the same thing by its role; the sentence asks for one of these names. */
+/** The fields that are used if an event lacks the one that its template names. */
 const otherNames: Readonly<Record<string, readonly string[]>> = {
   error: ['reason', 'message', 'why', 'cause'],
   queue: ['name'],
@@ -32,7 +32,7 @@ export function fieldsOf(sentence: string): string[] {
   return [...new Set([...sentence.matchAll(/\{(\w+)/g)].map(([, name = '']) => name))]
 }
 
-/** Text, a field, or what stood in brackets. */
+/** Literal text, a field, or an optional group in brackets. */
 type Part = string | { readonly field: string; readonly otherwise: string } | Part[]
 
 const parsed = new Map<string, readonly Part[]>()
@@ -110,7 +110,7 @@ function asText(value: unknown): string {
   try {
     return JSON.stringify(value) ?? '?'
   } catch {
-    return '?' // circular, or with a bigint: not what fields may be, but no reason to fail
+    return '?' // a cycle or a bigint is invalid in fields, but must not make logging fail
   }
 }
 

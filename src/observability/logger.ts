@@ -8,7 +8,7 @@ import type { Observer } from './observer.ts'
 
 type Log = (fields: object, text: string) => void
 
-/** Any logger with pino's methods. What has no method of its own goes to `info`. */
+/** Any logger with pino's methods. A level without a method goes to `info`. */
 export interface LoggerTarget {
   info: Log
   readonly debug?: Log

@@ -1,7 +1,6 @@
 /**
- * The observer is how code says what it does, without knowing who listens: events for what happened once,
- * counters and measurements for how much, spans for how long and because of what, and snapshots for what is
- * true right now. Nobody listening costs one call.
+ * The observer interface, through which code reports events, counters, measurements, spans and snapshots of its current state.
+ * Without a listener, a report costs one call.
  */
 
 import { errorFields } from '../errors/describe-error.ts'
@@ -11,8 +10,8 @@ import type { Runtime } from '../runtime/runtime.ts'
 
 export interface Observer {
   /**
-   * Something happened, in the past tense: `leaseLost`. Fields are JSON and small; never secrets. Its level and
-   * its sentence for people stand in `event-catalogue.ts`.
+   * Reports an event, named in the past tense: `leaseLost`. Fields are small JSON values, and never secrets. Its level and
+   * message are in `event-catalogue.ts`.
    */
   event(name: string, fields?: Fields): void
   /** Adds to a counter. `by` is 0 or more, default 1. Labels have few values. */
@@ -31,20 +30,20 @@ export interface Observer {
     outer?: Span,
   ): Promise<Result>
   /**
-   * Offers a view of live objects under `section`, read only on request. It must be bounded and JSON
-   * (64-bit values as text). While it has not answered, its last answer is shown, for ten seconds.
-   * @returns withdraws the view.
+   * Publishes a view of live state under `section`, which is read only on request. It must be bounded JSON, with 64-bit values
+   * as text. While a read is pending, the previous value is shown for up to ten seconds.
+   * @returns a function that removes the view.
    */
   snapshot(section: string, read: () => unknown | Promise<unknown>): () => void
   /**
-   * Offers something that is done on request only, named like a section: `traces/find`. Input and output are JSON, within
-   * `commandLimits`. The input comes from outside, unchecked.
-   * @returns withdraws the offer.
+   * Registers a command, named like a section: `traces/find`. Input and output are JSON, within `commandLimits`. The input is
+   * untrusted and not validated.
+   * @returns a function that removes the command.
    */
   command(name: string, options: { readonly access: CommandAccess }, run: Command): () => void
   /** Called once by `holdfast()`, for an observer that needs the node's clock or offers commands. */
   attach?(node: ObservedNode): void
-  /** Its spans take the ids of other tracers, so it is told last. */
+  /** Set if its spans reuse the ids of other tracers. It is then called last. */
   readonly adoptsIds?: boolean
 }
 
@@ -58,21 +57,21 @@ export interface ObservedNode {
 
 /** `act`: it changes something, or shows bodies, inputs or heaps. */
 export type CommandAccess = 'view' | 'act'
-/** `signal` aborts when the caller's time is over. */
+/** `signal` aborts when the caller times out. */
 export type Command = (input: unknown, context: { readonly signal: AbortSignal }) => unknown
 
 export type Labels = Readonly<Record<string, string>>
 export type Fields = Readonly<Record<string, unknown>>
 
 export interface SpanOptions {
-  /** What the span does for whom, in OpenTelemetry's words. Default `internal`. */
+  /** The span kind of OpenTelemetry. Default `internal`. */
   readonly kind?: 'internal' | 'client' | 'server' | 'producer' | 'consumer'
   readonly attributes?: Fields
-  /** What caused it, if that ran elsewhere: the `traceparent` that came with the call or the message. */
+  /** The remote parent: the `traceparent` that came with the call or the message. */
   readonly parent?: string | undefined
   /** The `tracestate` that came with `parent`. */
   readonly tracestate?: string | undefined
-  /** Of a batch, which has no one parent: the `traceparent` of each message. */
+  /** The `traceparent` of each message of a batch, which has no single parent. */
   readonly links?: readonly string[]
 }
 
@@ -86,7 +85,7 @@ export interface Span {
   rename?(name: string): void
 }
 
-/** What the work gets while nobody looks at its span. */
+/** The span that work gets when tracing is off. */
 export const noSpan: Span = { traceparent: undefined, set() {} }
 
 /** An observer that ignores everything. */
@@ -160,7 +159,7 @@ function withdrawBoth(one: (() => void) | undefined, other: () => void): () => v
   }
 }
 
-/** Spans are on the path of every call, so who makes none costs none. */
+/** Spans are on the path of every call, so an observer without `span` adds no wrapper. */
 function spansOf(first: Partial<Observer>, next: Observer): Observer['span'] {
   if (first.span === undefined) return next.span
   const span: Observer['span'] = first.span.bind(first)

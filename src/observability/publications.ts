@@ -1,6 +1,5 @@
 /**
- * Publications: the snapshot sections and the commands that one process offers. They cost an entry in a map until
- * somebody asks.
+ * The snapshot sections and commands that one process publishes. Each costs only a map entry until it is used.
  */
 import { errorText } from '../errors/describe-error.ts'
 import {
@@ -38,9 +37,12 @@ export type CommandResult = { readonly json: string } | { readonly error: Comman
 type Listener = Pick<Observer, 'event' | 'count' | 'measure'>
 
 export interface Publications extends Listener, Pick<Observer, 'snapshot' | 'command'> {
-  /** Sets the one listener that derives sections from what happens. @returns removes it. */
+  /**
+   * Sets the one listener that derives sections from events and metrics.
+   * @returns a function that removes it.
+   */
   listen(listener: Listener): () => void
-  /** Calls `heard` for each event of this name, for as long as the node lives. */
+  /** Calls back for each event of this name, for as long as the node lives. */
   onEvent?(name: string, heard: () => void): void
   /** Does not wait for an engine that hangs. A section that fails, or hangs for long, is `{ error }`. */
   read(): Promise<Sections>
@@ -56,7 +58,7 @@ export const commandLimits = {
   timeoutMsMax: 600_000,
 } as const
 
-/** @param runtime asked at the first read, since a runtime is made after its observer. */
+/** @param runtime is called at the first read, because a runtime is created after its observer. */
 export function publications(runtime: () => Pick<Runtime, 'clock' | 'timers'>): Publications {
   const sections = new Map<string, Section>()
   const commands = new Map<string, { readonly access: CommandAccess; readonly run: Command }>()
@@ -122,7 +124,7 @@ export function commandFailure(error: unknown): { readonly error: CommandFailure
   return { error: { code, message, outcome: outcomeOf(error) } }
 }
 
-/** The latest offer of a name counts. */
+/** A later registration replaces an earlier one of the same name. */
 function offer<Entry>(offers: Map<string, Entry>, name: string, entry: Entry): () => void {
   offers.set(name, entry)
   return () => {

@@ -1,6 +1,6 @@
 /**
- * Snapshot sections, read within a time limit. Some ask an engine, and the console is needed most when that engine hangs: so
- * a section that is late delays none of another kind, and is not asked again before it has answered.
+ * Reads snapshot sections within a time limit. Some query an engine, and the console is needed most when that engine hangs. So
+ * a slow section delays no section of another kind, and is not read again while a read is pending.
  */
 import { errorText } from '../errors/describe-error.ts'
 import type { Runtime } from '../runtime/runtime.ts'
@@ -23,12 +23,12 @@ type Named = readonly (readonly [name: string, section: Section])[]
 
 /** Less than the 400 ms for which the console waits for a process. */
 const waitMs = 200
-/** So long an answer stands in for a later one. A lane that stands still for so long has failed. */
+/** How long the last value is shown during a pending read. A lane without progress for this long has failed. */
 const lateMs = 10_000
 /** For each kind of section, such as `queues/…`: a thousand queues must not take all connections of a pool. */
 const lanesMax = 4
 
-/** A section that fails is `{ error }`. One whose first answer is on its way is left out. */
+/** A section that fails is `{ error }`. One whose first read is still pending is left out. */
 export function sectionReader({
   clock,
   timers,

@@ -1,8 +1,8 @@
 /**
- * The context of one attempt, made to cost little: most work never looks at its signal, and an
- * `AbortController` is the dearest part of a call, so it is made when somebody asks for it.
+ * The context of one attempt. Most work never reads its signal, and an `AbortController` is the most expensive part of a call,
+ * so it is created lazily.
  *
- * It is a class because a getter on a prototype is free, while one on an object literal is not.
+ * It is a class because a getter on a prototype costs nothing to create, unlike one on an object literal.
  */
 import type { Attempt, ExecuteOptions } from './executor.ts'
 
@@ -12,7 +12,7 @@ export class AttemptScope implements Attempt {
   #controller: AbortController | undefined
   #callerSignal: AbortSignal | undefined
   #callerAborted: (() => void) | undefined
-  /** Scopes follow each other directly, so that a call has one signal however many rules it passes. */
+  /** Scopes are linked directly, so that a call needs only one signal however many rules it passes. */
   #parent: AttemptScope | undefined
   #followers: Set<AttemptScope> | undefined
   #isFollowing = false
@@ -41,14 +41,14 @@ export class AttemptScope implements Attempt {
     return typeof this.#state === 'object' || (this.#state === 'running' && isAborted(this.#caller))
   }
 
-  /** The attempt gave its answer: stops following the caller. The signal never aborts from now on. */
+  /** Marks the attempt as complete and detaches it from its caller. The signal never aborts after this. */
   finish(): void {
     if (this.#state !== 'running') return
     this.#state = 'finished'
     this.#leave()
   }
 
-  /** Nobody wants the answer any more. */
+  /** Aborts this attempt and its children. */
   abort(reason: unknown): void {
     if (this.#state !== 'running') return
     this.#state = { reason }
@@ -94,7 +94,7 @@ export class AttemptScope implements Attempt {
   }
 }
 
-/** The two who may give up a run of a policy: its caller, and the policy when it stops. */
+/** Combines the two sources of cancellation for a run of a policy: the caller's signal and the policy's shutdown. */
 export class PolicyCaller implements ExecuteOptions {
   readonly own: AbortSignal | undefined
   readonly policy: AttemptScope
@@ -116,7 +116,7 @@ export class PolicyCaller implements ExecuteOptions {
   }
 }
 
-/** Has the caller given up? Between executors it costs no signal. */
+/** Whether the caller has aborted. It creates no signal if the caller is another executor. */
 export function isAborted(caller: ExecuteOptions): boolean {
   if (caller instanceof AttemptScope || caller instanceof PolicyCaller) return caller.isAborted
   return caller.signal?.aborted === true

@@ -1,5 +1,5 @@
 /**
- * The backoff of retries: its limits, and its own stream of chance. The shapes are in `runtime/backoff.ts`.
+ * Validates the backoff of retries, and gives it its own random stream. The formulas are in `runtime/backoff.ts`.
  */
 import { requireInteger, shownValue } from '../ports/arguments.ts'
 import { type MisuseContext, reportMisuse } from '../ports/options/misuse.ts'

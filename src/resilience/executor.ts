@@ -1,10 +1,9 @@
 /**
- * An executor runs work under one rule: give it this long, try it again, let only so many in. All have one shape, so
- * they stack: each runs the work, or the executor inside it.
+ * An executor runs work under one rule, such as a timeout, a retry or a concurrency limit. All executors have the same
+ * interface, so they compose.
  *
- * Cancellation is passed on, not enforced: when the caller aborts, the work's signal aborts, and the
- * work's own answer is awaited, because only the work knows whether it had any effect. What bounds a
- * work that ignores its signal is a `timeout`.
+ * Cancellation is cooperative. When the caller aborts, the work's signal aborts, but its result is still awaited, because only
+ * the work knows whether it had any effect. Use a `timeout` to bound work that ignores its signal.
  */
 import type { Observer } from '../observability/observer.ts'
 import type { Runtime } from '../runtime/runtime.ts'
@@ -27,7 +26,7 @@ export interface Attempt {
   readonly remainingMs: () => number | undefined
 }
 
-/** What the caller knows already: its own cancellation, deadline and attempt. */
+/** The caller's own signal, deadline and attempt number. */
 export type ExecuteOptions = Partial<Attempt>
 
 /**
@@ -57,7 +56,7 @@ export function compose(...executors: readonly Executor[]): Executor {
   }
 }
 
-/** No rule at all: what is left when nothing is composed. */
+/** Runs the work without any rule. */
 const direct: Executor = {
   async execute(work, options = {}) {
     const { attempt = 1, signal = never(), remainingMs = () => undefined } = options

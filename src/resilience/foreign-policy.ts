@@ -1,5 +1,5 @@
 /**
- * A policy of another library as a rule of ours: whatever has the `execute` of cockatiel.
+ * Adapts a policy of another library, which must have cockatiel's `execute`, to an executor.
  */
 
 import { afterPossibleEffect } from '../errors/inner-outcome.ts'

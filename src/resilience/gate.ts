@@ -1,6 +1,6 @@
 /**
- * Admission control: what lets a call in, or refuses it, and hears how it ended. Circuit breakers, bulkheads and limits
- * of concurrency are gates. They add one promise to a call, and nothing else.
+ * Admission control, shared by circuit breakers, bulkheads and concurrency limits. Each admits or rejects a call, and is told
+ * its outcome. This adds only one promise to a call.
  */
 import { innerOutcomeOf } from '../errors/inner-outcome.ts'
 import { isHoldfastError } from '../errors.ts'
@@ -11,9 +11,12 @@ import type { Attempt, ExecuteOptions, Executor } from './executor.ts'
 export type CallEnd = 'succeeded' | 'failed' | 'ignored'
 
 export interface Gate<Pass> {
-  /** Lets the call in, at once or later. @throws the refusal; then there is no `leave`. */
+  /**
+   * Admits the call, at once or later.
+   * @throws if it rejects the call. `release` is not called then.
+   */
   enter(attempt: AttemptScope): Pass | Promise<Pass>
-  /** Exactly once for each pass, however the call ended. Must not throw. */
+  /** Called exactly once for each permit, however the call ended. It must not throw. */
   leave(pass: Pass, end: CallEnd): void
 }
 
@@ -52,7 +55,7 @@ class GatedExecutor<Pass> implements Executor {
   }
 }
 
-/** Gates that follow one another become one, so that a call pays for one. */
+/** Merges adjacent admission executors, so that a call pays the overhead of only one. */
 export function joinGates(executors: readonly Executor[]): readonly Executor[] {
   const joined: Executor[] = []
   for (const executor of executors) {
@@ -123,13 +126,13 @@ function through<Pass, Result>(
   }, failed)
 }
 
-/** Answers of the business, mistakes of the caller, and refusals on this side. */
+/** Business refusals, cancellations and local rejections, which do not show an unhealthy server. */
 const innocentCodes: ReadonlySet<string> = new Set([
   ...['refused', 'cancelled', 'closed', 'lease-lost'],
   ...['circuit-open', 'limit-exceeded'],
 ])
 
-/** A call that somebody gave up is a failure only if it took too long. */
+/** An aborted call counts as a failure only if it timed out. */
 function endOf(error: unknown, attempt: AttemptScope): CallEnd {
   const reason = isAborted(attempt) ? attempt.signal.reason : error
   if (reason !== error && !isDeadline(reason)) return 'ignored'

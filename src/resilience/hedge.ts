@@ -1,6 +1,6 @@
 /**
- * Hedged requests: if no answer has come after a while, the same is asked again, and the first answer counts (J. Dean and
- * L. Barroso, "The Tail at Scale"). Only for what does no harm twice.
+ * Hedged requests: if a call is slow, a second one is sent, and the first success wins (J. Dean and L. Barroso, "The Tail at
+ * Scale"). The work must be idempotent.
  */
 import { afterPossibleEffect } from '../errors/inner-outcome.ts'
 import { CancelledError, outcomeOf } from '../errors.ts'
@@ -70,7 +70,7 @@ function race<Result>(
       resolve(value)
     }
 
-    /** A failure is the answer only if nobody else is still asked. */
+    /** The call fails only when no other attempt is still running. */
     function lost(scope: AttemptScope, error: unknown): void {
       running.delete(scope)
       scope.abort(error)

@@ -1,12 +1,12 @@
 /**
- * Work in flight: what was begun and has not ended, and a wait for its end when something stops.
+ * Counts work in flight, so that a graceful shutdown can wait for it.
  */
 import type { Timers } from '../runtime/clock.ts'
 import { notifier } from '../runtime/notifier.ts'
 
 export interface InFlight {
   readonly count: number
-  /** For those who have a `finally` already. */
+  /** An alternative to `run`, for callers that call `end` in their own `finally`. */
   begin(): void
   end(): void
   run<Result>(work: () => Promise<Result>): Promise<Result>

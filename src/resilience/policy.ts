@@ -129,7 +129,7 @@ function policyPart(
     },
   })
 
-  /** @throws the error itself, where another answer would hide it. */
+  /** @throws the original error if a fallback must not hide it. */
   async function answerInstead<Result>(
     error: unknown,
     fallback: (error: unknown) => Result | Promise<Result>,
@@ -171,7 +171,7 @@ function policyPart(
   }
 }
 
-/** The work, with errors whose outcome holds for all that it did. */
+/** Wraps the work so that the outcome of its errors describes the whole function, and not one inner call. */
 function asWhole<Result>(
   work: (attempt: Attempt) => Promise<Result>,
 ): (attempt: Attempt) => Promise<Result> {
@@ -188,7 +188,7 @@ function throwForWhole(error: unknown): never {
   throw isApplicationError(error) ? error : escapedError(error)
 }
 
-/** What the rules tell is told with the policy's name. */
+/** Adds the policy's name to events and metrics. */
 function named(observer: Observer, policy: string): Observer {
   return {
     event: (name, fields) => observer.event(name, { policy, ...fields }),

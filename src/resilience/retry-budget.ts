@@ -1,10 +1,8 @@
 /**
- * A retry budget is a purse that all callers of a service share. Every request puts a coin's fraction
- * in, every retry takes a whole coin out. While little fails, there is always a coin; when everything
- * fails, the purse is soon empty and the load on the sick service stays near that of the requests
- * themselves, instead of being multiplied by the number of attempts.
+ * A retry budget is a token bucket that all callers of a service share. Each request adds a fraction of a token, and each
+ * retry takes a whole one. During an outage the bucket empties, so retries cannot multiply the load on the failing service.
  *
- * Over any stretch of time: retries ≤ ratio · requests + minPerSecond · seconds + burstMax.
+ * In any interval: retries ≤ ratio · requests + minPerSecond · seconds + burstMax.
  *
  * The idea is Finagle's `RetryBudget`; see also the Google SRE book, chapter 21, "Retry budgets".
  */
@@ -16,16 +14,19 @@ export interface RetryBudgetOptions {
   readonly ratio?: number
   /** Retries allowed however few the requests, per second, 0 to 1_000. Default 1. */
   readonly minPerSecond?: number
-  /** The most that can be saved up, 1 to 100_000. Default 10. The purse starts full. */
+  /** The capacity of the bucket, 1 to 100_000. Default 10. It starts full. */
   readonly burstMax?: number
 }
 
 export interface RetryBudget {
-  /** A first attempt begins: pays in. */
+  /** Call this for each first attempt. */
   requested(): void
-  /** @returns whether one retry may be made, and if so takes its coin. */
+  /**
+   * Takes a token if there is one.
+   * @returns whether a retry is allowed.
+   */
   tryTake(): boolean
-  /** What could be taken now, for gauges. */
+  /** The number of tokens available now. */
   balance(): number
 }
 
@@ -42,7 +43,7 @@ export function retryBudget(
   let coins = burstMax
   let countedMs = clock.monotonicMs()
 
-  // Only retries look at the clock: a request that succeeds should not pay for one that does not.
+  // Only retries read the clock, which keeps successful requests cheap.
   function balance(): number {
     const nowMs = clock.monotonicMs()
     coins = Math.min(burstMax, coins + ((nowMs - countedMs) * minPerSecond) / 1_000)

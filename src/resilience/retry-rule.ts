@@ -1,19 +1,16 @@
 /**
- * The rule of every retry, of whole calls and of RPC attempts: the first question after a failure is "did it
- * happen?", and no option bends the answer for `invalid`.
+ * Decides from an error's outcome whether a call may be retried, for policies and for RPC. No option allows a retry after
+ * `invalid`.
  */
 import { innerOutcomeOf } from '../errors/inner-outcome.ts'
 import { isHoldfastError, type Outcome, outcomeOf } from '../errors.ts'
 
-/**
- * The business said no, the right is gone, the object is closed, the caller has left: each stays so. An open circuit stays
- * open for longer than a call should wait.
- */
+/** A retry cannot change these errors. An open circuit stays open for longer than a call should wait. */
 const finalCodes: ReadonlySet<string> = new Set([
   ...['refused', 'lease-lost', 'closed', 'cancelled', 'circuit-open'],
 ])
 
-/** After `not-applied` yes, unless it is final; after `unknown` only if the work bears repetition; else never. */
+/** Unless the error is final, a retry is allowed after `not-applied`, and after `unknown` if the work is idempotent. */
 export function mayRetry(error: unknown, idempotent: boolean): boolean {
   if (isHoldfastError(error) && finalCodes.has(error.code)) return false
   if (innerOutcomeOf(error) === 'invalid') return false

@@ -1,12 +1,6 @@
 /**
- * Trying again helps when the failure was passing and the work can bear being done twice; in every
- * other case it does harm. So the first question after a failure is always "did it happen?":
- *
- *   not-applied  try again
- *   unknown      try again only if the work is `idempotent`: the other side recognises a repetition
- *   invalid      never: the answer would be the same
- *
- * The second question is whether there is time, and the third whether the shared budget allows it.
+ * Retries with backoff. The outcome of the failure decides first: `not-applied` is retried, `unknown` only if the work is
+ * idempotent, and `invalid` never. A retry also needs enough time before the deadline, and a token from the shared budget.
  */
 
 import { errorFields, errorMessage } from '../errors/describe-error.ts'
@@ -49,7 +43,7 @@ export interface RetryExecutorOptions {
   readonly budget?: RetryBudget
   /** Replaces the rule by outcome, except that `invalid` is never retried. */
   readonly retryOn?: (error: unknown) => boolean
-  /** Does the other side do repeated work only once? Default `false`. */
+  /** Whether the work is safe to repeat. Default `false`. */
   readonly idempotent?: boolean
   /** An attempt is not begun with less time than this left before the deadline. Default 1. */
   readonly attemptMinMs?: number
@@ -58,7 +52,7 @@ export interface RetryExecutorOptions {
    * the caller gets the error at once. 0 to 86_400_000, default 60_000.
    */
   readonly retryAfterMaxMs?: number
-  /** Retry also when the caller's own request is a retry already? Default `false`: one layer retries. */
+  /** Whether to retry when the caller's own request is already a retry. Default `false`, so that only one layer retries. */
   readonly retryRetries?: boolean
   readonly observer?: Observer
 }
@@ -136,7 +130,7 @@ export function retryExecutor(
   requireBackoff(backoff)
   checkJitter({ observer }, 'backoff of a retry', backoff)
 
-  /** The pause before the next attempt, or why there is none. The budget is asked last: it pays. */
+  /** Returns the delay before the next attempt, or the reason to stop. The budget is checked last, because that takes a token. */
   function decide(
     failures: readonly unknown[],
     lastMs: number,
@@ -156,7 +150,7 @@ export function retryExecutor(
     return pauseMs
   }
 
-  /** Everything after the first failure: kept apart so that success does not pay for it. */
+  /** Handles everything after the first failure, which keeps the path of a success short. */
   async function again<T>(
     work: (context: AttemptScope) => Promise<T>,
     caller: ExecuteOptions,

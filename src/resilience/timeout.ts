@@ -1,6 +1,6 @@
 /**
- * A timeout is a promise about waiting, not about the work: after `timeoutMs` the caller goes on, and
- * what the work did or will still do is unknown. The work is told by its signal.
+ * A timeout limits the wait, not the work. After `timeoutMs` the caller continues and the work's signal aborts, but the work's
+ * outcome is unknown.
  */
 
 import { CancelledError, DeadlineExceededError } from '../errors.ts'

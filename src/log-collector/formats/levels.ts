@@ -4,7 +4,7 @@
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error'
 
-/** The order is a format. */
+/** The order is part of the stored format. */
 export const levels: readonly LogLevel[] = ['debug', 'info', 'warn', 'error']
 
 const names: Readonly<Record<LogLevel, string>> = {
@@ -35,7 +35,6 @@ function ofNumber(value: number): LogLevel {
   return levels[Math.min(3, Math.max(0, Math.floor(rank)))] as LogLevel
 }
 
-/** The value of a field. */
 export function levelOfField(value: unknown): LogLevel | undefined {
   if (typeof value === 'number') return ofNumber(value)
   if (typeof value !== 'string' || value.length > 100) return undefined

@@ -1,13 +1,14 @@
 /**
- * What an OTLP receiver says, in JSON or protobuf: a partial success, the reason for a refusal, and when to retry.
+ * Parses the response of an OTLP receiver, in JSON or protobuf: a partial success, the reason for a refusal, and when to
+ * retry.
  */
 import { parseFields } from '../../runtime/framing/protobuf.ts'
 import type { HttpAnswer } from '../../runtime/network.ts'
 
 export interface Verdict {
-  /** The records that a successful answer rejects. */
+  /** The number of records that a partial success rejects. */
   readonly rejected: number
-  /** The receiver's own words, or empty. */
+  /** The receiver's message, or empty. */
   readonly reason: string
   /** A web page, such as the login of a proxy, does not come from a receiver. */
   readonly isPage: boolean

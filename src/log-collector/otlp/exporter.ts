@@ -1,6 +1,6 @@
 /**
- * OTLP export of batches of lines: decides from each answer what is delivered, dropped or sent again. Delivery is at
- * least once; `log.record.uid` identifies duplicates.
+ * Exports batches of lines over OTLP, and decides from each response what is delivered, dropped or retried. Delivery is at
+ * least once, and `log.record.uid` identifies duplicates.
  */
 import { ConfigurationError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -18,14 +18,14 @@ export interface OtlpExporter {
   open(): Promise<unknown>
   /** Rejects if the batch must be sent again. A call with the same object continues after the lines that were delivered. */
   send(batch: Batch): Promise<void>
-  /** For how long the receiver still wants no request. */
+  /** The time left until the receiver accepts requests again. */
   pauseMs(): number
 }
 
 interface Progress {
   /** The lines that are still to be sent, in order. A piece that the receiver refuses is split. */
   readonly pieces: Batch['lines'][]
-  /** The answers with status 429 since the last delivery. */
+  /** The number of 429 responses since the last delivery. */
   throttles: number
 }
 

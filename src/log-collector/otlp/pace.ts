@@ -1,5 +1,6 @@
 /**
- * The pace of an OTLP export, which the batches of all files share: when the next request may go, and how large it may be.
+ * Throttles an OTLP export. It decides when the next request may be sent and how large it may be, for the batches of all
+ * files.
  */
 import { backoffMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -9,13 +10,13 @@ import type { CollectedLine } from '../batch-reader.ts'
 type Lines = readonly CollectedLine[]
 
 export interface Pace {
-  /** From a throttling answer to the first success after its pause. */
+  /** True from a throttling response until the first success after its pause. */
   isThrottled(): boolean
   /** What is left of the pause. */
   leftMs(): number
   /** Waits for a short pause to end. During a long one, rejects with its cause. */
   ready(signal: AbortSignal): Promise<void>
-  /** @param askedMs `Retry-After`, or 0 for exponential backoff. */
+  /** @param retryAfterMs 0 selects exponential backoff. */
   throttled(error: Error, askedMs: number): void
   accepted(): void
   /** Limits requests to half the size of these lines. The limit grows again with each accepted request. */

@@ -57,7 +57,10 @@ export async function sdkTransport({ url, headers }: OtlpTarget): Promise<OtlpTr
   }
 }
 
-/** Reads beside the exporter. @returns gives the answer if it has arrived whole. */
+/**
+ * Reads the response alongside the exporter.
+ * @returns a function that gives it if it has arrived completely.
+ */
 function read(response: IncomingMessage): () => HttpAnswer | undefined {
   const parts: Uint8Array[] = []
   let bytes = 0

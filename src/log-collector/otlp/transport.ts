@@ -26,7 +26,7 @@ export interface LogRecords {
 export interface OtlpTransport {
   /** Exports must not overlap. */
   readonly isSerial: boolean
-  /** Resolves with the answer, whatever its status. Rejects if there was none. */
+  /** Resolves with the response, whatever its status. Rejects if there was none. */
   post(records: LogRecords): Promise<HttpAnswer>
 }
 

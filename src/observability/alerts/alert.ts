@@ -1,9 +1,9 @@
 /**
- * Threshold alerts with hysteresis: a number is read again and again, and when it stays too high, the node's listeners, the
- * log, the console and a webhook hear of it once.
+ * Threshold alerts with hysteresis. A value is polled, and when it stays too high, the node's listeners, the log, the console
+ * and a webhook are notified once.
  *
- * Each process reads by itself, and reports its own changes as events. The webhook follows the state that all share.
- * Not promised: that a dead process raises anything. Prometheus can notice that.
+ * Each process polls by itself, and reports its own changes as events. The webhook follows the state that all processes share.
+ * A dead process raises no alert, so use Prometheus to detect that.
  */
 
 import { errorText } from '../../errors/describe-error.ts'
@@ -85,7 +85,7 @@ interface Answer extends Reading {
 
 const dayMs = 86_400_000
 const readTimeoutMs = 10_000
-/** With so many calls of `when` unanswered, no further one is made. */
+/** While this many calls of `when` are pending, no further one is made. */
 const unansweredMax = 10
 const largest = Number.MAX_SAFE_INTEGER
 

@@ -12,7 +12,7 @@ export interface Thresholds {
 
 export interface AlertState {
   readonly isRaised: boolean
-  /** Since when every reading has spoken for the other state. Monotonic. */
+  /** The monotonic time since which every reading has indicated the other state. */
   readonly changingSinceMs?: number
 }
 

@@ -1,6 +1,6 @@
 /**
- * Notifications of an alert, on their way into a webhook's store. That store may be the very thing that is down, so they
- * wait in memory and are sent again under the same id.
+ * Passes the notifications of an alert to a webhook's store. That store may be what is down, so they are buffered in memory
+ * and retried under the same id.
  */
 import { errorFields } from '../../errors/describe-error.ts'
 import { outcomeOf } from '../../errors.ts'

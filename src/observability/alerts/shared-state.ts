@@ -7,13 +7,13 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { AlertNotification, Notifications } from './notifications.ts'
 
-/** This is a format. */
+/** This is a stored format. */
 interface AlertRecord {
   readonly isRaised: boolean
   readonly sinceMs: number
   /** By process. A claim with `pendingSinceMs` does not raise the alert. */
   readonly claims: Readonly<Record<string, Claim>>
-  /** Until it is in the webhook's store. Another process repeats it if the sender has crashed. */
+  /** Kept until it is in the webhook's store. Another process sends it if the sender has crashed. */
   readonly unsent?: { readonly id: string; readonly data: AlertNotification } | undefined
 }
 
@@ -60,7 +60,7 @@ export function sharedState(node: HoldfastNode, name: string, alert: SharedAlert
   let isLocal = false
   /** Whether the record was raised when it was last read. */
   let shared = false
-  /** What this process has sent by itself since then. */
+  /** The state that this process has notified without the store since then. */
   let told: boolean | undefined
   let last = { own: '', atMs: Number.NEGATIVE_INFINITY }
   let syncing: Promise<void> | undefined

@@ -21,7 +21,7 @@ const slots = 60
 
 interface SlidingSum {
   add(by: number): void
-  /** Of the present slot and so many before it. */
+  /** Sums the current slot and `slotsBack` earlier ones. */
   sum(slotsBack: number): number
 }
 

@@ -5,7 +5,7 @@
 export type EventLevel = 'debug' | 'info' | 'warn' | 'error'
 
 export interface EventDescription {
-  /** `error`: someone must act, or work is lost. `warn`: it goes on by itself, but not as it should. */
+  /** `error`: someone must act, or work is lost. `warn`: the system continues by itself, but is degraded. */
   readonly level: EventLevel
   readonly sentence: string
   /** It ends a failure that was a warning, so it is written wherever that warning was. */

@@ -25,7 +25,7 @@ export const sagas: Section = {
     ...warn(
       '{saga}: step {step} of {id} {ending|failed}[ on attempt {attempt}[ of {attemptsMax}]][: {error}][; {next}]',
     ),
-    // The business said no: that is an answer, and no fault of the system.
+    // A business refusal is a result, not a fault of the system.
     except: { field: 'ending', value: 'refused', level: 'info' },
   },
   sagaCompensationFailed: error(

@@ -6,7 +6,7 @@ import type { Fields } from '../observer.ts'
 export interface Gauge {
   readonly name: string
   readonly help: string
-  /** One value, or one for each value of the label `state`. What is no number is left out. */
+  /** One value, or one for each value of the label `state`. Values that are not numbers are skipped. */
   readonly of: ((snapshot: Fields) => unknown) | readonly string[]
 }
 

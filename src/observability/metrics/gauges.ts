@@ -1,6 +1,6 @@
 /**
- * Gauges, read from the snapshots of features during a scrape. An engine that does not answer costs the scrape its gauges and
- * two seconds, and nothing else: an old value or a zero would look healthy.
+ * Gauges, read from the snapshots of features during a scrape. If an engine does not respond within two seconds, its gauges
+ * are omitted, because a stale value or a zero would look healthy.
  */
 import { settledWithin } from '../../runtime/sleep.ts'
 import type { Fields, Labels, Observer } from '../observer.ts'

@@ -38,7 +38,7 @@ interface Instrument {
 
 /** Further names are counted as `metricValuesDropped`. */
 const namesMax = 500
-/** A metric with more lines is formatted in a turn of the event loop of its own. */
+/** A metric with more lines is formatted in its own event loop tick. */
 const linesPerTurn = 200
 
 export function instruments(context: MetricsContext): Instruments {

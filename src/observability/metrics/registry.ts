@@ -14,7 +14,7 @@ export interface PrometheusRegistry {
 export interface Sample {
   readonly metricName?: string
   readonly labels: Readonly<Record<string, string | number>>
-  /** Those of all lines of a series. The client formats them once, and remembers that by the object. */
+  /** The labels of all lines of a series. The client formats them once, and caches that by object identity. */
   readonly sharedLabels?: Labels
   readonly value: number
   readonly exemplar?: Exemplar | undefined

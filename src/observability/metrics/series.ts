@@ -6,9 +6,9 @@ import type { Labels } from '../observer.ts'
 
 export interface Series {
   readonly labels: Labels
-  /** Of a counter or gauge; the sum of a histogram. */
+  /** The value of a counter or gauge, or the sum of a histogram. */
   value: number
-  /** Of a histogram: not cumulative, and the last one is for what exceeds all bounds. */
+  /** The counts of a histogram. They are not cumulative, and the last is for values above all bounds. */
   readonly buckets: Float64Array
   readonly exemplars: (Exemplar | undefined)[]
   /** The first scrape after its last use. Recording reads no clock: it sets `undefined`. */

@@ -42,7 +42,7 @@ function unitOf(name: string): InstrumentOptions {
   return /Bytes(?![a-z])/.test(name) ? { unit: 'By' } : {}
 }
 
-/** Before the SDK is started, the API gives a meter that measures nothing. When another takes its place, all is made anew. */
+/** Before the SDK is started, the API returns a no-op meter. When the meter changes, all instruments are created again. */
 export function telemetryInstruments(
   getMeter: () => Meter,
 ): Pick<Observer, 'count' | 'measure' | 'snapshot'> {

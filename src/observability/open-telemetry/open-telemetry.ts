@@ -1,6 +1,6 @@
 /**
- * Bridge to OpenTelemetry: spans become its spans, counters and measurements its metrics, and events stand on the
- * span in which they happen. Your SDK samples and exports them.
+ * The bridge to OpenTelemetry. It passes on spans and metrics, and adds events to the active span. Your SDK samples and
+ * exports them.
  */
 
 import { describeError, errorMessage, errorReport } from '../../errors/describe-error.ts'
@@ -80,7 +80,7 @@ export function openTelemetry<Context>(
   }
 }
 
-/** What came with the call or the message is the cause; without it, whatever runs here. */
+/** A remote parent takes precedence over the active context. */
 function causeOf<Context>(api: OpenTelemetryApi<Context>, options: SpanOptions): Context {
   const remote = readTraceparent(options.parent)
   const here = comesFromOutside(options) ? api.ROOT_CONTEXT : api.context.active()

@@ -5,7 +5,7 @@
 export interface Capture {
   /** The innermost function first. */
   readonly stack: readonly string[]
-  /** Of the function and its closures, each as one line of text. */
+  /** The variables of the function and its closures, each as one line of text. */
   readonly variables: readonly (readonly [name: string, value: string])[]
 }
 

@@ -22,7 +22,7 @@ export interface ProfileOptions extends Waiting {
   readonly forMs?: number
 }
 
-/** Those who are profiled are often busy. */
+/** Generous, because a process that needs profiling is often busy. */
 const answerWithinMs = 30_000
 const names = optionNames<ProfileOptions>(
   { kind: true, forMs: true, signal: true },

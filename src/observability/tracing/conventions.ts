@@ -7,7 +7,7 @@ import { describeError } from '../../errors/describe-error.ts'
 import { isHoldfastError, isRefusal } from '../../errors.ts'
 import type { Fields, Observer, Span, SpanOptions } from '../observer.ts'
 
-/** @param which the id of one message, or the size of a batch. */
+/** @param idOrCount the id of one message, or the size of a batch. */
 export function messageAttributes(
   operation: 'create' | 'send' | 'process',
   destination: string,
@@ -36,7 +36,10 @@ export function rpcAttributes(method: string, id: string, attempt?: number): Fie
   }
 }
 
-/** @returns `undefined` for a refusal, which is an answer. Only that of a consumer is a failure: it makes a dead letter. */
+/**
+ * @returns `undefined` for a refusal, which is a normal result. Only a consumer's refusal is a failure, because it
+ * dead-letters the message.
+ */
 export function errorTypeOf(error: unknown, { kind }: SpanOptions): string | undefined {
   if (isRefusal(error) && kind !== 'consumer') return undefined
   if (isHoldfastError(error)) return error.code

@@ -1,6 +1,6 @@
 /**
- * Context propagation: the W3C headers that go with a call, a message or a stored record, so that the work it causes
- * joins the same trace. Baggage does not travel: it would let strangers write into the requests of inner services.
+ * Context propagation: the W3C headers that go with a call, a message or a stored record, so that the work it causes joins the
+ * same trace. Baggage is not propagated, because it would let outside callers write into the requests of internal services.
  */
 
 import type { Fields, Observer, Span, SpanOptions } from '../observer.ts'
@@ -18,7 +18,7 @@ export function traceHeaders({ traceparent, tracestate }: Carrier): TraceHeaders
   return tracestate === undefined ? { traceparent } : { traceparent, tracestate }
 }
 
-/** The options of a span whose cause came with these headers. */
+/** The options of a span whose parent is in these headers. */
 export function causedBy(
   headers: Carrier | undefined,
   kind: NonNullable<SpanOptions['kind']>,

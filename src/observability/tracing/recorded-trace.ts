@@ -18,7 +18,7 @@ export interface RecordedSpan {
   readonly error: string | undefined
   readonly attributes: Readonly<Record<string, AttributeValue>>
   readonly events: readonly RecordedEvent[]
-  /** Of a batch: the traces of its messages. */
+  /** For a batch, the trace ids of its messages. */
   readonly links: readonly string[]
 }
 

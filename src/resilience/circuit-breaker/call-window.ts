@@ -48,16 +48,14 @@ interface Bucket {
   slow: number
 }
 
-/**
- * The calls of the last `everyMs`, in ten buckets: the oldest leaves as a whole, so the window is up to a tenth shorter.
- */
+/** The calls of the last `everyMs`, in ten buckets. The oldest expires as a whole, so the window is up to a tenth shorter. */
 export class TimeWindow implements CallWindow {
   calls = 0
   failed = 0
   slow = 0
   readonly #buckets: readonly Bucket[]
   readonly #bucketMs: number
-  /** The number of the present bucket, counted from the start of the clock. */
+  /** The number of the current bucket, counted from the start of the clock. */
   #present: number
 
   constructor(everyMs: number, nowMs: number) {
@@ -75,7 +73,7 @@ export class TimeWindow implements CallWindow {
     }
   }
 
-  /** After a long rest every bucket is cleared once, not once for each that has passed. */
+  /** After a long idle time, each bucket is cleared only once. */
   #advance(nowMs: number): Bucket {
     const present = Math.max(this.#present, Math.floor(nowMs / this.#bucketMs))
     const passed = Math.min(bucketCount, present - this.#present)

@@ -98,7 +98,7 @@ function breaking(context: RuleContext, options: CircuitBreakerOptions): Executo
 type State =
   | { readonly kind: 'closed'; readonly window: CallWindow }
   | { readonly kind: 'open'; readonly untilMs: number }
-  /** `admitted` are out or have succeeded: never more than `probes`. */
+  /** `admitted` counts probes that are in flight or have succeeded, and never exceeds `probes`. */
   | {
       readonly kind: 'half-open'
       readonly recovery: Recovery
@@ -107,12 +107,15 @@ type State =
       succeeded: number
     }
 
-/** The probes since the last failure. It outlasts rounds that were given up as unanswered: a slow success still counts. */
+/**
+ * Counts successful probes since the last failure. It outlasts a half-open period that timed out, so a slow success still
+ * counts.
+ */
 interface Recovery {
   succeeded: number
 }
 
-/** `state`: what was decided since is not changed by a result from before. */
+/** Holds the state that admitted the call, so that a late result cannot affect a newer state. */
 interface Pass {
   readonly state: State
   readonly startedMs: number
@@ -127,7 +130,7 @@ class Breaker implements Gate<Pass> {
   readonly #slowMs: number
   readonly #readsClock: boolean
   #state: State
-  /** How often in a row the probes have failed, as a factor. */
+  /** The factor on `openMs`. It doubles with each failed round of probes. */
   #backoff = 1
   #recovery: Recovery = { succeeded: 0 }
 
@@ -135,7 +138,7 @@ class Breaker implements Gate<Pass> {
     const { callsMin = 10, count = 100, slowMs = Number.POSITIVE_INFINITY, everyMs } = options
     this.#context = context
     this.#options = options
-    // More than the window holds would never come together.
+    // A minimum above the window's size could never be reached.
     this.#callsMin = everyMs === undefined ? Math.min(callsMin, count) : callsMin
     this.#slowMs = slowMs
     this.#readsClock = everyMs !== undefined || slowMs < Number.POSITIVE_INFINITY
@@ -171,15 +174,15 @@ class Breaker implements Gate<Pass> {
     }
   }
 
-  /** Lets a probe in. @throws the circuit is open. */
+  /** @throws if the circuit is open. */
   #probe(state: Exclude<State, { kind: 'closed' }>): void {
     const nowMs = this.#nowMs()
-    // With no probe out, time that has passed only says that calls are rare.
+    // With no probe in flight, elapsed time only means that calls are rare.
     if (state.kind === 'half-open' && state.admitted === state.succeeded) {
       state.untilMs = nowMs + this.#options.openMs
     }
     if (nowMs >= state.untilMs) {
-      // Probes that never ended say that nothing has changed.
+      // Probes that have not ended in time reopen the circuit.
       if (state.kind === 'half-open') {
         this.#backoff = Math.min(backoffMax, this.#backoff * 2)
         throw refusal(this.#open({ probes: 'unanswered' }) - nowMs)
@@ -217,7 +220,7 @@ class Breaker implements Gate<Pass> {
     this.#context.observer.event('circuitClosed')
   }
 
-  /** @returns when it probes. */
+  /** @returns the time from which probes are admitted. */
   #open(reason: Readonly<Record<string, unknown>>): number {
     const { random } = this.#context.runtime
     const spread = 1 + 0.1 * random.fraction('circuit-open')

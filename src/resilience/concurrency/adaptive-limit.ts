@@ -1,6 +1,6 @@
 /**
- * Adaptive concurrency limit: finds by itself how many calls at a time the other side can bear. When answers take longer
- * than they do without a line, calls queue up there, and the limit falls; else it grows (Envoy, "adaptive concurrency").
+ * An adaptive concurrency limit (Envoy, "adaptive concurrency"). Latency above the baseline shows that calls are queueing at
+ * the server, so the limit falls. Otherwise it grows.
  */
 
 import { requireInteger, requireOptions } from '../../ports/arguments.ts'
@@ -52,16 +52,15 @@ function adapting(context: RuleContext, options: AdaptiveLimitOptions): Executor
   return gated(new AdaptiveLimit(context, options))
 }
 
-/** A first guess, small enough to harm nobody. */
 const limitFirst = 20
-/** Samples that make one decision, and the shortest time for it. */
+/** The fewest samples, and the shortest time, for one update of the limit. */
 const samplesMin = 10
 const decisionMs = 100
-/** Answers may take this much longer than without a line before the limit falls. */
+/** Latency may exceed the baseline by this factor before the limit falls. */
 const tolerance = 1.25
 /**
- * How long an answer takes without a line on the other side is measured again now and then, with so few calls at a time. Only
- * while answers take longer than that: else there is no line, and nothing to find out.
+ * The baseline is measured again periodically, with at most `measureLimit` calls in flight. That happens only while latency is
+ * above the baseline, since otherwise nothing is queueing.
  */
 const measureEveryMs = 30_000
 const measureFirstMs = 1_000
@@ -77,9 +76,9 @@ class AdaptiveLimit implements Gate<Pass> {
   readonly #min: number
   readonly #max: number
   readonly #slots: Slots
-  /** With its fraction. */
+  /** It can be fractional. */
   #limit: number
-  /** How long an answer takes when nothing waits on the other side. */
+  /** The latency when no calls are queueing at the server. */
   #plainMs = Number.POSITIVE_INFINITY
   #sinceMs: number
   #measureAtMs: number
@@ -106,7 +105,7 @@ class AdaptiveLimit implements Gate<Pass> {
   }
 
   leave({ startedMs, taken }: Pass, end: CallEnd): void {
-    // A call that was given up says nothing about how long an answer takes; nor one that stood in the line of before.
+    // Skip ignored calls. While measuring the baseline, also skip calls that began earlier and may have queued.
     if (end !== 'ignored' && !(this.#isMeasuring && startedMs < this.#sinceMs)) {
       const nowMs = this.#nowMs()
       this.#samples += 1
@@ -130,7 +129,7 @@ class AdaptiveLimit implements Gate<Pass> {
     const isDue = nowMs >= this.#measureAtMs && meanMs > this.#plainMs * 1.1
     this.#isMeasuring = isDue && !this.#isMeasuring
     if (this.#isMeasuring) {
-      // Not all processes at once.
+      // Jitter keeps processes from measuring at the same time.
       const spread = 1 + 0.2 * this.#context.runtime.random.fraction('measure-latency')
       this.#measureAtMs = nowMs + measureEveryMs * spread
     }
@@ -149,7 +148,7 @@ class AdaptiveLimit implements Gate<Pass> {
       this.#failed * 2 > this.#samples
         ? this.#limit / 2
         : this.#limit * gradient + Math.sqrt(this.#limit)
-    // Who does not use what is allowed learns nothing about more.
+    // The limit grows only if at least half of it was used.
     const isUsed = this.#takenMax * 2 >= this.#limit
     if (next > this.#limit && !isUsed) return
     this.#limit = Math.min(this.#max, Math.max(this.#min, next))

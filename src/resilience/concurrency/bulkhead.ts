@@ -1,5 +1,5 @@
 /**
- * Bulkhead: at most so many calls at a time, so that one slow service cannot take all of a process.
+ * A bulkhead limits concurrent calls, so that one slow service cannot exhaust a process.
  */
 
 import { requireInteger, requireObject } from '../../ports/arguments.ts'

@@ -1,6 +1,5 @@
 /**
- * Load shedding: refuses work at the door while this process is behind with what it has, or when the caller will have
- * given up before the answer comes.
+ * Load shedding rejects new work while the event loop lags, or when the caller's deadline would pass before the work ends.
  */
 
 import { DeadlineExceededError, LimitExceededError } from '../../errors.ts'
@@ -36,7 +35,7 @@ function shedding(context: RuleContext, { delayMsMax }: LoadSheddingOptions): Ex
 }
 
 const lookMs = 20
-/** After so long without a look, what was measured says nothing. */
+/** An older measurement is ignored. */
 const freshMs = 1_000
 
 class LoadShedding implements Gate<number> {
@@ -45,7 +44,7 @@ class LoadShedding implements Gate<number> {
   #delayMs = 0
   #measuredMs = Number.NEGATIVE_INFINITY
   #isLooking = false
-  /** How long a call takes, about. */
+  /** The moving average of a call's duration. */
   #usualMs = 0
 
   constructor(context: RuleContext, delayMsMax: number) {
@@ -64,7 +63,7 @@ class LoadShedding implements Gate<number> {
     }
     const leftMs = remainingMs()
     if (leftMs !== undefined && leftMs < this.#usualMs) {
-      // Else one slow answer could refuse all others for ever.
+      // Without this decay, one slow call could cause all later ones to be rejected for ever.
       this.#usualMs *= 0.95
       const message = `a call takes about ${Math.round(this.#usualMs)} ms, and ${Math.floor(leftMs)} ms are left; it was not made`
       throw new DeadlineExceededError('not-applied', message)
@@ -77,7 +76,7 @@ class LoadShedding implements Gate<number> {
     this.#usualMs += (this.#nowMs() - startedMs - this.#usualMs) * 0.1
   }
 
-  /** A timer tells by how much it is late. There is none while nobody calls. */
+  /** Measures how late a timer fires. No timer runs while there are no calls. */
   #look(nowMs: number): void {
     if (this.#isLooking) return
     this.#isLooking = true
@@ -85,7 +84,7 @@ class LoadShedding implements Gate<number> {
     const measured = (): void => {
       const thenMs = this.#nowMs()
       const lateMs = Math.max(0, thenMs - nowMs - lookMs)
-      // Rises at once and falls by halves: one good moment does not mean that it is over.
+      // The estimate rises at once but only halves, because one good sample does not prove recovery.
       this.#delayMs = Math.max(lateMs, this.#delayMs / 2)
       this.#measuredMs = thenMs
       this.#isLooking = false

@@ -1,23 +1,22 @@
 /**
- * A semaphore of this process with a first-come, first-served line: under bulkheads and adaptive limits.
+ * An in-process semaphore with a FIFO wait queue, for bulkheads and adaptive limits.
  */
 import { CancelledError, DeadlineExceededError, LimitExceededError } from '../../errors.ts'
 import type { Timer, Timers } from '../../runtime/clock.ts'
 import { isAborted } from '../attempt-scope.ts'
 import type { Attempt } from '../executor.ts'
 
-/** Calls that may wait in one line. */
 const waitersMax = 10_000
 
 interface Waiter {
-  /** Its slot is taken already. */
+  /** Called after a slot has been taken for this waiter. */
   admit(): void
 }
 
 export class Slots {
-  /** Calls that are inside. */
+  /** The number of slots in use. */
   taken = 0
-  /** Whoever lowers it waits until enough have left. */
+  /** Lowering it does not affect calls in flight. */
   limit: number
   readonly #timers: Timers
   readonly #waitMs: number
@@ -50,7 +49,7 @@ export class Slots {
     this.admit()
   }
 
-  /** After the limit has grown, too. */
+  /** Gives free slots to waiters. Also call it after raising the limit. */
   admit(): void {
     for (const waiter of this.#waiters) {
       if (this.taken >= this.limit) return

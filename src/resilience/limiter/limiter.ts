@@ -1,8 +1,8 @@
 /**
- * Distributed rate limiter: so many per time for each key, counted in all processes together by the clock of the engine.
+ * A distributed rate limiter. Each key is counted across all processes, by the engine's clock.
  *
- * Promised: several limits are taken from in one step, or none is. Not promised: an exact count while the store is out of
- * reach; `outage` says what happens then.
+ * Several limits are consumed atomically. The count is not exact while the store is unreachable, and `outage` decides what
+ * happens then.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
@@ -112,12 +112,12 @@ export function limiter(node: HoldfastNode, name: string, options: LimiterOption
   return node.part('limiter', name, options, () => limiterPart(node, name, options))
 }
 
-/** What `takeAll` needs of each, without showing it to users. */
+/** The private state of a limiter, which `takeAll` needs. */
 interface Inside {
   readonly node: HoldfastNode
   readonly rates: WatchedRates
   readonly clock: { monotonicMs(): number }
-  /** Answers in this process. A refusal of `takeAll` counts for each of its limits. */
+  /** The decisions in this process. A refusal of `takeAll` counts for each of its limits. */
   readonly answers: { allowed: number; refused: number }
   ask(key: string, cost: number): RateAsk
   fallback(isOverloaded: boolean): Fallback
@@ -163,7 +163,7 @@ function limiterPart(
       if (waitMs !== undefined) requireInteger('waitMs', waitMs, 0, 86_400_000)
       await turns.run(key, { waitMs, signal }, () => takeFrom([[part, key]], options))
     },
-    // What all limiters share ends for itself.
+    // The shared rate store is a separate part, which the node stops.
     stop: async () => withdraw(),
     async [Symbol.asyncDispose]() {},
   }

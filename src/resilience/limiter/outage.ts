@@ -1,5 +1,5 @@
 /**
- * What a limiter answers while its store is out of reach: everything passes, nothing does, or each process gives its share.
+ * The behaviour of a limiter while its store is unreachable: fail open, fail closed, or allow each process a share.
  */
 
 import { requireInteger, requireObject } from '../../ports/arguments.ts'
@@ -33,7 +33,7 @@ export function localShare(options: { readonly processes: number }): LocalShare 
   return deferUnknownOptions('localShare()', options, names, share)
 }
 
-/** How long to wait before asking again, for callers and for ourselves. */
+/** The retry delay during an outage, both for callers and for probing the store. */
 export const pauseMs = 1_000
 
 export interface Fallback {
@@ -42,7 +42,7 @@ export interface Fallback {
   take(key: string, cost: number, nowMs: number): void
 }
 
-/** @param isOverloaded the store answers that it has too much to do: more load does not help it, so nobody is let in. */
+/** If the store reports overload, `allow` also refuses calls, because more load would make it worse. */
 export function fallbackOf(outage: Outage, rate: Rate): (isOverloaded: boolean) => Fallback {
   if (typeof outage === 'object') {
     const shares = new LocalBuckets(rate, outage.processes)
@@ -57,10 +57,10 @@ const nobodyPasses: Fallback = {
   take() {},
 }
 
-/** Keys that are counted at the same time. The one that was used least recently is forgotten. */
+/** The size of the LRU cache of local buckets. */
 const keysMax = 10_000
 
-/** Token buckets of one process. Windows become buckets, too: an outage does not begin at the border of one. */
+/** In-memory token buckets. They also stand in for windows, because an outage does not begin at a window's boundary. */
 class LocalBuckets implements Fallback {
   readonly #perMs: number
   readonly #capacity: number
@@ -75,7 +75,7 @@ class LocalBuckets implements Fallback {
     const left = this.#left(key, nowMs)
     const remaining = Math.floor(left)
     if (cost <= left) return { remaining, retryAfterMs: 0 }
-    // More than the share can ever give: the store may be back by then.
+    // The local share can never allow this cost, so the caller should retry when the store may be back.
     if (cost > this.#capacity) return { remaining, retryAfterMs: pauseMs }
     return { remaining, retryAfterMs: Math.ceil((cost - left) / this.#perMs) }
   }

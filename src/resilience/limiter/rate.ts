@@ -1,5 +1,5 @@
 /**
- * Rates: the algorithms of limiters, as values. A limiter changes its algorithm by one word.
+ * The rate limiting algorithms, as plain values.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'

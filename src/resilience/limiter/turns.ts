@@ -1,13 +1,13 @@
 /**
- * Waiting for a rate, first come, first served within a process: only the first of a key asks, so that no two of them take
- * the same news for theirs. Who goes away leaves the line, and has taken nothing.
+ * FIFO waiting for a rate limit within one process. Only the first waiter of a key queries the store, so waiters do not
+ * compete for the same tokens. A waiter that gives up has consumed nothing.
  */
 import { CancelledError, LimitExceededError } from '../../errors.ts'
 import { type Notifier, notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
 export interface Turns {
-  /** Tries when it is the turn of the caller, and again until it is allowed. */
+  /** Waits until the caller is first in the queue, and then repeats `attempt` until it is allowed. */
   run(
     key: string,
     limits: { readonly waitMs: number | undefined; readonly signal: AbortSignal | undefined },
@@ -15,10 +15,10 @@ export interface Turns {
   ): Promise<void>
 }
 
-/** Of one limiter, over all keys. */
+/** The limit for one limiter, across all keys. */
 const waitersMax = 10_000
 
-/** @param over ends all waits. */
+/** @param stopped ends all waits. */
 export function turnsByKey(runtime: Pick<Runtime, 'clock' | 'timers'>, over: AbortSignal): Turns {
   const { clock, timers } = runtime
   const lines = new Map<string, Set<Notifier>>()

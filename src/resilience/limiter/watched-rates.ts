@@ -1,6 +1,6 @@
 /**
- * The rate store of a node behind a circuit breaker of its own: a limiter stands before every request, so a store that does
- * not answer must not hold them all up.
+ * The rate store of a node, behind a timeout and a circuit breaker. A limiter runs before every request, so an unresponsive
+ * store must not delay them all.
  */
 
 import { isHoldfastError, outcomeOf } from '../../errors.ts'
@@ -12,11 +12,11 @@ import { timeoutExecutor } from '../timeout.ts'
 import { pauseMs } from './outage.ts'
 
 export interface WatchedRates extends Part {
-  /** @throws only what is `invalid`, and after the end of the node. */
+  /** @throws only `invalid` errors, or if the node has stopped. */
   take(asks: readonly RateAsk[]): Promise<RateAnswer | 'away' | 'overloaded'>
 }
 
-/** No answer for so long is an outage. Opening may take longer: tables are made, and code is loaded. */
+/** A slower response counts as an outage. Opening gets longer, because it creates tables and loads code. */
 const answerMs = 1_000
 const openingMs = 10_000
 const overloadCodes: ReadonlySet<string> = new Set(['busy', 'limit-exceeded'])
@@ -57,7 +57,7 @@ function ratesPart(node: HoldfastNode): WatchedRates {
 
   return {
     ...running,
-    /** A node whose engine is out of reach starts nevertheless; one that has no rates at all does not. */
+    /** The node starts even if the engine is unreachable, but not if it has no rate store at all. */
     async start() {
       try {
         await open()
@@ -70,7 +70,7 @@ function ratesPart(node: HoldfastNode): WatchedRates {
       if (failure !== undefined) {
         const nowMs = clock.monotonicMs()
         if (nowMs < failure.askAgainAtMs) return failure.end
-        // This one asks; the others do not wait for what it hears.
+        // This call probes the store. Others keep failing fast meanwhile.
         failure.askAgainAtMs = nowMs + pauseMs
       }
       try {

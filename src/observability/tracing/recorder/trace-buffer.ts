@@ -5,14 +5,14 @@
  */
 import type { SpanRecord } from './span-record.ts'
 
-/** Of one trace in one process. Later spans are counted, not kept. */
+/** The limit for one trace in one process. Later spans are counted but not kept. */
 export const spansMax = 128
 
 export interface BufferedTrace {
   readonly traceId: string
   readonly spans: SpanRecord[]
   startMs: number
-  /** Of the span that ended last. */
+  /** The end of the span that ended last. */
   endMs: number
   open: number
   dropped: number

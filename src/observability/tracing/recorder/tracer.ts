@@ -24,7 +24,7 @@ export function tracer(
 
   let spare: string | undefined
 
-  /** One draw has bits for two. */
+  /** One random id has enough bits for two span ids. */
   function newSpanId(): string {
     const drawn = spare ?? random.id('trace')
     spare = spare === undefined ? drawn.slice(16) : undefined
