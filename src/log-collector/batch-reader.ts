@@ -10,10 +10,10 @@ import type { Tail } from './file-tracker.ts'
 import {
   continuationMs,
   type Entry,
-  entriesOf,
-  heldFrom,
+  firstPendingPosition,
   type LineReader,
   lineReader,
+  splitEntries,
 } from './formats/entries.ts'
 import type { LocalTime } from './formats/times.ts'
 import { type ParsedLine, parseLine } from './line-parser.ts'
@@ -64,14 +64,14 @@ function completeEntries(
   const ends = reader.ends(bytes)
   const whole = ends.at(-1) ?? 0
   const isUnfinished = whole < bytes.length
-  const entries = entriesOf(
+  const entries = splitEntries(
     reader,
     bytes,
     isUnfinished && wait !== 'entry' ? [...ends, bytes.length] : ends,
   )
   if (wait === 'nothing' || (wait === 'line' && !isUnfinished))
     return { entries, length: bytes.length }
-  const length = heldFrom(entries, wait === 'entry') ?? whole
+  const length = firstPendingPosition(entries, wait === 'entry') ?? whole
   if (length > 0 || bytes.length < batchBytesMax)
     return { entries: entries.filter(({ start }) => start < length), length }
   let cut = bytes.length - reader.unit
@@ -79,7 +79,7 @@ function completeEntries(
   return completeEntries(reader, bytes.subarray(0, whole || cut), 'nothing')
 }
 
-function linesOf(
+function parseEntries(
   entries: readonly Entry[],
   checkpoint: FileCheckpoint,
   atMs: number,
@@ -109,15 +109,15 @@ export async function readBatch(
 ): Promise<Batch | 'waiting' | 'end' | 'closed'> {
   const { checkpoint } = tail
   const { position, lastBytes, intent } = checkpoint
-  const askedMs = clock.monotonicMs()
-  const askedBytes = intent ? intent.end - position : batchBytesMax
-  const all = await reader.read(position - lastBytes.length, lastBytes.length + askedBytes)
+  const startedMs = clock.monotonicMs()
+  const requestedBytes = intent ? intent.end - position : batchBytesMax
+  const all = await reader.read(position - lastBytes.length, lastBytes.length + requestedBytes)
   const bytes = all.subarray(lastBytes.length)
   if (tail.readEnd?.position !== position + bytes.length) {
     tail.readEnd = { position: position + bytes.length, sinceMs: clock.monotonicMs() }
   }
-  const hasMore = bytes.length === askedBytes
-  const quietMs = askedMs - tail.readEnd.sinceMs
+  const hasMore = bytes.length === requestedBytes
+  const quietMs = startedMs - tail.readEnd.sinceMs
   const isClosed = !hasMore && quietMs >= closedAfterMs && tail.file?.isRotated !== false
   if (bytes.length === 0) return isClosed ? 'closed' : 'end'
 
@@ -136,7 +136,7 @@ export async function readBatch(
   if (length === 0) return 'waiting'
   const end = position + length
   const atMs = intent?.atMs ?? Math.floor(clock.wallMs())
-  const lines = linesOf(entries, checkpoint, atMs, zone && { zone, nowMs: atMs })
+  const lines = parseEntries(entries, checkpoint, atMs, zone && { zone, nowMs: atMs })
   const before = { ...checkpoint, intent: intent ?? { end, atMs } }
   const after = {
     ...checkpoint,

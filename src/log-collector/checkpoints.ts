@@ -49,7 +49,7 @@ export function fileCheckpoints(
   const space = `log-files/${name}`
   const prefix = `${JSON.stringify(machine)}/`
   const versions = new Map<number, bigint>()
-  const placeOf = ({ number }: FileCheckpoint) => ({
+  const writeTarget = ({ number }: FileCheckpoint) => ({
     space,
     key: prefix + String(number).padStart(9, '0'),
     expected: versions.get(number) ?? ('absent' as const),
@@ -74,7 +74,7 @@ export function fileCheckpoints(
     },
     isStored: ({ number }) => versions.has(number),
     async save(checkpoint) {
-      const write = { ...placeOf(checkpoint), value: JSON.stringify(checkpoint) }
+      const write = { ...writeTarget(checkpoint), value: JSON.stringify(checkpoint) }
       let version = await records.put(write)
       if (version === undefined) {
         // The conflict may come from our own earlier attempt with an unknown outcome.
@@ -86,7 +86,7 @@ export function fileCheckpoints(
       return true
     },
     async remove(checkpoint) {
-      const version = await records.put({ ...placeOf(checkpoint), expiresInMs: 0 })
+      const version = await records.put({ ...writeTarget(checkpoint), expiresInMs: 0 })
       versions.delete(checkpoint.number)
       return version !== undefined
     },

@@ -11,12 +11,12 @@ import { openOnce } from '../runtime/lifecycle/open-once.ts'
 import type { Batch } from './batch-reader.ts'
 import {
   type ChunkSummary,
-  chunksOf,
   dayMs,
   descending,
   hourMs,
   periodOf,
-  summaryOf,
+  toChunkSummary,
+  toChunks,
 } from './chunk.ts'
 
 /** Chunks whose last line lies between two moments, both included. */
@@ -51,13 +51,13 @@ const unranked = {
 }
 
 /** A timeout or abort ends the wait, but does not cancel the work. */
-export function inTime<Answer>(
+export function waitForStore<Result>(
   timers: Timers,
   name: string,
   { signal, timeoutMs }: { readonly signal?: AbortSignal | undefined; readonly timeoutMs: number },
-  work: Promise<Answer>,
+  work: Promise<Result>,
   lastFailure?: () => unknown,
-): Promise<Answer> {
+): Promise<Result> {
   return new Promise((resolve, reject) => {
     function end(): void {
       timer.cancel()
@@ -77,9 +77,9 @@ export function inTime<Answer>(
     })
     if (signal?.aborted) abort()
     else signal?.addEventListener('abort', abort)
-    work.then((answer) => {
+    work.then((result) => {
       end()
-      resolve(answer)
+      resolve(result)
     }, fail)
   })
 }
@@ -93,7 +93,7 @@ export function chunkStore(node: HoldfastNode, name: string, machine: string): C
     return store.open({ index: `logs.${name}`, layout, shards: 1, copies, shard: 0, copy: 0 })
   })
 
-  async function ask<Answer>(work: (shard: SearchShard) => Promise<Answer>): Promise<Answer> {
+  async function withShard<Result>(work: (shard: SearchShard) => Promise<Result>): Promise<Result> {
     const opened = open()
     try {
       return await work(await opened)
@@ -103,23 +103,23 @@ export function chunkStore(node: HoldfastNode, name: string, machine: string): C
     }
   }
 
-  const read = <Answer>(
+  const read = <Result>(
     signal: AbortSignal | undefined,
-    work: (shard: SearchShard) => Promise<Answer>,
-  ) => inTime(timers, name, { signal, timeoutMs: readTimeoutMs }, ask(work))
+    work: (shard: SearchShard) => Promise<Result>,
+  ) => waitForStore(timers, name, { signal, timeoutMs: readTimeoutMs }, withShard(work))
 
   /**
    * An engine sorts all matches, so this queries one hour at a time. After empty results it widens the query to a day, and
    * then to all time. A selective query covers all time at once.
    */
   async function* list({ equal, sinceMs, untilMs, signal, isSelective }: ChunkQuery) {
-    const few =
+    const candidates =
       isSelective && (await read(signal, async (shard) => shard.lookup?.(equal, groupLength)))
-    if (few && few.length < groupLength) {
-      const wanted = few
-        .map(summaryOf)
+    if (candidates && candidates.length < groupLength) {
+      const inRange = candidates
+        .map(toChunkSummary)
         .filter(({ lastMs }) => lastMs >= sinceMs && lastMs <= untilMs)
-      if (wanted.length > 0) yield wanted.sort((one, other) => (one.id < other.id ? -1 : 1))
+      if (inRange.length > 0) yield inRange.sort((a, b) => (a.id < b.id ? -1 : 1))
       return
     }
     const spansMs = isSelective ? [] : [hourMs, hourMs, dayMs]
@@ -131,9 +131,9 @@ export function chunkStore(node: HoldfastNode, name: string, machine: string): C
       const query = { ...unranked, equal: [...equal, ...period], after: { id, score: 0 } }
       const { hits, shardsMissing } = await read(signal, (shard) => shard.query(query))
       if (shardsMissing) throw new UnavailableError(`a shard of the logs "${name}" did not answer`)
-      const chunks = hits.map(summaryOf)
-      const wanted = chunks.filter((chunk) => chunk.lastMs >= sinceMs)
-      while (wanted.length > 0) yield wanted.splice(0, groupLength)
+      const chunks = hits.map(toChunkSummary)
+      const inRange = chunks.filter((chunk) => chunk.lastMs >= sinceMs)
+      while (inRange.length > 0) yield inRange.splice(0, groupLength)
       const earlierMs = spanMs ? lastMs - (lastMs % spanMs) - 1 : sinceMs - 1
       cursor = chunks[pageLength - 1] ?? { lastMs: earlierMs, id: descending(earlierMs) }
       misses = hits.length === 0 ? misses + 1 : 0
@@ -143,13 +143,15 @@ export function chunkStore(node: HoldfastNode, name: string, machine: string): C
   return {
     list,
     async write(batch) {
-      await ask((shard) => Promise.all(chunksOf(batch, machine).map((one) => shard.apply(one))))
+      await withShard((shard) =>
+        Promise.all(toChunks(batch, machine).map((chunk) => shard.apply(chunk))),
+      )
     },
     async fetch(chunks, signal) {
       if (chunks.every(({ body }) => body !== undefined))
         return new Map(chunks.map(({ id, body = '' }) => [id, body]))
-      const found = await read(signal, (shard) => shard.fetch(chunks.map(({ id }) => id)))
-      return new Map(found.map(({ id, body }) => [id, body]))
+      const documents = await read(signal, (shard) => shard.fetch(chunks.map(({ id }) => id)))
+      return new Map(documents.map(({ id, body }) => [id, body]))
     },
     async expire(untilMs, signal) {
       for await (const chunks of list({ equal: [], sinceMs: 0, untilMs, signal })) {
@@ -158,7 +160,9 @@ export function chunkStore(node: HoldfastNode, name: string, machine: string): C
           const version = Math.max(stored + 1, Math.floor(clock.wallMs()) * 1_000)
           return { id, version, body: '', words: [], values: {} }
         })
-        await ask((shard) => Promise.all(tombstones.map((one) => shard.apply(one))))
+        await withShard((shard) =>
+          Promise.all(tombstones.map((tombstone) => shard.apply(tombstone))),
+        )
       }
     },
   }

@@ -7,7 +7,7 @@
 import type { IndexedDocument } from '../ports/search/search-store.ts'
 import type { Batch, CollectedLine } from './batch-reader.ts'
 import { type LogLevel, levels, processOf } from './line-parser.ts'
-import { termOf, termsOf } from './terms.ts'
+import { extractTerms, hashTerm } from './terms.ts'
 
 export interface StoredLine {
   readonly id: string
@@ -54,7 +54,7 @@ const lineId = (orderMs: number, stream: string, position: number): string =>
 export const periodOf = (atMs: number, spanMs: number): string =>
   `${spanMs / hourMs}h${Math.floor(atMs / spanMs)}`
 
-export function chunksOf(batch: Batch, machine: string): IndexedDocument[] {
+export function toChunks(batch: Batch, machine: string): IndexedDocument[] {
   const groups: CollectedLine[][] = []
   let end = { position: 0, orderMs: 0 }
   for (const line of batch.lines) {
@@ -65,10 +65,10 @@ export function chunksOf(batch: Batch, machine: string): IndexedDocument[] {
     }
     groups.at(-1)?.push(line)
   }
-  return groups.map((lines) => chunkOf({ ...batch, lines }, machine))
+  return groups.map((lines) => toChunk({ ...batch, lines }, machine))
 }
 
-function chunkOf({ lines, stream, file, atMs }: Batch, machine: string): IndexedDocument {
+function toChunk({ lines, stream, file, atMs }: Batch, machine: string): IndexedDocument {
   let last = { orderMs: 0, position: 0 }
   const rows = lines.map((line): Row => {
     const { orderMs, position } = last
@@ -85,15 +85,15 @@ function chunkOf({ lines, stream, file, atMs }: Batch, machine: string): Indexed
     // Values, unlike words, are not ranked: the engine keeps no statistics of them, and hits come in the order of their ids.
     words: [],
     values: {
-      w: termsOf(texts),
+      w: extractTerms(texts),
       level: levels.filter((_, level) => counts[level] !== 0),
-      process: [termOf(processOf(file))],
+      process: [hashTerm(processOf(file))],
       period: [periodOf(last.orderMs, hourMs), periodOf(last.orderMs, dayMs)],
     },
   }
 }
 
-export function summaryOf({
+export function toChunkSummary({
   id,
   version,
   body,
@@ -104,7 +104,7 @@ export function summaryOf({
 }
 
 /** Reads the rows of a header one number at a time, which is several times as fast as `JSON.parse`. */
-function numbersOf(body: string, start: number): () => number {
+function numberReader(body: string, start: number): () => number {
   let at = start
   return () => {
     let code = body.charCodeAt(at)
@@ -117,26 +117,26 @@ function numbersOf(body: string, start: number): () => number {
 }
 
 /** The oldest first. @param trace in lower case. Lines that do not contain it are left out. */
-export function linesOfChunk(body: string, trace = ''): StoredLine[] {
+export function parseChunk(body: string, trace = ''): StoredLine[] {
   let end = body.indexOf('\n')
   const [names = ''] = headerNames.exec(body) ?? []
   const [machine, file, stream]: Header = JSON.parse(`${names}[]]`)
-  const next = numbersOf(body, names.length)
+  const next = numberReader(body, names.length)
   // U+0130 is the one letter whose lower case is longer.
   const folded = trace === '' ? body : body.replaceAll('\u0130', 'i').toLowerCase()
   const lines: StoredLine[] = []
   let orderMs = 0
   let position = 0
-  for (let found = folded.indexOf(trace, end); found >= 0 && end < body.length; ) {
+  for (let matchAt = folded.indexOf(trace, end); matchAt >= 0 && end < body.length; ) {
     orderMs += next()
     position += next()
     const level = levels[next()] as LogLevel
     const start = end + 1
     end = start + next()
-    if (found >= end) continue
+    if (matchAt >= end) continue
     const id = lineId(orderMs, stream, position)
     lines.push({ id, orderMs, level, raw: body.slice(start, end), machine, file, position })
-    found = folded.indexOf(trace, end)
+    matchAt = folded.indexOf(trace, end)
   }
   return lines
 }

@@ -54,10 +54,10 @@ interface Session extends CollectorOptions {
   readonly tracker: FileTracker
   readonly checkpoints: FileCheckpoints
   /** Repeats the work until it succeeds. */
-  retried<Result>(work: () => Promise<Result>, pauseMinMs?: () => number): Promise<Result>
+  withRetry<Result>(work: () => Promise<Result>, pauseMinMs?: () => number): Promise<Result>
   /** Keeps scanning for files while it waits for the work. */
-  scanning(work: Promise<unknown>): Promise<void>
-  lost(bytes: number): void
+  scanDuring(work: Promise<unknown>): Promise<void>
+  onLost(bytes: number): void
 }
 
 const conflict = Symbol('another collector has written a checkpoint')
@@ -72,20 +72,20 @@ const lagOf = ({ sizeBytes, checkpoint }: Tail) => Math.max(0, sizeBytes - check
 
 async function save(session: Session, tail: Tail, next: FileCheckpoint): Promise<void> {
   const checkpoint = { ...next, fileId: tail.fileId, fingerprint: tail.fingerprint }
-  if (!(await session.retried(() => session.checkpoints.save(checkpoint)))) throw conflict
+  if (!(await session.withRetry(() => session.checkpoints.save(checkpoint)))) throw conflict
   tail.checkpoint = checkpoint
 }
 
 async function deliver(session: Session, tail: Tail, batch: Batch): Promise<void> {
   await save(session, tail, batch.before)
-  await session.retried(() => session.send(batch), session.pauseMs)
+  await session.withRetry(() => session.send(batch), session.pauseMs)
   await save(session, tail, batch.after)
   session.node.observer.count('logLinesCollected', { name: session.name }, batch.lines.length)
 }
 
 /** Saves that a stream is new, or has another file or none, and forgets it a day after its last file. */
 async function recordIdentity(session: Session, tail: Tail): Promise<void> {
-  const { node, name, checkpoints, tracker, scanning } = session
+  const { node, name, checkpoints, tracker, scanDuring } = session
   const { clock } = node.runtime
   const { checkpoint } = tail
   const { goneAtMs } = checkpoint
@@ -93,21 +93,21 @@ async function recordIdentity(session: Session, tail: Tail): Promise<void> {
     const finished = tail.file?.isCompressed ? tail.finished : undefined
     const isSame = checkpoint.fileId === tail.fileId && checkpoint.finished === finished
     if (isSame && goneAtMs === undefined && checkpoints.isStored(checkpoint)) return
-    return scanning(save(session, tail, { ...checkpoint, finished, goneAtMs: undefined }))
+    return scanDuring(save(session, tail, { ...checkpoint, finished, goneAtMs: undefined }))
   }
   // Another process of this machine may collect other files under the same name.
   if (!session.patterns.matches(checkpoint.name)) return
   if (clock.monotonicMs() - tail.seenAtMs < goneAfterMs + 2 * session.everyMs) return
   if (goneAtMs === undefined) {
-    await scanning(save(session, tail, { ...checkpoint, goneAtMs: clock.wallMs() }))
+    await scanDuring(save(session, tail, { ...checkpoint, goneAtMs: clock.wallMs() }))
     const bytes = lagOf(tail)
     if (bytes === 0 || isHeld(tail)) return
-    session.lost(bytes)
+    session.onLost(bytes)
     node.observer.count('logBytesLost', { name }, bytes)
     node.observer.event('logFileLost', { name, path: checkpoint.name, bytes })
   } else if (clock.wallMs() - goneAtMs > forgottenAfterMs && tail !== [...tracker.tails].at(-1)) {
     // The last one stays, because the next number follows from it.
-    if (!(await session.retried(() => checkpoints.remove(checkpoint)))) throw conflict
+    if (!(await session.withRetry(() => checkpoints.remove(checkpoint)))) throw conflict
     tracker.tails.delete(tail)
   }
 }
@@ -122,7 +122,7 @@ async function nextBatch(
   if (!mayClose && (file === undefined || file.revision === finished)) return undefined
   const { clock } = node.runtime
   if (clock.monotonicMs() < (tail.retryAtMs ?? 0)) return undefined
-  const read = await tracker.using(tail, file, (open) =>
+  const read = await tracker.withReader(tail, file, (open) =>
     readBatch(tail, open, { clock, zone, flush }),
   )
   if (typeof read !== 'string') return read
@@ -135,12 +135,14 @@ async function nextBatch(
  * Delivers one batch of each file, and small ones share commits. A file waits for those rotated before it.
  * @returns whether more data is ready.
  */
-async function round(session: Session, flush: ReadOptions['flush']): Promise<boolean> {
+async function collectRound(session: Session, flush: ReadOptions['flush']): Promise<boolean> {
   const behind = new Set<string>()
   const group = new Map<string, [Tail, Batch]>()
   let groupBytes = 0
   async function deliverGroup(): Promise<void> {
-    await session.scanning(Promise.all([...group.values()].map((one) => deliver(session, ...one))))
+    await session.scanDuring(
+      Promise.all([...group.values()].map((pair) => deliver(session, ...pair))),
+    )
     group.clear()
     groupBytes = 0
   }
@@ -158,11 +160,11 @@ async function round(session: Session, flush: ReadOptions['flush']): Promise<boo
   return behind.size > 0
 }
 
-export function collector(node: HoldfastNode, options: CollectorOptions): Collector {
+export function createCollector(node: HoldfastNode, options: CollectorOptions): Collector {
   const { runtime, observer } = node
   const { clock, timers } = runtime
   const { name, machine, everyMs, signal } = options
-  const patterns = filePatterns(runtime.disk, options.files, failed)
+  const patterns = filePatterns(runtime.disk, options.files, reportUnreadable)
   const sending = trackOutage(node, {
     task: `collection of logs "${name}"`,
     fields: { name },
@@ -180,7 +182,7 @@ export function collector(node: HoldfastNode, options: CollectorOptions): Collec
   signal.addEventListener('abort', () => wake())
 
   /** Reports each path at most once a minute. */
-  function failed(path: string, error: unknown): undefined {
+  function reportUnreadable(path: string, error: unknown): undefined {
     const nowMs = clock.monotonicMs()
     if (nowMs > reported.untilMs) reported = { untilMs: nowMs + 60_000, paths: new Set() }
     if (reported.paths.has(path)) return
@@ -202,7 +204,7 @@ export function collector(node: HoldfastNode, options: CollectorOptions): Collec
     scanAtMs = clock.monotonicMs() + everyMs
   }
 
-  function retried<Result>(
+  function withRetry<Result>(
     work: () => Promise<Result>,
     pauseMinMs?: () => number,
   ): Promise<Result> {
@@ -215,13 +217,13 @@ export function collector(node: HoldfastNode, options: CollectorOptions): Collec
     )
   }
 
-  async function scanning<Result>(work: Promise<Result>): Promise<Result> {
+  async function scanDuring<Result>(work: Promise<Result>): Promise<Result> {
     let isSettled = false
-    const settled = (): void => {
+    const onSettled = (): void => {
       isSettled = true
       wake()
     }
-    work.then(settled, settled)
+    work.then(onSettled, onSettled)
     while (!isSettled) {
       const leftMs = scanAtMs - clock.monotonicMs()
       await (leftMs > 0 ? pause(Math.ceil(leftMs)) : scan())
@@ -231,24 +233,24 @@ export function collector(node: HoldfastNode, options: CollectorOptions): Collec
 
   async function load(): Promise<Session> {
     const checkpoints = fileCheckpoints(await node.port('records'), name, machine)
-    const tracker = fileTracker(runtime, patterns, await checkpoints.load(), failed)
-    const lost = (bytes: number): void => {
+    const tracker = fileTracker(runtime, patterns, await checkpoints.load(), reportUnreadable)
+    const onLost = (bytes: number): void => {
       lostBytes += bytes
     }
-    const wait = async (work: Promise<unknown>) => void (await scanning(work))
-    return { ...options, node, patterns, tracker, checkpoints, retried, scanning: wait, lost }
+    const wait = async (work: Promise<unknown>) => void (await scanDuring(work))
+    return { ...options, node, patterns, tracker, checkpoints, withRetry, scanDuring: wait, onLost }
   }
 
   async function follow(): Promise<never> {
     behindSinceMs ??= clock.monotonicMs()
-    const session = await scanning(retried(load))
+    const session = await scanDuring(withRetry(load))
     tracker = session.tracker
     for (;;) {
       const flushing = flushes.length
       const kind = flushes.some(({ isFinal }) => isFinal) ? 'final' : 'lines'
       behindSinceMs ??= clock.monotonicMs()
       await scan()
-      while (await round(session, flushing > 0 ? kind : 'none'));
+      while (await collectRound(session, flushing > 0 ? kind : 'none'));
       behindSinceMs = undefined
       lastError = undefined
       for (const { resolve } of flushes.splice(0, flushing)) resolve()

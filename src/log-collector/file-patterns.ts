@@ -25,12 +25,12 @@ const rotationSuffix = /(?:\.(\d{1,4})|[.-]\d{4}-?\d\d-?\d\d[\d_-]*)?(?:\.gz)?$/
 export function filePatterns(
   disk: Disk,
   patterns: readonly string[],
-  failed: (path: string, error: unknown) => undefined,
+  onError: (path: string, error: unknown) => undefined,
 ): FilePatterns {
   const expressions = patterns.map(globExpression)
-  const matches = (name: string): boolean => expressions.some((one) => one.test(name))
+  const matches = (name: string): boolean => expressions.some((pattern) => pattern.test(name))
 
-  function described(path: string) {
+  function parsePath(path: string) {
     const [suffix = '', number = 0] = rotationSuffix.exec(path) ?? []
     const name = [path.slice(0, path.length - suffix.length), path].find(matches)
     if (name === undefined) return []
@@ -41,18 +41,18 @@ export function filePatterns(
   }
 
   async function find(): Promise<FoundFile[]> {
-    const entries = patterns.map((pattern) => listGlobFolders(disk, pattern, failed))
+    const entries = patterns.map((pattern) => listGlobFolders(disk, pattern, onError))
     const paths = new Set((await Promise.all(entries)).flat())
-    const files = [...paths].flatMap(described).sort((one, other) => other.age - one.age)
+    const files = [...paths].flatMap(parsePath).sort((a, b) => b.age - a.age)
     if (files.length > filesMax) {
-      failed(patterns.join(' '), `${files.length} files match; expected at most ${filesMax}`)
+      onError(patterns.join(' '), `${files.length} files match; expected at most ${filesMax}`)
     }
-    const found: FoundFile[] = []
+    const existing: FoundFile[] = []
     for (const file of files.slice(-filesMax)) {
-      const status = await disk.stat(file.path).catch((error) => failed(file.path, error))
-      if (status !== undefined) found.push({ ...file, ...status })
+      const status = await disk.stat(file.path).catch((error) => onError(file.path, error))
+      if (status !== undefined) existing.push({ ...file, ...status })
     }
-    return found
+    return existing
   }
 
   return { matches, find }

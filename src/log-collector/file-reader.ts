@@ -19,15 +19,16 @@ export const fingerprintBytes = 1_024
 export const byteText = (bytes: Uint8Array): string => String.fromCharCode(...bytes)
 
 /** @returns `undefined` if the path has come to name another file, or none. */
-export async function openReader(disk: Disk, found: FoundFile): Promise<FileReader | undefined> {
-  const isThere = async () => (await disk.stat(found.path))?.id === found.id
+export async function openReader(disk: Disk, entry: FoundFile): Promise<FileReader | undefined> {
+  const isSameFile = async () => (await disk.stat(entry.path))?.id === entry.id
   let file: DiskFile | undefined
   let reader: FileReader | undefined
   try {
-    file = await disk.open(found.path, 'read')
-    if (await isThere()) reader = await (found.isCompressed ? gzipReader : plainReader)(file, disk)
+    file = await disk.open(entry.path, 'read')
+    if (await isSameFile())
+      reader = await (entry.isCompressed ? gzipReader : plainReader)(file, disk)
   } catch (error) {
-    if (await isThere()) throw error
+    if (await isSameFile()) throw error
   } finally {
     if (reader === undefined) await file?.close()
   }

@@ -35,7 +35,7 @@ export interface FileTracker {
   readonly tails: Set<Tail>
   scan(): Promise<void>
   /** @returns `undefined` if the file has moved or cannot be read. */
-  using<Result>(
+  withReader<Result>(
     tail: Tail,
     file: FoundFile | undefined,
     work: (reader: FileReader) => Promise<Result>,
@@ -50,18 +50,18 @@ const retryAfterMs = 10_000
 export const isHeld = ({ file, reader }: Tail): boolean => (file ?? reader) !== undefined
 
 /** A rotated file may be a copy that ends before the checkpoint; a file that is written must reach it. */
-async function holds(
+async function containsStream(
   { checkpoint: { position, lastBytes }, fingerprint: known }: Tail,
   file: FoundFile,
   fingerprint: string,
   reader: FileReader,
 ): Promise<boolean> {
-  const agree = (found: string, expected: string): boolean =>
-    found.startsWith(expected) || (file.isRotated && expected.startsWith(found))
+  const agree = (actual: string, expected: string): boolean =>
+    actual.startsWith(expected) || (file.isRotated && expected.startsWith(actual))
   if (fingerprint === '' || !agree(fingerprint, known)) return false
   if (file.isCompressed) return true
-  const found = await reader.read(position - lastBytes.length, lastBytes.length)
-  return agree(byteText(found), lastBytes)
+  const actual = await reader.read(position - lastBytes.length, lastBytes.length)
+  return agree(byteText(actual), lastBytes)
 }
 
 /** A short fingerprint proves little, and no copy is longer than its original. */
@@ -76,14 +76,14 @@ export function fileTracker(
   { disk, clock, random }: Runtime,
   patterns: FilePatterns,
   stored: readonly FileCheckpoint[],
-  failed: (path: string, error: unknown) => undefined,
+  onError: (path: string, error: unknown) => undefined,
 ): FileTracker {
-  const tailOf = (checkpoint: FileCheckpoint): Tail => {
+  const createTail = (checkpoint: FileCheckpoint): Tail => {
     const { fileId, fingerprint, finished, intent, position } = checkpoint
     const sizeBytes = intent?.end ?? position
     return { checkpoint, fileId, fingerprint, finished, sizeBytes, seenAtMs: clock.monotonicMs() }
   }
-  const tails = new Set(stored.map(tailOf))
+  const tails = new Set(stored.map(createTail))
   let lastNumber = stored.at(-1)?.number ?? 0
   let openFiles = 0
   /** A file was renamed during this scan, so a copy could be taken for an original. */
@@ -94,10 +94,10 @@ export function fileTracker(
     if (reader === undefined) return
     tail.reader = undefined
     openFiles -= 1
-    await reader.close().catch((error) => failed(tail.checkpoint.name, error))
+    await reader.close().catch((error) => onError(tail.checkpoint.name, error))
   }
 
-  const using: FileTracker['using'] = async (tail, file, work) => {
+  const withReader: FileTracker['withReader'] = async (tail, file, work) => {
     try {
       if (tail.reader === undefined) {
         tail.reader = file && (await openReader(disk, file))
@@ -109,7 +109,7 @@ export function fileTracker(
     } catch (error) {
       tail.retryAtMs = clock.monotonicMs() + retryAfterMs
       await release(tail)
-      return failed(file?.path ?? tail.checkpoint.name, error)
+      return onError(file?.path ?? tail.checkpoint.name, error)
     } finally {
       if (openFiles > openFilesMax) await release(tail)
     }
@@ -122,15 +122,15 @@ export function fileTracker(
   }
 
   /** @returns `false` if the inode holds another stream by now. */
-  async function keeps(tail: Tail, file: FoundFile): Promise<boolean> {
+  async function keepsStream(tail: Tail, file: FoundFile): Promise<boolean> {
     if (file.revision === (tail.file?.revision ?? tail.finished)) {
       assign(tail, file)
       return true
     }
     if (file.isCompressed) await release(tail)
-    const isSame = await using(tail, file, async (reader) => {
+    const isSame = await withReader(tail, file, async (reader) => {
       const fingerprint = await reader.fingerprint()
-      if (!(await holds(tail, file, fingerprint, reader))) return false
+      if (!(await containsStream(tail, file, fingerprint, reader))) return false
       assign(tail, file, fingerprint)
       return true
     })
@@ -145,14 +145,14 @@ export function fileTracker(
   /** @returns a stream without a number, unless the file holds one that is known. */
   async function identify(file: FoundFile, fresh: Iterable<Tail>): Promise<Tail | undefined> {
     const start = { fileId: '', fingerprint: '', position: 0, lastBytes: '', lastMs: 0 }
-    const made = tailOf({ format: 1, number: 0, stream: '', name: file.name, ...start })
-    await using(made, file, async (reader) => {
+    const candidate = createTail({ format: 1, number: 0, stream: '', name: file.name, ...start })
+    await withReader(candidate, file, async (reader) => {
       const seenBytes = file.isRotated && !file.isCompressed ? file.sizeBytes : fingerprintBytes
       const fingerprint = (await reader.fingerprint()).slice(0, seenBytes)
-      let owner = made
+      let owner = candidate
       for (const tail of [...tails, ...fresh]) {
         if (!mayBeCopy(tail, file, fingerprint)) continue
-        if (!(await holds(tail, file, fingerprint, reader))) continue
+        if (!(await containsStream(tail, file, fingerprint, reader))) continue
         if (isHeld(tail)) return
         owner = tail
       }
@@ -160,8 +160,8 @@ export function fileTracker(
       owner.finished = undefined
       assign(owner, file, fingerprint)
     })
-    if (made.file !== undefined) return made
-    await release(made)
+    if (candidate.file !== undefined) return candidate
+    await release(candidate)
     return undefined
   }
 
@@ -172,7 +172,7 @@ export function fileTracker(
     for (const tail of [...tails].reverse()) {
       const file = unknown.get(tail.fileId)
       if (file === undefined) tail.file = undefined
-      else if (await keeps(tail, file)) unknown.delete(file.id)
+      else if (await keepsStream(tail, file)) unknown.delete(file.id)
     }
     // Originals are identified before their copies, but the older file gets the smaller number.
     const fresh: Tail[] = []
@@ -189,5 +189,5 @@ export function fileTracker(
     if (hasMoved && attempt < 3) await scan(attempt + 1)
   }
 
-  return { tails, scan, using, release }
+  return { tails, scan, withReader, release }
 }

@@ -32,7 +32,7 @@ const minutesShown = 30
 /** The length of the lines as JSON. A longer page ends early, so that it fits into a response. */
 const pageLengthMax = 200_000
 
-const cut = (text: string): string => (text.length > 4_000 ? `${text.slice(0, 4_000)}…` : text)
+const truncate = (text: string): string => (text.length > 4_000 ? `${text.slice(0, 4_000)}…` : text)
 
 export function findCommand({ find, byMinute, stats, retainMs, clock }: Source): Command {
   return async (input, { signal }): Promise<FoundLogs> => {
@@ -47,7 +47,7 @@ export function findCommand({ find, byMinute, stats, retainMs, clock }: Source):
         next = lines.at(-1)?.id
         break
       }
-      lines.push({ ...line, atMs: +at, text: cut(line.text), raw: cut(line.raw) })
+      lines.push({ ...line, atMs: +at, text: truncate(line.text), raw: truncate(line.raw) })
       length += JSON.stringify(lines.at(-1)).length
     }
     const nowMs = clock.wallMs()

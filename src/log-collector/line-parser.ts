@@ -2,7 +2,7 @@
  * Log line parser: finds time, level, message and trace id in JSON lines and in plain text, also inside the envelope of a
  * container runtime.
  */
-import { jsonFields, unwrapped } from './formats/envelopes.ts'
+import { jsonFields, unwrapLine } from './formats/envelopes.ts'
 import { type LogLevel, levelOfField, levelOfText } from './formats/levels.ts'
 import { type LocalTime, timeOfField, timeOfText } from './formats/times.ts'
 
@@ -37,20 +37,20 @@ const messageFields = [
   '@mt',
 ]
 
-function firstOf<Found>(
+function readFirstField<Value>(
   fields: Readonly<Record<string, unknown>>,
   names: readonly string[],
-  read: (value: unknown) => Found | undefined,
-): Found | undefined {
+  read: (value: unknown) => Value | undefined,
+): Value | undefined {
   for (const name of names) {
-    const found = fields[name] === undefined ? undefined : read(fields[name])
-    if (found !== undefined) return found
+    const result = fields[name] === undefined ? undefined : read(fields[name])
+    if (result !== undefined) return result
   }
   return undefined
 }
 
 /** What `kubectl logs`, `docker compose logs` and syslog put before a program's line of JSON. */
-const relayed =
+const relayPrefix =
   /^(?:\[pod\/\S{1,400}\] |[\w.-]{1,100} +\| )?(?:\d{4}-\S{15,35} )?(?=\{")|^(?:<\d{1,3}>)?(?:\d{4}-\S{15,35}|\w{3} [ \d]\d [\d:]{8}) \S{1,255} \S{1,100}\[\d+\]: (?=\{")/
 
 /** The `instant` of Log4j's JSON layout. */
@@ -60,9 +60,9 @@ function timeOfInstant(value: unknown): number | undefined {
 }
 
 export function parseLine(raw: string, local?: LocalTime): ParsedLine {
-  const { text, time } = unwrapped(raw)
+  const { text, time } = unwrapLine(raw)
   const writtenMs = time === undefined ? undefined : timeOfText(time)
-  const prefix = text[0] === '{' ? '' : (relayed.exec(text)?.[0] ?? '')
+  const prefix = text[0] === '{' ? '' : (relayPrefix.exec(text)?.[0] ?? '')
   const fields = jsonFields(text.slice(prefix.length))
   const trace = tracePattern.exec(text)?.[1]?.toLowerCase()
   if (fields === undefined) {
@@ -70,17 +70,17 @@ export function parseLine(raw: string, local?: LocalTime): ParsedLine {
     return { atMs, level: levelOfText(text) ?? 'info', text, trace }
   }
   const nested = (fields.log as { readonly level?: unknown } | null | undefined)?.level
-  const message = firstOf(fields, messageFields, (one) =>
-    typeof one === 'string' ? one : undefined,
+  const message = readFirstField(fields, messageFields, (value) =>
+    typeof value === 'string' ? value : undefined,
   )
   return {
     atMs:
       writtenMs ??
-      firstOf(fields, timeFields, (one) => timeOfField(one, local)) ??
+      readFirstField(fields, timeFields, (value) => timeOfField(value, local)) ??
       timeOfInstant(fields.instant) ??
       timeOfText(prefix.replace(/^\[pod\S+ |^\S+ +\| /, ''), local),
     level:
-      firstOf(fields, levelFields, levelOfField) ??
+      readFirstField(fields, levelFields, levelOfField) ??
       levelOfField(nested) ??
       (prefix === '' ? undefined : levelOfText(prefix)) ??
       'info',

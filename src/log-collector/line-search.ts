@@ -2,10 +2,10 @@
  * Log search: the index names the chunks that may match, and their lines are filtered and merged by time here.
  */
 import type { Waiting } from '../ports/node.ts'
-import { type ChunkSummary, linesOfChunk, minuteMs, type StoredLine, timeOfId } from './chunk.ts'
+import { type ChunkSummary, minuteMs, parseChunk, type StoredLine, timeOfId } from './chunk.ts'
 import type { ChunkQuery, ChunkStore } from './chunk-store.ts'
 import { type LogLevel, levels, processOf } from './line-parser.ts'
-import { termOf, wordFilter } from './terms.ts'
+import { hashTerm, wordFilter } from './terms.ts'
 
 export interface LineQuery extends Omit<ChunkQuery, 'equal'> {
   readonly words: readonly string[]
@@ -17,10 +17,10 @@ export interface LineQuery extends Omit<ChunkQuery, 'equal'> {
 
 export type LevelCounts = Record<LogLevel, number>
 
-function chunkQueryOf(query: LineQuery): ChunkQuery {
-  const equal = query.words.map((word): [string, string] => ['w', termOf(word)])
+function toChunkQuery(query: LineQuery): ChunkQuery {
+  const equal = query.words.map((word): [string, string] => ['w', hashTerm(word)])
   if (query.level !== undefined) equal.push(['level', query.level])
-  if (query.process !== undefined) equal.push(['process', termOf(query.process)])
+  if (query.process !== undefined) equal.push(['process', hashTerm(query.process)])
   const { sinceMs, untilMs, signal, trace } = query
   return { equal, sinceMs, untilMs, signal, isSelective: trace !== undefined }
 }
@@ -33,7 +33,7 @@ function lineFilter(query: LineQuery): (body: string | undefined) => StoredLine[
     level === (query.level ?? level) &&
     (query.process === undefined || query.process === processOf(file)) &&
     hasWords(raw)
-  return (body) => (body === undefined ? [] : linesOfChunk(body, query.trace).filter(matches))
+  return (body) => (body === undefined ? [] : parseChunk(body, query.trace).filter(matches))
 }
 
 /** The newest first. Holds one chunk for each stream that was written at the same time. @param after the id of a line. */
@@ -46,12 +46,12 @@ export async function* findLines(
   const afterMs = after === '' ? query.untilMs : timeOfId(after)
   const untilMs = afterMs - (afterMs % minuteMs) + minuteMs - 1
   let held: StoredLine[] = []
-  for await (const listed of store.list(chunkQueryOf({ ...query, untilMs }))) {
+  for await (const listed of store.list(toChunkQuery({ ...query, untilMs }))) {
     const chunks = listed.filter(({ firstMs }) => firstMs <= afterMs)
     const bodies = await store.fetch(chunks, query.signal)
     const merged = held
       .concat(chunks.flatMap(({ id }) => matching(bodies.get(id)).reverse()))
-      .sort((one, other) => (one.id < other.id ? -1 : 1))
+      .sort((a, b) => (a.id < b.id ? -1 : 1))
       // A batch that was repeated from a shorter copy of its file overlaps the first attempt.
       .filter(({ id }, index, all) => id > after && id !== all[index - 1]?.id)
     const { lastLineId } = listed.at(-1) as ChunkSummary
@@ -70,7 +70,7 @@ export async function countLines(
   const needsLines = ({ firstMs }: ChunkSummary): boolean =>
     query.words.length > 0 || query.process !== undefined || firstMs < query.sinceMs
   const minutes = new Map<number, LevelCounts>()
-  for await (const chunks of store.list(chunkQueryOf(query))) {
+  for await (const chunks of store.list(toChunkQuery(query))) {
     const bodies = await store.fetch(chunks.filter(needsLines), query.signal)
     for (const chunk of chunks) {
       const startMs = chunk.lastMs - (chunk.lastMs % minuteMs)

@@ -27,8 +27,8 @@ import { settledWithin, sleep } from '../runtime/sleep.ts'
 import { loadTimeZone, type TimeZone } from '../runtime/text/time-zone.ts'
 import { clockSkewMaxMs } from './batch-reader.ts'
 import { dayMs, hourMs, isLineId, minuteMs, type StoredLine } from './chunk.ts'
-import { type ChunkStore, chunkStore, inTime } from './chunk-store.ts'
-import { collector, type LogStats } from './collector.ts'
+import { type ChunkStore, chunkStore, waitForStore } from './chunk-store.ts'
+import { createCollector, type LogStats } from './collector.ts'
 import { findCommand } from './find-command.ts'
 import { levels, parseLine, processOf } from './line-parser.ts'
 import type { LogFilter, LogLine } from './line-search.ts'
@@ -129,7 +129,7 @@ export function logs(node: HoldfastNode, name: string, options: LogsOptions): Lo
   requireInteger(`everyMs ${of}`, everyMs, 10, minuteMs)
   requireText(`machine ${of}`, machine, 253)
   if (otlp !== undefined) requireOtlpTarget(`otlp ${of}`, otlp)
-  const zone = zoneOf(`timeZone ${of}`, options.timeZone)
+  const zone = parseZone(`timeZone ${of}`, options.timeZone)
   const definition = { name, files, retainMs, everyMs, machine, zone, otlp }
   return node.part('logs', name, options, () => logsPart(node, definition))
 }
@@ -140,7 +140,7 @@ interface Definition extends Required<Omit<LogsOptions, 'timeZone'>> {
   readonly zone: TimeZone | undefined
 }
 
-function zoneOf(subject: string, name: string | undefined): TimeZone | undefined {
+function parseZone(subject: string, name: string | undefined): TimeZone | undefined {
   if (name === undefined) return undefined
   try {
     // An abbreviation can select another zone than the one that is meant.
@@ -155,7 +155,7 @@ function refuse(subject: string, value: unknown, expected: string): never {
   throw new InvalidArgumentError(`${subject} is ${shownValue(value)}; expected ${expected}`)
 }
 
-function checkedQuery(text: string, filter: LogFilter, nowMs: number, retainMs: number): LineQuery {
+function parseQuery(text: string, filter: LogFilter, nowMs: number, retainMs: number): LineQuery {
   requireLength('text', text, 1_000)
   requireOptions('options of the search', filter)
   const { since = new Date(0), level, trace, process, signal } = filter
@@ -179,7 +179,7 @@ function checkedQuery(text: string, filter: LogFilter, nowMs: number, retainMs: 
   }
 }
 
-async function* limited(groups: AsyncIterable<StoredLine[]>, limit = Number.POSITIVE_INFINITY) {
+async function* toLogLines(groups: AsyncIterable<StoredLine[]>, limit = Number.POSITIVE_INFINITY) {
   let left = limit
   for await (const lines of groups) {
     for (const { id, orderMs, level, raw, machine, file, position } of lines) {
@@ -222,7 +222,7 @@ function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
   const { clock, timers, tasks } = node.runtime
   const lifecycle = createLifecycle(`the logs "${name}"`, {
     drain: (drainMs): unknown =>
-      (exporter?.pauseMs() ?? 0) <= drainMs && settledWithin(timers, drainMs, flushed()),
+      (exporter?.pauseMs() ?? 0) <= drainMs && settledWithin(timers, drainMs, flushIfRunning()),
     async close() {
       for (const withdraw of withdrawals) withdraw()
       await running
@@ -232,23 +232,28 @@ function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
   const store = chunkStore(node, name, machine)
   const exporter = otlp && otlpExporter(node, { ...otlp, name, machine }, signal)
   const send = exporter?.send ?? store.write
-  const collecting = collector(node, { ...definition, signal, send, pauseMs: exporter?.pauseMs })
-  const { stats } = collecting
+  const collector = createCollector(node, {
+    ...definition,
+    signal,
+    send,
+    pauseMs: exporter?.pauseMs,
+  })
+  const { stats } = collector
   let running: Promise<void> | undefined
 
-  function queryOf(text: string, filter: LogFilter = {}): LineQuery {
+  function buildQuery(text: string, filter: LogFilter = {}): LineQuery {
     signal.throwIfAborted()
     if (otlp) throw new CapabilityMissingError(`the logs "${name}" go to OTLP; search them there`)
     checkOptionNames(node, `a search of the logs "${name}"`, filter, findNames)
-    return checkedQuery(text, filter, Math.floor(clock.wallMs()), retainMs)
+    return parseQuery(text, filter, Math.floor(clock.wallMs()), retainMs)
   }
   const find: Logs['find'] = (text, options = {}) => {
     requirePage(options)
     const { after, limit } = options
     if (after !== undefined && !isLineId(after)) refuse('after', after, 'the id of a line')
-    return limited(findLines(store, queryOf(text, options), after), limit)
+    return toLogLines(findLines(store, buildQuery(text, options), after), limit)
   }
-  const byMinute = (text: string, filter?: LogFilter) => countLines(store, queryOf(text, filter))
+  const byMinute = (text: string, filter?: LogFilter) => countLines(store, buildQuery(text, filter))
 
   async function start(): Promise<void> {
     await Promise.all([
@@ -256,12 +261,12 @@ function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
       exporter?.open() ?? node.port('search'),
     ])
     if (running !== undefined || signal.aborted || files.length === 0) return
-    running = collecting.run()
+    running = collector.run()
     tasks.spawn(`logs ${name}`, async () => running)
     if (!otlp) tasks.spawn(`retention ${name}`, () => expireLines(node, definition, store, signal))
   }
-  const flushed = async (isFinal = false) =>
-    running && !signal.aborted ? collecting.flush(isFinal) : undefined
+  const flushIfRunning = async (isFinal = false) =>
+    running && !signal.aborted ? collector.flush(isFinal) : undefined
 
   const withdrawals = [node.observer.snapshot(`logs/${name}`, stats)]
   const command = findCommand({ find, byMinute, stats, retainMs, clock })
@@ -279,8 +284,8 @@ function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
       checkOptionNames(node, `flush() of the logs "${name}"`, options, flushNames)
       const { timeoutMs = minuteMs } = options
       requireInteger('timeoutMs', timeoutMs, 1, dayMs)
-      const stored = start().then(() => flushed(options.final === true))
-      await inTime(timers, name, { ...options, timeoutMs }, stored, collecting.failure)
+      const stored = start().then(() => flushIfRunning(options.final === true))
+      await waitForStore(timers, name, { ...options, timeoutMs }, stored, collector.failure)
       signal.throwIfAborted()
     },
     stats,

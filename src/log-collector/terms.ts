@@ -17,10 +17,10 @@ function hashOf(text: string, start = 0, end = text.length): number {
   return (hash >>> 1) % termsMax
 }
 
-export const termOf = (word: string): string => hashOf(word).toString(36)
+export const hashTerm = (word: string): string => hashOf(word).toString(36)
 
 /** In JSON, `\ntimeout` has the word "timeout", as it has behind an escaped colour code. */
-function unescaped(raw: string): string {
+function unescapeJson(raw: string): string {
   if (!raw.includes('\\') || !/^(?:\S+ std\w+ F )?\{/.test(raw)) return raw
   // Docker escapes the program's own JSON once more.
   const once = raw.startsWith('{"log":"{') ? raw.replaceAll('\\\\', '\\') : raw
@@ -34,9 +34,9 @@ const isAlphanumeric = Uint8Array.from({ length: 128 }, (_, code) =>
 )
 
 /** The terms of all words. Only what is not ASCII goes through the analyzer, which makes a string of each word. */
-export function termsOf(lines: readonly string[]): string[] {
+export function extractTerms(lines: readonly string[]): string[] {
   const hashes = new Set<number>()
-  for (const text of lines.map(unescaped)) {
+  for (const text of lines.map(unescapeJson)) {
     for (let at = 0; at < text.length; at++) {
       const start = at
       let bits = 0
@@ -69,12 +69,12 @@ function hasWord(text: string, word: string): boolean {
 export function wordFilter(words: readonly string[]): (raw: string) => boolean {
   if (words.length === 0) return () => true
   return (raw) => {
-    const text = unescaped(raw)
+    const text = unescapeJson(raw)
     if (!/[\u0080-\uffff]/.test(text)) {
       const folded = text.toLowerCase()
       return words.every((word) => hasWord(folded, word))
     }
-    const found = wordsOf(text)
-    return words.every((word) => found.includes(word))
+    const lineWords = wordsOf(text)
+    return words.every((word) => lineWords.includes(word))
   }
 }

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
 import { describeEvent, eventSections, levelOf } from './event-catalogue.ts'
-import { duration, eventSentence, fieldsOf } from './event-sentence.ts'
+import { eventSentence, fieldsOf, formatDuration } from './event-sentence.ts'
 
 const source = fileURLToPath(new URL('..', import.meta.url))
 
@@ -102,5 +102,5 @@ describe('a sentence', () => {
     [2_000, '2 s'],
     [90_000, '1.5 min'],
     [86_400_000, '1 d'],
-  ])('%i ms is %s', (ms, text) => expect(duration(ms)).toBe(text))
+  ])('%i ms is %s', (ms, text) => expect(formatDuration(ms)).toBe(text))
 })

@@ -58,8 +58,8 @@ export function describeEvent(name: string): EventDescription | undefined {
 
 /** Third-party events are `info`, because only their authors know how serious they are. */
 export function levelOf(name: string, fields: Fields = {}): EventLevel {
-  const known = catalogue.get(name)
-  if (known === undefined) return 'info'
-  const { except, level } = known
+  const description = catalogue.get(name)
+  if (description === undefined) return 'info'
+  const { except, level } = description
   return except !== undefined && fields[except.field] === except.value ? except.level : level
 }

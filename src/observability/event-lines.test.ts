@@ -15,14 +15,14 @@ describe('lines for people', () => {
   })
 
   it('of many equal ones five are written and the rest counted, for each queue by itself', () => {
-    const { line, gathered } = lines()
+    const { line, takeSummaries } = lines()
     const written = Array.from({ length: 42 }, (_, id) => line('messageFailed', failed(id)))
     expect(written.filter(Boolean)).toHaveLength(5)
     expect(line('messageFailed', failed(1, 'mails'))).toBeDefined()
-    expect(gathered()).toEqual([
+    expect(takeSummaries()).toEqual([
       '2026-12-17T00:00:00.000Z holdfast warn: … 37 more like this (messageFailed orders) in the last 10 s',
     ])
-    expect(gathered()).toEqual([])
+    expect(takeSummaries()).toEqual([])
     expect(line('messageFailed', failed(1))).toBeDefined()
   })
 
@@ -37,12 +37,12 @@ describe('lines for people', () => {
   })
 
   it('names made from data cannot flood either', () => {
-    const { line, gathered } = lines()
+    const { line, takeSummaries } = lines()
     let written = 0
     for (let key = 0; key < 100_000; key++) {
       if (line('leaseLost', { name: `invoice/${key}` }) !== undefined) written += 1
     }
     expect(written).toBe(55)
-    expect(gathered()).toEqual([expect.stringContaining('… 99945 more of other kinds')])
+    expect(takeSummaries()).toEqual([expect.stringContaining('… 99945 more of other kinds')])
   })
 })

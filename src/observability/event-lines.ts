@@ -3,16 +3,16 @@
  * at the end of the interval, so that an outage does not flood the log and hide its cause.
  */
 import { describeEvent, type EventLevel, levelOf } from './event-catalogue.ts'
-import { duration, eventSentence, oneLine } from './event-sentence.ts'
+import { eventSentence, formatDuration, oneLine } from './event-sentence.ts'
 import type { Fields } from './observer.ts'
 
 /** The most lines for one group in one interval. */
 const linesMax = 5
 /** The most groups in one interval. Further events share an overflow group. */
-const kindsMax = 50
+const groupsMax = 50
 export const intervalMs = 10_000
 
-interface Kind {
+interface EventGroup {
   lines: number
   more: number
   readonly level: EventLevel
@@ -26,59 +26,61 @@ export interface EventLines {
    * Ends the interval.
    * @returns a line for each group with suppressed events.
    */
-  gathered(): string[]
+  takeSummaries(): string[]
 }
 
 /** @param wallMs gives the timestamp of each line. */
 export function eventLines(wallMs: () => number): EventLines {
-  const kinds = new Map<string, Kind>()
-  let others = otherKinds()
+  const groups = new Map<string, EventGroup>()
+  let others = overflowGroup()
 
   /** A group is the events of one name and level about the same queue, saga, service or lock. */
-  function kindOf(name: string, level: EventLevel, fields: Fields): Kind {
+  function findGroup(name: string, level: EventLevel, fields: Fields): EventGroup {
     const about = subjectOf(fields)
     const key = `${level} ${name} ${about}`
-    const known = kinds.get(key)
-    if (known !== undefined) return known
-    if (kinds.size >= kindsMax) return others
-    const kind = { lines: 0, more: 0, level, what: `like this (${name} ${about})` }
-    kinds.set(key, kind)
-    return kind
+    const existing = groups.get(key)
+    if (existing !== undefined) return existing
+    if (groups.size >= groupsMax) return others
+    const group = { lines: 0, more: 0, level, what: `like this (${name} ${about})` }
+    groups.set(key, group)
+    return group
   }
 
-  const opening = (level: string): string =>
+  const linePrefix = (level: string): string =>
     `${new Date(wallMs()).toISOString()} holdfast ${level}: `
 
   return {
     line(name, fields = {}) {
       const level = levelOf(name, fields)
-      const isLoud = level === 'warn' || level === 'error' || describeEvent(name)?.isRecovery
-      if (!isLoud) return undefined
-      const kind = kindOf(name, level, fields)
-      if (kind.lines >= linesMax) {
-        kind.more += 1
+      const isLogged = level === 'warn' || level === 'error' || describeEvent(name)?.isRecovery
+      if (!isLogged) return undefined
+      const group = findGroup(name, level, fields)
+      if (group.lines >= linesMax) {
+        group.more += 1
         return undefined
       }
-      kind.lines += 1
+      group.lines += 1
       return (
-        opening(level) + eventSentence(name, fields) + (kind.lines === 1 ? stackOf(fields) : '')
+        linePrefix(level) +
+        eventSentence(name, fields) +
+        (group.lines === 1 ? formatStack(fields) : '')
       )
     },
-    gathered() {
-      const lines = [...kinds.values(), others]
+    takeSummaries() {
+      const lines = [...groups.values(), others]
         .filter(({ more }) => more > 0)
         .map(({ level, what, more }) => {
-          return `${opening(level)}… ${more} more ${what} in the last ${duration(intervalMs)}`
+          return `${linePrefix(level)}… ${more} more ${what} in the last ${formatDuration(intervalMs)}`
         })
-      others = otherKinds()
-      kinds.clear()
+      others = overflowGroup()
+      groups.clear()
       return lines
     },
   }
 }
 
 /** Indented below the first of equal lines. Holdfast's own errors explain themselves, and get none. */
-function stackOf({ errorStack, errorOutcome }: Fields): string {
+function formatStack({ errorStack, errorOutcome }: Fields): string {
   if (typeof errorStack !== 'string' || errorOutcome !== undefined) return ''
   const lines = errorStack
     .split('\n')
@@ -86,7 +88,12 @@ function stackOf({ errorStack, errorOutcome }: Fields): string {
   return lines.map((line) => `\n    ${oneLine(line)}`).join('')
 }
 
-const otherKinds = (): Kind => ({ lines: 0, more: 0, level: 'warn', what: 'of other kinds' })
+const overflowGroup = (): EventGroup => ({
+  lines: 0,
+  more: 0,
+  level: 'warn',
+  what: 'of other kinds',
+})
 
 const subjects = [
   'queue',

@@ -10,10 +10,10 @@ import type { Fields } from './observer.ts'
 const valueLengthMax = 300
 /** An error with its causes, or advice. */
 const explanationLengthMax = 1_000
-const othersMax = 12
+const plainFieldsMax = 12
 
 /** The fields that are used if an event lacks the one that its template names. */
-const otherNames: Readonly<Record<string, readonly string[]>> = {
+const fieldAliases: Readonly<Record<string, readonly string[]>> = {
   error: ['reason', 'message', 'why', 'cause'],
   queue: ['name'],
   saga: ['name'],
@@ -23,8 +23,10 @@ const otherNames: Readonly<Record<string, readonly string[]>> = {
 
 /** `orders: message 8f2 failed on attempt 3 of 10: connection refused; retry in 2 s` */
 export function eventSentence(name: string, fields: Fields = {}): string {
-  const known = describeEvent(name)
-  return known === undefined ? plainSentence(name, fields) : fill(known.sentence, fields)
+  const description = describeEvent(name)
+  return description === undefined
+    ? plainSentence(name, fields)
+    : fill(description.sentence, fields)
 }
 
 /** The fields that a sentence mentions, in its order. */
@@ -40,7 +42,7 @@ const parsed = new Map<string, readonly Part[]>()
 function fill(sentence: string, fields: Fields): string {
   const parts = parsed.get(sentence) ?? parse(sentence)
   parsed.set(sentence, parts)
-  return rendered(parts, fields, false) ?? ''
+  return render(parts, fields, false) ?? ''
 }
 
 function parse(sentence: string): readonly Part[] {
@@ -60,43 +62,43 @@ function parse(sentence: string): readonly Part[] {
 }
 
 /** @returns `undefined` for a part in brackets that lacks a field. */
-function rendered(parts: readonly Part[], fields: Fields, isOptional: boolean): string | undefined {
+function render(parts: readonly Part[], fields: Fields, isOptional: boolean): string | undefined {
   let text = ''
   for (const part of parts) {
     if (typeof part === 'string') text += part
-    else if (Array.isArray(part)) text += rendered(part, fields, true) ?? ''
+    else if (Array.isArray(part)) text += render(part, fields, true) ?? ''
     else {
       const value = fieldOf(fields, part.field)
       if (value === undefined && isOptional) return undefined
-      text += value === undefined ? part.otherwise : readable(part.field, value)
+      text += value === undefined ? part.otherwise : formatField(part.field, value)
     }
   }
   return text
 }
 
 function fieldOf(fields: Fields, name: string): unknown {
-  if (name === 'next') return nextOf(fields)
-  for (const candidate of [name, ...(otherNames[name] ?? [])]) {
+  if (name === 'next') return describeNext(fields)
+  for (const candidate of [name, ...(fieldAliases[name] ?? [])]) {
     const value = fields[candidate]
     if (value !== undefined && value !== null && value !== '') return value
   }
   return undefined
 }
 
-function nextOf({ next, retryMs }: Fields): string | undefined {
-  if (typeof retryMs === 'number') return `retry in ${duration(retryMs)}`
+function describeNext({ next, retryMs }: Fields): string | undefined {
+  if (typeof retryMs === 'number') return `retry in ${formatDuration(retryMs)}`
   return typeof next === 'string' ? `next: ${next}` : undefined
 }
 
 function plainSentence(name: string, fields: Fields): string {
-  const told = Object.entries(fields)
-    .slice(0, othersMax)
-    .map(([field, value]) => `${oneLine(field)}=${readable('', value)}`)
-  return [oneLine(name), ...told].join(' ')
+  const pairs = Object.entries(fields)
+    .slice(0, plainFieldsMax)
+    .map(([field, value]) => `${oneLine(field)}=${formatField('', value)}`)
+  return [oneLine(name), ...pairs].join(' ')
 }
 
-function readable(name: string, value: unknown): string {
-  if (typeof value === 'number' && name.endsWith('Ms')) return duration(value)
+function formatField(name: string, value: unknown): string {
+  if (typeof value === 'number' && name.endsWith('Ms')) return formatDuration(value)
   if (Array.isArray(value)) return oneLine(value.map(asText).join(', '))
   return oneLine(
     asText(value),
@@ -128,7 +130,7 @@ const units = [
 ] as const
 
 /** `350 ms`, `2 s`, `1.5 min` */
-export function duration(ms: number): string {
+export function formatDuration(ms: number): string {
   const [unit, size] = units.find(([, least]) => ms >= least) ?? ['ms', 1]
   return `${Math.round((ms / size) * 10) / 10} ${unit}`
 }

@@ -111,56 +111,56 @@ export function tellAll(observers: readonly Partial<Observer>[]): Observer {
   )
   if (first === undefined) return silentObserver
   const next = rest.length === 0 ? silentObserver : tellAll(rest)
-  const failed = (name: string, error: unknown): void =>
+  const reportFailure = (name: string, error: unknown): void =>
     next.event('observerFailed', { event: name, ...errorFields(error) })
   /** An async observer fails later. */
-  const follow = (name: string, result: unknown): void => {
-    if (result !== undefined) catchRejection(result, (error) => failed(name, error))
+  const watchRejection = (name: string, result: unknown): void => {
+    if (result !== undefined) catchRejection(result, (error) => reportFailure(name, error))
   }
   return {
     event(name, fields) {
       try {
-        follow(name, first.event?.(name, fields))
+        watchRejection(name, first.event?.(name, fields))
       } catch (error) {
-        failed(name, error)
+        reportFailure(name, error)
       }
       next.event(name, fields)
     },
     count(name, labels, by) {
       try {
-        follow(name, first.count?.(name, labels, by))
+        watchRejection(name, first.count?.(name, labels, by))
       } catch (error) {
-        failed(name, error)
+        reportFailure(name, error)
       }
       next.count(name, labels, by)
     },
     measure(name, value, labels) {
       try {
-        follow(name, first.measure?.(name, value, labels))
+        watchRejection(name, first.measure?.(name, value, labels))
       } catch (error) {
-        failed(name, error)
+        reportFailure(name, error)
       }
       next.measure(name, value, labels)
     },
-    span: spansOf(first, next),
+    span: chainSpans(first, next),
     attach(node) {
       first.attach?.(node)
       next.attach?.(node)
     },
-    snapshot: (...offer) => withdrawBoth(first.snapshot?.(...offer), next.snapshot(...offer)),
-    command: (...offer) => withdrawBoth(first.command?.(...offer), next.command(...offer)),
+    snapshot: (...args) => withdrawBoth(first.snapshot?.(...args), next.snapshot(...args)),
+    command: (...args) => withdrawBoth(first.command?.(...args), next.command(...args)),
   }
 }
 
-function withdrawBoth(one: (() => void) | undefined, other: () => void): () => void {
+function withdrawBoth(first: (() => void) | undefined, second: () => void): () => void {
   return () => {
-    one?.()
-    other()
+    first?.()
+    second()
   }
 }
 
 /** Spans are on the path of every call, so an observer without `span` adds no wrapper. */
-function spansOf(first: Partial<Observer>, next: Observer): Observer['span'] {
+function chainSpans(first: Partial<Observer>, next: Observer): Observer['span'] {
   if (first.span === undefined) return next.span
   const span: Observer['span'] = first.span.bind(first)
   if (next.span === silentObserver.span) return span
@@ -168,25 +168,25 @@ function spansOf(first: Partial<Observer>, next: Observer): Observer['span'] {
     const within = (outer: Span) => {
       if (outer === noSpan) return next.span(name, options, work, before)
       const tracing = before?.traceparent === undefined ? outer : before
-      return next.span(name, options, (inner) => work(bothSpans(outer, inner)), tracing)
+      return next.span(name, options, (inner) => work(combineSpans(outer, inner)), tracing)
     }
     return span(name, options, within, before)
   }
 }
 
-function bothSpans(one: Span, other: Span): Span {
-  if (other === noSpan) return one
-  const { traceparent, tracestate } = one.traceparent === undefined ? other : one
+function combineSpans(outer: Span, inner: Span): Span {
+  if (inner === noSpan) return outer
+  const { traceparent, tracestate } = outer.traceparent === undefined ? inner : outer
   return {
     traceparent,
     tracestate,
     set(name, value) {
-      one.set(name, value)
-      other.set(name, value)
+      outer.set(name, value)
+      inner.set(name, value)
     },
     rename(name) {
-      one.rename?.(name)
-      other.rename?.(name)
+      outer.rename?.(name)
+      inner.rename?.(name)
     },
   }
 }

@@ -43,7 +43,7 @@ export interface Publications extends Listener, Pick<Observer, 'snapshot' | 'com
    */
   listen(listener: Listener): () => void
   /** Calls back for each event of this name, for as long as the node lives. */
-  onEvent?(name: string, heard: () => void): void
+  onEvent?(name: string, callback: () => void): void
   /** Does not wait for an engine that hangs. A section that fails, or hangs for long, is `{ error }`. */
   read(): Promise<Sections>
   /** Never rejects. The caller aborts `signal` when the time is over. */
@@ -86,21 +86,21 @@ export function publications(runtime: () => Pick<Runtime, 'clock' | 'timers'>): 
 
   return {
     event(name, fields) {
-      for (const heard of eventListeners.get(name) ?? []) heard()
+      for (const callback of eventListeners.get(name) ?? []) callback()
       listener?.event(name, fields)
     },
-    onEvent: (name, heard) =>
-      void eventListeners.set(name, [...(eventListeners.get(name) ?? []), heard]),
+    onEvent: (name, callback) =>
+      void eventListeners.set(name, [...(eventListeners.get(name) ?? []), callback]),
     count: (name, labels, by) => listener?.count(name, labels, by),
     measure: (name, value, labels) => listener?.measure(name, value, labels),
-    listen(given) {
-      listener = given
+    listen(added) {
+      listener = added
       return () => {
-        if (listener === given) listener = undefined
+        if (listener === added) listener = undefined
       }
     },
-    snapshot: (section, read) => offer(sections, section, { read }),
-    command: (name, { access }, run) => offer(commands, name, { access, run }),
+    snapshot: (section, read) => register(sections, section, { read }),
+    command: (name, { access }, run) => register(commands, name, { access, run }),
     async read() {
       readSections ??= sectionReader(runtime())
       return {
@@ -125,9 +125,9 @@ export function commandFailure(error: unknown): { readonly error: CommandFailure
 }
 
 /** A later registration replaces an earlier one of the same name. */
-function offer<Entry>(offers: Map<string, Entry>, name: string, entry: Entry): () => void {
-  offers.set(name, entry)
+function register<Entry>(entries: Map<string, Entry>, name: string, entry: Entry): () => void {
+  entries.set(name, entry)
   return () => {
-    if (offers.get(name) === entry) offers.delete(name)
+    if (entries.get(name) === entry) entries.delete(name)
   }
 }

@@ -9,22 +9,22 @@ import { settledWithin } from '../runtime/sleep.ts'
 /** Times are monotonic. */
 export interface Section {
   readonly read: () => unknown
-  asked?: { readonly atMs: number; readonly lane: Lane; readonly done: Promise<void> } | undefined
-  answer?: { readonly atMs: number; readonly value: unknown }
+  pending?: { readonly atMs: number; readonly lane: Lane; readonly done: Promise<void> } | undefined
+  latest?: { readonly atMs: number; readonly value: unknown }
 }
 
 /** Sections that are read one after the other. */
 interface Lane {
   last: Promise<void>
-  answeredAtMs: number
+  progressAtMs: number
 }
 
-type Named = readonly (readonly [name: string, section: Section])[]
+type NamedSections = readonly (readonly [name: string, section: Section])[]
 
 /** Less than the 400 ms for which the console waits for a process. */
 const waitMs = 200
 /** How long the last value is shown during a pending read. A lane without progress for this long has failed. */
-const lateMs = 10_000
+const staleMs = 10_000
 /** For each kind of section, such as `queues/…`: a thousand queues must not take all connections of a pool. */
 const lanesMax = 4
 
@@ -32,19 +32,25 @@ const lanesMax = 4
 export function sectionReader({
   clock,
   timers,
-}: Pick<Runtime, 'clock' | 'timers'>): (sections: Named) => Promise<Record<string, unknown>> {
+}: Pick<Runtime, 'clock' | 'timers'>): (
+  sections: NamedSections,
+) => Promise<Record<string, unknown>> {
   const lanes = new Map<string, Lane>()
 
-  function ask(section: Section, laneName: string, atMs: number): NonNullable<Section['asked']> {
-    const lane = lanes.get(laneName) ?? { last: Promise.resolve(), answeredAtMs: atMs }
+  function startRead(
+    section: Section,
+    laneName: string,
+    atMs: number,
+  ): NonNullable<Section['pending']> {
+    const lane = lanes.get(laneName) ?? { last: Promise.resolve(), progressAtMs: atMs }
     lanes.set(laneName, lane)
     lane.last = lane.last
       .then(() => section.read())
       .catch((error: unknown) => ({ error: errorText(error) }))
       .then((value) => {
-        lane.answeredAtMs = clock.monotonicMs()
-        section.answer = { atMs: lane.answeredAtMs, value }
-        section.asked = undefined
+        lane.progressAtMs = clock.monotonicMs()
+        section.latest = { atMs: lane.progressAtMs, value }
+        section.pending = undefined
       })
     return { atMs, lane, done: lane.last }
   }
@@ -56,16 +62,19 @@ export function sectionReader({
       const [kind = ''] = name.split('/', 1)
       const index = counts.get(kind) ?? 0
       counts.set(kind, index + 1)
-      section.asked ??= ask(section, `${kind}/${index % lanesMax}`, atMs)
-      return atMs - section.asked.atMs < waitMs ? [section.asked.done] : []
+      section.pending ??= startRead(section, `${kind}/${index % lanesMax}`, atMs)
+      return atMs - section.pending.atMs < waitMs ? [section.pending.done] : []
     })
     await settledWithin(timers, waitMs, Promise.all(recent))
     const values: Record<string, unknown> = {}
-    for (const [name, { asked, answer }] of sections) {
-      if (asked !== undefined && atMs - Math.max(asked.atMs, asked.lane.answeredAtMs) >= lateMs) {
-        values[name] = { error: `no answer within ${lateMs} ms` }
-      } else if (answer !== undefined && answer.atMs > (asked?.atMs ?? atMs) - lateMs) {
-        values[name] = answer.value
+    for (const [name, { pending, latest }] of sections) {
+      if (
+        pending !== undefined &&
+        atMs - Math.max(pending.atMs, pending.lane.progressAtMs) >= staleMs
+      ) {
+        values[name] = { error: `no answer within ${staleMs} ms` }
+      } else if (latest !== undefined && latest.atMs > (pending?.atMs ?? atMs) - staleMs) {
+        values[name] = latest.value
       }
     }
     return values

@@ -15,15 +15,16 @@ export function span<Result>(
   name: string,
   work: (span: Span) => Promise<Result>,
 ): Promise<Result> {
-  if (typeof node?.observer?.span !== 'function') refused('node', node, 'what holdfast() returns')
+  if (typeof node?.observer?.span !== 'function')
+    throwInvalid('node', node, 'what holdfast() returns')
   if (typeof name !== 'string' || name === '' || name.length > 200 || !name.isWellFormed()) {
-    refused('name', name, '1 to 200 characters of valid Unicode')
+    throwInvalid('name', name, '1 to 200 characters of valid Unicode')
   }
-  if (typeof work !== 'function') refused('work', work, 'a function')
+  if (typeof work !== 'function') throwInvalid('work', work, 'a function')
   return node.observer.span(name, {}, work)
 }
 
-function refused(subject: string, value: unknown, expected: string): never {
+function throwInvalid(subject: string, value: unknown, expected: string): never {
   const shown = typeof value === 'string' ? `${value.length} characters long` : typeof value
   throw new InvalidArgumentError(`${subject} of span() is ${shown}; expected ${expected}`)
 }

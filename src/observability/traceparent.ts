@@ -13,12 +13,13 @@ export interface TraceContext {
 }
 
 /** Later versions may add parts at the end; version 00 has none, and ff is forbidden. */
-const form = /^(?!ff|00.{54})[\da-f]{2}-[\da-f]{32}-[\da-f]{16}-[\da-f]{2}(?:-.*)?$/
+const headerPattern = /^(?!ff|00.{54})[\da-f]{2}-[\da-f]{32}-[\da-f]{16}-[\da-f]{2}(?:-.*)?$/
 const [noTrace, noSpan] = ['0'.repeat(32), '0'.repeat(16)]
 
 /** @returns `undefined` for what the standard says to ignore: the work then begins a trace of its own. */
 export function readTraceparent(header: string | undefined): TraceContext | undefined {
-  if (typeof header !== 'string' || header.length > 512 || !form.test(header)) return undefined
+  if (typeof header !== 'string' || header.length > 512 || !headerPattern.test(header))
+    return undefined
   const traceId = header.slice(3, 35)
   const spanId = header.slice(36, 52)
   if (traceId === noTrace || spanId === noSpan) return undefined

@@ -14,7 +14,7 @@ export class AttemptScope implements Attempt {
   #callerAborted: (() => void) | undefined
   /** Scopes are linked directly, so that a call needs only one signal however many rules it passes. */
   #parent: AttemptScope | undefined
-  #followers: Set<AttemptScope> | undefined
+  #children: Set<AttemptScope> | undefined
   #isFollowing = false
   #state: 'running' | 'finished' | { readonly reason: unknown } = 'running'
 
@@ -45,16 +45,16 @@ export class AttemptScope implements Attempt {
   finish(): void {
     if (this.#state !== 'running') return
     this.#state = 'finished'
-    this.#leave()
+    this.#detach()
   }
 
   /** Aborts this attempt and its children. */
   abort(reason: unknown): void {
     if (this.#state !== 'running') return
     this.#state = { reason }
-    this.#leave()
+    this.#detach()
     this.#controller?.abort(reason)
-    for (const follower of this.#followers ?? []) follower.abort(reason)
+    for (const child of this.#children ?? []) child.abort(reason)
   }
 
   #follow(): void {
@@ -63,7 +63,7 @@ export class AttemptScope implements Attempt {
     const caller = this.#caller
     if (caller instanceof AttemptScope) this.#followScope(caller)
     else if (caller instanceof PolicyCaller) {
-      this.#followSignal(caller.own)
+      this.#followSignal(caller.callerSignal)
       if (this.#state === 'running') this.#followScope(caller.policy)
     } else this.#followSignal(caller.signal)
   }
@@ -73,8 +73,8 @@ export class AttemptScope implements Attempt {
     if (typeof parent.#state === 'object') this.abort(parent.#state.reason)
     if (parent.#state !== 'running') return
     this.#parent = parent
-    parent.#followers ??= new Set()
-    parent.#followers.add(this)
+    parent.#children ??= new Set()
+    parent.#children.add(this)
   }
 
   #followSignal(signal: AbortSignal | undefined): void {
@@ -85,8 +85,8 @@ export class AttemptScope implements Attempt {
     signal.addEventListener('abort', this.#callerAborted, { once: true })
   }
 
-  #leave(): void {
-    if (this.#parent !== undefined) this.#parent.#followers?.delete(this)
+  #detach(): void {
+    if (this.#parent !== undefined) this.#parent.#children?.delete(this)
     if (this.#callerAborted === undefined) return
     this.#callerSignal?.removeEventListener('abort', this.#callerAborted)
     this.#callerSignal = undefined
@@ -96,23 +96,23 @@ export class AttemptScope implements Attempt {
 
 /** Combines the two sources of cancellation for a run of a policy: the caller's signal and the policy's shutdown. */
 export class PolicyCaller implements ExecuteOptions {
-  readonly own: AbortSignal | undefined
+  readonly callerSignal: AbortSignal | undefined
   readonly policy: AttemptScope
   #joined: AbortSignal | undefined
 
-  constructor(own: AbortSignal | undefined, policy: AttemptScope) {
-    this.own = own
+  constructor(callerSignal: AbortSignal | undefined, policy: AttemptScope) {
+    this.callerSignal = callerSignal
     this.policy = policy
   }
 
   get signal(): AbortSignal {
-    if (this.own === undefined) return this.policy.signal
-    this.#joined ??= AbortSignal.any([this.own, this.policy.signal])
+    if (this.callerSignal === undefined) return this.policy.signal
+    this.#joined ??= AbortSignal.any([this.callerSignal, this.policy.signal])
     return this.#joined
   }
 
   get isAborted(): boolean {
-    return this.own?.aborted === true || this.policy.isAborted
+    return this.callerSignal?.aborted === true || this.policy.isAborted
   }
 }
 

@@ -28,7 +28,7 @@ export const jitters: readonly NonNullable<Backoff['jitter']>[] = [
 export function checkJitter(context: MisuseContext, subject: string, backoff?: Backoff): void {
   const jitter = backoff?.jitter
   if (jitter === undefined || jitters.includes(jitter)) return
-  const expected = jitters.map((one) => `'${one}'`).join(', ')
+  const expected = jitters.map((name) => `'${name}'`).join(', ')
   reportMisuse(context, {
     event: 'optionUnknown',
     key: `${subject} jitter`,

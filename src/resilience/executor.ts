@@ -59,11 +59,11 @@ export function compose(...executors: readonly Executor[]): Executor {
 /** Runs the work without any rule. */
 const direct: Executor = {
   async execute(work, options = {}) {
-    const { attempt = 1, signal = never(), remainingMs = () => undefined } = options
+    const { attempt = 1, signal = neverAbortingSignal(), remainingMs = () => undefined } = options
     return work({ attempt, signal, remainingMs })
   },
 }
 
-function never(): AbortSignal {
+function neverAbortingSignal(): AbortSignal {
   return new AbortController().signal
 }

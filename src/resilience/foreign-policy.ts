@@ -26,7 +26,7 @@ export function foreignExecutor(foreign: ForeignPolicy): Executor {
       let { attempt } = outer
       /** Attempts that run, have succeeded, or have failed with an unknown outcome. */
       let mayHaveApplied = 0
-      async function attempted({ signal }: { readonly signal: AbortSignal }): Promise<unknown> {
+      async function runAttempt({ signal }: { readonly signal: AbortSignal }): Promise<unknown> {
         mayHaveApplied += 1
         try {
           return await work({ signal, remainingMs, attempt: attempt++ })
@@ -36,7 +36,7 @@ export function foreignExecutor(foreign: ForeignPolicy): Executor {
         }
       }
       try {
-        return await (foreign.execute(attempted, outer.signal) as ReturnType<typeof work>)
+        return await (foreign.execute(runAttempt, outer.signal) as ReturnType<typeof work>)
       } catch (error) {
         throw mayHaveApplied > 0 ? afterPossibleEffect(error) : error
       } finally {

@@ -8,27 +8,27 @@ import { AttemptScope, isAborted } from './attempt-scope.ts'
 import type { Attempt, ExecuteOptions, Executor } from './executor.ts'
 
 /** `ignored`: it says nothing about the health of the other side. */
-export type CallEnd = 'succeeded' | 'failed' | 'ignored'
+export type CallOutcome = 'succeeded' | 'failed' | 'ignored'
 
-export interface Gate<Pass> {
+export interface Admission<Permit> {
   /**
    * Admits the call, at once or later.
    * @throws if it rejects the call. `release` is not called then.
    */
-  enter(attempt: AttemptScope): Pass | Promise<Pass>
+  acquire(attempt: AttemptScope): Permit | Promise<Permit>
   /** Called exactly once for each permit, however the call ended. It must not throw. */
-  leave(pass: Pass, end: CallEnd): void
+  release(permit: Permit, outcome: CallOutcome): void
 }
 
-export function gated<Pass>(gate: Gate<Pass>): Executor {
-  return new GatedExecutor(gate)
+export function withAdmission<Permit>(admission: Admission<Permit>): Executor {
+  return new AdmissionExecutor(admission)
 }
 
-class GatedExecutor<Pass> implements Executor {
-  readonly gate: Gate<Pass>
+class AdmissionExecutor<Pass> implements Executor {
+  readonly admission: Admission<Pass>
 
-  constructor(gate: Gate<Pass>) {
-    this.gate = gate
+  constructor(admission: Admission<Pass>) {
+    this.admission = admission
   }
 
   execute<Result>(
@@ -36,19 +36,19 @@ class GatedExecutor<Pass> implements Executor {
     caller: ExecuteOptions = {},
   ): Promise<Result> {
     if (caller instanceof AttemptScope) return this.#admit(work, caller)
-    const own = new AttemptScope(caller, caller.attempt ?? 1)
-    return this.#admit(work, own).finally(() => own.finish())
+    const scope = new AttemptScope(caller, caller.attempt ?? 1)
+    return this.#admit(work, scope).finally(() => scope.finish())
   }
 
   #admit<Result>(
     work: (attempt: Attempt) => Promise<Result>,
     attempt: AttemptScope,
   ): Promise<Result> {
-    const { gate } = this
+    const { admission } = this
     try {
-      const pass = gate.enter(attempt)
-      if (!(pass instanceof Promise)) return through(gate, pass, work, attempt)
-      return pass.then((later) => through(gate, later, work, attempt))
+      const permit = admission.acquire(attempt)
+      if (!(permit instanceof Promise)) return runAdmitted(admission, permit, work, attempt)
+      return permit.then((granted) => runAdmitted(admission, granted, work, attempt))
     } catch (error) {
       return Promise.reject(error)
     }
@@ -56,34 +56,36 @@ class GatedExecutor<Pass> implements Executor {
 }
 
 /** Merges adjacent admission executors, so that a call pays the overhead of only one. */
-export function joinGates(executors: readonly Executor[]): readonly Executor[] {
+export function mergeAdmissions(executors: readonly Executor[]): readonly Executor[] {
   const joined: Executor[] = []
   for (const executor of executors) {
     const last = joined.at(-1)
-    if (last instanceof GatedExecutor && executor instanceof GatedExecutor) {
-      joined[joined.length - 1] = gated(bothGates(last.gate, executor.gate))
+    if (last instanceof AdmissionExecutor && executor instanceof AdmissionExecutor) {
+      joined[joined.length - 1] = withAdmission(
+        combineAdmissions(last.admission, executor.admission),
+      )
     } else joined.push(executor)
   }
   return joined
 }
 
-function bothGates<Outer, Inner>(
-  outer: Gate<Outer>,
-  inner: Gate<Inner>,
-): Gate<readonly [Outer, Inner]> {
-  type Passes = readonly [Outer, Inner]
+function combineAdmissions<Outer, Inner>(
+  outer: Admission<Outer>,
+  inner: Admission<Inner>,
+): Admission<readonly [Outer, Inner]> {
+  type Permits = readonly [Outer, Inner]
 
   function refuse(first: Outer, attempt: AttemptScope, error: unknown): never {
-    outer.leave(first, endOf(error, attempt))
+    outer.release(first, classifyError(error, attempt))
     throw error
   }
 
-  function enterInner(first: Outer, attempt: AttemptScope): Passes | Promise<Passes> {
+  function acquireInner(first: Outer, attempt: AttemptScope): Permits | Promise<Permits> {
     try {
-      const second = inner.enter(attempt)
+      const second = inner.acquire(attempt)
       if (!(second instanceof Promise)) return [first, second]
       return second.then(
-        (later): Passes => [first, later],
+        (granted): Permits => [first, granted],
         (error: unknown) => refuse(first, attempt, error),
       )
     } catch (error) {
@@ -92,52 +94,52 @@ function bothGates<Outer, Inner>(
   }
 
   return {
-    enter(attempt) {
-      const first = outer.enter(attempt)
-      if (!(first instanceof Promise)) return enterInner(first, attempt)
-      return first.then((later) => enterInner(later, attempt))
+    acquire(attempt) {
+      const first = outer.acquire(attempt)
+      if (!(first instanceof Promise)) return acquireInner(first, attempt)
+      return first.then((granted) => acquireInner(granted, attempt))
     },
-    leave([first, second], end) {
-      inner.leave(second, end)
-      outer.leave(first, end)
+    release([first, second], outcome) {
+      inner.release(second, outcome)
+      outer.release(first, outcome)
     },
   }
 }
 
-function through<Pass, Result>(
-  gate: Gate<Pass>,
-  pass: Pass,
+function runAdmitted<Permit, Result>(
+  admission: Admission<Permit>,
+  permit: Permit,
   work: (attempt: Attempt) => Promise<Result>,
   attempt: AttemptScope,
 ): Promise<Result> {
-  const failed = (error: unknown): never => {
-    gate.leave(pass, endOf(error, attempt))
+  const onError = (error: unknown): never => {
+    admission.release(permit, classifyError(error, attempt))
     throw error
   }
-  let answer: Promise<Result>
+  let result: Promise<Result>
   try {
-    answer = Promise.resolve(work(attempt))
+    result = Promise.resolve(work(attempt))
   } catch (error) {
-    return Promise.reject(error).catch(failed)
+    return Promise.reject(error).catch(onError)
   }
-  return answer.then((value) => {
-    gate.leave(pass, 'succeeded')
+  return result.then((value) => {
+    admission.release(permit, 'succeeded')
     return value
-  }, failed)
+  }, onError)
 }
 
 /** Business refusals, cancellations and local rejections, which do not show an unhealthy server. */
-const innocentCodes: ReadonlySet<string> = new Set([
+const ignoredCodes: ReadonlySet<string> = new Set([
   ...['refused', 'cancelled', 'closed', 'lease-lost'],
   ...['circuit-open', 'limit-exceeded'],
 ])
 
 /** An aborted call counts as a failure only if it timed out. */
-function endOf(error: unknown, attempt: AttemptScope): CallEnd {
+function classifyError(error: unknown, attempt: AttemptScope): CallOutcome {
   const reason = isAborted(attempt) ? attempt.signal.reason : error
   if (reason !== error && !isDeadline(reason)) return 'ignored'
   if (innerOutcomeOf(reason) === 'invalid') return 'ignored'
-  return isHoldfastError(reason) && innocentCodes.has(reason.code) ? 'ignored' : 'failed'
+  return isHoldfastError(reason) && ignoredCodes.has(reason.code) ? 'ignored' : 'failed'
 }
 
 function isDeadline(reason: unknown): boolean {

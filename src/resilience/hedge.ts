@@ -32,11 +32,14 @@ export function hedge(options: HedgeOptions): Rule {
   requireObject('options of hedge', options)
   requireInteger('delayMs', options.delayMs, 1, 86_400_000)
   if (options.budgetShare !== undefined) requireNumber('budgetShare', options.budgetShare, 0, 1)
-  const rule = { rule: 'hedge', options, executor: hedging }
+  const rule = { rule: 'hedge', options, executor: createExecutor }
   return deferUnknownOptions('hedge()', options, names, rule)
 }
 
-function hedging(context: RuleContext, { delayMs, budgetShare = 0.1 }: HedgeOptions): Executor {
+function createExecutor(
+  context: RuleContext,
+  { delayMs, budgetShare = 0.1 }: HedgeOptions,
+): Executor {
   const budget = retryBudget(context.runtime, { ratio: budgetShare })
   return {
     execute(work, caller = {}) {
@@ -62,7 +65,7 @@ function race<Result>(
     let timer: Timer | undefined
     let mayHaveApplied = false
 
-    function won(scope: AttemptScope, value: Result): void {
+    function onSuccess(scope: AttemptScope, value: Result): void {
       timer?.cancel()
       running.delete(scope)
       scope.finish()
@@ -71,7 +74,7 @@ function race<Result>(
     }
 
     /** The call fails only when no other attempt is still running. */
-    function lost(scope: AttemptScope, error: unknown): void {
+    function onFailure(scope: AttemptScope, error: unknown): void {
       running.delete(scope)
       scope.abort(error)
       mayHaveApplied ||= outcomeOf(error) === 'unknown'
@@ -80,13 +83,13 @@ function race<Result>(
       reject(mayHaveApplied ? afterPossibleEffect(error) : error)
     }
 
-    async function ask(number: number): Promise<void> {
+    async function runAttempt(number: number): Promise<void> {
       const scope = new AttemptScope(caller, number)
       running.add(scope)
       try {
-        won(scope, await work(scope))
+        onSuccess(scope, await work(scope))
       } catch (error) {
-        lost(scope, error)
+        onFailure(scope, error)
       }
     }
 
@@ -94,8 +97,8 @@ function race<Result>(
     timer = runtime.timers.schedule(delayMs, () => {
       if (!budget.tryTake()) return
       observer.count('hedges')
-      void ask(first + 1)
+      void runAttempt(first + 1)
     })
-    void ask(first)
+    void runAttempt(first)
   })
 }

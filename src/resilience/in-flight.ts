@@ -14,7 +14,7 @@ export interface InFlight {
   drained(timeoutMs: number): Promise<void>
 }
 
-export function inFlight(timers: Timers): InFlight {
+export function trackInFlight(timers: Timers): InFlight {
   const idle = notifier(timers)
   let count = 0
   function begin(): void {

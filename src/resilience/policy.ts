@@ -24,8 +24,8 @@ import { createLifecycle } from '../runtime/lifecycle/lifecycle.ts'
 import { AttemptScope, isAborted, PolicyCaller } from './attempt-scope.ts'
 import { type Attempt, compose, type ExecuteOptions, type Rule } from './executor.ts'
 import { type ForeignPolicy, foreignExecutor } from './foreign-policy.ts'
-import { joinGates } from './gate.ts'
-import { inFlight } from './in-flight.ts'
+import { mergeAdmissions } from './gate.ts'
+import { trackInFlight } from './in-flight.ts'
 
 const runNames = optionNames<RunOptions<unknown>>({
   signal: true,
@@ -105,14 +105,14 @@ function policyPart(
   rules: readonly (Rule | ForeignPolicy)[],
 ): Policy & Part {
   const { runtime } = node
-  const observer = named(node.observer, name)
-  const over = new AttemptScope({}, 1)
-  const running = inFlight(runtime.timers)
+  const observer = withPolicyName(node.observer, name)
+  const policyScope = new AttemptScope({}, 1)
+  const running = trackInFlight(runtime.timers)
   const executors = rules.map((rule) =>
     'execute' in rule ? foreignExecutor(rule) : rule.executor({ runtime, observer }, rule.options),
   )
-  const executor = compose(...joinGates(executors))
-  const alone = new PolicyCaller(undefined, over)
+  const executor = compose(...mergeAdmissions(executors))
+  const defaultCaller = new PolicyCaller(undefined, policyScope)
   const spanName = `policy ${name}`
   const withdraw = observer.snapshot(`policies/${name}`, () => ({
     name,
@@ -125,12 +125,12 @@ function policyPart(
     drain: running.drained,
     close(reason) {
       withdraw()
-      over.abort(reason)
+      policyScope.abort(reason)
     },
   })
 
   /** @throws the original error if a fallback must not hide it. */
-  async function answerInstead<Result>(
+  async function runFallback<Result>(
     error: unknown,
     fallback: (error: unknown) => Result | Promise<Result>,
     caller: ExecuteOptions,
@@ -139,10 +139,10 @@ function policyPart(
     observer.event('fallbackUsed', errorFields(error))
     try {
       return await fallback(error)
-    } catch (second) {
+    } catch (fallbackError) {
       // The first error says what became of the call; the second only that the fallback failed, perhaps halfway.
-      observer.event('fallbackFailed', errorFields(second))
-      throw isRefusal(second) ? error : withUnknownOutcome(error)
+      observer.event('fallbackFailed', errorFields(fallbackError))
+      throw isRefusal(fallbackError) ? error : withUnknownOutcome(error)
     }
   }
 
@@ -156,14 +156,14 @@ function policyPart(
       if (fallback !== undefined) requireFunction('fallback', fallback)
       requireBoolean('singleCall', singleCall)
       if (lifecycle.stopping.aborted) throw new ClosedError(`${subject} was stopped`)
-      const whole = singleCall ? work : asWhole(work)
-      const caller = signal === undefined ? alone : new PolicyCaller(signal, over)
+      const wrapped = singleCall ? work : withEscapedErrors(work)
+      const caller = signal === undefined ? defaultCaller : new PolicyCaller(signal, policyScope)
       running.begin()
       try {
-        return await observer.span(spanName, noOptions, () => executor.execute(whole, caller))
+        return await observer.span(spanName, noOptions, () => executor.execute(wrapped, caller))
       } catch (error) {
         if (fallback === undefined) throw error
-        return await answerInstead(error, fallback, caller)
+        return await runFallback(error, fallback, caller)
       } finally {
         running.end()
       }
@@ -172,24 +172,24 @@ function policyPart(
 }
 
 /** Wraps the work so that the outcome of its errors describes the whole function, and not one inner call. */
-function asWhole<Result>(
+function withEscapedErrors<Result>(
   work: (attempt: Attempt) => Promise<Result>,
 ): (attempt: Attempt) => Promise<Result> {
   return (attempt) => {
     try {
-      return Promise.resolve(work(attempt)).then(undefined, throwForWhole)
+      return Promise.resolve(work(attempt)).then(undefined, throwEscaped)
     } catch (error) {
-      return throwForWhole(error)
+      return throwEscaped(error)
     }
   }
 }
 
-function throwForWhole(error: unknown): never {
+function throwEscaped(error: unknown): never {
   throw isApplicationError(error) ? error : escapedError(error)
 }
 
 /** Adds the policy's name to events and metrics. */
-function named(observer: Observer, policy: string): Observer {
+function withPolicyName(observer: Observer, policy: string): Observer {
   return {
     event: (name, fields) => observer.event(name, { policy, ...fields }),
     count: (name, labels, by) => observer.count(name, { policy, ...labels }, by),

@@ -40,24 +40,24 @@ export function retryBudget(
   requireNumber('minPerSecond', minPerSecond, 0, 1_000)
   requireInteger('burstMax', burstMax, 1, 100_000)
   const { clock } = runtime
-  let coins = burstMax
-  let countedMs = clock.monotonicMs()
+  let tokens = burstMax
+  let refilledMs = clock.monotonicMs()
 
   // Only retries read the clock, which keeps successful requests cheap.
   function balance(): number {
     const nowMs = clock.monotonicMs()
-    coins = Math.min(burstMax, coins + ((nowMs - countedMs) * minPerSecond) / 1_000)
-    countedMs = nowMs
-    return coins
+    tokens = Math.min(burstMax, tokens + ((nowMs - refilledMs) * minPerSecond) / 1_000)
+    refilledMs = nowMs
+    return tokens
   }
 
   return {
     requested() {
-      coins = Math.min(burstMax, coins + ratio)
+      tokens = Math.min(burstMax, tokens + ratio)
     },
     tryTake() {
       if (balance() < 1) return false
-      coins -= 1
+      tokens -= 1
       return true
     },
     balance,

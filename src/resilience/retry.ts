@@ -86,16 +86,22 @@ export function retry(options: RetryOptions): Rule {
   requireInteger('attemptsMax', attemptsMax, 1, 100)
   requireNumber('budgetShare', budgetShare, 0, 1)
   requireBoolean('idempotent', idempotent)
-  const rule = { rule: 'retry', options, executor: budgeted }
+  const rule = { rule: 'retry', options, executor: createExecutor }
   return deferUnknownOptions('retry()', options, names, rule)
 }
 
-const pauses = { baseMs: 50, capMs: 1_000, jitter: 'full' } as const
+const defaultBackoff = { baseMs: 50, capMs: 1_000, jitter: 'full' } as const
 
-function budgeted({ runtime, observer }: RuleContext, options: RetryOptions): Executor {
+function createExecutor({ runtime, observer }: RuleContext, options: RetryOptions): Executor {
   const budget = retryBudget(runtime, { ratio: options.budgetShare ?? 0.1 })
   const { attemptsMax, idempotent = false } = options
-  return retryExecutor(runtime, { attemptsMax, idempotent, backoff: pauses, budget, observer })
+  return retryExecutor(runtime, {
+    attemptsMax,
+    idempotent,
+    backoff: defaultBackoff,
+    budget,
+    observer,
+  })
 }
 
 /** Why no further attempt was made. */
@@ -141,9 +147,12 @@ export function retryExecutor(
     if (!isRetryable(error, options)) return 'not-retryable'
     if (failures.length >= attemptsMax) return 'attempts'
     if ((caller.attempt ?? 1) > 1 && !retryRetries) return 'caller-retries'
-    const askedMs = retryAfterMsOf(error)
-    if (askedMs > retryAfterMaxMs) return 'retry-after'
-    const pauseMs = Math.max(askedMs, nextPauseMs(backoff, runtime.random, failures.length, lastMs))
+    const retryAfterMs = retryAfterMsOf(error)
+    if (retryAfterMs > retryAfterMaxMs) return 'retry-after'
+    const pauseMs = Math.max(
+      retryAfterMs,
+      nextPauseMs(backoff, runtime.random, failures.length, lastMs),
+    )
     const remainingMs = caller.remainingMs?.()
     if (remainingMs !== undefined && pauseMs + attemptMinMs > remainingMs) return 'deadline'
     if (budget !== undefined && !budget.tryTake()) return 'budget'
@@ -151,7 +160,7 @@ export function retryExecutor(
   }
 
   /** Handles everything after the first failure, which keeps the path of a success short. */
-  async function again<T>(
+  async function retryLoop<T>(
     work: (context: AttemptScope) => Promise<T>,
     caller: ExecuteOptions,
     failures: unknown[],
@@ -159,7 +168,7 @@ export function retryExecutor(
     const firstAttempt = caller.attempt ?? 1
     for (let pauseMs = 0; ; ) {
       const next = decide(failures, pauseMs, caller)
-      if (typeof next === 'string') throw gaveUp(failures, next, observer)
+      if (typeof next === 'string') throw giveUp(failures, next, observer)
       pauseMs = next
       observer.event('attemptFailed', {
         attempt: firstAttempt + failures.length - 1,
@@ -170,7 +179,7 @@ export function retryExecutor(
       try {
         await sleep(runtime.timers, pauseMs, { signal: caller.signal })
       } catch {
-        throw gaveUp(failures, 'cancelled', observer)
+        throw giveUp(failures, 'cancelled', observer)
       }
       observer.count('retries')
       const scope = new AttemptScope(caller, firstAttempt + failures.length)
@@ -200,7 +209,7 @@ export function retryExecutor(
         return value
       } catch (error) {
         scope.abort(error)
-        return again(work, caller, [error])
+        return retryLoop(work, caller, [error])
       }
     },
   }
@@ -214,7 +223,7 @@ function isRetryable(
   return retryOn?.(error) ?? mayRetry(error, idempotent)
 }
 
-function gaveUp(failures: readonly unknown[], stoppedBy: RetryStop, observer: Observer): unknown {
+function giveUp(failures: readonly unknown[], stoppedBy: RetryStop, observer: Observer): unknown {
   const last = failures.at(-1)
   observer.event('retriesStopped', { stoppedBy, attempts: failures.length, ...errorFields(last) })
   if (failures.length === 1) return last

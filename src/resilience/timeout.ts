@@ -27,11 +27,11 @@ export interface TimeoutOptions {
  */
 export function timeout(options: TimeoutOptions): Rule {
   requireInteger('timeoutMs', options?.timeoutMs, 1, 86_400_000)
-  const rule = { rule: 'timeout', options, executor: timed }
+  const rule = { rule: 'timeout', options, executor: createExecutor }
   return deferUnknownOptions('timeout()', options, names, rule)
 }
 
-function timed({ runtime }: RuleContext, options: TimeoutOptions): Executor {
+function createExecutor({ runtime }: RuleContext, options: TimeoutOptions): Executor {
   return timeoutExecutor(runtime, options)
 }
 
@@ -65,17 +65,17 @@ export function timeoutExecutor(
         const call = { caller, clock, pending, deadlineMs: nowMs + allowedMs, reject }
         const scope = new TimedScope(call, nowMs)
         pending.add(scope)
-        const answered = (): void => {
+        const onSettled = (): void => {
           pending.remove(scope)
           scope.finish()
         }
-        begin(work, scope).then(
+        startWork(work, scope).then(
           (value) => {
-            answered()
+            onSettled()
             resolve(value)
           },
           (error: unknown) => {
-            answered()
+            onSettled()
             reject(error)
           },
         )
@@ -115,14 +115,17 @@ class TimedScope extends AttemptScope implements Deadline {
     this.#call.pending.remove(this)
     const timeoutMs = Math.round(this.atMs - this.#startedMs)
     const message = `no answer within ${timeoutMs} ms`
-    const late = new DeadlineExceededError('unknown', message, { details: { timeoutMs } })
-    this.#call.reject(late)
-    this.abort(late)
+    const error = new DeadlineExceededError('unknown', message, { details: { timeoutMs } })
+    this.#call.reject(error)
+    this.abort(error)
   }
 }
 
 /** Work that throws before its first `await` fails like any other. */
-function begin<T>(work: (context: AttemptScope) => Promise<T>, scope: AttemptScope): Promise<T> {
+function startWork<T>(
+  work: (context: AttemptScope) => Promise<T>,
+  scope: AttemptScope,
+): Promise<T> {
   try {
     return Promise.resolve(work(scope))
   } catch (error) {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { type Backoff, backoffMs, exponentialMs, spreadMs } from './backoff.ts'
+import { type Backoff, backoffMs, exponentialMs, withJitterMs } from './backoff.ts'
 
 const chance = (share: number) => ({
   fraction: () => share,
@@ -24,7 +24,9 @@ it('a million failures are no overflow', () => {
 })
 
 it('a spread delay lies around the regular one', () => {
-  const delays = [0, 0.5, 1].map((share) => Math.round(spreadMs(100, 0.2, chance(share), 'test')))
+  const delays = [0, 0.5, 1].map((share) =>
+    Math.round(withJitterMs(100, 0.2, chance(share), 'test')),
+  )
   expect(delays).toEqual([80, 100, 120])
 })
 

@@ -53,7 +53,7 @@ export function exponentialMs({ baseMs, capMs }: Backoff, failures: number): num
  * Jitters a periodic delay so that processes do not synchronize. The result is uniform from `1 − fraction` to `1 + fraction`
  * of `delayMs`.
  */
-export function spreadMs(
+export function withJitterMs(
   delayMs: number,
   fraction: number,
   random: RandomSource,

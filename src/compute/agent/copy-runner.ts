@@ -4,7 +4,7 @@
  */
 import { errorText } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { spreadMs } from '../../runtime/backoff.ts'
+import { withJitterMs } from '../../runtime/backoff.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import type { Child, ChildProcesses } from '../../runtime/processes/child-processes.ts'
 import { sleep } from '../../runtime/sleep.ts'
@@ -93,7 +93,7 @@ export function copyRunner(
       changed()
       if (!onPurpose) observer.event('copyExited', { name, copy: id, how: lastExit })
       const { pauseMs } = backoff.died({ atMs, livedMs: atMs - startedMs, onPurpose })
-      await sleep(timers, spreadMs(pauseMs, 0.2, random, 'copy-restart'), { signal }).catch(
+      await sleep(timers, withJitterMs(pauseMs, 0.2, random, 'copy-restart'), { signal }).catch(
         () => {},
       )
     }

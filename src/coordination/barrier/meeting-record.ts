@@ -11,7 +11,7 @@ import {
   outcomeOf,
 } from '../../errors.ts'
 import type { RecordStore, RecordWrite } from '../../ports/record-store.ts'
-import { backoffMs, spreadMs } from '../../runtime/backoff.ts'
+import { backoffMs, withJitterMs } from '../../runtime/backoff.ts'
 import { type Runtime, sleep } from '../../runtime/index.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
@@ -95,7 +95,7 @@ export async function awaitRecord<Value extends object>(
     for (let failures = 0; ; ) {
       if (signal.aborted) throw endOf(signal)
       changes.clear()
-      let pauseMs = spreadMs(pollMs, 0.2, random, 'meeting-poll')
+      let pauseMs = withJitterMs(pollMs, 0.2, random, 'meeting-poll')
       try {
         const found = await outage.watch(records.get(address.space, address.key))
         outage.recovered()

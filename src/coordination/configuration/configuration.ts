@@ -25,7 +25,7 @@ import {
   type VersionedValues,
   versionedValues,
 } from '../../ports/versioned.ts'
-import { backoffMs, spreadMs } from '../../runtime/backoff.ts'
+import { backoffMs, withJitterMs } from '../../runtime/backoff.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
@@ -196,7 +196,7 @@ function configurationPart<Value>(
       )
       const pauseMs =
         failures === 0
-          ? spreadMs(pollMs, 0.2, runtime.random, stream)
+          ? withJitterMs(pollMs, 0.2, runtime.random, stream)
           : backoffMs(backoff, runtime.random, stream, failures)
       await changes.wait({ timeoutMs: pauseMs, signal, background: true })
     }

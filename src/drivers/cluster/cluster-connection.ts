@@ -15,7 +15,7 @@ import {
   outcomeOf,
   UnavailableError,
 } from '../../errors.ts'
-import { exponentialMs, spreadMs } from '../../runtime/backoff.ts'
+import { exponentialMs, withJitterMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { commandNumbers } from './command-session.ts'
@@ -83,7 +83,9 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
 
   async function rest(ms: number): Promise<void> {
     try {
-      await sleep(timers, spreadMs(ms, 0.5, random, 'cluster-retry'), { signal: stopped.signal })
+      await sleep(timers, withJitterMs(ms, 0.5, random, 'cluster-retry'), {
+        signal: stopped.signal,
+      })
     } catch {
       throw new ClosedError('the connection to the cluster is closed')
     }

@@ -4,7 +4,7 @@
  */
 import { outcomeOf } from '../../errors.ts'
 import type { RegistryEntry, RegistryNews } from '../../ports/registry.ts'
-import { spreadMs } from '../../runtime/backoff.ts'
+import { withJitterMs } from '../../runtime/backoff.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
@@ -43,7 +43,9 @@ export async function* watchRegistry(
         previous = new Map(entries.map((entry) => [entry.key, entry]))
         if (update) yield update
       }
-      const timeoutMs = isUnreachable ? retryMs : spreadMs(everyMs, 0.2, random, 'registry-watch')
+      const timeoutMs = isUnreachable
+        ? retryMs
+        : withJitterMs(everyMs, 0.2, random, 'registry-watch')
       await changed.wait({ timeoutMs, signal, background: true })
     }
   } finally {

@@ -11,9 +11,9 @@ import {
   outcomeOf,
 } from '../../errors.ts'
 import { messageAttributes } from '../../observability/tracing/conventions.ts'
-import { causedBy } from '../../observability/tracing/propagation.ts'
+import { childSpanOptions } from '../../observability/tracing/propagation.ts'
 import { parseMaybeAsync } from '../../ports/schema.ts'
-import { spreadMs } from '../../runtime/backoff.ts'
+import { withJitterMs } from '../../runtime/backoff.ts'
 import { createDeadline } from '../../runtime/lifecycle/deadlines.ts'
 import type { Claim, JobClient } from '../core/internal-types.ts'
 import { toStorableError } from '../core/store/refusal.ts'
@@ -148,7 +148,7 @@ function callHandler(
 
   const attributes = messageAttributes('process', name, id, { attempt, group })
   return node.observer
-    .span(config.spanName, causedBy(claim.meta, 'consumer', attributes), call)
+    .span(config.spanName, childSpanOptions(claim.meta, 'consumer', attributes), call)
     .catch((error: unknown) => {
       if (isRefusal(error)) return { error, final: 'not-applied' }
       return final !== undefined && outcomeOf(error) === 'invalid' ? { error, final } : { error }
@@ -192,7 +192,7 @@ async function skipJob(
   const { id, createdAtMs } = claim.job
   const ageMs = node.runtime.clock.wallMs() - createdAtMs
   const targetMs = Math.min(skipDelayMs.max, Math.max(skipDelayMs.min, ageMs * skipDelayMs.share))
-  const retryMs = Math.round(spreadMs(targetMs, 0.2, node.runtime.random, 'job-unreadable'))
+  const retryMs = Math.round(withJitterMs(targetMs, 0.2, node.runtime.random, 'job-unreadable'))
   node.observer.event('jobUnreadable', { name, id, reason, retryMs })
   recordSkippedJob(core, id, version)
   await claim.releaseUnstarted(retryMs, true)

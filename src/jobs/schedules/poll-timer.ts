@@ -5,7 +5,7 @@
  * then stores the real due time without a notification, and may stop or crash before it. So whenever a record may have been due,
  * the runner polls again after growing pauses. This also works beside processes of 0.3, and when notifications are lost.
  */
-import { spreadMs } from '../../runtime/backoff.ts'
+import { withJitterMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
 /** A schedule that is due sooner than this must wake the runners. */
@@ -41,7 +41,7 @@ export function pollTimer({ clock, random }: Pick<Runtime, 'clock' | 'random'>):
       isIdle &&= nextInMs > holdMs
       if (isIdle && recheckMs > recheck.firstMs) recheckMs = pollMs
       const pauseMs =
-        recheckMs < pollMs ? spreadMs(recheckMs, 0.2, random, 'schedules-recheck') : pollMs
+        recheckMs < pollMs ? withJitterMs(recheckMs, 0.2, random, 'schedules-recheck') : pollMs
       recheckMs = Math.min(pollMs, recheckMs * recheck.factor)
       return Math.max(1, Math.min(pauseMs, nextInMs))
     },

@@ -7,9 +7,9 @@ const literal = /\x1b(?:\[[\d;:?]{0,64}[A-Za-z]|\(B|\][^\x07\x1b\n]{0,2048}(?:\x
 /** As JSON writes them, and the colours in the quoted strings of Go, Python and Ruby. */
 const escaped =
   /(?<!\\)(\\+)(?:u001[bB](?:\[[\d;:?]{0,64}[A-Za-z]|\(B|\][^"\\]{0,2048}\1(?:u0007|u001[bB]\1\1))|(?:x1[bB]|033|e)\[[\d;:]{0,64}m)/g
-const ofRsyslog = /#033\[[\d;:?]{0,64}[A-Za-z]/g
+const rsyslogEscape = /#033\[[\d;:?]{0,64}[A-Za-z]/g
 /** journald writes a message with control characters as an array of bytes. */
-const ofJournald = /(?<="MESSAGE" ?: ?)\[([\d, ]+)\]/
+const journaldBytes = /(?<="MESSAGE" ?: ?)\[([\d, ]+)\]/
 const utf8 = new TextDecoder()
 
 /** Each level of quoting doubles the sequence's backslash. The rest of the run belongs to the text before it. */
@@ -22,7 +22,7 @@ const quotedBytes = (_: string, list: string): string =>
 export function withoutColours(line: string): string {
   let text = line.includes('\x1b') ? line.replace(literal, '') : line
   if (!text.includes('[') && !text.includes('\\')) return text
-  if (text.includes('"__REALTIME_TIMESTAMP"')) text = text.replace(ofJournald, quotedBytes)
+  if (text.includes('"__REALTIME_TIMESTAMP"')) text = text.replace(journaldBytes, quotedBytes)
   if (text.includes('\\')) text = text.replace(escaped, otherBackslashes)
-  return text.includes('#033') ? text.replace(ofRsyslog, '') : text
+  return text.includes('#033') ? text.replace(rsyslogEscape, '') : text
 }

@@ -3,7 +3,7 @@
  */
 import { createDecoder, detectEncoding, isWide } from '../../runtime/reading/encoding.ts'
 import { withoutColours } from './colours.ts'
-import { type Unwrapped, unwrapped } from './envelopes.ts'
+import { type UnwrappedLine, unwrapLine } from './envelopes.ts'
 import { levelOfText } from './levels.ts'
 import { hasTime } from './times.ts'
 
@@ -22,9 +22,9 @@ export const continuationMs = 400
 
 interface OpenEntry {
   readonly start: number
-  readonly first: Unwrapped
+  readonly first: UnwrappedLine
   end: number
-  last: Unwrapped
+  last: UnwrappedLine
   text: string
   /** Only empty lines follow its first line so far. */
   isOneLine: boolean
@@ -89,7 +89,7 @@ const exception = /^[\w$.]*(?:Error|Exception|Throwable)\b/
 const indentOf = (text: string): number => text.search(/\S/)
 
 /** Also notes which kind of trace the entry is in. */
-function continues(entry: OpenEntry, { text }: Unwrapped): boolean {
+function continuesEntry(entry: OpenEntry, { text }: UnwrappedLine): boolean {
   const head = entry.first.text
   if (entry.last.isPartial === true) return true
   const indent = indentOf(text)
@@ -101,8 +101,8 @@ function continues(entry: OpenEntry, { text }: Unwrapped): boolean {
   }
   if (indent > 0) {
     // Some loggers align their levels to the right.
-    const isOwn = indent <= 4 && /^ +(?:[A-Z]{4,5}\b|\[?\d)/.test(text) && isStamped(text)
-    return !isOwn && (indent > indentOf(head) || entry.trace !== undefined)
+    const startsEntry = indent <= 4 && /^ +(?:[A-Z]{4,5}\b|\[?\d)/.test(text) && isStamped(text)
+    return !startsEntry && (indent > indentOf(head) || entry.trace !== undefined)
   }
   const { trace } = entry
   // The message of an exception can have several lines. It ends at the frames, or at a logger's next line.
@@ -135,29 +135,33 @@ function isAboutFailure(head: string): boolean {
   return !exception.test(head) && /warn|error/.test(levelOfText(head) ?? '') && head[0] !== '{'
 }
 
-const isSoonAfter = (line: Unwrapped, earlier: Unwrapped): boolean =>
+const isSoonAfter = (line: UnwrappedLine, earlier: UnwrappedLine): boolean =>
   Date.parse(line.time ?? '') - Date.parse(earlier.time ?? '') <= continuationMs
 
 /** @param ends of the lines to read, rising. */
-export function entriesOf(reader: LineReader, bytes: Uint8Array, ends: readonly number[]): Entry[] {
+export function splitEntries(
+  reader: LineReader,
+  bytes: Uint8Array,
+  ends: readonly number[],
+): Entry[] {
   const entries: OpenEntry[] = []
   const latest = new Map<string | undefined, OpenEntry>()
   /** The entry that was last added to. */
   let current: OpenEntry | undefined
-  const isOpenFor = (line: Unwrapped, entry: OpenEntry): boolean =>
+  const isOpenFor = (line: UnwrappedLine, entry: OpenEntry): boolean =>
     entry === current || isSoonAfter(line, entry.last)
   for (const [index, end] of ends.entries()) {
     const start = ends[index - 1] ?? 0
     // A writer that does not append leaves a hole of zeros after a truncation.
     const decoded = reader.decode(bytes.subarray(start, end)).replaceAll('\0', '')
-    const line = unwrapped(
+    const line = unwrapLine(
       decoded.slice(
         0,
         decoded.endsWith('\r\n') ? -2 : /[\r\n]/.test(decoded.at(-1) ?? '') ? -1 : undefined,
       ),
     )
     const entry = latest.get(line.stream)
-    if (entry && (entry.last.isPartial || isOpenFor(line, entry)) && continues(entry, line)) {
+    if (entry && (entry.last.isPartial || isOpenFor(line, entry)) && continuesEntry(entry, line)) {
       entry.isOneLine &&= entry.last.isPartial === true || indentOf(line.text) < 0
       entry.text += entry.last.isPartial === true ? line.text : `\n${line.text}`
       entry.last = line
@@ -184,7 +188,10 @@ export function entriesOf(reader: LineReader, bytes: Uint8Array, ends: readonly 
  * The position from which entries must wait for the next read: the last one, and all that reach past that position.
  * @param waitsForOpen the open entry of the other stream waits too.
  */
-export function heldFrom(entries: readonly Entry[], waitsForOpen: boolean): number | undefined {
+export function firstPendingPosition(
+  entries: readonly Entry[],
+  waitsForOpen: boolean,
+): number | undefined {
   let position = entries.at(-1)?.start
   if (position === undefined) return undefined
   for (const { start, end, isOpen } of entries.toReversed()) {

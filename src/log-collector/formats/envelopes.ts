@@ -3,7 +3,7 @@
  */
 import { withoutColours } from './colours.ts'
 
-export interface Unwrapped {
+export interface UnwrappedLine {
   /** What the program wrote, without colour codes. */
   readonly text: string
   /** The runtime cut a long line, and the next one of this `stream` has more of it. */
@@ -24,7 +24,7 @@ export function jsonFields(text: string): Readonly<Record<string, unknown>> | un
   }
 }
 
-export function unwrapped(line: string): Unwrapped {
+export function unwrapLine(line: string): UnwrappedLine {
   const [prefix, time = '', stream = '', mark] = cri.exec(line) ?? []
   if (prefix !== undefined) {
     const wrap = (text: string): string => `${time} ${stream} F ${text}`

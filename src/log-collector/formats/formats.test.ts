@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { loadTimeZone } from '../../runtime/text/time-zone.ts'
 import { parseLine } from '../line-parser.ts'
-import { entriesOf, heldFrom, lineReader } from './entries.ts'
+import { firstPendingPosition, lineReader, splitEntries } from './entries.ts'
 
 const json = JSON.stringify
 const stamp = '2025-07-01T10:00:01Z'
@@ -54,7 +54,7 @@ it('does not guess a time zone, or take a time from the message', () => {
 function raws(content) {
   const bytes = Buffer.from(content)
   const reader = lineReader(bytes)
-  return entriesOf(reader, bytes, reader.ends(bytes)).map(({ raw }) => raw)
+  return splitEntries(reader, bytes, reader.ends(bytes)).map(({ raw }) => raw)
 }
 
 const python =
@@ -135,7 +135,7 @@ it('joins a cut line and a trace across the lines of the other stream', () => {
     const text = `${lines.join('\n')}\n`
     const bytes = Buffer.from(`${lines.slice(0, count).join('\n')}\n`)
     const reader = lineReader(bytes)
-    const cut = heldFrom(entriesOf(reader, bytes, reader.ends(bytes)), true)
+    const cut = firstPendingPosition(splitEntries(reader, bytes, reader.ends(bytes)), true)
     expect([...raws(text.slice(0, cut)), ...raws(text.slice(cut))]).toEqual(raws(text))
   }
 })

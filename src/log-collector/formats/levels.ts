@@ -25,20 +25,20 @@ const byLetter: Readonly<Record<string, LogLevel>> = {
   F: 'error',
 }
 
-const ofSyslog = (severity: number): LogLevel =>
+const levelOfSyslog = (severity: number): LogLevel =>
   severity < 4 ? 'error' : severity === 4 ? 'warn' : severity < 7 ? 'info' : 'debug'
 
 /** Syslog and GELF count down from 7, pino up from 10, and Monolog up from 100. */
-function ofNumber(value: number): LogLevel {
-  if (value < 10) return ofSyslog(value)
+function levelOfNumber(value: number): LogLevel {
+  if (value < 10) return levelOfSyslog(value)
   const rank = value < 100 ? value / 10 - 2 : value / 100 - 1
   return levels[Math.min(3, Math.max(0, Math.floor(rank)))] as LogLevel
 }
 
 export function levelOfField(value: unknown): LogLevel | undefined {
-  if (typeof value === 'number') return ofNumber(value)
+  if (typeof value === 'number') return levelOfNumber(value)
   if (typeof value !== 'string' || value.length > 100) return undefined
-  if (/^\d+$/.test(value)) return ofNumber(Number(value))
+  if (/^\d+$/.test(value)) return levelOfNumber(Number(value))
   if (/^[DIWEF]\d?$/.test(value)) return byLetter[value[0] as string]
   return byName.get(value.trim().toLowerCase()) ?? levelOfText(value)
 }
@@ -70,7 +70,7 @@ function isMarked(head: string, name: string, at: number): boolean {
 export function levelOfText(text: string): LogLevel | undefined {
   const [line = ''] = text.slice(0, headLength).split('\n', 1)
   const [, priority, letter] = /^(?:<(\d{1,3})>|([IWEF])\d{4} \d\d:)/.exec(line) ?? []
-  if (priority !== undefined) return ofSyslog(Number(priority) % 8)
+  if (priority !== undefined) return levelOfSyslog(Number(priority) % 8)
   if (letter !== undefined) return byLetter[letter]
   const [head = ''] = line.split(request, 1)
   for (const { 0: name, index } of head.matchAll(word)) {

@@ -30,21 +30,21 @@ const forms = [
 
 const months = 'Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec'.split(' ')
 const dayMs = 86_400_000
-const two = (value: number | string): string => String(value).padStart(2, '0')
+const pad2 = (value: number | string): string => String(value).padStart(2, '0')
 
 /** A time further into a line is a part of its message. */
-function stampOf(text: string): RegExpExecArray | undefined {
+function findTimestamp(text: string): RegExpExecArray | undefined {
   const head = text.slice(0, 120)
   for (const form of forms) {
-    const found = form.exec(head)
-    if (found === null) continue
-    const before = head.slice(0, found.index)
-    if (found.index <= 25 || /^[^\n"]*\[$/.test(before)) return found
+    const match = form.exec(head)
+    if (match === null) continue
+    const before = head.slice(0, match.index)
+    if (match.index <= 25 || /^[^\n"]*\[$/.test(before)) return match
   }
   return undefined
 }
 
-export const hasTime = (text: string): boolean => stampOf(text) !== undefined
+export const hasTime = (text: string): boolean => findTimestamp(text) !== undefined
 
 /** Nanoseconds since 1970 fit a signed 64-bit integer until this time, in the year 2262. */
 const latestMs = 9_223_372_036_854
@@ -57,15 +57,23 @@ export const timeOfText = (text: string, local?: LocalTime): number | undefined 
   ifPlausible(statedTime(text, local))
 
 function statedTime(text: string, local?: LocalTime): number | undefined {
-  const { year, month = '', day = '', hour = '', rest, half, zone } = stampOf(text)?.groups ?? {}
+  const {
+    year,
+    month = '',
+    day = '',
+    hour = '',
+    rest,
+    half,
+    zone,
+  } = findTimestamp(text)?.groups ?? {}
   if (rest === undefined) return undefined
   const hours = half === undefined ? hour : (Number(hour) % 12) + (half === 'P' ? 12 : 0)
-  const date = `${two(months.indexOf(month) + 1 || month)}-${two(day)}T${two(hours)}:${rest}`
+  const date = `${pad2(months.indexOf(month) + 1 || month)}-${pad2(day)}T${pad2(hours)}:${rest}`
   if (zone !== undefined) return parseInstant(`${year}-${date}${zone}`)
   if (local === undefined) return undefined
   const thisYear = new Date(local.nowMs + dayMs).getUTCFullYear()
   const localMs = (year === undefined ? [thisYear, thisYear - 1] : [year])
-    .map((one) => parseInstant(`${one}-${date}Z`))
+    .map((candidate) => parseInstant(`${candidate}-${date}Z`))
     .find((atMs) => atMs !== undefined && (year !== undefined || atMs <= local.nowMs + dayMs))
   return localMs && localMs - local.zone.offsetMs(localMs - local.zone.offsetMs(localMs))
 }
@@ -76,6 +84,6 @@ export function timeOfField(value: unknown, local?: LocalTime): number | undefin
     typeof value === 'number' || /^[\d.]{10,20}$/.test(`${typeof value === 'string' && value}`)
   if (!isNumber) return typeof value === 'string' ? timeOfText(value, local) : undefined
   const number = Number(value)
-  const unit = [1, 1e3, 1e6, 1e9].find((one) => number >= 1e9 * one && number < 1e10 * one)
+  const unit = [1, 1e3, 1e6, 1e9].find((scale) => number >= 1e9 * scale && number < 1e10 * scale)
   return unit && ifPlausible(Math.floor((number * 1_000) / unit))
 }

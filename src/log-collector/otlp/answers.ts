@@ -5,7 +5,7 @@
 import { parseFields } from '../../runtime/framing/protobuf.ts'
 import type { HttpAnswer } from '../../runtime/network.ts'
 
-export interface Verdict {
+export interface ExportResponse {
   /** The number of records that a partial success rejects. */
   readonly rejected: number
   /** The receiver's message, or empty. */
@@ -16,15 +16,21 @@ export interface Verdict {
 
 const retryAfterMaxMs = 3_600_000
 
-export function verdictOf({ status, headers, body = new Uint8Array() }: HttpAnswer): Verdict {
+export function parseExportResponse({
+  status,
+  headers,
+  body = new Uint8Array(),
+}: HttpAnswer): ExportResponse {
   const text = new TextDecoder().decode(body)
   const isPage = /^\s*<(!doctype html|html)/i.test(text)
   const isSuccess = status < 300
   try {
     const isProtobuf = headers['content-type']?.includes('protobuf')
-    const [count, words] = isProtobuf ? inProtobuf(body, isSuccess) : inJson(text, isSuccess)
+    const [count, message] = isProtobuf
+      ? parseProtobufBody(body, isSuccess)
+      : parseJsonBody(text, isSuccess)
     const rejected = Number(count) > 0 ? Math.ceil(Number(count)) : 0
-    return { rejected, reason: typeof words === 'string' ? words : '', isPage }
+    return { rejected, reason: typeof message === 'string' ? message : '', isPage }
   } catch {
     // Receivers and proxies also answer in plain text, or with nothing. JSON that was cut off may still have the count.
     const [, count = 0] = /"rejected_?log_?records"\s*:\s*"?(\d+)/i.exec(text) ?? []
@@ -34,12 +40,12 @@ export function verdictOf({ status, headers, body = new Uint8Array() }: HttpAnsw
 }
 
 /** `ExportLogsServiceResponse`, or the `Status` of a failure. */
-function inProtobuf(body: Uint8Array, isSuccess: boolean): readonly [unknown, unknown] {
+function parseProtobufBody(body: Uint8Array, isSuccess: boolean): readonly [unknown, unknown] {
   const fields = isSuccess ? parseFields(body).messages(1).at(-1) : parseFields(body)
   return [isSuccess && fields?.count(1), fields?.text(2)]
 }
 
-function inJson(text: string, isSuccess: boolean): readonly [unknown, unknown] {
+function parseJsonBody(text: string, isSuccess: boolean): readonly [unknown, unknown] {
   const json = JSON.parse(text)
   if (!isSuccess) return [0, json.message ?? text]
   // Protobuf's JSON printers can also keep the names of the schema.
@@ -52,9 +58,11 @@ function inJson(text: string, isSuccess: boolean): readonly [unknown, unknown] {
 
 /** `Retry-After` in seconds or as a date, at most an hour. 0 without a readable one. */
 export function retryAfterMs({ headers }: HttpAnswer, wallMs: number): number {
-  const asked = headers['retry-after']?.trim() ?? ''
+  const header = headers['retry-after']?.trim() ?? ''
   // The receiver's own clock, if it shows it, makes a date independent of clock skew.
   const nowMs = Date.parse(headers.date ?? '') || wallMs
-  const delayMs = /^-?\d+(\.\d+)?$/.test(asked) ? Number(asked) * 1_000 : Date.parse(asked) - nowMs
+  const delayMs = /^-?\d+(\.\d+)?$/.test(header)
+    ? Number(header) * 1_000
+    : Date.parse(header) - nowMs
   return delayMs > 0 ? Math.min(delayMs, retryAfterMaxMs) : 0
 }

@@ -4,7 +4,7 @@ import { append } from '../../testing/scenarios/log-collection/log-files.sim.ts'
 import type { HttpReply } from '../../testing/simulator/http/http-client.ts'
 import { type NodeFixture, withNode } from '../../testing/with-node.ts'
 import { logs } from '../logs.ts'
-import { retryAfterMs, verdictOf } from './answers.ts'
+import { parseExportResponse, retryAfterMs } from './answers.ts'
 
 const bytes = (text: string) => new TextEncoder().encode(text)
 const headers = { authorization: 'Bearer only-for-this-test' }
@@ -90,7 +90,9 @@ it.each([
   ['{"partial_success":{"rejected_log_records":"4"}}', 4],
   ['{"partialSuccess":{"rejectedLogRecords":"5","errorMessage":"cut o', 5],
 ])('LG-7: the answer %j rejects %i lines', (text, rejected) => {
-  expect(verdictOf({ status: 200, headers: {}, body: bytes(text) }).rejected).toBe(rejected)
+  expect(parseExportResponse({ status: 200, headers: {}, body: bytes(text) }).rejected).toBe(
+    rejected,
+  )
 })
 
 it.each([

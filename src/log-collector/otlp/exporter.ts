@@ -7,11 +7,11 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import type { Batch } from '../batch-reader.ts'
-import { retryAfterMs, type Verdict, verdictOf } from './answers.ts'
+import { type ExportResponse, parseExportResponse, retryAfterMs } from './answers.ts'
 import { jsonTransport } from './json-transport.ts'
-import { otlpPace } from './pace.ts'
+import { createExportThrottle } from './pace.ts'
 import type { OtlpTarget } from './target.ts'
-import { type OtlpTransport, recordsOf } from './transport.ts'
+import { type OtlpTransport, toLogRecords } from './transport.ts'
 
 export interface OtlpExporter {
   /** @throws {ConfigurationError} the protocol's package is missing. */
@@ -45,7 +45,7 @@ export function otlpExporter(
     if (target.protocol !== 'http/protobuf') return jsonTransport(network, target, signal)
     return (await import('./sdk-transport.ts')).sdkTransport(target)
   })
-  const pace = otlpPace(runtime)
+  const throttle = createExportThrottle(runtime)
   const unfinished = new WeakMap<Batch, Progress>()
   let previous: Promise<unknown> = Promise.resolve()
   let lastWarning = ''
@@ -54,31 +54,31 @@ export function otlpExporter(
   async function post(
     transport: OtlpTransport,
     batch: Batch,
-  ): Promise<Verdict & { isRefused: boolean }> {
-    await pace.ready(signal)
-    const answer = await transport.post(recordsOf(batch, namespace, machine))
-    const { status } = answer
-    const verdict = verdictOf(answer)
-    const reason = shownReason(verdict.reason, target)
+  ): Promise<ExportResponse & { isRefused: boolean }> {
+    await throttle.ready(signal)
+    const response = await transport.post(toLogRecords(batch, namespace, machine))
+    const { status } = response
+    const result = parseExportResponse(response)
+    const reason = redactReason(result.reason, target)
     const isRefused = (status === 400 || status === 413) && batch.lines.length > 0
-    const isAccepted = status < 300 && !verdict.isPage
-    if (isAccepted) pace.accepted()
-    if (isRefused || isAccepted) return { ...verdict, reason, isRefused }
-    const delayMs = retryAfterMs(answer, clock.wallMs())
-    const asked = delayMs > 0 ? ` and asked to wait ${Math.ceil(delayMs / 1_000)} s` : ''
-    const words = verdict.isPage ? ' with a web page' : ''
-    const error = failure(
+    const isAccepted = status < 300 && !result.isPage
+    if (isAccepted) throttle.onAccepted()
+    if (isRefused || isAccepted) return { ...result, reason, isRefused }
+    const delayMs = retryAfterMs(response, clock.wallMs())
+    const waitText = delayMs > 0 ? ` and asked to wait ${Math.ceil(delayMs / 1_000)} s` : ''
+    const pageText = result.isPage ? ' with a web page' : ''
+    const error = toStatusError(
       status,
-      `${receiver} answered ${status}${words}${asked}${reason && `: ${reason}`}`,
+      `${receiver} answered ${status}${pageText}${waitText}${reason && `: ${reason}`}`,
     )
-    if (delayMs > 0 || status === 429 || status === 503) pace.throttled(error, delayMs)
+    if (delayMs > 0 || status === 429 || status === 503) throttle.onThrottled(error, delayMs)
     throw error
   }
 
-  async function ask(batch: Batch): ReturnType<typeof post> {
+  async function postInTurn(batch: Batch): ReturnType<typeof post> {
     const transport = await open()
     // While the receiver throttles, one request at a time finds out whether that has ended.
-    if (!transport.isSerial && !pace.isThrottled()) return post(transport, batch)
+    if (!transport.isSerial && !throttle.isThrottled()) return post(transport, batch)
     signal.throwIfAborted()
     const posted = previous.then(() => post(transport, batch))
     previous = Promise.allSettled([posted])
@@ -86,7 +86,7 @@ export function otlpExporter(
   }
 
   /** The specification forbids sending the rejected lines again, and the answer does not say which they are. */
-  function reportPartial({ lines, file: path }: Batch, { rejected, reason }: Verdict): void {
+  function reportPartial({ lines, file: path }: Batch, { rejected, reason }: ExportResponse): void {
     if (rejected > 0) {
       const count = Math.min(rejected, lines.length)
       const place = { path, position: lines[0]?.position, lines: lines.length }
@@ -104,27 +104,27 @@ export function otlpExporter(
     unfinished.set(batch, progress)
     const { pieces } = progress
     for (let piece = pieces[0]; piece !== undefined; piece = pieces[0]) {
-      const lines = piece.slice(0, pace.fitting(piece))
-      const verdict = await ask({ ...batch, lines }).catch((error: unknown) => {
+      const lines = piece.slice(0, throttle.countFitting(piece))
+      const result = await postInTurn({ ...batch, lines }).catch((error: unknown) => {
         if (error instanceof RateLimitedError && ++progress.throttles >= throttlesMax)
-          pace.shrink(lines)
+          throttle.shrink(lines)
         throw error
       })
       progress.throttles = 0
       const next = [piece.slice(lines.length)]
       const half = lines.length >> 1
-      if (!verdict.isRefused) reportPartial({ ...batch, lines }, verdict)
+      if (!result.isRefused) reportPartial({ ...batch, lines }, result)
       else if (half > 0) next.unshift(lines.slice(0, half), lines.slice(half))
-      else await drop({ ...batch, lines }, verdict)
+      else await drop({ ...batch, lines }, result)
       pieces.splice(0, 1, ...next.filter(({ length }) => length > 0))
     }
     unfinished.delete(batch)
   }
 
-  async function drop(batch: Batch, { reason }: Verdict): Promise<void> {
+  async function drop(batch: Batch, { reason }: ExportResponse): Promise<void> {
     const { lines, file: path } = batch
     // This throws if the receiver refuses everything: then the line is not to blame.
-    await ask({ ...batch, lines: [] })
+    await postInTurn({ ...batch, lines: [] })
     observer.count('logLinesDropped', { name, reason: 'refused' })
     observer.event('logLineRefused', {
       name,
@@ -134,10 +134,10 @@ export function otlpExporter(
     })
   }
 
-  return { send, open, pauseMs: pace.leftMs }
+  return { send, open, pauseMs: throttle.leftMs }
 }
 
-function failure(status: number, message: string): Error {
+function toStatusError(status: number, message: string): Error {
   if (status === 429) return new RateLimitedError(message)
   if (status === 408 || status === 503) return new UnavailableError(message)
   if (status >= 500) return new OutcomeUnknownError(message)
@@ -145,7 +145,7 @@ function failure(status: number, message: string): Error {
 }
 
 /** One short line. A receiver may quote the credentials that it refuses. */
-function shownReason(reason: string, { headers = {} }: OtlpTarget): string {
+function redactReason(reason: string, { headers = {} }: OtlpTarget): string {
   const secrets = Object.values(headers).flatMap((value) => value.split(' '))
   return secrets
     .filter(({ length }) => length >= 8)

@@ -10,35 +10,37 @@ import {
   type OtlpTransport,
 } from './transport.ts'
 
-const listed = (values: Attributes) =>
+const toKeyValues = (values: Attributes) =>
   Object.entries(values).map(([key, stringValue]) => ({ key, value: { stringValue } }))
 
-function bodyOf({ resource, observedMs, records }: LogRecords): string {
+function encodeBody({ resource, observedMs, records }: LogRecords): string {
   const logRecords = records.map(({ atMs, body, attributes, ...rest }) => ({
     timeUnixNano: `${atMs}000000`,
     observedTimeUnixNano: `${observedMs}000000`,
     ...rest,
     body: { stringValue: body },
-    attributes: listed(attributes),
+    attributes: toKeyValues(attributes),
   }))
   return JSON.stringify({
-    resourceLogs: [{ resource: { attributes: listed(resource) }, scopeLogs: [{ logRecords }] }],
+    resourceLogs: [
+      { resource: { attributes: toKeyValues(resource) }, scopeLogs: [{ logRecords }] },
+    ],
   })
 }
 
 export function jsonTransport(
   network: Network,
-  { url, headers: given = {} }: OtlpTarget,
+  { url, headers: custom = {} }: OtlpTarget,
   signal: AbortSignal,
 ): OtlpTransport {
   const address = new URL(url).hostname.replace(/^\[|\]$/g, '')
   const headers = {
-    ...Object.fromEntries(Object.entries(given).map(([key, value]) => [key.toLowerCase(), value])),
+    ...Object.fromEntries(Object.entries(custom).map(([key, value]) => [key.toLowerCase(), value])),
     'content-type': 'application/json',
   }
   const request = { url, address, headers, signal, answerBytesMax, timeoutMs: 30_000 }
   return {
     isSerial: false,
-    post: (records) => network.request({ method: 'POST', ...request, body: bodyOf(records) }),
+    post: (records) => network.request({ method: 'POST', ...request, body: encodeBody(records) }),
   }
 }

@@ -9,7 +9,7 @@ import type { CollectedLine } from '../batch-reader.ts'
 
 type Lines = readonly CollectedLine[]
 
-export interface Pace {
+export interface ExportThrottle {
   /** True from a throttling response until the first success after its pause. */
   isThrottled(): boolean
   /** What is left of the pause. */
@@ -17,12 +17,12 @@ export interface Pace {
   /** Waits for a short pause to end. During a long one, rejects with its cause. */
   ready(signal: AbortSignal): Promise<void>
   /** @param retryAfterMs 0 selects exponential backoff. */
-  throttled(error: Error, askedMs: number): void
-  accepted(): void
+  onThrottled(error: Error, retryAfterMs: number): void
+  onAccepted(): void
   /** Limits requests to half the size of these lines. The limit grows again with each accepted request. */
   shrink(lines: Lines): void
   /** How many of the first lines fit into one request: at least one. */
-  fitting(lines: Lines): number
+  countFitting(lines: Lines): number
 }
 
 /** A longer wait is left to the caller's retry loop, which would report a pending call as a silent receiver. */
@@ -35,7 +35,7 @@ const growth = 1.05
 
 const sizeOf = ({ raw }: CollectedLine): number => raw.length + recordOverhead
 
-export function otlpPace({ clock, timers, random }: Runtime): Pace {
+export function createExportThrottle({ clock, timers, random }: Runtime): ExportThrottle {
   let pause: { readonly untilMs: number; readonly error: Error } | undefined
   let pauses = 0
   let requestSizeMax = Number.POSITIVE_INFINITY
@@ -52,13 +52,13 @@ export function otlpPace({ clock, timers, random }: Runtime): Pace {
       }
       signal.throwIfAborted()
     },
-    throttled(error, askedMs) {
+    onThrottled(error, retryAfterMs) {
       // Requests that were in flight together count once.
       if (leftMs() === 0) pauses += 1
-      const delayMs = askedMs || backoffMs(backoff, random, 'otlp-throttle', pauses)
+      const delayMs = retryAfterMs || backoffMs(backoff, random, 'otlp-throttle', pauses)
       if (delayMs > leftMs()) pause = { untilMs: clock.monotonicMs() + delayMs, error }
     },
-    accepted() {
+    onAccepted() {
       requestSizeMax *= growth
       if (leftMs() > 0) return
       pause = undefined
@@ -69,7 +69,7 @@ export function otlpPace({ clock, timers, random }: Runtime): Pace {
       if (size > requestSizeMin)
         requestSizeMax = Math.min(requestSizeMax, Math.max(requestSizeMin, size / 2))
     },
-    fitting(lines) {
+    countFitting(lines) {
       let size = 0
       const firstOver = lines.findIndex((line) => {
         size += sizeOf(line)

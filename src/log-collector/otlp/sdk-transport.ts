@@ -31,26 +31,27 @@ const responses = 'http.client.response.finish'
 /** @throws {ConfigurationError} the package is missing. */
 export async function sdkTransport({ url, headers }: OtlpTarget): Promise<OtlpTransport> {
   const userAgent = `holdfast (${randomUUID()})`
-  const exporter = new (await exporterClass())({ url, headers, userAgent })
+  const exporter = new (await loadExporterClass())({ url, headers, userAgent })
   return {
     isSerial: true,
     async post(records) {
-      let lastAnswer: (() => HttpAnswer | undefined) | undefined
+      let lastResponse: (() => HttpAnswer | undefined) | undefined
       const observe = (message: unknown): void => {
         const { request, response } = message as {
           readonly request: ClientRequest
           readonly response: IncomingMessage
         }
-        if (`${request.getHeader('user-agent')}`.startsWith(userAgent)) lastAnswer = read(response)
+        if (`${request.getHeader('user-agent')}`.startsWith(userAgent))
+          lastResponse = captureResponse(response)
       }
       subscribe(responses, observe)
       const { code, error: cause } = await new Promise<ExportResult>((resolve) =>
         exporter.export(sdkRecords(records), resolve),
       ).finally(() => unsubscribe(responses, observe))
-      const answer = lastAnswer?.()
-      if (answer !== undefined) return answer
+      const result = lastResponse?.()
+      if (result !== undefined) return result
       // A runtime without that channel.
-      if (code === 0 && lastAnswer === undefined) return { status: 200, headers: {} }
+      if (code === 0 && lastResponse === undefined) return { status: 200, headers: {} }
       const reason = errorMessage(cause ?? 'the response was cut off')
       throw new OutcomeUnknownError(`no answer from ${new URL(url).origin}: ${reason}`, { cause })
     },
@@ -61,7 +62,7 @@ export async function sdkTransport({ url, headers }: OtlpTarget): Promise<OtlpTr
  * Reads the response alongside the exporter.
  * @returns a function that gives it if it has arrived completely.
  */
-function read(response: IncomingMessage): () => HttpAnswer | undefined {
+function captureResponse(response: IncomingMessage): () => HttpAnswer | undefined {
   const parts: Uint8Array[] = []
   let bytes = 0
   response.on('data', (part: Uint8Array) => {
@@ -76,26 +77,26 @@ function read(response: IncomingMessage): () => HttpAnswer | undefined {
   }
 }
 
-const hrTimeOf = (ms: number) => [Math.floor(ms / 1_000), (ms % 1_000) * 1_000_000]
+const toHrTime = (ms: number) => [Math.floor(ms / 1_000), (ms % 1_000) * 1_000_000]
 
 /** As `ReadableLogRecord` of the SDK, which groups records by the identity of their resource and scope. */
 function sdkRecords({ resource, observedMs, records }: LogRecords): object[] {
   const shared = {
     resource: { attributes: resource },
     instrumentationScope: { name: 'holdfast' },
-    hrTimeObserved: hrTimeOf(observedMs),
+    hrTimeObserved: toHrTime(observedMs),
     droppedAttributesCount: 0,
   }
   return records.map(({ atMs, traceId, body, ...rest }) => ({
     ...shared,
     ...rest,
     body: body.toWellFormed(),
-    hrTime: hrTimeOf(atMs),
+    hrTime: toHrTime(atMs),
     spanContext: traceId && { traceId },
   }))
 }
 
-async function exporterClass(): Promise<ExporterClass> {
+async function loadExporterClass(): Promise<ExporterClass> {
   try {
     const loaded = await import('@opentelemetry/exporter-logs-otlp-proto' as string)
     return loaded.OTLPLogExporter ?? loaded.default.OTLPLogExporter

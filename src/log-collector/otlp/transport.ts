@@ -32,7 +32,7 @@ export interface OtlpTransport {
 
 export const answerBytesMax = 65_536
 
-export function recordsOf(batch: Batch, namespace: string, machine: string): LogRecords {
+export function toLogRecords(batch: Batch, namespace: string, machine: string): LogRecords {
   const { lines, stream, file, atMs } = batch
   return {
     resource: {

@@ -20,7 +20,7 @@ import type {
   TransactionPart,
 } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
-import { spreadMs } from '../../runtime/backoff.ts'
+import { withJitterMs } from '../../runtime/backoff.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../runtime/lifecycle/retry-loop.ts'
@@ -137,7 +137,7 @@ function inboxPart(node: HoldfastNode, name: string, retainMs: number): Inbox & 
     await repeatUntilStopped(node.runtime, loop, async () => {
       const beforeMs = Math.round(clock.wallMs()) - retainMs
       const { changed } = await database.run(forgetOld(database.dialect, path, beforeMs))
-      return changed === forgottenMax ? 0 : spreadMs(everyMs, 0.2, random, 'inbox-forget')
+      return changed === forgottenMax ? 0 : withJitterMs(everyMs, 0.2, random, 'inbox-forget')
     })
   }
 

@@ -3,7 +3,7 @@
  */
 import { CorruptDataError, SchemaMismatchError } from '../../errors.ts'
 import {
-  causedBy,
+  childSpanOptions,
   creationContext,
   type TraceHeaders,
 } from '../../observability/tracing/propagation.ts'
@@ -153,7 +153,7 @@ export async function sendStored(
     form === payloads.plainForm ? payload : payloads.encoded(JSON.stringify(payload), form)
   const { delayMs = 0, ...others } = knownOptions(to, options)
   const leftMs = Math.max(0, Math.round(delayMs - ageMs))
-  const span = causedBy(trace, 'consumer', { 'messaging.message.id': row.id })
+  const span = childSpanOptions(trace, 'consumer', { 'messaging.message.id': row.id })
   await observer.span(`relay ${to.name}`, span, () =>
     to.send(sent, { ...others, id: row.id, ...(leftMs === 0 ? {} : { delayMs: leftMs }) }),
   )

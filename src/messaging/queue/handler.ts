@@ -4,7 +4,7 @@
 
 import { InvalidArgumentError, isRefusal, type Refusal } from '../../errors.ts'
 import { messageAttributes } from '../../observability/tracing/conventions.ts'
-import { causedBy } from '../../observability/tracing/propagation.ts'
+import { childSpanOptions } from '../../observability/tracing/propagation.ts'
 import type { Waiting } from '../../ports/node.ts'
 import type { Delivery as Delivered } from '../../ports/queue-store.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
@@ -94,7 +94,7 @@ export function singleWork<Payload>(
   function process(call: HandlerCall): Promise<void> {
     const { message, attempt } = call.deliveries[0] as Delivered
     const attributes = messageAttributes('process', destination, message.id, { attempt, group })
-    const options = causedBy(message.headers, 'consumer', attributes)
+    const options = childSpanOptions(message.headers, 'consumer', attributes)
     return node.observer.span(spanName, options, () => handle(call, message))
   }
 

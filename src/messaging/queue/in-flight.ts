@@ -5,7 +5,7 @@
 import { errorFields } from '../../errors/describe-error.ts'
 import { LeaseLostError } from '../../errors.ts'
 import type { Delivery, Inflow, Receiver, Settlement } from '../../ports/queue-store.ts'
-import { spreadMs } from '../../runtime/backoff.ts'
+import { withJitterMs } from '../../runtime/backoff.ts'
 import { createDeadline, createDeadlines } from '../../runtime/lifecycle/deadlines.ts'
 import { handlerTurnsOf } from '../dispatch/handler-turns.ts'
 import type { KnownOptions } from './consume-options.ts'
@@ -102,7 +102,7 @@ export function inFlight(
   function returnUnknown(delivery: Delivery): void {
     const ageMs = clock.wallMs() - delivery.publishedAtMs
     const aimMs = Math.min(unknownMs.max, Math.max(unknownMs.min, ageMs * unknownMs.share))
-    const retryMs = Math.round(spreadMs(aimMs, 0.2, runtime.random, 'queue-unknown'))
+    const retryMs = Math.round(withJitterMs(aimMs, 0.2, runtime.random, 'queue-unknown'))
     const { id } = delivery.message
     observer.event(unknownEventOf(payloads, delivery.message), { queue: name, id, retryMs })
     const delayMs = Math.min(delayMaxMs, retryMs)

@@ -3,7 +3,7 @@
  * that waited for a handler could become a dead letter without having run. It starts at once, or goes back to the queue.
  */
 import type { Delivery, Inflow, Settlement } from '../../ports/queue-store.ts'
-import { spreadMs } from '../../runtime/backoff.ts'
+import { withJitterMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/index.ts'
 import type { Intake } from './intake.ts'
 
@@ -44,7 +44,7 @@ export function guardLastAttempts(plan: LastAttemptsPlan): (delivery: Delivery) 
     if (inflow?.limit === undefined) {
       // A broker keeps this consumer full, so no handler is ever free during a backlog: one waits for each handler.
       if (waiting.takeFirst(delivery, callsMax)) return
-      const delayMs = Math.round(spreadMs(awayMs, 0.5, runtime.random, 'queue-prefetch'))
+      const delayMs = Math.round(withJitterMs(awayMs, 0.5, runtime.random, 'queue-prefetch'))
       giveBack(delivery, Math.min(delayMaxMs, delayMs))
     } else if (!waiting.takeFirst(delivery, waiting.freeCalls())) {
       // It keeps its place at the front of the queue, and is delivered again when a handler is free.

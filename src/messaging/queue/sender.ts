@@ -13,7 +13,7 @@ import {
 } from '../../errors.ts'
 import type { Span } from '../../observability/observer.ts'
 import { messageAttributes } from '../../observability/tracing/conventions.ts'
-import { causedBy } from '../../observability/tracing/propagation.ts'
+import { childSpanOptions } from '../../observability/tracing/propagation.ts'
 import { requireInteger, requireList, requireOptions } from '../../ports/arguments.ts'
 import { checkOptionNames } from '../../ports/options/option-names.ts'
 import type { Published, QueueMessage } from '../../ports/queue-store.ts'
@@ -111,13 +111,17 @@ export function sender<Payload>(
     const body = payloads.encode(payload)
     const options = body instanceof Body ? given : copyOf(given)
     const attributes = messageAttributes('send', name, id)
-    return observer.span(spanName, causedBy(options.headers, 'producer', attributes), (span) => {
-      const toSend =
-        body instanceof Body
-          ? message(id, body, options, span)
-          : body.then((checked) => message(id, checked, options, span))
-      return store(toSend, options)
-    })
+    return observer.span(
+      spanName,
+      childSpanOptions(options.headers, 'producer', attributes),
+      (span) => {
+        const toSend =
+          body instanceof Body
+            ? message(id, body, options, span)
+            : body.then((checked) => message(id, checked, options, span))
+        return store(toSend, options)
+      },
+    )
   }
 
   return {

@@ -7,7 +7,7 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { type HoldfastError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import type { Span } from '../../observability/observer.ts'
 import { messageAttributes } from '../../observability/tracing/conventions.ts'
-import { causedBy } from '../../observability/tracing/propagation.ts'
+import { childSpanOptions } from '../../observability/tracing/propagation.ts'
 import { requireList, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { LogEntry } from '../../ports/log-store.ts'
 import {
@@ -118,7 +118,7 @@ export function topicSender<Payload>(
       const body = payloads.encode(payload)
       const attributes = messageAttributes('send', name, id)
       await observer
-        .span(`send ${name}`, causedBy(headers, 'producer', attributes), (span) =>
+        .span(`send ${name}`, childSpanOptions(headers, 'producer', attributes), (span) =>
           append(body, id, options ?? {}, span),
         )
         .catch((error: unknown) => {

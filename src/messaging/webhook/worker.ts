@@ -2,7 +2,7 @@
  * The worker behind webhooks: a kind of decision that is tried when it is due, put off after a failure, and settled once
  * the receiver has it. See `schedule.ts` for what an attempt leads to.
  */
-import { causedBy } from '../../observability/tracing/propagation.ts'
+import { childSpanOptions } from '../../observability/tracing/propagation.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { DecisionKind } from '../../primitives/decision/decision-runner.ts'
 import { redriveRequest } from '../../primitives/decision/parked-decisions.ts'
@@ -56,7 +56,7 @@ export function webhookKind(node: HoldfastNode, plan: WebhookPlan): WebhookKind 
     })
     const id = own.key.slice(prefix.length)
     // Not the whole URL: its path is often the receiver's secret.
-    const options = causedBy(state, 'client', {
+    const options = childSpanOptions(state, 'client', {
       'http.request.method': 'POST',
       'http.request.resend_count': state.attempts || undefined,
       'server.address': new URL(to).hostname,

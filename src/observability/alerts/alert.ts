@@ -24,7 +24,7 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type AlertState, nextState, type Thresholds } from './hysteresis.ts'
-import { type AlertNotification, type AlertReceiver, notifications } from './notifications.ts'
+import { type AlertNotification, type AlertReceiver, createNotifications } from './notifications.ts'
 import { sharedState } from './shared-state.ts'
 
 export interface AlertOptions {
@@ -79,14 +79,14 @@ interface Reading {
   readonly error?: string
 }
 
-interface Answer extends Reading {
+interface ReadResult extends Reading {
   readonly thrown?: unknown
 }
 
 const dayMs = 86_400_000
 const readTimeoutMs = 10_000
 /** While this many calls of `when` are pending, no further one is made. */
-const unansweredMax = 10
+const pendingReadsMax = 10
 const largest = Number.MAX_SAFE_INTEGER
 
 const alertNames = optionNames<AlertOptions>(
@@ -162,8 +162,8 @@ function alertPart(node: HoldfastNode, name: string, rule: Rule): Part {
     task: `reading of alert "${name}"`,
     signal: lifecycle.signal,
   })
-  const read = reader(timers, rule.when)
-  const outgoing = rule.notify && notifications(node, name, rule.notify)
+  const read = createReader(timers, rule.when)
+  const outgoing = rule.notify && createNotifications(node, name, rule.notify)
   let state: AlertState = { isRaised: false }
   let reading: Reading = {}
   let sinceMs = clock.wallMs()
@@ -212,8 +212,8 @@ function alertPart(node: HoldfastNode, name: string, rule: Rule): Part {
   }
 
   async function evaluate(): Promise<void> {
-    const { thrown, ...found } = await read()
-    reading = found
+    const { thrown, ...result } = await read()
+    reading = result
     if (lifecycle.signal.aborted) return
     if (reading.error === undefined) readings.recovered()
     else readings.failed(thrown ?? reading.error)
@@ -234,26 +234,26 @@ function alertPart(node: HoldfastNode, name: string, rule: Rule): Part {
   }
 }
 
-function reader(timers: Timers, when: AlertOptions['when']): () => Promise<Answer> {
-  const late = { error: `no answer within ${readTimeoutMs} ms` }
-  let unanswered = 0
+function createReader(timers: Timers, when: AlertOptions['when']): () => Promise<ReadResult> {
+  const timedOut = { error: `no answer within ${readTimeoutMs} ms` }
+  let pendingReads = 0
 
-  async function call(): Promise<Answer> {
-    unanswered += 1
+  async function call(): Promise<ReadResult> {
+    pendingReads += 1
     try {
       const value = await when()
       return Number.isFinite(value) ? { value } : { error: `the value is ${shownValue(value)}` }
     } catch (error) {
       return { error: errorText(error).slice(0, 300), thrown: error }
     } finally {
-      unanswered -= 1
+      pendingReads -= 1
     }
   }
 
   return () =>
     new Promise((resolve) => {
-      if (unanswered >= unansweredMax) return resolve(late)
-      const timer = timers.schedule(readTimeoutMs, () => resolve(late), { background: true })
+      if (pendingReads >= pendingReadsMax) return resolve(timedOut)
+      const timer = timers.schedule(readTimeoutMs, () => resolve(timedOut), { background: true })
       void call()
         .then(resolve)
         .then(() => timer.cancel())

@@ -37,7 +37,7 @@ export interface Notifications {
 /** Beyond this the oldest is dropped. */
 const waitingMax = 100
 
-export function notifications(
+export function createNotifications(
   { runtime, observer }: HoldfastNode,
   name: string,
   { webhook, to }: AlertReceiver,

@@ -22,15 +22,15 @@ interface Claim {
   readonly pendingSinceMs?: number | undefined
 }
 
-export interface OwnState {
+export interface LocalState {
   readonly isRaised: boolean
   readonly pendingSinceMs?: number | undefined
 }
 
 export interface SharedAlert {
-  readonly own: () => OwnState
+  readonly own: () => LocalState
   /** Continues from the state of an earlier process. */
-  adopt(state: OwnState, sinceMs: number): void
+  adopt(state: LocalState, sinceMs: number): void
   notification(isRaised: boolean): AlertNotification
   readonly outgoing: Notifications | undefined
   readonly everyMs: number
@@ -59,9 +59,9 @@ export function sharedState(node: HoldfastNode, name: string, alert: SharedAlert
   let isNew = true
   let isLocal = false
   /** Whether the record was raised when it was last read. */
-  let shared = false
+  let wasRaised = false
   /** The state that this process has notified without the store since then. */
-  let told: boolean | undefined
+  let notifiedLocally: boolean | undefined
   let last = { own: '', atMs: Number.NEGATIVE_INFINITY }
   let syncing: Promise<void> | undefined
 
@@ -70,7 +70,8 @@ export function sharedState(node: HoldfastNode, name: string, alert: SharedAlert
       ([process, { untilMs }]) => untilMs > nowMs && (isNew || process !== identity.process),
     )
     const isClaimed = others.some(([, claim]) => claim.pendingSinceMs === undefined)
-    const isOrphan = !isClaimed && record.claims[identity.process] === undefined && told !== false
+    const isOrphan =
+      !isClaimed && record.claims[identity.process] === undefined && notifiedLocally !== false
     if (record.isRaised && (isNew || isOrphan)) alert.adopt({ isRaised: true }, record.sinceMs)
     else if (isNew && !isClaimed && others.length > 0) {
       const pendingSinceMs = Math.min(...others.map(([, claim]) => claim.pendingSinceMs ?? nowMs))
@@ -85,7 +86,9 @@ export function sharedState(node: HoldfastNode, name: string, alert: SharedAlert
     if (isRaised === record.isRaised) return { ...record, claims }
     const id = `alert-${random.id('alert')}`
     const unsent =
-      outgoing && told !== isRaised ? { id, data: alert.notification(isRaised) } : undefined
+      outgoing && notifiedLocally !== isRaised
+        ? { id, data: alert.notification(isRaised) }
+        : undefined
     return { isRaised, sinceMs: nowMs, claims, unsent }
   }
 
@@ -105,29 +108,33 @@ export function sharedState(node: HoldfastNode, name: string, alert: SharedAlert
       const isSame = value === JSON.stringify(record)
       if (!isSame && !(await records.put({ ...write, expected: stored?.version ?? 'absent' })))
         continue
-      told = undefined
+      notifiedLocally = undefined
       if (next.unsent && (!isOld || nowMs > next.sinceMs + claimMs)) {
         outgoing?.add(next.unsent.data, next.unsent.id)
       }
-      shared = next.isRaised
+      wasRaised = next.isRaised
       return
     }
     last = { own: '', atMs: Number.NEGATIVE_INFINITY }
   }
 
   /** The store may be the very thing that is down, so a raise does not wait for it. */
-  function notifyAlone(): void {
+  function notifyLocally(): void {
     const { isRaised } = own()
-    if (isRaised === (told ?? shared) || (!isRaised && told === undefined && !isLocal)) return
-    told = isRaised
+    if (
+      isRaised === (notifiedLocally ?? wasRaised) ||
+      (!isRaised && notifiedLocally === undefined && !isLocal)
+    )
+      return
+    notifiedLocally = isRaised
     outgoing?.add(alert.notification(isRaised))
   }
 
-  function failed(error: unknown): void {
+  function onSyncFailed(error: unknown): void {
     isLocal = outcomeOf(error) === 'invalid' && !node.hasEngine('records')
     if (!isLocal) storing.failed(error)
     last = { own: '', atMs: Number.NEGATIVE_INFINITY }
-    notifyAlone()
+    notifyLocally()
   }
 
   return {
@@ -135,11 +142,11 @@ export function sharedState(node: HoldfastNode, name: string, alert: SharedAlert
     async sync() {
       const now = { own: JSON.stringify(own()), atMs: clock.monotonicMs() }
       const isHung = syncing !== undefined && now.atMs - last.atMs > 5_000
-      if (isLocal || isHung) notifyAlone()
+      if (isLocal || isHung) notifyLocally()
       if (isLocal || syncing !== undefined) return
       if (now.own === last.own && now.atMs - last.atMs < claimMs / 4) return
       last = now
-      syncing = storing.watch(exchange()).then(storing.recovered, failed)
+      syncing = storing.watch(exchange()).then(storing.recovered, onSyncFailed)
       await syncing
       syncing = undefined
     },

@@ -27,16 +27,16 @@ interface SlidingSum {
 
 function slidingSum({ runtime }: HoldfastNode, windowMs: number): SlidingSum {
   requireInteger('windowMs', windowMs, 1_000, 2_592_000_000)
-  const present = (): number => Math.floor((runtime.clock.monotonicMs() * slots) / windowMs)
+  const currentSlot = (): number => Math.floor((runtime.clock.monotonicMs() * slots) / windowMs)
   const filled: { readonly slot: number; sum: number }[] = []
   return {
     add(by) {
-      const [last, slot] = [filled.at(-1), present()]
+      const [last, slot] = [filled.at(-1), currentSlot()]
       if (last?.slot === slot) last.sum += by
       else if (filled.push({ slot, sum: by }) > slots + 1) filled.shift()
     },
     sum(slotsBack) {
-      const first = present() - slotsBack
+      const first = currentSlot() - slotsBack
       return filled.reduce((total, { slot, sum }) => (slot >= first ? total + sum : total), 0)
     },
   }
@@ -58,17 +58,23 @@ export function eventCount(
   requireObject('options of eventCount()', options)
   const events = slidingSum(node, options.windowMs)
   requireText('event of eventCount()', event, 200)
-  const known = Object.values(eventSections).flatMap((section) => Object.keys(section))
+  const eventNames = Object.values(eventSections).flatMap((section) => Object.keys(section))
   const count = (): void => events.add(1)
-  if (known.includes(event) && !Object.hasOwn(emittedEvents, event) && node.publications.onEvent) {
+  if (
+    eventNames.includes(event) &&
+    !Object.hasOwn(emittedEvents, event) &&
+    node.publications.onEvent
+  ) {
     node.publications.onEvent(event, count)
     return () => events.sum(slots)
   }
   node.on(event as keyof Events, count)
   // Applications emit events of their own, so only a name that resembles one of ours is a likely mistake.
-  const meant = Object.hasOwn(emittedEvents, event) ? undefined : closestWord(event, known)
-  if (meant !== undefined) {
-    const message = `Holdfast has no event "${event}" for eventCount(); did you mean "${meant}"?`
+  const suggestion = Object.hasOwn(emittedEvents, event)
+    ? undefined
+    : closestWord(event, eventNames)
+  if (suggestion !== undefined) {
+    const message = `Holdfast has no event "${event}" for eventCount(); did you mean "${suggestion}"?`
     reportMisuse(node, { event: 'listenerUnused', key: event, message, fields: { name: event } })
   }
   return () => events.sum(slots)

@@ -41,9 +41,9 @@ export function gaugeReaders(
     // The gauges of a section, and scrapes that overlap, share one reading.
     let reading: Promise<Readings> | undefined
     const read = async (): Promise<Readings> => {
-      const asked = [...sources]
-      const readings = await readAll(context, asked)
-      count('metricReadsFailed', noLabels, asked.length - readings.length)
+      const current = [...sources]
+      const readings = await readAll(context, current)
+      count('metricReadsFailed', noLabels, current.length - readings.length)
       reading = undefined
       return readings
     }
@@ -53,7 +53,7 @@ export function gaugeReaders(
         aggregator: section.aggregator,
         async collect() {
           reading ??= read()
-          return samplesOf(gauge, section, await reading, context.seriesMax)
+          return toSamples(gauge, section, await reading, context.seriesMax)
         },
       })
     }
@@ -90,7 +90,7 @@ async function readAll({ timers }: GaugeContext, sources: readonly Source[]): Pr
   return [...readings]
 }
 
-function samplesOf(
+function toSamples(
   { of }: Gauge,
   { aggregator }: GaugeSection,
   readings: Readings,

@@ -39,20 +39,23 @@ interface Instrument {
 /** Further names are counted as `metricValuesDropped`. */
 const namesMax = 500
 /** A metric with more lines is formatted in its own event loop tick. */
-const linesPerTurn = 200
+const linesPerTick = 200
 
-export function instruments(context: MetricsContext): Instruments {
+export function createInstruments(context: MetricsContext): Instruments {
   const { registry, seriesMax, clock, timers, traceId } = context
-  const made = { counter: new Map<string, Instrument>(), histogram: new Map<string, Instrument>() }
+  const byType = {
+    counter: new Map<string, Instrument>(),
+    histogram: new Map<string, Instrument>(),
+  }
   const buckets = new Map(Object.entries(context.buckets ?? {}))
-  let turn = Promise.resolve()
+  let nextTick = Promise.resolve()
 
-  function create(type: keyof typeof made, given: string): Instrument | undefined {
-    const name = snakeCase(given.replace(/Ms$/, 'Seconds')).replace(/_total$/, '')
-    const isFull = made.counter.size + made.histogram.size >= namesMax
+  function create(type: keyof typeof byType, rawName: string): Instrument | undefined {
+    const name = snakeCase(rawName.replace(/Ms$/, 'Seconds')).replace(/_total$/, '')
+    const isFull = byType.counter.size + byType.histogram.size >= namesMax
     if (isFull || isTaken(registry, name)) return undefined
-    const divisor = given.endsWith('Ms') ? 1_000 : 1
-    const bounds = type === 'counter' ? [] : [...(buckets.get(given) ?? doubling(given))]
+    const divisor = rawName.endsWith('Ms') ? 1_000 : 1
+    const bounds = type === 'counter' ? [] : [...(buckets.get(rawName) ?? doublingBounds(rawName))]
     const table = new SeriesTable(seriesMax, bounds.length + 1)
     register(registry, {
       name,
@@ -61,16 +64,16 @@ export function instruments(context: MetricsContext): Instruments {
       reset: () => table.clear(),
       async collect() {
         const all = table.collect(clock.monotonicMs())
-        if (all.length * (bounds.length + 1) > linesPerTurn) {
-          turn = turn.then(() => sleep(timers, 1))
-          await turn
+        if (all.length * (bounds.length + 1) > linesPerTick) {
+          nextTick = nextTick.then(() => sleep(timers, 1))
+          await nextTick
         }
         return type === 'counter'
           ? all.map(({ labels, value }) => ({ labels, value: value / divisor }))
           : all.flatMap((series) => histogramSamples(prefix + name, series, bounds, divisor))
       },
     })
-    return made[type].set(given, { table, bounds }).get(given)
+    return byType[type].set(rawName, { table, bounds }).get(rawName)
   }
 
   const dropped = create('counter', 'metricValuesDropped')
@@ -89,12 +92,12 @@ export function instruments(context: MetricsContext): Instruments {
 
   return {
     count(name: string, labels?: Labels, by = 1) {
-      const counter = made.counter.get(name) ?? create('counter', name)
+      const counter = byType.counter.get(name) ?? create('counter', name)
       if (counter === undefined || !Number.isFinite(by) || by < 0) return drop()
       counter.table.use(labels).value += by
     },
     measure(name, value, labels) {
-      const histogram = made.histogram.get(name) ?? create('histogram', name)
+      const histogram = byType.histogram.get(name) ?? create('histogram', name)
       if (histogram === undefined || !Number.isFinite(value) || value < 0) return drop()
       const { table, bounds } = histogram
       const series = table.use(labels)
@@ -107,7 +110,7 @@ export function instruments(context: MetricsContext): Instruments {
   }
 }
 
-export function doubling(name: string): readonly number[] {
+export function doublingBounds(name: string): readonly number[] {
   const least = name.endsWith('Ms') ? 0.25 : name.endsWith('Bytes') ? 64 : 1
   return Array.from({ length: 21 }, (_, index) => least * 2 ** index)
 }
@@ -121,15 +124,15 @@ function histogramSamples(
   const metricName = `${name}_bucket`
   let count = 0
   const samples = Array.from(buckets, (inBucket, index): Sample => {
-    const [bound, kept] = [bounds[index], exemplars[index]]
-    if (kept !== undefined) kept.isScraped = true
+    const [bound, exemplar] = [bounds[index], exemplars[index]]
+    if (exemplar !== undefined) exemplar.isScraped = true
     count += inBucket
     return {
       metricName,
       labels: { le: bound === undefined ? '+Inf' : bound / divisor },
       sharedLabels: labels,
       value: count,
-      exemplar: kept && { ...kept, value: kept.value / divisor },
+      exemplar: exemplar && { ...exemplar, value: exemplar.value / divisor },
     }
   })
   samples.push(

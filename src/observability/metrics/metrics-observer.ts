@@ -4,7 +4,7 @@
 import { levelOf } from '../event-catalogue.ts'
 import type { Observer } from '../observer.ts'
 import { gaugeReaders } from './gauges.ts'
-import { instruments, type MetricsContext } from './instruments.ts'
+import { createInstruments, type MetricsContext } from './instruments.ts'
 import { register } from './registry.ts'
 
 /** They begin at 0, because `increase()` does not see the first increment of a new series. */
@@ -21,7 +21,7 @@ const rareEvents = [
 export type MetricsObserver = Pick<Observer, 'event' | 'count' | 'measure' | 'snapshot'>
 
 export function metricsObserver(context: MetricsContext): MetricsObserver {
-  const { count, measure } = instruments(context)
+  const { count, measure } = createInstruments(context)
   for (const name of rareCounters) count(name, undefined, 0)
   for (const event of rareEvents) count('events', { event, level: levelOf(event, {}) }, 0)
   const { gauges, snapshot } = gaugeReaders(context, count)

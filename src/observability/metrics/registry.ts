@@ -36,7 +36,7 @@ export const noLabels: Labels = {}
 
 export function register(registry: PrometheusRegistry, collector: Collector): void {
   const { help, type, aggregator = 'sum' } = collector
-  const described = (values: readonly Sample[]): object => ({
+  const toMetricData = (values: readonly Sample[]): object => ({
     name: metric.name,
     help,
     type,
@@ -49,8 +49,8 @@ export function register(registry: PrometheusRegistry, collector: Collector): vo
     help,
     type,
     aggregator,
-    getForPromString: async () => described(await collector.collect()),
-    get: async () => described((await collector.collect()).map(withAllLabels)),
+    getForPromString: async () => toMetricData(await collector.collect()),
+    get: async () => toMetricData((await collector.collect()).map(withAllLabels)),
     reset: () => collector.reset?.(),
   }
   registry.registerMetric(metric as never)
@@ -64,6 +64,6 @@ function withAllLabels({ sharedLabels, ...sample }: Sample): Sample {
 export function isTaken(registry: PrometheusRegistry, name: string): boolean {
   const suffixed = ['', '_total', '_count', '_sum', '_bucket'].map((suffix) => name + suffix)
   return [...suffixed, name.replace(/_(count|sum|bucket)$/, '')].some(
-    (each) => registry.getSingleMetric(prefix + each) !== undefined,
+    (candidate) => registry.getSingleMetric(prefix + candidate) !== undefined,
   )
 }

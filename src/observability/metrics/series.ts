@@ -81,14 +81,14 @@ export class SeriesTable {
     this.#forgetPaths()
   }
 
-  #findOrAdd(given: Labels): Series {
-    const labels = canonical(given)
+  #findOrAdd(rawLabels: Labels): Series {
+    const labels = canonicalLabels(rawLabels)
     const key = JSON.stringify(labels)
     if (!this.#all.has(key) && this.#all.size >= this.#seriesMax) {
       return this.#all.get(overflowKey) ?? this.#add(overflowKey, { overflow: 'true' })
     }
     const series = this.#all.get(key) ?? this.#add(key, labels)
-    this.#remember(Object.entries(given).flat(), series)
+    this.#remember(Object.entries(rawLabels).flat(), series)
     return series
   }
 
@@ -118,13 +118,13 @@ export class SeriesTable {
 }
 
 /** One form for all label sets that Prometheus takes for the same. One illegal or repeated line can fail a whole scrape. */
-function canonical(labels: Labels): Labels {
+function canonicalLabels(labels: Labels): Labels {
   const pairs = Object.entries(labels)
     .filter(([, value]) => value !== '' && value !== undefined)
     .map(([name, value]): [string, string] => [
       snakeCase(name).replace(/^(?=[\d_]|(le|quantile|overflow)?$)/, 'label_'),
       String(value).slice(0, lengthMax).toWellFormed(),
     ])
-    .sort(([one], [other]) => (one < other ? -1 : 1))
+    .sort(([a], [b]) => (a < b ? -1 : 1))
   return Object.fromEntries(pairs.slice(0, labelsMax))
 }

@@ -3,7 +3,7 @@
  */
 import { nodeTimers } from '../../runtime/nodejs/timers.ts'
 import { gaugeReaders } from '../metrics/gauges.ts'
-import { doubling } from '../metrics/instruments.ts'
+import { doublingBounds } from '../metrics/instruments.ts'
 import type { Labels, Observer } from '../observer.ts'
 
 type Attributes = Record<string, string | number | boolean>
@@ -82,7 +82,7 @@ export function telemetryInstruments(
       const meter = currentMeter()
       let histogram = histograms.get(name)
       if (histogram === undefined) {
-        const advice = { explicitBucketBoundaries: [...doubling(name)] }
+        const advice = { explicitBucketBoundaries: [...doublingBounds(name)] }
         histogram = meter.createHistogram(name, { ...unitOf(name), advice })
         histograms.set(name, histogram)
       }

@@ -63,7 +63,7 @@ export function openTelemetry<Context>(
   return {
     event(name, fields = {}) {
       const span = api.trace.getActiveSpan()
-      span?.addEvent(name, { level: levelOf(name, fields), ...attributesOf(fields) })
+      span?.addEvent(name, { level: levelOf(name, fields), ...toAttributes(fields) })
     },
     ...telemetryInstruments(() => api.metrics.getMeter('holdfast')),
     span(name, options, work) {
@@ -71,26 +71,26 @@ export function openTelemetry<Context>(
       const links = (options.links ?? [])
         .flatMap((link) => readTraceparent(link) ?? [])
         .map((context) => ({ context }))
-      const described = { kind: kinds[kind], attributes: attributesOf(attributes), links }
+      const spanOptions = { kind: kinds[kind], attributes: toAttributes(attributes), links }
       const tracer = api.trace.getTracer('holdfast')
-      return tracer.startActiveSpan(name, described, causeOf(api, options), (span) =>
-        within(span, options, work),
+      return tracer.startActiveSpan(name, spanOptions, parentContext(api, options), (span) =>
+        runInSpan(span, options, work),
       )
     },
   }
 }
 
 /** A remote parent takes precedence over the active context. */
-function causeOf<Context>(api: OpenTelemetryApi<Context>, options: SpanOptions): Context {
+function parentContext<Context>(api: OpenTelemetryApi<Context>, options: SpanOptions): Context {
   const remote = readTraceparent(options.parent)
-  const here = comesFromOutside(options) ? api.ROOT_CONTEXT : api.context.active()
-  if (remote === undefined) return here
+  const base = comesFromOutside(options) ? api.ROOT_CONTEXT : api.context.active()
+  if (remote === undefined) return base
   const state = readTracestate(options.tracestate)
   const parent = { ...remote, isRemote: true, traceState: state && api.createTraceState?.(state) }
-  return api.trace.setSpanContext(here, parent)
+  return api.trace.setSpanContext(base, parent)
 }
 
-async function within<Result>(
+async function runInSpan<Result>(
   span: TelemetrySpan,
   options: SpanOptions,
   work: (span: Span) => Promise<Result>,
@@ -128,7 +128,7 @@ function traceparentOf(span: TelemetrySpan): string | undefined {
 }
 
 /** OpenTelemetry takes flat values only. */
-function attributesOf(fields: Fields): Attributes {
+function toAttributes(fields: Fields): Attributes {
   const flat: Attributes = {}
   for (const [name, value] of Object.entries(fields)) {
     if (value === undefined || value === null) continue

@@ -25,7 +25,7 @@ export interface Frame {
 }
 
 /** For each frame, its weight with all its callees. */
-export function totalsOf(frames: readonly Frame[]): number[] {
+export function totalWeights(frames: readonly Frame[]): number[] {
   const totals = frames.map(({ self }) => self)
   for (const [index, { parent }] of [...frames.entries()].reverse()) {
     if (parent >= 0) totals[parent] = (totals[parent] ?? 0) + (totals[index] ?? 0)
@@ -41,9 +41,9 @@ export function stackOf(frames: readonly Frame[], index: number): number[] {
 }
 
 /** Keeps the heaviest frames. The weight of the others goes to their callers, so the totals stay the same. */
-export function pruned(frames: readonly Frame[], framesMax: number): Frame[] {
-  const totals = totalsOf(frames)
-  const tooLight = totals.toSorted((one, other) => other - one)[framesMax] ?? 0
+export function pruneFrames(frames: readonly Frame[], framesMax: number): Frame[] {
+  const totals = totalWeights(frames)
+  const tooLight = totals.toSorted((a, b) => b - a)[framesMax] ?? 0
   const kept: (Frame & { self: number })[] = []
   const keptAs: number[] = []
   for (const [index, frame] of frames.entries()) {

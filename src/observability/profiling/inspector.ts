@@ -13,7 +13,7 @@ import type { Command } from '../observer.ts'
 
 interface Session {
   readonly id: string
-  readonly over: AbortController
+  readonly ended: AbortController
   readonly timer: Timer
 }
 
@@ -34,18 +34,18 @@ export function allowInspector(node: HoldfastNode): Running {
 
 function inspectorPart({ runtime, observer }: HoldfastNode): Part {
   const stopped = new AbortController()
-  let present: Session | undefined
+  let current: Session | undefined
 
   function close(): void {
-    if (present === undefined) return
-    present.timer.cancel()
-    present.over.abort(new ClosedError('the inspector session has ended'))
-    present = undefined
+    if (current === undefined) return
+    current.timer.cancel()
+    current.ended.abort(new ClosedError('the inspector session has ended'))
+    current = undefined
     observer.event('inspectorClosed')
   }
 
-  function sessionOf(input: unknown): Session {
-    if (present !== undefined && present.id === Object(input).session) return present
+  function requireSession(input: unknown): Session {
+    if (current !== undefined && current.id === Object(input).session) return current
     throw new ClosedError('this inspector session has ended; open a new one')
   }
 
@@ -54,30 +54,30 @@ function inspectorPart({ runtime, observer }: HoldfastNode): Part {
     open() {
       close()
       const timer = runtime.timers.schedule(sessionMs, close, { background: true })
-      present = { id: runtime.random.id('inspector'), over: new AbortController(), timer }
+      current = { id: runtime.random.id('inspector'), ended: new AbortController(), timer }
       observer.event('inspectorOpened', { forMs: sessionMs })
-      return { session: present.id, untilMs: runtime.clock.wallMs() + sessionMs }
+      return { session: current.id, untilMs: runtime.clock.wallMs() + sessionMs }
     },
     close(input) {
-      if (present?.id === Object(input).session) close()
+      if (current?.id === Object(input).session) close()
     },
     async evaluate(input, { signal }) {
-      const { over } = sessionOf(input)
+      const { ended } = requireSession(input)
       const { expression } = Object(input)
       requireText('expression', expression, expressionLengthMax)
       observer.event('inspectorUsed', { expression })
       const { evaluate } = await import('./v8/debugger.ts')
-      return evaluate(expression, [signal, over.signal])
+      return evaluate(expression, [signal, ended.signal])
     },
     async capture(input, { signal }) {
-      const { over } = sessionOf(input)
+      const { ended } = requireSession(input)
       const { file, line, expression } = Object(input)
       requireText('file', file, 1_000)
       requireInteger('line', line, 1, 10_000_000)
       if (expression !== undefined) requireText('expression', expression, expressionLengthMax)
       observer.event('inspectorUsed', { file, line, expression })
       const { capture } = await import('./v8/debugger.ts')
-      return capture({ file, line, expression }, [signal, over.signal])
+      return capture({ file, line, expression }, [signal, ended.signal])
     },
   }
   const withdrawals = Object.entries(commands).map(([name, run]) =>

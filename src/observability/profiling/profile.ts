@@ -23,13 +23,13 @@ export interface ProfileOptions extends Waiting {
 }
 
 /** Generous, because a process that needs profiling is often busy. */
-const answerWithinMs = 30_000
+const responseGraceMs = 30_000
 const names = optionNames<ProfileOptions>(
   { kind: true, forMs: true, signal: true },
   { durationMs: 'forMs', duration: 'forMs' },
 )
 
-export function durationOf(options: Pick<ProfileOptions, 'forMs'>): number {
+export function parseProfileMs(options: Pick<ProfileOptions, 'forMs'>): number {
   requireObject('options of the profile', options)
   const { forMs = 10_000 } = options
   requireInteger('forMs of the profile', forMs, 10, 300_000)
@@ -52,10 +52,10 @@ export async function profile(
 ): Promise<Uint8Array> {
   requireNode(node)
   checkOptionNames(node, 'profile()', options, names)
-  const forMs = durationOf(options)
+  const forMs = parseProfileMs(options)
   const { kind, signal } = options
   requireOneOf('kind of the profile', kind, ['cpu', 'heap'])
-  const waiting = { timeoutMs: forMs + answerWithinMs, ...(signal && { signal }) }
+  const waiting = { timeoutMs: forMs + responseGraceMs, ...(signal && { signal }) }
   const tree = await node.ask(process, `profile/${kind}`, { forMs }, waiting)
   const { pprofOf } = await import('./pprof.ts')
   return pprofOf(tree as CallTree)

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { sleep } from '../../runtime/sleep.ts'
 import { withNode } from '../../testing/with-node.ts'
-import { pruned, totalsOf } from './call-tree.ts'
+import { pruneFrames, totalWeights } from './call-tree.ts'
 import { allowInspector } from './inspector.ts'
 
 it('a call tree that is too large loses its lightest frames and none of its weight', () => {
@@ -16,9 +16,9 @@ it('a call tree that is too large loses its lightest frames and none of its weig
     ...[frame(-1, 'root', 0), frame(0, 'rare', 1), frame(1, 'rarer', 2)],
     ...[frame(0, 'serve', 0), frame(3, 'parse', 4), frame(3, 'sign', 80)],
   ]
-  const kept = pruned(frames, 3)
+  const kept = pruneFrames(frames, 3)
   expect(kept).toEqual([frame(-1, 'root', 3), frame(0, 'serve', 4), frame(1, 'sign', 80)])
-  expect(totalsOf(kept)).toEqual([87, 84, 80])
+  expect(totalWeights(kept)).toEqual([87, 84, 80])
 })
 
 it(

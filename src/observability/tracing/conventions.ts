@@ -11,7 +11,7 @@ import type { Fields, Observer, Span, SpanOptions } from '../observer.ts'
 export function messageAttributes(
   operation: 'create' | 'send' | 'process',
   destination: string,
-  which: string | number,
+  idOrCount: string | number,
   delivery?: { readonly attempt: number; readonly group: string | undefined },
 ): Fields {
   return {
@@ -19,8 +19,8 @@ export function messageAttributes(
     'messaging.operation.name': operation,
     'messaging.operation.type': operation,
     'messaging.destination.name': destination,
-    'messaging.message.id': typeof which === 'string' ? which : undefined,
-    'messaging.batch.message_count': typeof which === 'number' ? which : undefined,
+    'messaging.message.id': typeof idOrCount === 'string' ? idOrCount : undefined,
+    'messaging.batch.message_count': typeof idOrCount === 'number' ? idOrCount : undefined,
     'messaging.consumer.group.name': delivery?.group,
     'holdfast.attempt': delivery?.attempt,
   }

@@ -19,7 +19,7 @@ export function traceHeaders({ traceparent, tracestate }: Carrier): TraceHeaders
 }
 
 /** The options of a span whose parent is in these headers. */
-export function causedBy(
+export function childSpanOptions(
   headers: Carrier | undefined,
   kind: NonNullable<SpanOptions['kind']>,
   attributes: Fields,
@@ -61,11 +61,11 @@ const tracestateLengthMax = 512
  */
 export function readTracestate(header: string | undefined): string | undefined {
   if (typeof header !== 'string' || header.length > 16_384) return undefined
-  const members = header.split(',').flatMap((one) => one.trim() || [])
-  if (members.length > 32 || !members.every((one) => member.test(one))) return undefined
-  if (new Set(members.map((one) => one.split('=')[0])).size < members.length) return undefined
+  const members = header.split(',').flatMap((entry) => entry.trim() || [])
+  if (members.length > 32 || !members.every((entry) => member.test(entry))) return undefined
+  if (new Set(members.map((entry) => entry.split('=')[0])).size < members.length) return undefined
   while (members.join().length > tracestateLengthMax) {
-    const largeOrLast = members.findLastIndex((one) => one.length > 128)
+    const largeOrLast = members.findLastIndex((entry) => entry.length > 128)
     members.splice(largeOrLast, 1)
   }
   return members.join() || undefined

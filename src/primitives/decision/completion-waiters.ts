@@ -3,7 +3,7 @@
  * other is polled with a growing interval, because notifications can be lost.
  */
 import { CancelledError, ClosedError, LimitExceededError } from '../../errors.ts'
-import { spreadMs } from '../../runtime/backoff.ts'
+import { withJitterMs } from '../../runtime/backoff.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
@@ -56,7 +56,7 @@ export function completionWaiters<Outcome>(
         add(key, waiter)
         const outcome = notified ?? (isLocal(key) ? undefined : await read(key))
         if (outcome) return outcome
-        const jitteredMs = spreadMs(pollMs, 0.25, runtime.random, 'saga-wait')
+        const jitteredMs = withJitterMs(pollMs, 0.25, runtime.random, 'saga-wait')
         await changes.wait({ timeoutMs: jitteredMs, signal })
         if (notified) return notified
         if (closed) throw new ClosedError('the node was stopped')

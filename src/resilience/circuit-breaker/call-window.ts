@@ -56,11 +56,11 @@ export class TimeWindow implements CallWindow {
   readonly #buckets: readonly Bucket[]
   readonly #bucketMs: number
   /** The number of the current bucket, counted from the start of the clock. */
-  #present: number
+  #current: number
 
   constructor(everyMs: number, nowMs: number) {
     this.#bucketMs = everyMs / bucketCount
-    this.#present = Math.floor(nowMs / this.#bucketMs)
+    this.#current = Math.floor(nowMs / this.#bucketMs)
     this.#buckets = Array.from({ length: bucketCount }, () => ({ calls: 0, failed: 0, slow: 0 }))
   }
 
@@ -75,11 +75,11 @@ export class TimeWindow implements CallWindow {
 
   /** After a long idle time, each bucket is cleared only once. */
   #advance(nowMs: number): Bucket {
-    const present = Math.max(this.#present, Math.floor(nowMs / this.#bucketMs))
-    const passed = Math.min(bucketCount, present - this.#present)
-    for (let back = passed - 1; back >= 0; back -= 1) this.#clear(this.#bucket(present - back))
-    this.#present = present
-    return this.#bucket(present)
+    const current = Math.max(this.#current, Math.floor(nowMs / this.#bucketMs))
+    const passed = Math.min(bucketCount, current - this.#current)
+    for (let back = passed - 1; back >= 0; back -= 1) this.#clear(this.#bucket(current - back))
+    this.#current = current
+    return this.#bucket(current)
   }
 
   #bucket(index: number): Bucket {

@@ -8,7 +8,7 @@ import { requireInteger, requireNumber, requireObject } from '../../ports/argume
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
-import { type CallEnd, type Gate, gated } from '../gate.ts'
+import { type Admission, type CallOutcome, withAdmission } from '../gate.ts'
 import { type CallWindow, CountWindow, TimeWindow } from './call-window.ts'
 
 const names = optionNames<CircuitBreakerOptions>(
@@ -87,12 +87,12 @@ export function circuitBreaker(options: CircuitBreakerOptions): Rule {
   if (slowMs !== undefined) requireInteger('slowMs', slowMs, 1, 86_400_000)
   if (slowShareMax !== undefined) requireNumber('slowShareMax', slowShareMax, 0, 1)
   if (probes !== undefined) requireInteger('probes', probes, 1, 1_000)
-  const rule = { rule: 'circuitBreaker', options, executor: breaking }
+  const rule = { rule: 'circuitBreaker', options, executor: createExecutor }
   return deferUnknownOptions('circuitBreaker()', options, names, rule)
 }
 
-function breaking(context: RuleContext, options: CircuitBreakerOptions): Executor {
-  return gated(new Breaker(context, options))
+function createExecutor(context: RuleContext, options: CircuitBreakerOptions): Executor {
+  return withAdmission(new Breaker(context, options))
 }
 
 type State =
@@ -116,14 +116,14 @@ interface Recovery {
 }
 
 /** Holds the state that admitted the call, so that a late result cannot affect a newer state. */
-interface Pass {
+interface Permit {
   readonly state: State
   readonly startedMs: number
 }
 
 const backoffMax = 8
 
-class Breaker implements Gate<Pass> {
+class Breaker implements Admission<Permit> {
   readonly #context: RuleContext
   readonly #options: CircuitBreakerOptions
   readonly #callsMin: number
@@ -142,28 +142,28 @@ class Breaker implements Gate<Pass> {
     this.#callsMin = everyMs === undefined ? Math.min(callsMin, count) : callsMin
     this.#slowMs = slowMs
     this.#readsClock = everyMs !== undefined || slowMs < Number.POSITIVE_INFINITY
-    this.#state = this.#closed()
+    this.#state = this.#closedState()
   }
 
-  enter(): Pass {
-    if (this.#state.kind !== 'closed') this.#probe(this.#state)
+  acquire(): Permit {
+    if (this.#state.kind !== 'closed') this.#admitProbe(this.#state)
     return { state: this.#state, startedMs: this.#readsClock ? this.#nowMs() : 0 }
   }
 
-  leave({ state, startedMs }: Pass, end: CallEnd): void {
+  release({ state, startedMs }: Permit, outcome: CallOutcome): void {
     if (state.kind === 'open') return
     if (state.kind === 'closed' ? state !== this.#state : state.recovery !== this.#recovery) return
-    if (end === 'ignored') {
+    if (outcome === 'ignored') {
       if (state.kind === 'half-open') state.admitted -= 1
       return
     }
     const nowMs = this.#readsClock ? this.#nowMs() : 0
     const isSlow = nowMs - startedMs > this.#slowMs
-    if (state.kind === 'half-open') this.#probed(state, end === 'failed' || isSlow)
-    else this.#counted(state.window, end === 'failed', isSlow, nowMs)
+    if (state.kind === 'half-open') this.#recordProbe(state, outcome === 'failed' || isSlow)
+    else this.#recordCall(state.window, outcome === 'failed', isSlow, nowMs)
   }
 
-  #counted(window: CallWindow, failed: boolean, slow: boolean, nowMs: number): void {
+  #recordCall(window: CallWindow, failed: boolean, slow: boolean, nowMs: number): void {
     window.add(failed, slow, nowMs)
     if ((window.failed === 0 && window.slow === 0) || window.calls < this.#callsMin) return
     const { failureShareMax, slowShareMax = 0.5 } = this.#options
@@ -175,7 +175,7 @@ class Breaker implements Gate<Pass> {
   }
 
   /** @throws if the circuit is open. */
-  #probe(state: Exclude<State, { kind: 'closed' }>): void {
+  #admitProbe(state: Exclude<State, { kind: 'closed' }>): void {
     const nowMs = this.#nowMs()
     // With no probe in flight, elapsed time only means that calls are rare.
     if (state.kind === 'half-open' && state.admitted === state.succeeded) {
@@ -185,7 +185,7 @@ class Breaker implements Gate<Pass> {
       // Probes that have not ended in time reopen the circuit.
       if (state.kind === 'half-open') {
         this.#backoff = Math.min(backoffMax, this.#backoff * 2)
-        throw refusal(this.#open({ probes: 'unanswered' }) - nowMs)
+        throw circuitOpenError(this.#open({ probes: 'unanswered' }) - nowMs)
       }
       const untilMs = nowMs + this.#options.openMs
       this.#state = {
@@ -198,11 +198,12 @@ class Breaker implements Gate<Pass> {
       return
     }
     const { probes = 3 } = this.#options
-    if (state.kind === 'open' || state.admitted >= probes) throw refusal(state.untilMs - nowMs)
+    if (state.kind === 'open' || state.admitted >= probes)
+      throw circuitOpenError(state.untilMs - nowMs)
     state.admitted += 1
   }
 
-  #probed(state: Extract<State, { kind: 'half-open' }>, failed: boolean): void {
+  #recordProbe(state: Extract<State, { kind: 'half-open' }>, failed: boolean): void {
     if (failed) {
       this.#recovery = { succeeded: 0 }
       // The circuit has opened again since this probe began.
@@ -216,22 +217,22 @@ class Breaker implements Gate<Pass> {
     if (state.recovery.succeeded < (this.#options.probes ?? 3)) return
     this.#recovery = { succeeded: 0 }
     this.#backoff = 1
-    this.#state = this.#closed()
+    this.#state = this.#closedState()
     this.#context.observer.event('circuitClosed')
   }
 
   /** @returns the time from which probes are admitted. */
   #open(reason: Readonly<Record<string, unknown>>): number {
     const { random } = this.#context.runtime
-    const spread = 1 + 0.1 * random.fraction('circuit-open')
-    const openMs = Math.round(this.#options.openMs * this.#backoff * spread)
+    const jitter = 1 + 0.1 * random.fraction('circuit-open')
+    const openMs = Math.round(this.#options.openMs * this.#backoff * jitter)
     const untilMs = this.#nowMs() + openMs
     this.#state = { kind: 'open', untilMs }
     this.#context.observer.event('circuitOpened', { openMs, ...reason })
     return untilMs
   }
 
-  #closed(): State {
+  #closedState(): State {
     const { everyMs, count = 100 } = this.#options
     const window =
       everyMs === undefined ? new CountWindow(count) : new TimeWindow(everyMs, this.#nowMs())
@@ -243,7 +244,7 @@ class Breaker implements Gate<Pass> {
   }
 }
 
-function refusal(leftMs: number): HoldfastError {
+function circuitOpenError(leftMs: number): HoldfastError {
   const message = 'the circuit is open: too many calls have failed, so this one was not made'
   return new HoldfastError('circuit-open', 'not-applied', message, {
     details: { retryAfterMs: Math.max(1, Math.ceil(leftMs)) },

@@ -7,7 +7,7 @@ import { requireInteger, requireOptions } from '../../ports/arguments.ts'
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
-import { type CallEnd, type Gate, gated } from '../gate.ts'
+import { type Admission, type CallOutcome, withAdmission } from '../gate.ts'
 import { Slots } from './slots.ts'
 
 const names = optionNames<AdaptiveLimitOptions>({
@@ -44,15 +44,15 @@ export function adaptiveLimit(options: AdaptiveLimitOptions = {}): Rule {
   requireInteger('concurrencyMax', concurrencyMax, 1, 100_000)
   requireInteger('concurrencyMin', concurrencyMin, 1, concurrencyMax)
   requireInteger('waitMs', waitMs, 0, 86_400_000)
-  const rule = { rule: 'adaptiveLimit', options, executor: adapting }
+  const rule = { rule: 'adaptiveLimit', options, executor: createExecutor }
   return deferUnknownOptions('adaptiveLimit()', options, names, rule)
 }
 
-function adapting(context: RuleContext, options: AdaptiveLimitOptions): Executor {
-  return gated(new AdaptiveLimit(context, options))
+function createExecutor(context: RuleContext, options: AdaptiveLimitOptions): Executor {
+  return withAdmission(new AdaptiveLimit(context, options))
 }
 
-const limitFirst = 20
+const initialLimit = 20
 /** The fewest samples, and the shortest time, for one update of the limit. */
 const samplesMin = 10
 const decisionMs = 100
@@ -66,12 +66,12 @@ const measureEveryMs = 30_000
 const measureFirstMs = 1_000
 const measureLimit = 3
 
-interface Pass {
+interface Permit {
   readonly startedMs: number
   readonly taken: number
 }
 
-class AdaptiveLimit implements Gate<Pass> {
+class AdaptiveLimit implements Admission<Permit> {
   readonly #context: RuleContext
   readonly #min: number
   readonly #max: number
@@ -79,7 +79,7 @@ class AdaptiveLimit implements Gate<Pass> {
   /** It can be fractional. */
   #limit: number
   /** The latency when no calls are queueing at the server. */
-  #plainMs = Number.POSITIVE_INFINITY
+  #baselineMs = Number.POSITIVE_INFINITY
   #sinceMs: number
   #measureAtMs: number
   #isMeasuring = false
@@ -93,45 +93,45 @@ class AdaptiveLimit implements Gate<Pass> {
     this.#context = context
     this.#min = concurrencyMin
     this.#max = concurrencyMax
-    this.#limit = Math.min(concurrencyMax, Math.max(concurrencyMin, limitFirst))
+    this.#limit = Math.min(concurrencyMax, Math.max(concurrencyMin, initialLimit))
     this.#slots = new Slots(context.runtime.timers, Math.floor(this.#limit), waitMs)
     this.#sinceMs = this.#nowMs()
     this.#measureAtMs = this.#sinceMs + measureFirstMs
   }
 
-  enter(attempt: Parameters<Slots['enter']>[0]): Pass | Promise<Pass> {
-    const waiting = this.#slots.enter(attempt)
-    return waiting === undefined ? this.#pass() : waiting.then(() => this.#pass())
+  acquire(attempt: Parameters<Slots['acquire']>[0]): Permit | Promise<Permit> {
+    const waiting = this.#slots.acquire(attempt)
+    return waiting === undefined ? this.#createPermit() : waiting.then(() => this.#createPermit())
   }
 
-  leave({ startedMs, taken }: Pass, end: CallEnd): void {
+  release({ startedMs, taken }: Permit, outcome: CallOutcome): void {
     // Skip ignored calls. While measuring the baseline, also skip calls that began earlier and may have queued.
-    if (end !== 'ignored' && !(this.#isMeasuring && startedMs < this.#sinceMs)) {
+    if (outcome !== 'ignored' && !(this.#isMeasuring && startedMs < this.#sinceMs)) {
       const nowMs = this.#nowMs()
       this.#samples += 1
       this.#sumMs += nowMs - startedMs
       this.#takenMax = Math.max(this.#takenMax, taken)
-      if (end === 'failed') this.#failed += 1
-      if (this.#samples >= samplesMin) this.#sampled(nowMs)
+      if (outcome === 'failed') this.#failed += 1
+      if (this.#samples >= samplesMin) this.#endSampleWindow(nowMs)
     }
-    this.#slots.leave()
+    this.#slots.release()
   }
 
-  #pass(): Pass {
+  #createPermit(): Permit {
     return { startedMs: this.#nowMs(), taken: this.#slots.taken }
   }
 
-  #sampled(nowMs: number): void {
+  #endSampleWindow(nowMs: number): void {
     if (!this.#isMeasuring && nowMs - this.#sinceMs < decisionMs) return
     const meanMs = Math.max(0.001, this.#sumMs / this.#samples)
-    if (this.#isMeasuring) this.#plainMs = meanMs
-    else this.#decide(meanMs)
-    const isDue = nowMs >= this.#measureAtMs && meanMs > this.#plainMs * 1.1
+    if (this.#isMeasuring) this.#baselineMs = meanMs
+    else this.#updateLimit(meanMs)
+    const isDue = nowMs >= this.#measureAtMs && meanMs > this.#baselineMs * 1.1
     this.#isMeasuring = isDue && !this.#isMeasuring
     if (this.#isMeasuring) {
       // Jitter keeps processes from measuring at the same time.
-      const spread = 1 + 0.2 * this.#context.runtime.random.fraction('measure-latency')
-      this.#measureAtMs = nowMs + measureEveryMs * spread
+      const jitter = 1 + 0.2 * this.#context.runtime.random.fraction('measure-latency')
+      this.#measureAtMs = nowMs + measureEveryMs * jitter
     }
     this.#sinceMs = nowMs
     this.#samples = 0
@@ -141,9 +141,9 @@ class AdaptiveLimit implements Gate<Pass> {
     this.#apply()
   }
 
-  #decide(meanMs: number): void {
-    this.#plainMs = Math.min(this.#plainMs, meanMs)
-    const gradient = Math.max(0.5, Math.min(1, (tolerance * this.#plainMs) / meanMs))
+  #updateLimit(meanMs: number): void {
+    this.#baselineMs = Math.min(this.#baselineMs, meanMs)
+    const gradient = Math.max(0.5, Math.min(1, (tolerance * this.#baselineMs) / meanMs))
     const next =
       this.#failed * 2 > this.#samples
         ? this.#limit / 2

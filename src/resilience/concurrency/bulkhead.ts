@@ -6,7 +6,7 @@ import { requireInteger, requireObject } from '../../ports/arguments.ts'
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
-import { gated } from '../gate.ts'
+import { withAdmission } from '../gate.ts'
 import { Slots } from './slots.ts'
 
 const names = optionNames<BulkheadOptions>(
@@ -34,14 +34,17 @@ export function bulkhead(options: BulkheadOptions): Rule {
   requireObject('options of bulkhead', options)
   requireInteger('concurrency', options.concurrency, 1, 100_000)
   if (options.waitMs !== undefined) requireInteger('waitMs', options.waitMs, 0, 86_400_000)
-  const rule = { rule: 'bulkhead', options, executor: bounded }
+  const rule = { rule: 'bulkhead', options, executor: createExecutor }
   return deferUnknownOptions('bulkhead()', options, names, rule)
 }
 
-function bounded({ runtime }: RuleContext, { concurrency, waitMs = 0 }: BulkheadOptions): Executor {
+function createExecutor(
+  { runtime }: RuleContext,
+  { concurrency, waitMs = 0 }: BulkheadOptions,
+): Executor {
   const slots = new Slots(runtime.timers, concurrency, waitMs)
-  return gated<undefined>({
-    enter: (attempt) => slots.enter(attempt),
-    leave: () => slots.leave(),
+  return withAdmission<undefined>({
+    acquire: (attempt) => slots.acquire(attempt),
+    release: () => slots.release(),
   })
 }

@@ -29,22 +29,22 @@ export class Slots {
   }
 
   /** @throws {LimitExceededError} no slot was free for `waitMs`. */
-  enter(attempt: Attempt): undefined | Promise<undefined> {
+  acquire(attempt: Attempt): undefined | Promise<undefined> {
     if (this.taken < this.limit && this.#waiters.size === 0) {
       this.taken += 1
       return undefined
     }
-    if (this.#waitMs === 0) throw full(this.limit, 0)
+    if (this.#waitMs === 0) throw limitError(this.limit, 0)
     if (this.#waiters.size >= waitersMax) {
       throw new LimitExceededError(
         `${waitersMax} calls are already waiting for a slot; this one was not made`,
       )
     }
-    if (isAborted(attempt)) throw cancelled(attempt.signal)
+    if (isAborted(attempt)) throw cancelledError(attempt.signal)
     return this.#wait(attempt)
   }
 
-  leave(): void {
+  release(): void {
     this.taken -= 1
     this.admit()
   }
@@ -64,32 +64,32 @@ export class Slots {
     const waitMs = Math.min(this.#waitMs, leftMs)
     return new Promise((resolve, reject) => {
       let timer: Timer | undefined
-      const ended = (): void => {
+      const cleanUp = (): void => {
         timer?.cancel()
-        signal.removeEventListener('abort', aborted)
+        signal.removeEventListener('abort', onAbort)
         this.#waiters.delete(waiter)
       }
-      const aborted = (): void => {
-        ended()
-        reject(cancelled(signal))
+      const onAbort = (): void => {
+        cleanUp()
+        reject(cancelledError(signal))
       }
       const waiter: Waiter = {
         admit() {
-          ended()
+          cleanUp()
           resolve(undefined)
         },
       }
       timer = this.#timers.schedule(waitMs, () => {
-        ended()
-        reject(leftMs > this.#waitMs ? full(this.limit, waitMs) : late())
+        cleanUp()
+        reject(leftMs > this.#waitMs ? limitError(this.limit, waitMs) : deadlineError())
       })
-      signal.addEventListener('abort', aborted, { once: true })
+      signal.addEventListener('abort', onAbort, { once: true })
       this.#waiters.add(waiter)
     })
   }
 }
 
-function full(limit: number, waitMs: number): LimitExceededError {
+function limitError(limit: number, waitMs: number): LimitExceededError {
   const waited = waitMs === 0 ? '' : ` for ${waitMs} ms`
   return new LimitExceededError(
     `${limit} calls were in flight${waited}, as many as are allowed; this one was not made`,
@@ -97,10 +97,10 @@ function full(limit: number, waitMs: number): LimitExceededError {
   )
 }
 
-function late(): DeadlineExceededError {
+function deadlineError(): DeadlineExceededError {
   return new DeadlineExceededError('not-applied', 'the deadline passed before a slot was free')
 }
 
-function cancelled(signal: AbortSignal): CancelledError {
+function cancelledError(signal: AbortSignal): CancelledError {
   return new CancelledError('aborted before a slot was free', { cause: signal.reason })
 }

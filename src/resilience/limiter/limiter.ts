@@ -22,10 +22,10 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { checkCallOptions } from '../../ports/options/signal-option.ts'
 import type { RateAsk, RateLeft } from '../../ports/rate-store.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
-import { type Fallback, fallbackOf, type Outage } from './outage.ts'
+import { createFallback, type Fallback, type Outage } from './outage.ts'
 import { capacityOf, type Rate, requireRate } from './rate.ts'
-import { turnsByKey } from './turns.ts'
-import { ratesOf, type WatchedRates } from './watched-rates.ts'
+import { createWaitQueues } from './turns.ts'
+import { type GuardedRates, getRates } from './watched-rates.ts'
 
 const names = optionNames<LimiterOptions>({ rate: true, outage: true })
 
@@ -113,16 +113,19 @@ export function limiter(node: HoldfastNode, name: string, options: LimiterOption
 }
 
 /** The private state of a limiter, which `takeAll` needs. */
-interface Inside {
+interface LimiterInternals {
   readonly node: HoldfastNode
-  readonly rates: WatchedRates
+  readonly rates: GuardedRates
   readonly clock: { monotonicMs(): number }
   /** The decisions in this process. A refusal of `takeAll` counts for each of its limits. */
-  readonly answers: { allowed: number; refused: number }
+  readonly counts: { allowed: number; refused: number }
   ask(key: string, cost: number): RateAsk
   fallback(isOverloaded: boolean): Fallback
 }
-const insides = processWide('limiter.insides', () => new WeakMap<object, Inside>())
+const internalsByLimiter = processWide(
+  'limiter.insides',
+  () => new WeakMap<object, LimiterInternals>(),
+)
 
 function limiterPart(
   node: HoldfastNode,
@@ -130,20 +133,20 @@ function limiterPart(
   { rate, outage }: LimiterOptions,
 ): Limiter & Part {
   const { clock } = node.runtime
-  const rates = ratesOf(node)
-  const below = `${name.replaceAll('%', '%25').replaceAll('/', '%2F')}/`
-  const turns = turnsByKey(node.runtime, rates.signal)
-  const answers = { allowed: 0, refused: 0 }
+  const rates = getRates(node)
+  const keyPrefix = `${name.replaceAll('%', '%25').replaceAll('/', '%2F')}/`
+  const waitQueues = createWaitQueues(node.runtime, rates.signal)
+  const counts = { allowed: 0, refused: 0 }
   const withdraw = node.observer.snapshot(`limits/${name}`, () => ({
     name,
     ...rate.rule,
-    ...answers,
+    ...counts,
   }))
 
   function ask(key: string, cost: number): RateAsk {
     requireText(`key of "${name}"`, key, 200)
     requireInteger(`cost of "${name}"`, cost, 0, capacityOf(rate))
-    return { key: below + key, cost, ...rate.rule }
+    return { key: keyPrefix + key, cost, ...rate.rule }
   }
 
   const subjects = {
@@ -161,13 +164,20 @@ function limiterPart(
       checkCallOptions(node, subjects.wait, options, waitNames)
       const { waitMs, signal } = options ?? {}
       if (waitMs !== undefined) requireInteger('waitMs', waitMs, 0, 86_400_000)
-      await turns.run(key, { waitMs, signal }, () => takeFrom([[part, key]], options))
+      await waitQueues.run(key, { waitMs, signal }, () => takeFrom([[part, key]], options))
     },
     // The shared rate store is a separate part, which the node stops.
     stop: async () => withdraw(),
     async [Symbol.asyncDispose]() {},
   }
-  insides.set(part, { node, rates, clock, answers, ask, fallback: fallbackOf(outage, rate) })
+  internalsByLimiter.set(part, {
+    node,
+    rates,
+    clock,
+    counts,
+    ask,
+    fallback: createFallback(outage, rate),
+  })
   return part
 }
 
@@ -181,48 +191,48 @@ export async function takeAll(
   options?: TakeOptions,
 ): Promise<Allowance> {
   requireList('limits', asks, 20)
-  const node = insides.get(asks[0]?.[0] as object)?.node
+  const node = internalsByLimiter.get(asks[0]?.[0] as object)?.node
   if (node !== undefined) checkOptionNames(node, 'takeAll()', options, takeNames)
   return takeFrom(asks, options)
 }
 
 async function takeFrom(
-  asked: readonly (readonly [Limiter, key: string])[],
+  pairs: readonly (readonly [Limiter, key: string])[],
   options: TakeOptions | undefined,
 ): Promise<Allowance> {
   const cost = costOf(options)
-  const limits = asked.map((one) => {
-    const [limit, key = ''] = Array.isArray(one) ? one : []
-    const inside = insides.get(Object(limit))
-    if (inside === undefined) {
-      throw new InvalidArgumentError(`a limit is ${shownValue(one)}; expected [limiter, key]`)
+  const limits = pairs.map((pair) => {
+    const [limit, key = ''] = Array.isArray(pair) ? pair : []
+    const internals = internalsByLimiter.get(Object(limit))
+    if (internals === undefined) {
+      throw new InvalidArgumentError(`a limit is ${shownValue(pair)}; expected [limiter, key]`)
     }
-    return { ...inside, ask: inside.ask(key, cost) }
+    return { ...internals, ask: internals.ask(key, cost) }
   })
   const rates = limits[0]?.rates
   if (rates === undefined || limits.some((limit) => limit.rates !== rates)) {
     throw new InvalidArgumentError('the limits belong to different nodes; expected one node')
   }
-  const answer = await rates.take(limits.map(({ ask }) => ask))
-  if (typeof answer === 'object') {
-    tally(limits, answer.allowed)
-    return allowanceOf(answer.limits, answer.allowed, true)
+  const result = await rates.take(limits.map(({ ask }) => ask))
+  if (typeof result === 'object') {
+    tally(limits, result.allowed)
+    return toAllowance(result.limits, result.allowed, true)
   }
 
   const shares = limits.map(({ ask, fallback, clock }) => {
-    return { ask, fallback: fallback(answer === 'overloaded'), nowMs: clock.monotonicMs() }
+    return { ask, fallback: fallback(result === 'overloaded'), nowMs: clock.monotonicMs() }
   })
-  const left = shares.map(({ ask, fallback, nowMs }) => fallback.look(ask.key, ask.cost, nowMs))
+  const left = shares.map(({ ask, fallback, nowMs }) => fallback.peek(ask.key, ask.cost, nowMs))
   const allowed = left.every(({ retryAfterMs }) => retryAfterMs === 0)
   if (allowed) {
     for (const { ask, fallback, nowMs } of shares) fallback.take(ask.key, ask.cost, nowMs)
   }
   tally(limits, allowed)
-  return allowanceOf(left, allowed, false)
+  return toAllowance(left, allowed, false)
 }
 
-function tally(limits: readonly Pick<Inside, 'answers'>[], allowed: boolean): void {
-  for (const { answers } of limits) answers[allowed ? 'allowed' : 'refused'] += 1
+function tally(limits: readonly Pick<LimiterInternals, 'answers'>[], allowed: boolean): void {
+  for (const { counts } of limits) counts[allowed ? 'allowed' : 'refused'] += 1
 }
 
 function costOf(options: TakeOptions | undefined): number {
@@ -230,7 +240,7 @@ function costOf(options: TakeOptions | undefined): number {
   return options?.cost ?? 1
 }
 
-function allowanceOf(left: readonly RateLeft[], allowed: boolean, counted: boolean): Allowance {
+function toAllowance(left: readonly RateLeft[], allowed: boolean, counted: boolean): Allowance {
   const remaining = Math.min(...left.map((limit) => limit.remaining))
   const retryAfterMs = allowed ? 0 : Math.max(...left.map((limit) => limit.retryAfterMs))
   return { allowed, remaining, retryAfterMs, counted }

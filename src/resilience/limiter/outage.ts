@@ -34,26 +34,26 @@ export function localShare(options: { readonly processes: number }): LocalShare 
 }
 
 /** The retry delay during an outage, both for callers and for probing the store. */
-export const pauseMs = 1_000
+export const outageRetryMs = 1_000
 
 export interface Fallback {
   /** What could be taken now, without taking it. */
-  look(key: string, cost: number, nowMs: number): RateLeft
+  peek(key: string, cost: number, nowMs: number): RateLeft
   take(key: string, cost: number, nowMs: number): void
 }
 
 /** If the store reports overload, `allow` also refuses calls, because more load would make it worse. */
-export function fallbackOf(outage: Outage, rate: Rate): (isOverloaded: boolean) => Fallback {
+export function createFallback(outage: Outage, rate: Rate): (isOverloaded: boolean) => Fallback {
   if (typeof outage === 'object') {
     const shares = new LocalBuckets(rate, outage.processes)
     return () => shares
   }
-  return (isOverloaded) => (outage === 'allow' && !isOverloaded ? nobodyCounts : nobodyPasses)
+  return (isOverloaded) => (outage === 'allow' && !isOverloaded ? allowAll : refuseAll)
 }
 
-const nobodyCounts: Fallback = { look: () => ({ remaining: 0, retryAfterMs: 0 }), take() {} }
-const nobodyPasses: Fallback = {
-  look: (_key, cost) => ({ remaining: 0, retryAfterMs: cost === 0 ? 0 : pauseMs }),
+const allowAll: Fallback = { peek: () => ({ remaining: 0, retryAfterMs: 0 }), take() {} }
+const refuseAll: Fallback = {
+  peek: (_key, cost) => ({ remaining: 0, retryAfterMs: cost === 0 ? 0 : outageRetryMs }),
   take() {},
 }
 
@@ -71,12 +71,12 @@ class LocalBuckets implements Fallback {
     this.#capacity = Math.max(1, capacityOf(rate) / processes)
   }
 
-  look(key: string, cost: number, nowMs: number): RateLeft {
+  peek(key: string, cost: number, nowMs: number): RateLeft {
     const left = this.#left(key, nowMs)
     const remaining = Math.floor(left)
     if (cost <= left) return { remaining, retryAfterMs: 0 }
     // The local share can never allow this cost, so the caller should retry when the store may be back.
-    if (cost > this.#capacity) return { remaining, retryAfterMs: pauseMs }
+    if (cost > this.#capacity) return { remaining, retryAfterMs: outageRetryMs }
     return { remaining, retryAfterMs: Math.ceil((cost - left) / this.#perMs) }
   }
 

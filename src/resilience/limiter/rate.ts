@@ -40,7 +40,7 @@ export interface Rate {
  * In any interval `t` it allows at most `burst + count · t / everyMs`.
  */
 export function tokenBucket(options: RateOptions & { readonly burst?: number }): Rate {
-  const { count, everyMs } = checked('tokenBucket', options)
+  const { count, everyMs } = parseRateOptions('tokenBucket', options)
   const { burst = count } = options
   requireInteger('burst', burst, 1, 1_000_000)
   return deferUnknownOptions<Rate>('tokenBucket()', options, bucketNames, {
@@ -51,7 +51,7 @@ export function tokenBucket(options: RateOptions & { readonly burst?: number }):
 
 /** A leaky bucket for `limiter`: calls are evenly spaced, at least `everyMs / count` apart. */
 export function leakyBucket(options: RateOptions): Rate {
-  const { count, everyMs } = checked('leakyBucket', options)
+  const { count, everyMs } = parseRateOptions('leakyBucket', options)
   return deferUnknownOptions<Rate>('leakyBucket()', options, names, {
     rate: 'leakyBucket',
     rule: { algorithm: 'bucket', count, everyMs, burst: 1 },
@@ -65,7 +65,7 @@ export function leakyBucket(options: RateOptions): Rate {
 export function fixedWindow(options: RateOptions): Rate {
   return deferUnknownOptions<Rate>('fixedWindow()', options, names, {
     rate: 'fixedWindow',
-    rule: { algorithm: 'fixed-window', ...checked('fixedWindow', options) },
+    rule: { algorithm: 'fixed-window', ...parseRateOptions('fixedWindow', options) },
   })
 }
 
@@ -76,11 +76,11 @@ export function fixedWindow(options: RateOptions): Rate {
 export function slidingWindow(options: RateOptions): Rate {
   return deferUnknownOptions<Rate>('slidingWindow()', options, names, {
     rate: 'slidingWindow',
-    rule: { algorithm: 'sliding-window', ...checked('slidingWindow', options) },
+    rule: { algorithm: 'sliding-window', ...parseRateOptions('slidingWindow', options) },
   })
 }
 
-function checked(subject: string, options: RateOptions): RateOptions {
+function parseRateOptions(subject: string, options: RateOptions): RateOptions {
   requireObject(`options of ${subject}`, options)
   const { count, everyMs } = options
   requireInteger('count', count, 1, 1_000_000)

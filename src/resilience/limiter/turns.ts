@@ -6,7 +6,7 @@ import { CancelledError, LimitExceededError } from '../../errors.ts'
 import { type Notifier, notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
-export interface Turns {
+export interface WaitQueues {
   /** Waits until the caller is first in the queue, and then repeats `attempt` until it is allowed. */
   run(
     key: string,
@@ -19,48 +19,52 @@ export interface Turns {
 const waitersMax = 10_000
 
 /** @param stopped ends all waits. */
-export function turnsByKey(runtime: Pick<Runtime, 'clock' | 'timers'>, over: AbortSignal): Turns {
+export function createWaitQueues(
+  runtime: Pick<Runtime, 'clock' | 'timers'>,
+  stopped: AbortSignal,
+): WaitQueues {
   const { clock, timers } = runtime
-  const lines = new Map<string, Set<Notifier>>()
+  const queues = new Map<string, Set<Notifier>>()
   let waiting = 0
 
   function join(key: string): { readonly line: Set<Notifier>; readonly turn: Notifier } {
     if (waiting >= waitersMax) {
       throw new LimitExceededError(`${waitersMax} calls are already waiting for this limiter`)
     }
-    const line = lines.get(key) ?? new Set()
-    const turn = notifier(timers)
-    lines.set(key, line.add(turn))
+    const queue = queues.get(key) ?? new Set()
+    const waiter = notifier(timers)
+    queues.set(key, queue.add(waiter))
     waiting += 1
-    return { line, turn }
+    return { line: queue, turn: waiter }
   }
 
-  function leave(key: string, line: Set<Notifier>, turn: Notifier): void {
+  function leave(key: string, queue: Set<Notifier>, waiter: Notifier): void {
     waiting -= 1
-    line.delete(turn)
-    const [next] = line
-    if (next === undefined) lines.delete(key)
+    queue.delete(waiter)
+    const [next] = queue
+    if (next === undefined) queues.delete(key)
     else next.notify()
   }
 
   return {
-    async run(key, { waitMs = Number.POSITIVE_INFINITY, signal: asked }, attempt) {
-      const signal = asked === undefined ? over : AbortSignal.any([asked, over])
+    async run(key, { waitMs = Number.POSITIVE_INFINITY, signal: callerSignal }, attempt) {
+      const signal = callerSignal === undefined ? stopped : AbortSignal.any([callerSignal, stopped])
       const endMs = clock.monotonicMs() + waitMs
       const { line, turn } = join(key)
       const pause = async (pauseMs: number): Promise<void> => {
         const leftMs = endMs - clock.monotonicMs()
-        if (pauseMs > leftMs && pauseMs < Number.POSITIVE_INFINITY) throw tooLong(key, pauseMs)
+        if (pauseMs > leftMs && pauseMs < Number.POSITIVE_INFINITY)
+          throw waitExceededError(key, pauseMs)
         const timeoutMs = Math.min(pauseMs, leftMs)
         await turn.wait(timeoutMs === Number.POSITIVE_INFINITY ? { signal } : { signal, timeoutMs })
-        if (over.aborted) throw over.reason
+        if (stopped.aborted) throw stopped.reason
         if (signal.aborted) {
           throw new CancelledError('the wait was aborted', { cause: signal.reason })
         }
       }
       try {
         while (line.values().next().value !== turn) {
-          if (clock.monotonicMs() >= endMs) throw tooLong(key, 0)
+          if (clock.monotonicMs() >= endMs) throw waitExceededError(key, 0)
           await pause(Number.POSITIVE_INFINITY)
         }
         for (;;) {
@@ -75,7 +79,7 @@ export function turnsByKey(runtime: Pick<Runtime, 'clock' | 'timers'>, over: Abo
   }
 }
 
-function tooLong(key: string, retryAfterMs: number): LimitExceededError {
+function waitExceededError(key: string, retryAfterMs: number): LimitExceededError {
   const shown = key.length > 60 ? `${key.slice(0, 60)}…` : key
   return new LimitExceededError(
     `the rate limit of "${shown}" does not allow this call within waitMs`,

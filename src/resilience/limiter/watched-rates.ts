@@ -9,24 +9,24 @@ import type { RateAnswer, RateAsk, RateStore } from '../../ports/rate-store.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { timeoutExecutor } from '../timeout.ts'
-import { pauseMs } from './outage.ts'
+import { outageRetryMs } from './outage.ts'
 
-export interface WatchedRates extends Part {
+export interface GuardedRates extends Part {
   /** @throws only `invalid` errors, or if the node has stopped. */
-  take(asks: readonly RateAsk[]): Promise<RateAnswer | 'away' | 'overloaded'>
+  take(requests: readonly RateAsk[]): Promise<RateAnswer | 'away' | 'overloaded'>
 }
 
 /** A slower response counts as an outage. Opening gets longer, because it creates tables and loads code. */
-const answerMs = 1_000
-const openingMs = 10_000
+const takeTimeoutMs = 1_000
+const openTimeoutMs = 10_000
 const overloadCodes: ReadonlySet<string> = new Set(['busy', 'limit-exceeded'])
 
 /** All limiters of a node share it. */
-export function ratesOf(node: HoldfastNode): WatchedRates {
+export function getRates(node: HoldfastNode): GuardedRates {
   return node.part('rates', 'rates', {}, () => ratesPart(node))
 }
 
-function ratesPart(node: HoldfastNode): WatchedRates {
+function ratesPart(node: HoldfastNode): GuardedRates {
   const { runtime } = node
   const { clock } = runtime
   const { running, signal } = createLifecycle('the rate store of the node')
@@ -36,22 +36,22 @@ function ratesPart(node: HoldfastNode): WatchedRates {
     recoveredEvent: 'ratesFound',
     signal,
   })
-  const answering = timeoutExecutor(runtime, { timeoutMs: answerMs })
-  const opening = timeoutExecutor(runtime, { timeoutMs: openingMs })
+  const takeTimeout = timeoutExecutor(runtime, { timeoutMs: takeTimeoutMs })
+  const openTimeout = timeoutExecutor(runtime, { timeoutMs: openTimeoutMs })
   let store: RateStore | undefined
   let failure: { readonly end: 'away' | 'overloaded'; askAgainAtMs: number } | undefined
 
   async function open(): Promise<RateStore> {
-    store ??= await opening.execute(() => node.port('rates'))
+    store ??= await openTimeout.execute(() => node.port('rates'))
     return store
   }
 
-  function failed(error: unknown): 'away' | 'overloaded' {
+  function onFailure(error: unknown): 'away' | 'overloaded' {
     if (signal.aborted) throw signal.reason
     if (outcomeOf(error) === 'invalid') throw error
     health.failed(error)
     const end = isHoldfastError(error) && overloadCodes.has(error.code) ? 'overloaded' : 'away'
-    failure = { end, askAgainAtMs: clock.monotonicMs() + pauseMs }
+    failure = { end, askAgainAtMs: clock.monotonicMs() + outageRetryMs }
     return end
   }
 
@@ -62,25 +62,25 @@ function ratesPart(node: HoldfastNode): WatchedRates {
       try {
         await open()
       } catch (error) {
-        failed(error)
+        onFailure(error)
       }
     },
-    async take(asks) {
+    async take(requests) {
       if (signal.aborted) throw signal.reason
       if (failure !== undefined) {
         const nowMs = clock.monotonicMs()
         if (nowMs < failure.askAgainAtMs) return failure.end
         // This call probes the store. Others keep failing fast meanwhile.
-        failure.askAgainAtMs = nowMs + pauseMs
+        failure.askAgainAtMs = nowMs + outageRetryMs
       }
       try {
-        const using = store ?? (await open())
-        const answer = await answering.execute(() => using.take(asks))
+        const opened = store ?? (await open())
+        const result = await takeTimeout.execute(() => opened.take(requests))
         health.recovered()
         failure = undefined
-        return answer
+        return result
       } catch (error) {
-        return failed(error)
+        return onFailure(error)
       }
     },
   }

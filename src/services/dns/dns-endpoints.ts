@@ -6,7 +6,7 @@
 import { ClosedError, InvalidArgumentError } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { backoffMs, spreadMs } from '../../runtime/backoff.ts'
+import { backoffMs, withJitterMs } from '../../runtime/backoff.ts'
 import { isDnsName } from '../../runtime/dns/name-resolver.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { Network, ServiceRecord } from '../../runtime/network.ts'
@@ -84,7 +84,7 @@ function followed(node: HoldfastNode, service: string, name: DnsName): FollowedE
       wasEmpty = endpoints.length === 0
       list.settle()
       lookups.recovered()
-      return { waitMs: spreadMs(ttlMs, 0.1, random, 'dns-endpoints'), failed: false }
+      return { waitMs: withJitterMs(ttlMs, 0.1, random, 'dns-endpoints'), failed: false }
     } catch (error) {
       lookups.failed(error)
       const waitMs = backoffMs(retryBackoff, random, 'dns-endpoints', failures + 1)

@@ -6,7 +6,7 @@ import { errorFields } from '../../errors/describe-error.ts'
 import { ClosedError } from '../../errors.ts'
 import { httpServerSpan } from '../../observability/tracing/conventions.ts'
 import { type TraceHeaders, traceHeaders } from '../../observability/tracing/propagation.ts'
-import { inFlight } from '../../resilience/in-flight.ts'
+import { trackInFlight } from '../../resilience/in-flight.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
 import { rateLimitHeaders } from '../../resilience/limiter/rate-headers.ts'
 import type { HttpExchange, HttpServer, HttpServerOptions } from '../../runtime/http/exchange.ts'
@@ -51,7 +51,7 @@ export async function gatewayServer(
   const { runtime, observer, backends, isServed } = context
   const { listen, tls, proxyHops = 0, requestsMax = 4_096 } = options
   const { connectionsMax = 10_000, bodyBytesMax = 16_777_216 } = options
-  const requests = inFlight(runtime.timers)
+  const requests = trackInFlight(runtime.timers)
   const tooLarge = problem(413, 'too-large', 'invalid', `The body is over ${bodyBytesMax} bytes.`)
   const failures = gatewayFailures(observer, name, context.documentOf)
   const { fail } = failures

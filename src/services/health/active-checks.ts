@@ -3,7 +3,7 @@
  */
 import { errorText } from '../../errors/describe-error.ts'
 import { timeoutExecutor } from '../../resilience/timeout.ts'
-import { spreadMs } from '../../runtime/backoff.ts'
+import { withJitterMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { Endpoint } from '../endpoint.ts'
@@ -50,6 +50,6 @@ export async function checkEndpoint(
       contrary = 0
       changed(failure)
     }
-    pauseMs = spreadMs(everyMs, 0.2, random, 'health-check')
+    pauseMs = withJitterMs(everyMs, 0.2, random, 'health-check')
   }
 }

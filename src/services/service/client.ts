@@ -22,7 +22,7 @@ import { checkCallOptions } from '../../ports/options/signal-option.ts'
 import { recordMismatch } from '../../ports/schema.ts'
 import { isReachable } from '../../primitives/registration/advertised-address.ts'
 import { nextPauseMs } from '../../resilience/backoff.ts'
-import { inFlight } from '../../resilience/in-flight.ts'
+import { trackInFlight } from '../../resilience/in-flight.ts'
 import { retryBudget } from '../../resilience/retry-budget.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { subscribers } from '../../runtime/notifier.ts'
@@ -225,7 +225,7 @@ function clientPart<P extends Procedures>(
   const { balancer = hasOrdered(service) ? hashedIfKeyed : powerOfTwo(), timeoutMs } = options
   const endpointsMax = subsetSize(node, name, { ...options, balancer })
   const queues = callQueues(runtime, name)
-  const calls = inFlight(runtime.timers)
+  const calls = trackInFlight(runtime.timers)
   const lifecycle = createLifecycle(`the client of "${name}"`, {
     async drain(drainMs) {
       await calls.drained(drainMs)

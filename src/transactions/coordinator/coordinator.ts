@@ -4,7 +4,7 @@
  */
 
 import { ClosedError, KeyReusedError } from '../../errors.ts'
-import { causedBy } from '../../observability/tracing/propagation.ts'
+import { childSpanOptions } from '../../observability/tracing/propagation.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import {
   type CompletionWaiters,
@@ -191,7 +191,7 @@ export class Coordinator {
     const plan = this.#planOf(own.state) as CommitPlan
     if (!isNew && fits(plan, own.state)) requireCodecOf(plan, own.state)
     const round = new Round(this.#node, plan, own, this.#runner.deadlines)
-    const span = causedBy(own.state, 'consumer', { name, id: round.id, version })
+    const span = childSpanOptions(own.state, 'consumer', { name, id: round.id, version })
     this.#rounds.add(round)
     try {
       await this.#node.observer.span(`run ${name}`, span, () =>

@@ -10,7 +10,7 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import type { Serializer } from '../../ports/values/serializer.ts'
 import { isMissingTable } from '../../primitives/join/join.ts'
-import { spreadMs } from '../../runtime/backoff.ts'
+import { withJitterMs } from '../../runtime/backoff.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../runtime/lifecycle/retry-loop.ts'
@@ -81,7 +81,7 @@ export function answerKeeper(options: AnswerKeeperOptions): AnswerKeeper {
     runtime.tasks.spawn('answers-forget', () =>
       repeatUntilStopped(runtime, loop, async () => {
         await forgetAnswers(await store(), runtime.clock.wallMs())
-        return spreadMs(everyMs, 0.2, runtime.random, 'answers-forget')
+        return withJitterMs(everyMs, 0.2, runtime.random, 'answers-forget')
       }),
     )
   }

@@ -12,7 +12,7 @@ import { CancelledError, isHoldfastError, type Refusal } from '../../errors.ts'
 import { type Observer, silentObserver } from '../../observability/observer.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import { createSerializer, type Serializer } from '../../ports/values/serializer.ts'
-import { exponentialMs, spreadMs } from '../../runtime/backoff.ts'
+import { exponentialMs, withJitterMs } from '../../runtime/backoff.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier, topicSubscribers } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -246,7 +246,7 @@ export function idempotentKeys(
       } else {
         const leftMs = untilMs - clock.monotonicMs()
         if (leftMs <= 0) return undefined
-        const pauseMs = spreadMs(exponentialMs(poll, looks), 0.25, random, 'idempotency-poll')
+        const pauseMs = withJitterMs(exponentialMs(poll, looks), 0.25, random, 'idempotency-poll')
         await change(key, Math.min(leftMs, pauseMs), signal)
       }
       stored = await records.get(space, key)

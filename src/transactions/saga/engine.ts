@@ -6,7 +6,7 @@
 import { errorFields } from '../../errors/describe-error.ts'
 import { ClosedError, InvalidArgumentError } from '../../errors.ts'
 import { silentObserver } from '../../observability/observer.ts'
-import { causedBy, traceHeaders } from '../../observability/tracing/propagation.ts'
+import { childSpanOptions, traceHeaders } from '../../observability/tracing/propagation.ts'
 import { requireInteger, requireLength, requireText } from '../../ports/arguments.ts'
 import type { StopOptions } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
@@ -121,7 +121,7 @@ export function sagaEngine(
     try {
       const { kind } = await observer.span(
         `run ${plan.name}`,
-        causedBy(own.state, 'consumer', attributes),
+        childSpanOptions(own.state, 'consumer', attributes),
         () => (change === undefined ? execute(site, own, isNew) : block(site, own, change)),
       )
       if (kind === 'ended' || kind === 'parked') snapshots.left(own)

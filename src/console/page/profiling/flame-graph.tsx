@@ -3,7 +3,7 @@
  */
 import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import { type Frame, stackOf, totalsOf } from '../../../observability/profiling/call-tree.ts'
+import { type Frame, stackOf, totalWeights } from '../../../observability/profiling/call-tree.ts'
 import { isOwn, keyOf } from './hot-spot.ts'
 
 interface Box {
@@ -23,7 +23,7 @@ const widthMin = 0.004
 
 /** By the index of the frame. The enlarged frame and its callers take the whole width. */
 function layout(frames: readonly Frame[], enlarged: number): ReadonlyMap<number, Box> {
-  const totals = totalsOf(frames)
+  const totals = totalWeights(frames)
   const trail = new Set([0, ...stackOf(frames, enlarged)])
   const boxes = new Map<number, Box>()
   for (const [index, frame] of frames.entries()) {

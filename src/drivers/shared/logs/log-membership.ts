@@ -5,7 +5,7 @@
 import { ClosedError } from '../../../errors.ts'
 import { leaseDriftMargin } from '../../../ports/lease-store.ts'
 import type { JoinOptions, Membership, Partition, Position } from '../../../ports/log-store.ts'
-import { backoffMs, spreadMs } from '../../../runtime/backoff.ts'
+import { backoffMs, withJitterMs } from '../../../runtime/backoff.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
@@ -154,7 +154,7 @@ export function joinGroup(options: GroupOptions): ClosableMembership {
       }
       const timeoutMs =
         failures === 0
-          ? spreadMs(Math.min(ttlMs / 4, heartbeatEveryMsMax), 0.1, random, 'log-member')
+          ? withJitterMs(Math.min(ttlMs / 4, heartbeatEveryMsMax), 0.1, random, 'log-member')
           : Math.min(ttlMs / 4, backoffMs(heartbeatBackoff, random, 'log-member', failures))
       await changed.wait({ timeoutMs, signal, background: true })
     }

@@ -5,7 +5,7 @@
 
 import { errorFields, errorText } from '../../../errors/describe-error.ts'
 import { SchemaMismatchError } from '../../../errors.ts'
-import { causedBy } from '../../../observability/tracing/propagation.ts'
+import { childSpanOptions } from '../../../observability/tracing/propagation.ts'
 import { createDeadlines as deadlinesOf } from '../../../runtime/lifecycle/deadlines.ts'
 import type { Claim, JobClient } from '../../core/internal-types.ts'
 import { toJobError, versionOf } from '../../core/values.ts'
@@ -122,7 +122,7 @@ export function runnerOf(core: JobClient, definitions: ReadonlyMap<number, Defin
         readInput,
       }
       core.internals.recorder.countStart(workflow, job)
-      const options = causedBy(claim.meta, 'consumer', { workflow, id: job.id, version })
+      const options = childSpanOptions(claim.meta, 'consumer', { workflow, id: job.id, version })
       try {
         await observer.span(`run ${workflow}`, options, () => execute(context))
       } catch (error) {

@@ -14,8 +14,8 @@ const evaluation = { generatePreview: true, silent: true, timeout: 2_000 }
 export function evaluate(expression: string, signals: readonly AbortSignal[]): Promise<string> {
   return withSession(signals, (session, resolve, reject) => {
     const request = { ...evaluation, expression, awaitPromise: true }
-    session.post('Runtime.evaluate', request, (error, answer) => {
-      if (error === null) resolve(resultOf(answer as Runtime.EvaluateReturnType))
+    session.post('Runtime.evaluate', request, (error, response) => {
+      if (error === null) resolve(formatResult(response as Runtime.EvaluateReturnType))
       else reject(new OutcomeUnknownError(`the expression did not finish: ${error.message}`))
     })
   })
@@ -47,7 +47,7 @@ export function capture(breakpoint: Breakpoint, signals: readonly AbortSignal[])
       })
       try {
         call(session, 'Debugger.removeBreakpoint', { breakpointId })
-        resolve({ stack, variables: variablesOf(session, top, expression) })
+        resolve({ stack, variables: readVariables(session, top, expression) })
       } catch (error) {
         reject(error)
       }
@@ -55,7 +55,7 @@ export function capture(breakpoint: Breakpoint, signals: readonly AbortSignal[])
   })
 }
 
-function variablesOf(
+function readVariables(
   session: Session,
   { scopeChain, callFrameId }: Debugger.CallFrame,
   expression: string | undefined,
@@ -63,7 +63,7 @@ function variablesOf(
   const variables = new Map<string, string>()
   if (expression !== undefined) {
     const request = { ...evaluation, callFrameId, expression }
-    variables.set(expression, resultOf(call(session, 'Debugger.evaluateOnCallFrame', request)))
+    variables.set(expression, formatResult(call(session, 'Debugger.evaluateOnCallFrame', request)))
   }
   for (const { type, object } of scopeChain) {
     if (['global', 'module', 'script'].includes(type) || variables.size >= limits.variables) break
@@ -73,7 +73,7 @@ function variablesOf(
       generatePreview: true,
     })
     for (const { name, value } of result) {
-      if (value !== undefined && !variables.has(name)) variables.set(name, textOf(value))
+      if (value !== undefined && !variables.has(name)) variables.set(name, formatValue(value))
     }
   }
   return [...variables].slice(0, limits.variables)
@@ -105,21 +105,21 @@ async function withSession<Result>(
   }
 }
 
-function call<Answer>(session: Session, method: string, parameters: object = {}): Answer {
+function call<Response>(session: Session, method: string, parameters: object = {}): Response {
   let outcome: readonly [Error | null, unknown] = [new Error(`${method} gave no answer`), null]
-  session.post(method, parameters, (error, answer) => {
-    outcome = [error, answer]
+  session.post(method, parameters, (error, response) => {
+    outcome = [error, response]
   })
   if (outcome[0] !== null) throw new OutcomeUnknownError(outcome[0].message)
-  return outcome[1] as Answer
+  return outcome[1] as Response
 }
 
-function resultOf({ result, exceptionDetails }: Runtime.EvaluateReturnType): string {
-  return `${exceptionDetails === undefined ? '' : 'Uncaught '}${textOf(result)}`
+function formatResult({ result, exceptionDetails }: Runtime.EvaluateReturnType): string {
+  return `${exceptionDetails === undefined ? '' : 'Uncaught '}${formatValue(result)}`
 }
 
 /** One level deep, from V8's preview: no getter runs. */
-function textOf({ type, subtype, value, description, preview }: Runtime.RemoteObject): string {
+function formatValue({ type, subtype, value, description, preview }: Runtime.RemoteObject): string {
   if (type === 'string') return `'${String(value).slice(0, limits.characters)}'`
   const whole = (description ?? String(value)).slice(0, limits.characters)
   if (type === 'function' || subtype === 'error') return whole.split('\n', 1).join('')

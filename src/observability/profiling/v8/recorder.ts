@@ -8,8 +8,8 @@ import { LimitExceededError } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { processWide } from '../../../runtime/modules/process-wide.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { type CallTree, type Frame, type ProfileKind, pruned } from '../call-tree.ts'
-import { durationOf } from '../profile.ts'
+import { type CallTree, type Frame, type ProfileKind, pruneFrames } from '../call-tree.ts'
+import { parseProfileMs } from '../profile.ts'
 
 const sampleEvery = { microseconds: 5_000, bytes: 65_536 }
 const framesMax = 10_000
@@ -22,7 +22,7 @@ export async function record(
   input: unknown,
   signal: AbortSignal,
 ): Promise<CallTree> {
-  const forMs = durationOf(input ?? {})
+  const forMs = parseProfileMs(input ?? {})
   if (recording.has(kind)) {
     throw new LimitExceededError(`this process records a ${kind} profile already; wait for its end`)
   }
@@ -35,7 +35,7 @@ export async function record(
     const [startedAtMs, beganMs] = [clock.wallMs(), clock.monotonicMs()]
     await sleep(timers, forMs, { signal: AbortSignal.any([signal, node.signal]) })
     const durationMs = clock.monotonicMs() - beganMs
-    return { kind, startedAtMs, durationMs, frames: pruned(await stop(), framesMax) }
+    return { kind, startedAtMs, durationMs, frames: pruneFrames(await stop(), framesMax) }
   } finally {
     // This also stops a profiler that still runs.
     session.disconnect()
@@ -57,7 +57,7 @@ async function startCpu(session: Session): Promise<Stop> {
     for (const [index, id] of [...samples.entries()].slice(1)) {
       nanoseconds.set(id, (nanoseconds.get(id) ?? 0) + Math.max(0, timeDeltas[index] ?? 0) * 1_000)
     }
-    return framesOf(nodes[0] as Profiler.ProfileNode, ({ id, callFrame, children = [] }) => ({
+    return flattenFrames(nodes[0] as Profiler.ProfileNode, ({ id, callFrame, children = [] }) => ({
       self: callFrame.functionName === '(idle)' ? 0 : (nanoseconds.get(id) ?? 0),
       children: children.flatMap((child) => byId.get(child) ?? []),
     }))
@@ -68,11 +68,11 @@ async function startHeap(session: Session): Promise<Stop> {
   await session.post('HeapProfiler.startSampling', { samplingInterval: sampleEvery.bytes })
   return async () => {
     const { head } = (await session.post('HeapProfiler.stopSampling')).profile
-    return framesOf(head, ({ selfSize, children }) => ({ self: selfSize, children }))
+    return flattenFrames(head, ({ selfSize, children }) => ({ self: selfSize, children }))
   }
 }
 
-function framesOf<Node extends { readonly callFrame: Runtime.CallFrame }>(
+function flattenFrames<Node extends { readonly callFrame: Runtime.CallFrame }>(
   root: Node,
   read: (node: Node) => { readonly self: number; readonly children: readonly Node[] },
 ): Frame[] {

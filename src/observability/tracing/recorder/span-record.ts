@@ -15,7 +15,7 @@ const limits = { attributes: 32, events: 8, links: 16, textLength: 256 } as cons
 const secretName = /passw|secret|authorization|cookie|(?:api|private).?key|.token$/i
 
 /** A slice alone would keep the whole text in memory. */
-function cut(text: string): string {
+function truncate(text: string): string {
   if (text.length <= limits.textLength) return text
   return [...text.slice(0, limits.textLength - 1), '…'].join('')
 }
@@ -25,7 +25,7 @@ export class SpanRecord implements Span, TraceContext {
   readonly spanId: string
   readonly traceFlags: number
   readonly #kind: SpanOptions['kind']
-  readonly #given: Fields | undefined
+  readonly #initial: Fields | undefined
   readonly #links: readonly string[] | undefined
   #name: string
   #added: Map<string, AttributeValue> | undefined
@@ -45,7 +45,7 @@ export class SpanRecord implements Span, TraceContext {
     this.startMs = startMs
     this.#name = name
     this.#kind = options.kind
-    this.#given = options.attributes
+    this.#initial = options.attributes
     this.#links = options.links?.slice(0, limits.links)
   }
 
@@ -60,10 +60,10 @@ export class SpanRecord implements Span, TraceContext {
   /** Bound, since users write `({ set }) => …`, and made on demand, since most spans set nothing. */
   get set(): Span['set'] {
     return (name, value) => {
-      if (name === 'error.type') this.error ??= cut(String(value))
+      if (name === 'error.type') this.error ??= truncate(String(value))
       this.#added ??= new Map()
       if (this.#added.size >= limits.attributes && !this.#added.has(name)) return
-      this.#added.set(cut(String(name)), typeof value === 'string' ? cut(value) : value)
+      this.#added.set(truncate(String(name)), typeof value === 'string' ? truncate(value) : value)
     }
   }
 
@@ -75,7 +75,7 @@ export class SpanRecord implements Span, TraceContext {
 
   /** @param report stack traces and causes, which are longer than any other attribute. */
   fail(type: string, message: string, report: string): void {
-    this.error = cut(message || type)
+    this.error = truncate(message || type)
     this.#report = report
     this.set('error.type', type)
   }
@@ -95,7 +95,7 @@ export class SpanRecord implements Span, TraceContext {
     return {
       id: this.spanId,
       parentId: this.parentId,
-      name: cut(this.#name),
+      name: truncate(this.#name),
       kind: this.#kind ?? 'internal',
       startMs: bootMs + this.startMs,
       tookMs: Math.min(nowMs, this.endMs) - this.startMs,
@@ -108,20 +108,20 @@ export class SpanRecord implements Span, TraceContext {
       events: (this.#events ?? []).map(({ atMs, name, fields }) => ({
         afterMs: atMs - this.startMs,
         level: levelOf(name, fields),
-        text: cut(eventSentence(name, fields)),
+        text: truncate(eventSentence(name, fields)),
       })),
       links: (this.#links ?? []).flatMap((link) => readTraceparent(link)?.traceId ?? []),
     }
   }
 
   #attributes(): RecordedSpan['attributes'] {
-    const given = Object.entries(this.#given ?? {}).slice(0, limits.attributes)
+    const initial = Object.entries(this.#initial ?? {}).slice(0, limits.attributes)
     const shown: Record<string, AttributeValue> = {}
-    for (const [name, value] of [...given, ...(this.#added ?? [])]) {
+    for (const [name, value] of [...initial, ...(this.#added ?? [])]) {
       if (value === undefined) continue
       const isFlat = typeof value === 'number' || typeof value === 'boolean'
       if (secretName.test(name)) shown[name] = '[redacted]'
-      else shown[name] = isFlat ? value : cut(redact(String(value).slice(0, 2_000)))
+      else shown[name] = isFlat ? value : truncate(redact(String(value).slice(0, 2_000)))
     }
     return shown
   }

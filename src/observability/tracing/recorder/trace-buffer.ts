@@ -30,14 +30,14 @@ interface Ring {
 export interface TraceBuffer {
   /** At most four times `tracesMax`. */
   readonly traces: ReadonlyMap<string, BufferedTrace>
-  begun(span: SpanRecord): BufferedTrace
-  ended(span: SpanRecord, trace: BufferedTrace): void
+  onStart(span: SpanRecord): BufferedTrace
+  onEnd(span: SpanRecord, trace: BufferedTrace): void
 }
 
 export function traceBuffer(tracesMax: number, slowMs: number): TraceBuffer {
   const traces = new Map<string, BufferedTrace>()
-  const ringOf = (bit: number): Ring => ({ bit, traces: [], next: 0 })
-  const [recent, slow, failed] = [ringOf(1), ringOf(2), ringOf(4)]
+  const createRing = (bit: number): Ring => ({ bit, traces: [], next: 0 })
+  const [recent, slow, failed] = [createRing(1), createRing(2), createRing(4)]
   /** When it is full, the oldest stay: they are the ones that hang. */
   const running = new Set<BufferedTrace>()
 
@@ -54,7 +54,7 @@ export function traceBuffer(tracesMax: number, slowMs: number): TraceBuffer {
     else traces.delete(oldest.traceId)
   }
 
-  function begun(span: SpanRecord): BufferedTrace {
+  function onStart(span: SpanRecord): BufferedTrace {
     const { traceId, startMs } = span
     let trace = traces.get(traceId)
     if (trace === undefined) {
@@ -78,9 +78,9 @@ export function traceBuffer(tracesMax: number, slowMs: number): TraceBuffer {
     return trace
   }
 
-  function ended(span: SpanRecord, begunIn: BufferedTrace): void {
+  function onEnd(span: SpanRecord, original: BufferedTrace): void {
     // With too many traces under way it may have been forgotten meanwhile.
-    const trace = begunIn.rings !== 0 || running.has(begunIn) ? begunIn : begun(span)
+    const trace = original.rings !== 0 || running.has(original) ? original : onStart(span)
     trace.open -= 1
     trace.endMs = span.endMs
     trace.startMs = Math.min(trace.startMs, span.startMs)
@@ -92,5 +92,5 @@ export function traceBuffer(tracesMax: number, slowMs: number): TraceBuffer {
     if (trace.open === 0 && running.delete(trace)) keep(recent, trace)
   }
 
-  return { traces, begun, ended }
+  return { traces, onStart, onEnd }
 }

@@ -23,7 +23,7 @@ import { type Observer, silentObserver } from '../../observer.ts'
 import type { FoundTrace, RecordedTrace, TraceQuery } from '../recorded-trace.ts'
 import type { SpanRecord } from './span-record.ts'
 import { type TraceBuffer, traceBuffer } from './trace-buffer.ts'
-import { tracer } from './tracer.ts'
+import { createTracer } from './tracer.ts'
 
 export interface TraceRecorderOptions {
   /**
@@ -81,8 +81,8 @@ export function traceRecorder(options: TraceRecorderOptions = {}): TraceRecorder
         throw new ConfigurationError('two nodes have one traceRecorder(); expected one for each')
       }
       clock = runtime.clock
-      run = tracer(runtime, context, buffer, sampleShare)
-      offerCommands(observer, recorder)
+      run = createTracer(runtime, context, buffer, sampleShare)
+      registerCommands(observer, recorder)
       signal.addEventListener('abort', () => {
         run = silentObserver.span
         context.disable()
@@ -94,8 +94,8 @@ export function traceRecorder(options: TraceRecorderOptions = {}): TraceRecorder
       if (clock !== undefined && span?.isOpen) span.addEvent(clock.monotonicMs(), name, fields)
     },
     find(query = {}) {
-      const whole = checked(query)
-      return clock === undefined ? [] : find(buffer, clock, whole)
+      const parsed = parseQuery(query)
+      return clock === undefined ? [] : find(buffer, clock, parsed)
     },
     read(traceId) {
       requireText('traceId', traceId, 32)
@@ -114,7 +114,7 @@ export function traceRecorder(options: TraceRecorderOptions = {}): TraceRecorder
   return recorder
 }
 
-function offerCommands(observer: Observer, { find, read }: TraceRecorder): void {
+function registerCommands(observer: Observer, { find, read }: TraceRecorder): void {
   observer.command('traces/find', { access: 'view' }, (query) => find(query ?? {}))
   observer.command('traces/read', { access: 'view' }, (input) => {
     const traceIds = input as readonly string[]
@@ -123,7 +123,7 @@ function offerCommands(observer: Observer, { find, read }: TraceRecorder): void 
   })
 }
 
-function checked(query: TraceQuery): Required<TraceQuery> {
+function parseQuery(query: TraceQuery): Required<TraceQuery> {
   requireOptions('query', query)
   const { text = '', tookMsMin = 0, failed = false, order = 'slowest', limit = 50 } = query
   if (text !== '') requireText('text', text, 200)
@@ -138,7 +138,7 @@ function find({ traces }: TraceBuffer, clock: Clock, query: Required<TraceQuery>
   const nowMs = clock.monotonicMs()
   const bootMs = clock.wallMs() - nowMs
   const words = query.text.match(/\S+/g)?.map(textMatcher)
-  const found: FoundTrace[] = []
+  const matches: FoundTrace[] = []
   for (const { traceId, spans, startMs, endMs, open, hasFailed } of traces.values()) {
     const tookMs = (open > 0 ? nowMs : endMs) - startMs
     if (tookMs < query.tookMsMin || (query.failed && !hasFailed)) continue
@@ -146,8 +146,8 @@ function find({ traces }: TraceBuffer, clock: Clock, query: Required<TraceQuery>
       const text = [traceId, ...spans.map((span) => span.text())].join(' ')
       if (!words.every((isIn) => isIn(text))) continue
     }
-    found.push({ traceId, startMs: bootMs + startMs, tookMs })
+    matches.push({ traceId, startMs: bootMs + startMs, tookMs })
   }
   const by = query.order === 'slowest' ? 'tookMs' : 'startMs'
-  return found.sort((one, other) => other[by] - one[by]).slice(0, query.limit)
+  return matches.sort((a, b) => b[by] - a[by]).slice(0, query.limit)
 }

@@ -12,7 +12,7 @@ import { comesFromOutside, readTracestate } from '../propagation.ts'
 import { SpanRecord } from './span-record.ts'
 import type { BufferedTrace, TraceBuffer } from './trace-buffer.ts'
 
-export function tracer(
+export function createTracer(
   { clock, random }: Pick<Runtime, 'clock' | 'random'>,
   context: AsyncContext<SpanRecord>,
   buffer: TraceBuffer,
@@ -49,14 +49,14 @@ export function tracer(
 
   function end(span: SpanRecord, trace: BufferedTrace): void {
     span.endMs = clock.monotonicMs()
-    buffer.ended(span, trace)
+    buffer.onEnd(span, trace)
   }
 
   return (name, options, work, outer) => {
     const span = begin(name, options, outer)
     if (!isSampled(span.traceId)) return context.run(span, work, span)
-    const trace = buffer.begun(span)
-    const failed = (error: unknown): never => {
+    const trace = buffer.onStart(span)
+    const onError = (error: unknown): never => {
       const type = errorTypeOf(error, options)
       if (type === undefined) span.set('refused', errorMessage(error))
       else span.fail(type, errorMessage(error), errorReport(error))
@@ -67,9 +67,9 @@ export function tracer(
       return Promise.resolve(context.run(span, work, span)).then((result) => {
         end(span, trace)
         return result
-      }, failed)
+      }, onError)
     } catch (error) {
-      return failed(error)
+      return onError(error)
     }
   }
 }

@@ -26,7 +26,7 @@ export function eventWriter(stream: NodeJS.WritableStream): EventWriter {
     clearTimeout(timer)
     timer = undefined
     process.off('exit', flushSummaries)
-    for (const line of lines.gathered()) output.error(line)
+    for (const line of lines.takeSummaries()) output.error(line)
   }
 
   return {

@@ -9,7 +9,7 @@ import { escapedError, throwIfRefusal } from '../../../errors/inner-outcome.ts'
 import { CancelledError, isRefusal, OutcomeUnknownError } from '../../../errors.ts'
 import type { Observer } from '../../../observability/observer.ts'
 import { rpcAttributes } from '../../../observability/tracing/conventions.ts'
-import { causedBy } from '../../../observability/tracing/propagation.ts'
+import { childSpanOptions } from '../../../observability/tracing/propagation.ts'
 import { shownValue } from '../../../ports/arguments.ts'
 import type { TimeSlice } from '../../../runtime/lifecycle/time-slice.ts'
 import type { Codec } from '../codec.ts'
@@ -98,7 +98,7 @@ function traced(
 ): Promise<unknown> {
   const { callId: id, attempt, headers } = call.request
   const { service, procedure } = target.labels
-  const options = causedBy(headers, 'server', rpcAttributes(target.route, id, attempt))
+  const options = childSpanOptions(headers, 'server', rpcAttributes(target.route, id, attempt))
   return context.observer.span(target.route, options, async () => {
     try {
       const view = new CallView(call, context.nowMs)

@@ -17,8 +17,8 @@ import type { Reply, Request } from './messages.ts'
 
 /** Messages to clone, JSON text, or JSON text with its long strings kept apart. */
 export type Wire<Message> = CopiedMessages<Message> | string | ListsAndStrings
-interface CopiedMessages<One> {
-  readonly copied: readonly One[]
+interface CopiedMessages<Item> {
+  readonly copied: readonly Item[]
 }
 interface ListsAndStrings {
   readonly lists: string
