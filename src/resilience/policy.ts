@@ -21,10 +21,10 @@ import { reportDeferredOptions } from '../ports/options/deferred-warnings.ts'
 import { optionNames } from '../ports/options/option-names.ts'
 import { checkCallOptions } from '../ports/options/signal-option.ts'
 import { createLifecycle } from '../runtime/lifecycle/lifecycle.ts'
+import { mergeAdmissions } from './admission.ts'
 import { AttemptScope, isAborted, PolicyCaller } from './attempt-scope.ts'
 import { type Attempt, compose, type ExecuteOptions, type Rule } from './executor.ts'
 import { type ForeignPolicy, foreignExecutor } from './foreign-policy.ts'
-import { mergeAdmissions } from './gate.ts'
 import { trackInFlight } from './in-flight.ts'
 
 const runNames = optionNames<RunOptions<unknown>>({

@@ -4,7 +4,7 @@ import { append } from '../../testing/scenarios/log-collection/log-files.sim.ts'
 import type { HttpReply } from '../../testing/simulator/http/http-client.ts'
 import { type NodeFixture, withNode } from '../../testing/with-node.ts'
 import { logs } from '../logs.ts'
-import { parseExportResponse, retryAfterMs } from './answers.ts'
+import { parseExportResponse, retryAfterMs } from './responses.ts'
 
 const bytes = (text: string) => new TextEncoder().encode(text)
 const headers = { authorization: 'Bearer only-for-this-test' }

@@ -7,10 +7,10 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import type { Batch } from '../batch-reader.ts'
-import { type ExportResponse, parseExportResponse, retryAfterMs } from './answers.ts'
 import { jsonTransport } from './json-transport.ts'
-import { createExportThrottle } from './pace.ts'
+import { type ExportResponse, parseExportResponse, retryAfterMs } from './responses.ts'
 import type { OtlpTarget } from './target.ts'
+import { createExportThrottle } from './throttle.ts'
 import { type OtlpTransport, toLogRecords } from './transport.ts'
 
 export interface OtlpExporter {

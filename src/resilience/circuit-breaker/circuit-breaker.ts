@@ -7,8 +7,8 @@ import { HoldfastError } from '../../errors.ts'
 import { requireInteger, requireNumber, requireObject } from '../../ports/arguments.ts'
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
+import { type Admission, type CallOutcome, withAdmission } from '../admission.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
-import { type Admission, type CallOutcome, withAdmission } from '../gate.ts'
 import { type CallWindow, CountWindow, TimeWindow } from './call-window.ts'
 
 const names = optionNames<CircuitBreakerOptions>(

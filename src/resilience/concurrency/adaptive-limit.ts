@@ -6,8 +6,8 @@
 import { requireInteger, requireOptions } from '../../ports/arguments.ts'
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
+import { type Admission, type CallOutcome, withAdmission } from '../admission.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
-import { type Admission, type CallOutcome, withAdmission } from '../gate.ts'
 import { Slots } from './slots.ts'
 
 const names = optionNames<AdaptiveLimitOptions>({

@@ -5,8 +5,8 @@
 import { requireInteger, requireObject } from '../../ports/arguments.ts'
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
+import { withAdmission } from '../admission.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
-import { withAdmission } from '../gate.ts'
 import { Slots } from './slots.ts'
 
 const names = optionNames<BulkheadOptions>(

@@ -6,8 +6,8 @@ import { DeadlineExceededError, LimitExceededError } from '../../errors.ts'
 import { requireInteger, requireObject } from '../../ports/arguments.ts'
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
+import { type Admission, type CallOutcome, withAdmission } from '../admission.ts'
 import type { Attempt, Executor, Rule, RuleContext } from '../executor.ts'
-import { type Admission, type CallOutcome, withAdmission } from '../gate.ts'
 
 const names = optionNames<LoadSheddingOptions>(
   { delayMsMax: true },

@@ -22,10 +22,10 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { checkCallOptions } from '../../ports/options/signal-option.ts'
 import type { RateAsk, RateLeft } from '../../ports/rate-store.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
+import { type GuardedRates, getRates } from './guarded-rates.ts'
 import { createFallback, type Fallback, type Outage } from './outage.ts'
 import { capacityOf, type Rate, requireRate } from './rate.ts'
-import { createWaitQueues } from './turns.ts'
-import { type GuardedRates, getRates } from './watched-rates.ts'
+import { createWaitQueues } from './wait-queues.ts'
 
 const names = optionNames<LimiterOptions>({ rate: true, outage: true })
 
