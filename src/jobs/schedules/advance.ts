@@ -22,7 +22,7 @@ import { overlapWait } from './overlap.ts'
 import type { RunnerPlan } from './plan.ts'
 import { dueMsOf, jobOptionsOf, parsedSchedule, type StoredSchedule } from './stored-schedule.ts'
 
-/** What to store. Without `dueInMs` the record stays on hold, because its job is pending. */
+/** The next state of the record. Without `dueInMs`, it stays leased because its job is pending. */
 interface Decision {
   readonly schedule: StoredSchedule
   readonly dueInMs?: number | 'never'
@@ -64,7 +64,7 @@ export async function advance(
   const nextMs = schedule.isPaused ? undefined : times.next(cursorOf(schedule, nowMs))
   await put(expected, {
     schedule: { ...schedule, isPending: undefined },
-    // The next round deals with a clock that is behind the record.
+    // If this clock is behind the record, the next advance handles that at once.
     dueInMs:
       schedule.requestedAtMs !== undefined || isBlockedByClockSkew(schedule, times, nowMs)
         ? 0
@@ -89,7 +89,7 @@ async function decide(
       : { ...schedule, ...advancePosition(schedule, toMs, nowMs, times) }
   const runMs = dueMs ?? requestedAtMs
   if (runMs === undefined) {
-    // This clock may be the wrong one, so other processes get their turn soon.
+    // This process's clock may be the wrong one, so let other processes try soon.
     const isDoubtful = !isPaused && isBlockedByClockSkew(schedule, times, nowMs)
     const dueInMs = isDoubtful ? silencedRetryMs : dueIn(atMs, nowMs)
     return { schedule: through(times.last(cursorMs, nowMs)), dueInMs }
@@ -156,7 +156,7 @@ async function begin(
     const lagMs = Math.max(0, node.runtime.clock.wallMs() - dueMsOf(id))
     node.observer.measure('scheduleLagMs', lagMs, { name })
   } catch (error) {
-    // It was begun, and then `set` changed the input.
+    // The job was already begun, and `set` has changed the input since.
     if (isHoldfastError(error) && error.code === 'id-reused') return
     if (outcomeOf(error) !== 'invalid') throw error
     node.observer.event('scheduleSkipped', { name, key, id, ...errorFields(error) })

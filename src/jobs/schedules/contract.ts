@@ -36,7 +36,7 @@ export type ScheduleTiming =
       readonly timeZone?: undefined
     }
 
-/** As in `begin`. The last three are only for jobs. */
+/** The options of `begin` for each scheduled job. `attemptsMax`, `backoff` and `timeoutMs` do not apply to workflows. */
 export type ScheduledJobOptions = Pick<
   JobBeginOptions,
   'group' | 'priority' | 'tags' | 'attemptsMax' | 'backoff' | 'timeoutMs'

@@ -1,6 +1,6 @@
 /**
- * The unfinished job of a deleted schedule. A schedule that is set under the same key inherits it, so that the two do not overlap.
- * It is kept in a space of its own, because release 0.3 takes every record of a set's space for a schedule.
+ * Remembers the unfinished job of a deleted schedule. A new schedule with the same key inherits it, so that their jobs do not
+ * overlap. It has its own record space, because release 0.3 treats every record in a set's space as a schedule.
  */
 import { hasEnded, type StoredJob } from '../../ports/jobs/stored-job.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
@@ -17,7 +17,7 @@ export async function rememberLastJob(
 ): Promise<boolean> {
   const { lastId, isPending } = fieldsOf(value)
   if (lastId === undefined) return true
-  // A deletion must not depend on the engine of the jobs: without an answer the job counts as unfinished.
+  // Deleting must work while the job store is down, so a failed lookup counts as unfinished.
   const isOver = (job: StoredJob | undefined): boolean =>
     job === undefined ? !isPending : hasEnded(job.status)
   if (await getJob(lastId).then(isOver, () => false)) return true
@@ -41,7 +41,7 @@ export async function inheritedJob(
   const space = spaceOf(name)
   const found = await records.get(space, key)
   if (found === undefined) return undefined
-  const ignore = (): void => {} // what is left expires, and names a job that will have ended
+  const ignore = (): void => {} // a leftover record is harmless, and expires
   return {
     lastId: fieldsOf(found.value).lastId,
     forget: () =>

@@ -1,6 +1,6 @@
 /**
- * Marks that the job of a schedule has failed, where the job itself may be deleted before anybody looks. The console reads the marks.
- * They hold an id, and no error or input.
+ * Records that a scheduled job has failed, if the job itself may be deleted before anyone sees it. The console reads these
+ * markers. They hold only the job's id.
  */
 import { errorFields } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -16,7 +16,7 @@ const pagesMax = 20
 /** `SET/KEY@TIME`. The first part is a digest if it would be long. */
 const scheduledId = /^(.+)@\d{4}-\d\d-\d\dT[\d:.]{12}Z$/s
 
-/** Does nothing for a job that no schedule began, or that is retained as long as a mark. */
+/** Does nothing if no schedule began the job, or if the job is retained for as long as a marker. */
 export function markFailure(options: Marking, id: string, retainMs: number): void {
   const { node, name, retainedMax, retainedFailedMax = retainedMax } = options
   if (retainMs >= keptMs && retainedFailedMax === undefined) return
@@ -43,7 +43,7 @@ async function store(node: HoldfastNode, name: string, key: string, id: string):
   }
 }
 
-/** The ids in the first 20,000 marks of all sets. */
+/** Returns the job ids in the first 20,000 markers of all sets. */
 export async function failedJobIds(records: RecordStore): Promise<Set<string>> {
   const ids = new Set<string>()
   let after: string | undefined

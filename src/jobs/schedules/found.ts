@@ -31,7 +31,7 @@ export function shown(
   try {
     return { ...found, input: target.upgrade(found.input, version) }
   } catch (error) {
-    // Its timing is still of use, but its input must not be written back as the present version.
+    // The timing is still useful, but the caller must not write this input back as the current version.
     const get = (): never => {
       throw error
     }

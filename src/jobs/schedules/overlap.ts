@@ -1,5 +1,5 @@
 /**
- * What a due schedule does about its previous job: it waits for the end, and with `overlap: 'replace'` it stops the job first.
+ * Applies the option `overlap`. A due schedule waits for its previous job to end, and with `replace` it stops that job first.
  */
 import { hasEnded, type StoredJob } from '../../ports/jobs/stored-job.ts'
 import { requestStop } from '../job/stop-request.ts'
@@ -58,8 +58,8 @@ export async function overlapWait(
 }
 
 /**
- * Behind a backlog, each replacement would lose its place in the queue, or be stopped as soon as it starts. So a job is kept until
- * it has started, and one that waited for over a tenth of the interval then has a whole interval.
+ * Behind a backlog, each replacement would lose its place in the queue, or be stopped as soon as it starts. A job is therefore
+ * not replaced before it has started. If it waited for over a tenth of the interval, it may then run for a whole interval.
  */
 function isOwedItsRun(job: StoredJob, { nowMs, intervalMs }: DueSchedule): boolean {
   const { status, createdAtMs, startedAtMs } = job

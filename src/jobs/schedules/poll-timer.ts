@@ -1,9 +1,10 @@
 /**
- * When a runner takes again after a take that gave nothing.
+ * Decides when the runner polls again after it found no due schedule.
  *
- * `nextInMs` is wrong while another process works on a record: it shows the end of the hold, or omits a locked row. That process
- * then stores the real due time without a notification, and may stop or crash before it. So whenever a record may have been due,
- * the runner polls again after growing pauses. This also works beside processes of 0.3, and when notifications are lost.
+ * The store's `nextInMs` is wrong while another process works on a record: it shows the end of that lease, or omits a locked
+ * row. That process then stores the real due time without a notification, and may stop or crash before that time. So whenever
+ * a record may have been due, the runner polls again with backoff. This also works alongside release 0.3, and when
+ * notifications are lost.
  */
 import { withJitterMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/runtime.ts'

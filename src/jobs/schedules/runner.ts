@@ -19,7 +19,7 @@ const batchWithinMs = 250
 const retryBackoff = { baseMs: 200, capMs: holdMs, jitter: 'equal' } as const
 const failingMax = 10_000
 
-/** After `signal` has aborted, it ends the hold on every record that it has not finished. */
+/** Runs until `signal` aborts, and then releases every record that it has not finished. */
 export async function runSchedules(
   plan: RunnerPlan,
   records: RecordStore,
@@ -37,7 +37,7 @@ export async function runSchedules(
   const retaken = new Map<string, StoredRecord>()
   const failuresByKey = new Map<string, number>()
 
-  /** Whatever its version: a record that is due too early only costs a read. */
+  /** Overwrites any version, because a record that is due too early costs only a read. */
   async function makeDue(key: string, dueInMs: number): Promise<void> {
     const found = await records.get(space, key)
     if (found === undefined) return

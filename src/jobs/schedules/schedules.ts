@@ -74,7 +74,7 @@ const entryNames = optionNames<ScheduleEntry<unknown>>(
 )
 export const inputLengthMax = 131_072
 const conflictsMax = 100
-/** How long a shutdown waits at least for the runner to give its records back. */
+/** The minimum time that a shutdown waits for the runner to release its records. */
 const lastWritesMs = 1_000
 
 /**
@@ -138,7 +138,7 @@ function schedulesPart(plan: RunnerPlan): Schedules<unknown> & Part {
 
   const registered = openOnce(async () => register(plan, await open()))
 
-  /** Repeats the change until no other process has come between its read and its write. */
+  /** A compare-and-set loop. `change` returns `undefined` on a conflict, and is then called again. */
   async function changed(
     key: string,
     change: (found: StoredRecord | undefined, records: RecordStore) => Promise<boolean | undefined>,

@@ -19,17 +19,17 @@ export interface StoredSchedule extends Position, ScheduledJobOptions {
   readonly timing: Timing
   /** In the lossless encoding. */
   readonly input: string
-  /** Of the job's input. */
+  /** The version of the job's input. */
   readonly version?: number | undefined
   /** The id of the job that was begun last. */
   readonly lastId?: string | undefined
-  /** The one before it, which tells the console how the schedule fares while the last has not ended. */
+  /** The id of the job before the last. The console shows its outcome until the last one ends. */
   readonly previousId?: string | undefined
-  /** The last job is decided on, and may not be stored yet. */
+  /** Set from choosing `lastId` until that job is known to be stored. */
   readonly isPending?: boolean | undefined
   /** Since when that job has been asked to stop, for `overlap: 'replace'`. */
   readonly stopping?: { readonly id: string; readonly sinceMs: number } | undefined
-  /** By an operator. Nothing is due until it is resumed. */
+  /** Set by an operator. Nothing is due until the schedule is resumed. */
   readonly isPaused?: boolean | undefined
   /** An operator has asked for one run, also of a paused schedule. */
   readonly requestedAtMs?: number | undefined
@@ -63,7 +63,7 @@ export function parsedSchedule(subject: string, text: string): StoredSchedule {
   )
 }
 
-/** Those that are given. */
+/** Omits the options that are `undefined`. */
 export function jobOptionsOf(options: ScheduledJobOptions): ScheduledJobOptions {
   const { group, priority, tags, attemptsMax, backoff, timeoutMs } = options
   const all = Object.entries({ group, priority, tags, attemptsMax, backoff, timeoutMs })
@@ -78,12 +78,15 @@ export function isSameTiming(one: Timing, other: Timing): boolean {
   return 'cron' in other && one.cron === other.cron && one.timeZone === other.timeZone
 }
 
-/** @param afterMs a cron line must have a due time after it. @throws {InvalidArgumentError} */
+/**
+ * @param afterMs a cron expression must have a due time after this.
+ * @throws {InvalidArgumentError}
+ */
 export type TimesOf = (timing: Timing, afterMs: number) => DueTimes
 
 const linesMax = 1_000
 
-/** Many schedules share few cron lines, and parsing one is slow. */
+/** Many schedules share a few cron expressions, which are slow to parse. */
 export function cachedTimes(subject: string): TimesOf {
   const lines = new Map<string, DueTimes>()
   return (timing, afterMs) => {

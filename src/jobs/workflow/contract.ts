@@ -110,7 +110,7 @@ export interface ForkOptions {
    */
   readonly number?: number
   /**
-   * Of the new run. It makes the call idempotent. 1 to 200 characters.
+   * The id of the new run, which makes the call idempotent. 1 to 200 characters.
    * @defaultValue a random id
    */
   readonly id?: string
@@ -125,7 +125,7 @@ export interface ExportedRun {
   readonly status: WorkflowStatus
   /** `false` if release 0.3 began it. */
   readonly isStrict: boolean
-  /** A worker held it, or had crashed while it did. */
+  /** Whether a worker had leased the run, or had crashed with its lease, at the time of the export. */
   readonly isInDoubt: boolean
   readonly parent?: { readonly name: string; readonly id: string; readonly key: string }
   readonly input: unknown
@@ -159,7 +159,7 @@ export interface WorkflowCallProgress {
   /** When its timer, timeout or backoff ends. */
   readonly dueAtMs?: number
   readonly endedAtMs?: number
-  /** Of a step or child, or the payload of a signal. */
+  /** The result of a step or child, or the payload of a signal. */
   readonly result?: unknown
   /** The final error. */
   readonly error?: JobError
@@ -213,7 +213,7 @@ export interface WorkflowView<Input, Result> extends WorkflowSummary<Input, Resu
   }[]
   /** While it is parked. */
   readonly parked?: WorkflowParked
-  /** The error because of which it compensates. */
+  /** The error that made the run compensate. */
   readonly failure?: JobError
 }
 
@@ -321,9 +321,9 @@ export interface Workflow<Input, Result, Signals = AnySignals, Requests = AnySig
   /** Deletes a run that has ended, which frees its id. Returns `false` if it is unknown or has not ended. */
   discard(id: string): Promise<boolean>
   /**
-   * `cancel` for each run that `list` would give. Like the next two, it works in batches and is not atomic.
-   * @returns how many it has changed.
-   * @throws {OutcomeUnknownError} it has stopped part of the way, and `details.count` is the count until then.
+   * Cancels each run that `list` would return. Like `retryAll` and `discardAll`, it works in batches and is not atomic.
+   * @returns the number of runs changed.
+   * @throws {OutcomeUnknownError} it stopped partway, after changing at least `details.count` runs.
    */
   cancelAll(filter?: ListOptions<WorkflowStatus>): Promise<number>
   /** `retry` for each parked run that `list` would give. */

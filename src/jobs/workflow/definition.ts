@@ -1,5 +1,6 @@
 /**
- * One version of a workflow, and how its function is started against a history: by a worker, and by the checks that run no step.
+ * One version of a workflow, and the start of its replay. Workers use this, and so do the compatibility checks that run no
+ * step.
  */
 import { hasOnlyAddedSteps } from '../../compat/workflows/added-steps.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
@@ -22,7 +23,7 @@ export interface Definition extends Pick<FlowOptions, 'requireDeclared'> {
   run(input: unknown, flow: Flow): unknown
 }
 
-/** The node's part `workflow`: all versions of a name share one core and one worker. */
+/** The node's part `workflow`. All versions of a name share one client and one worker. */
 export interface Versions extends Part {
   readonly core: JobClient
   readonly definitions: Map<number, Definition>
@@ -48,7 +49,7 @@ export const inputKey: string = keyOf('input', '', 1)
 export const passedToOf = ({ isInDoubt }: ReplayedRun, history: History): number =>
   isInDoubt ? history.length - 1 : history.passedTo
 
-/** The input of the present pass, before the schema. */
+/** Returns the input of `begin` or of the latest `continueAsNew`, before validation. */
 export function storedInput(run: ReplayedRun, history: History): unknown {
   const first = history.continuations === 0 ? undefined : history.read(0)
   return first?.type === 'continued' ? first.input : run.readInput()

@@ -14,7 +14,7 @@ import { isMisfit, type ReplayedRun, startReplay, type Versions } from './defini
 import type { Difference } from './replay/difference.ts'
 import { History } from './replay/history.ts'
 
-/** A stored run that the code would park. */
+/** A stored run whose history the code cannot replay, so that a worker would park it. */
 export interface Misfit {
   readonly workflow: string
   readonly id: string
@@ -22,13 +22,15 @@ export interface Misfit {
   readonly expected: string
   /** What the function did instead. */
   readonly got: string
-  /** What the parked run would say. */
+  /** The reason with which the run would be parked. */
   readonly reason: string
 }
 
 const plain = (value: unknown): unknown =>
   JSON.parse(encodeValue('a stored value', value, Infinity))
-const plainEntries = { decodeEntry: (_: string, { value }: { value: string }) => decodeValue(value) }
+const plainEntries = {
+  decodeEntry: (_: string, { value }: { value: string }) => decodeValue(value),
+}
 
 export async function exportRuns(
   core: JobClient,

@@ -203,7 +203,7 @@ type Shared = {
   readonly ttlMs: number
 }
 
-/** All versions of a name share one core and one worker. */
+/** All versions of a name share one client and one worker. */
 function versionsOf(
   node: HoldfastNode,
   name: string,

@@ -1,6 +1,6 @@
 /**
- * What other processes can do to a run: cancel it, and release it from parking. Each appends an entry and wakes the
- * run; only its worker calls user code. None of them needs the workflow function, so a console can offer them.
+ * Commands that cancel a run or resolve a parked one. They append a journal entry and wake the run, and only its worker calls
+ * user code. They need no workflow function, so the console uses them too.
  */
 import { hasEnded, type JournalEntry, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { BulkCommand } from '../../core/bulk.ts'
@@ -68,7 +68,10 @@ async function cancelUnstarted(
   return true
 }
 
-/** @param act writes if the journal is still `seen` long, or gives `undefined` to refuse. */
+/**
+ * Retries until the journal is unchanged between the read and the write.
+ * @param write must set `seen`. It returns `undefined` to refuse the command.
+ */
 async function ifParked(
   core: JobClient,
   id: string,
@@ -123,7 +126,7 @@ function operatorError(history: History, code: string, message: string): JobErro
   }
 }
 
-/** Of a parked run: one pivot may have taken effect, and none is known to have. */
+/** Whether exactly one pivot of a parked run may have taken effect, without being known to have. */
 export function isParkedAtPivot(history: History): boolean {
   const [pivot, ...others] = [...history.pivots].filter(({ mayHaveEffect }) => mayHaveEffect)
   if (pivot === undefined || others.length > 0) return false
@@ -156,7 +159,7 @@ export async function forceRun(core: JobClient, id: string, reason: string): Pro
   if (!isForced) return false
   reportEnd(node, { workflow, id }, 'failed', reason)
   node.observer.count('workflowsEnded', { name: workflow, status: 'failed' })
-  // If this fails, a worker tells the parent.
+  // If this fails, a worker notifies the parent later.
   const job = await core.get(id).catch(() => undefined)
   if (job?.state === 'reporting') await core.internals.notifyParent(job)
   return true

@@ -1,5 +1,6 @@
 /**
- * Which entries of a run's journal a fork gets: those before one call, and the results of the work that ran beside that call.
+ * Selects the journal entries that a fork copies: those before the chosen call (the cut), and the results of work that ran
+ * concurrently with that call.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import { hasEnded, type JobTags, type StoredJob } from '../../../ports/jobs/stored-job.ts'
@@ -82,7 +83,7 @@ function workBeside(
   call: CallRecord,
   isUndone: (record: CallRecord) => boolean,
 ): CallRecord[] {
-  // What had started by the first completion after the cut was called because of earlier ones.
+  // Work that had started by the first completion after the cut depends only on earlier completions.
   const nextAt = history.completions.find(({ at }) => at >= call.firstAt)?.at
   const nextMs = nextAt === undefined ? Infinity : (history.read(nextAt) as { atMs: number }).atMs
   // A short step is first stored when it ends, so only its time tells that it had started.

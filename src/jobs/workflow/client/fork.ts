@@ -1,6 +1,7 @@
 /**
- * `fork`: a new run whose journal is a copy of another's, up to one call. The store takes a journal only in parts, so the run is
- * added with a delay that never ends, and made due when the copy is whole. A repeat with the same id goes on where that stopped.
+ * Implements `fork`: a new run whose journal is a copy of another's, up to one call. The journal is written in chunks, so the
+ * run is added with the maximum delay and promoted once the copy is complete. A repeated call with the same id resumes the
+ * copy.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, KeyReusedError, OutcomeUnknownError } from '../../../errors.ts'
@@ -13,7 +14,6 @@ import type { Entry } from '../replay/entries.ts'
 import { type Copied, callToFork, entriesBefore, tagsAt } from './fork-history.ts'
 import { readHistory } from './view.ts'
 
-/** Of one write. */
 const countMax = 500
 const lengthMax = 1_000_000
 

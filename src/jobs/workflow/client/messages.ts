@@ -106,7 +106,7 @@ export async function signalOrBegin(
     if (refused === undefined) return false
     if (tries === beginTriesMax) throw notRunning(core, id, refused)
     if (refused === 'compensating') {
-      // Without a stop, the status only keeps signals out while the run ends.
+      // If the run was not cancelled and has not failed, this status only blocks signals while it completes.
       if ((await readHistory(core, id)).stop !== undefined) throw notRunning(core, id, refused)
       await sleep(core.options.node.runtime.timers, tries * endingMs)
       continue

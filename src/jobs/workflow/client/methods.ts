@@ -1,5 +1,5 @@
 /**
- * The methods of one version of a workflow: they check their arguments, and pass them to the core or to a command.
+ * The public methods of one version of a workflow. They validate their arguments, and call the job client or a command.
  */
 import {
   requireInteger,
@@ -50,13 +50,13 @@ const signalOrBeginNames = optionNames<SignalOrBeginOptions>(
   { idempotencyKey: 'id', signalId: 'id' },
 )
 
-/** Goes on in the same turn if the value is there, so that calls keep their order. */
+/** Calls `next` synchronously unless the value is a promise, so that calls keep their order. */
 const after = <Value, Next>(
   value: Value | Promise<Value>,
   next: (value: Value) => Next,
 ): Next | Promise<Next> => (value instanceof Promise ? value.then(next) : next(value))
 
-/** Without `unique`, by which the signal could be dropped with its run. */
+/** Removes `unique`, because deduplicating the run would drop its signal too. */
 function beginOptionsOf(id: string, options: SignalOrBeginOptions): BeginOptions {
   const { unique: _, ...others }: BeginOptions = options
   return { ...others, id }

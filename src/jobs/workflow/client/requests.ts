@@ -110,7 +110,7 @@ class ReplyReader {
   readonly #closed = new AbortController()
   readonly #changed: Notifier
   readonly #onClose: () => void
-  /** The next read begins at the earliest. `undefined` stands for the beginning of the journal. */
+  /** The next read starts at the earliest of these. `undefined` stands for the start of the journal. */
   #anchors: (Anchor | undefined)[] = []
   #status: StoredStatus | undefined
   /** The run may have been cancelled or have failed since its history was read. */
@@ -212,7 +212,7 @@ class ReplyReader {
     for (const key of this.#lost(awaited, history.stored)) this.#answer(key, { history })
   }
 
-  /** Those whose request has left the journal, because the run was replaced or has dropped an old reply. */
+  /** Returns the awaited keys whose request has left the journal, because the run was replaced or has dropped an old reply. */
   #lost(awaited: readonly string[], journal: readonly JournalEntry[]): string[] {
     const stored = new Set(journal.map(({ key }) => key && replyKeyOf(key)))
     return awaited.filter((key) => this.#waiters.has(key) && !stored.has(key))
@@ -239,7 +239,7 @@ class ReplyReader {
     for (const reply of entries) this.#answer(reply.key ?? '', { reply })
   }
 
-  /** @param end for those that still wait. */
+  /** @param end settles the remaining waiters. */
   #close(end?: { readonly history: History } | { readonly error: unknown }): void {
     if (this.#closed.signal.aborted) return
     this.#closed.abort()

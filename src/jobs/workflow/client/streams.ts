@@ -8,7 +8,7 @@ import type { JobClient } from '../../core/internal-types.ts'
 import type { StreamItem, StreamOptions } from '../contract.ts'
 import type { StreamRecord } from '../replay/entries.ts'
 
-/** The time at which the run was begun tells it from an earlier one with the same id. */
+/** A cursor includes the run's creation time, which distinguishes it from an earlier run with the same id. */
 const cursorForm = /^([0-9a-z]{1,12})\.(\d{1,15})$/
 
 export async function* readStream(

@@ -161,7 +161,7 @@ export function requireDatabase(subject: string, database: Database<unknown>): v
   )
 }
 
-/** A deadline minus `flow.now()` can be negative. */
+/** A negative duration counts as 0, because a deadline minus `flow.now()` can be negative. */
 export function checkedDuration(subject: string, value: number): number {
   if (typeof value === 'number' && value <= centuryMs) return Math.max(0, value)
   throw new InvalidArgumentError(
@@ -190,7 +190,10 @@ export function checkedNames(subject: string, names: readonly string[] = []): re
   return names
 }
 
-/** A step that sends a signal under its own id, which makes a repeat harmless. The receiver's schema checks the payload then. */
+/**
+ * Plans a step that sends a signal with the step's id as its idempotency key. The receiver's schema validates the payload when
+ * the step runs.
+ */
 export function signalPlan(
   subject: string,
   workflow: unknown,

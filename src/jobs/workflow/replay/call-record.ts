@@ -12,20 +12,23 @@ export interface Matchable {
   readonly key: string
   /** The position of its first entry in the journal. */
   readonly firstAt: number
-  /** How often an operator has told the run to go on without it. */
+  /** How many times an operator has skipped this call. */
   skips: number
-  /** It followed an error that an operator has taken back, so the function may call it later than it did, or never. */
+  /**
+   * Set if the call followed an error that an operator has since retried or skipped. The function may then make it later, or
+   * never.
+   */
   isMovable: boolean
 }
 
-/** Of `now`, `random`, `uuid`, `patched`, `onCancel` or the input's schema. */
+/** The recorded value of `now`, `random`, `uuid`, `patched`, `onCancel` or the input's schema. */
 export interface ValueRecord extends Matchable {
   readonly value: unknown
   /** The turn in which it was made. Release 0.3 did not store that. */
   readonly turn: number | undefined
 }
 
-/** Of a step, sleep, wait, child or compensation. */
+/** The stored state of a step, sleep, wait, child or compensation. */
 export class CallRecord implements Matchable {
   readonly key: string
   readonly kind: CallKind
@@ -43,7 +46,7 @@ export class CallRecord implements Matchable {
   endedAtMs: number | undefined = undefined
   dueAtMs: number | undefined = undefined
   attempts = 0
-  /** These two count since the last `retry` by an operator. */
+  /** `failures` and `crashes` count from the last `retry` by an operator. */
   failures = 0
   crashes = 0
   /** How often an operator has retried it. */
@@ -76,7 +79,7 @@ export class CallRecord implements Matchable {
     return this.kind === 'step' || this.kind === 'child' || this.kind === 'begin'
   }
 
-  /** A sleep, or a wait that has consumed nothing. Only time is lost if a run goes on without it. */
+  /** Whether this is a sleep, or a wait that consumed no message. A run loses no data if it continues without such a call. */
   get isOnlyTime(): boolean {
     return !this.isWork && this.signalAt === undefined
   }
@@ -85,7 +88,7 @@ export class CallRecord implements Matchable {
     this.errors = [...this.errors.slice(1 - errorsMax), failed]
   }
 
-  /** For `retry` by an operator. */
+  /** Clears the outcome, when an operator retries the call. */
   reopen(): void {
     const { error, attempts, endedAtMs = this.startedAtMs } = this
     if (error !== undefined) this.addError({ attempt: attempts, error, endedAtMs })

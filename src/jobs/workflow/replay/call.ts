@@ -24,22 +24,22 @@ export interface CallPlan {
   readonly attemptsMax?: number | undefined
   readonly backoff?: Backoff
   readonly timeoutMs?: number | undefined
-  /** The step is one call of Holdfast, so the outcome of its error is that of the whole attempt. */
+  /** Set for `flow.signal`. That step is a single Holdfast call, so the outcome of its error applies to the whole attempt. */
   readonly isSignal?: boolean
-  /** Of a sleep, or until a wait times out. */
+  /** The length of a sleep, or the timeout of a wait. */
   readonly durationMs?: number | undefined
-  /** Of a wait: it takes the oldest message of these. See `inboxOf`. */
+  /** A wait consumes the oldest message in these inboxes. See `inboxOf`. */
   readonly inboxes?: readonly string[]
   readonly child?: {
     readonly target: Target
-    /** Encoded. */
+    /** The child's input, encoded. */
     readonly input: string
     readonly options: BeginOptions
     readonly isDetached: boolean
   }
-  /** Of a child: `flow.begin` has made it, so the function need not await it. */
+  /** Set for a child from `flow.begin`, which the function need not await. */
   readonly hasHandle?: boolean
-  /** Of a `begin` call: the key of its `child` call. */
+  /** For a `begin` call, the key of its `child` call. */
   readonly childKey?: string
   /** What the function gets, if that is not just the stored result. */
   readonly resultOf?: (record: CallRecord) => unknown
@@ -62,7 +62,10 @@ export interface Call {
 const noPlan: CallPlan = {}
 const ignore = (): void => {}
 
-/** Gives the function its result. The call lasts as long as the execution, so it lets go of the result and of code that will not run again. */
+/**
+ * Resolves the call's promise. The call lives as long as the execution, so this drops its references to the result and to
+ * closures that will not run again.
+ */
 export function resolveCall(call: Call, result: unknown): void {
   call.resolve(result)
   call.resolve = call.reject = ignore

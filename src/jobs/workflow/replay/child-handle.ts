@@ -1,5 +1,5 @@
 /**
- * What `flow.begin` gives.
+ * The handle that `flow.begin` returns.
  */
 import { LimitExceededError } from '../../../errors.ts'
 import type { ChildHandle } from '../flow-contract.ts'

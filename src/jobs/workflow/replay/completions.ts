@@ -1,6 +1,6 @@
 /**
- * Decides which stored completion the workflow function gets next. That is journal order, and a completion whose call the function
- * has not made blocks those behind it, unless `Matcher.mayPassOver` allows otherwise.
+ * Chooses the stored completion to deliver to the workflow function next. Delivery is in journal order. A completion whose
+ * call the function has not made blocks the later ones, unless `Matcher.maySkip` allows otherwise.
  */
 import type { Call } from './call.ts'
 import type { CallRecord } from './call-record.ts'
@@ -18,14 +18,14 @@ interface Replayed {
 export class Completions {
   readonly #replay: Replayed
   #cursor = 0
-  /** Those that were passed over, and whose call has come since. Latest first. */
+  /** Completions that were skipped, and whose call the function has made since. The latest is first. */
   readonly #overdue: Completion[] = []
 
   constructor(replay: Replayed) {
     this.#replay = replay
   }
 
-  /** At most so many can be delivered now. */
+  /** An upper bound on the completions that can be delivered now. */
   get left(): number {
     return this.#replay.history.completions.length - this.#cursor + this.#overdue.length
   }

@@ -1,5 +1,6 @@
 /**
- * The ways in which a workflow function can differ from a run's history, and what a parked run says about each.
+ * Nondeterminism errors: the ways in which a workflow function can differ from a run's history, and the reason with which each
+ * parks the run.
  */
 import { errorText } from '../../../errors/describe-error.ts'
 import type { JobError } from '../../core/types.ts'
@@ -15,7 +16,7 @@ export interface Difference {
   readonly error?: JobError
 }
 
-/** Of one parked entry. */
+/** The most keys that a `parked` entry lists. */
 export const keysMax = 1_000
 
 const remedy =

@@ -99,7 +99,7 @@ export class Effects {
     }
   }
 
-  /** The calls of the function are counted in each turn, so that a replay leaves out those that have been stored. */
+  /** Numbers the function's effects within each turn, so that a replay skips those that are already stored. */
   #once(what: EffectKind, writeOf: (effects: EffectsEntry | undefined) => PendingWrite): void {
     const { turns, matcher, history } = this.#replay
     let effects: EffectsEntry | undefined
@@ -118,7 +118,10 @@ export class Effects {
     this.#guarded(what, () => this.#store(writeOf(effects)))
   }
 
-  /** What the function publishes waits until it is known to fit the history. What a step publishes is stored before its result. */
+  /**
+   * An effect of the function is held until the replay is known to match the history. An effect of a step is stored before the
+   * step's result.
+   */
   #store(write: PendingWrite): void {
     const replay = this.#replay
     if (replay.turns.isActive || replay.turns.isAwaiting) replay.unstored.push(write)

@@ -46,8 +46,8 @@ export function partsOf(key: string): KeyParts {
 export const replyKeyOf = (requestKey: string): string => `reply:${requestKey}`
 
 /**
- * A turn of the workflow function is named by the position of the completion that it delivers. The first turn delivers none, and
- * `beforeFirstTurn` says that the function has not run at all.
+ * A turn (see `turns.ts`) is numbered by the journal position of the completion that it delivers. The first turn delivers
+ * none, and `beforeFirstTurn` means that the function has not run at all.
  */
 export const firstTurn = -1
 export const beforeFirstTurn = -2
@@ -98,7 +98,7 @@ export interface SignalEntry {
   readonly name: string
   readonly payload?: unknown
   readonly atMs: number
-  /** Of `signalOrBegin`: the run to begin if this one has stopped waiting for the signal. */
+  /** Set by `signalOrBegin`: the run to begin if this one has stopped waiting for the signal. */
   readonly orBegin?: { readonly input: unknown; readonly version: number }
 }
 
@@ -110,7 +110,7 @@ export interface RequestEntry {
   readonly atMs: number
 }
 
-/** Stored under `replyKeyOf` its request. */
+/** Stored under the `replyKey` of its request. */
 export interface ReplyEntry {
   readonly type: 'reply'
   readonly value?: unknown
@@ -118,7 +118,10 @@ export interface ReplyEntry {
   readonly atMs: number
 }
 
-/** How far the calls of `flow.emit` and `flow.tag` have taken effect: all of earlier turns, and `count` of this one, or all without it. */
+/**
+ * Marks which calls of `flow.emit` and `flow.tag` are stored: all those of earlier turns, and the first `count` of this turn.
+ * Without `count`, the whole turn is stored.
+ */
 export interface EffectsEntry {
   readonly type: 'effects'
   readonly turn: number
@@ -144,7 +147,7 @@ export interface ParkedEntry {
   /** With the cause `code`: the call that the history has, and what the function did instead. */
   readonly expected?: string
   readonly got?: string
-  /** The last turn that counts as passed, if the function failed in a later one. */
+  /** The last turn that counts as executed, if the function failed in a later one. */
   readonly passedTo?: number
   /** The length of the journal that the worker had read, if the write did not depend on it. */
   readonly seen?: number
@@ -167,7 +170,7 @@ export type Entry =
   | ChildEntry
   | ParkedEntry
   | CommandEntry
-  /** Of `now`, `random`, `uuid`, `patched`, `onCancel` or the input's schema. */
+  /** The recorded value of `now`, `random`, `uuid`, `patched`, `onCancel` or the input's schema. */
   | {
       readonly type: 'value'
       readonly key: string
@@ -188,7 +191,10 @@ export type Entry =
       readonly isStrict?: true
       readonly deadlineAtMs?: number | undefined
     }
-  /** With a key: keeps the id of a signal that was read before `continueAsNew`. Without: the function has got every earlier completion. */
+  /**
+   * With a key, it deduplicates a message that was read before `continueAsNew`. Without one, it marks that the function has
+   * received every earlier completion.
+   */
   | { readonly type: 'read' }
   /** The tags have changed. A fork from before this point gets the previous ones. */
   | { readonly type: 'tagged'; readonly previous: JobTags }

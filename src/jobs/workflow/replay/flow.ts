@@ -64,7 +64,7 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
   const patches = new Map<string, boolean>()
   let ignoredCalls = 0
 
-  /** A rejection counts as handled, because the function may await the promise later, or after a suspension never. */
+  /** Rejections are marked as handled, because the function may await the promise later, or never if the run is suspended. */
   const call: MakeCall = (method, kind, name, planOf) => {
     if (!replay.admits(method, true)) return never()
     try {
@@ -111,7 +111,7 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
   ): Promise<never> {
     return call(method, 'child', name, (subject, key) => {
       const record = history.records.get(key)
-      // A copy from the time of the call. A child that has ended needs none.
+      // Copy the input at the time of the call, unless the child has already ended.
       const encoded = record?.end === undefined ? encodeValue(`input of ${subject}`, input) : 'null'
       const plan = childPlan(node, subject, target, encoded, given as never)
       if (record === undefined) checkBeginOptions(node, subject, plan.child?.options ?? {})

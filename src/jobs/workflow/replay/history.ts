@@ -1,6 +1,8 @@
 /**
- * The state of a run as a function of its journal. Workers, `find` and the operator commands all read it from here, so they
- * agree on questions of order, such as whether a cancel came before the pivot.
+ * The state of a run, built by applying its journal entries in order. Workers, `find` and the operator commands all use it, so
+ * they agree on questions of order, such as whether a cancel came before the pivot.
+ *
+ * Throughout the workflow code, `at` and names that end in `At` are positions in the journal. Times end in `Ms`.
  */
 import { FormatTooNewError } from '../../../errors.ts'
 import type { JobTags, JournalEntry } from '../../../ports/jobs/stored-job.ts'
@@ -50,7 +52,7 @@ export class History {
   readonly values: Map<string, ValueRecord> = new Map()
   /** Calls and values, in the order in which they were first stored. */
   readonly order: (CallRecord | ValueRecord)[] = []
-  /** In journal order. One is void if its record has another `endAt`. */
+  /** In journal order. A completion is superseded if its record has a different `endAt`. */
   readonly completions: Completion[] = []
   readonly messages: Map<number, StoredMessage> = new Map()
   /** The positions of replies, by their keys. */
@@ -60,7 +62,7 @@ export class History {
   /** Set by the cancel or failure that takes effect. Later completions are not delivered. */
   stop: { readonly at: number; readonly error?: JobError } | undefined
   parked: ParkedEntry | undefined
-  /** When the run was first parked for the reason for which it was parked last. */
+  /** The latest reason for parking, and when the run was first parked for it. */
   parkedSince: Pick<ParkedEntry, 'reason' | 'atMs'> | undefined
   /** The entries before `at` were copied from another run. */
   fork: (ForkedEntry & { readonly at: number }) | undefined
@@ -70,14 +72,14 @@ export class History {
   effects: EffectsEntry | undefined
   isExtended = false
   hasOutput = false
-  /** These two replace what was stored at `begin`. */
+  /** After a continuation or fork, `isStrict` and `deadlineAtMs` override the job's metadata. */
   isStrict: boolean | undefined
   deadlineAtMs: number | undefined
-  /** Of all entries together. */
+  /** The total length of all entries, in characters. */
   textLength = 0
   hasCompensations = false
   hasCleanup = false
-  /** Grows when an operator changes the past, so that a replay in memory is out of date. */
+  /** Incremented by each operator command, which invalidates any replay in memory. */
   revision = 0
   readonly #id: string
   readonly #codec: Pick<JobValues, 'decodeEntry'>
@@ -103,7 +105,7 @@ export class History {
     return this.#children.get(id)?.child?.id ?? id
   }
 
-  /** Whether the call is this run's to undo. */
+  /** Whether this run made the call, and must compensate it. A fork does not own the calls that it copied. */
   isOwn(record: CallRecord): boolean {
     return record.firstAt > (this.fork?.at ?? -1)
   }
@@ -129,7 +131,7 @@ export class History {
     return queue.all[queue.from]
   }
 
-  /** @param known the decoded entry, if the caller has it. */
+  /** @param decoded saves decoding, if the caller already has the entry. */
   append(stored: JournalEntry, known?: Entry): void {
     const entry = known ?? (this.#codec.decodeEntry(this.#id, stored) as Entry)
     const at = this.stored.length
@@ -345,7 +347,7 @@ export class History {
     else for (const record of records) record.reopen()
   }
 
-  /** The function may have made these calls only because of an error that is now taken back. */
+  /** The function may have made these calls only because of the error that an operator has now retried or skipped. */
   #loosenAfter(at: number): void {
     for (const record of this.order) record.isMovable ||= record.firstAt > at
   }

@@ -8,7 +8,7 @@ import { CallRecord, type Matchable, type ValueRecord } from './call-record.ts'
 import { cleanupPrefix, firstTurn, keyOf, partsOf } from './entries.ts'
 import type { History } from './history.ts'
 
-/** They have no number, and a deploy can add, move and remove them. */
+/** Markers are exempt from the order check, so a deploy can add, move and remove them. */
 const isMarker = (kind: string): boolean => kind === 'patched' || kind === 'onCancel'
 
 export class Matcher {
@@ -22,7 +22,7 @@ export class Matcher {
   readonly #reached = new Set<string>()
   readonly #unreached = new Map<string, CallRecord | ValueRecord>()
   #recordsSeen = 0
-  /** The position of the youngest call that has been reached. */
+  /** The highest journal position of a call that has been reached. */
   #reachedTo = -1
 
   /** @param isStrict `false` for a run that release 0.3 began, whose records can be in any order. */
@@ -53,7 +53,7 @@ export class Matcher {
     return number === undefined ? undefined : this.keyOf(kind, name, number)
   }
 
-  /** The key of a new call. Older sleeps and values of that name belong to calls that were removed, and are passed over. */
+  /** Returns the key for a new call. Stale sleeps and values of that name belong to calls that were removed, and are skipped. */
   match(kind: string, name: string): string {
     const { records, values } = this.#history
     const counted = `${kind}:${name}`
@@ -71,7 +71,7 @@ export class Matcher {
     }
   }
 
-  /** Takes back the match of a call that has halted the function. */
+  /** Undoes the match of a call that has halted the function. */
   forget(key: string): void {
     const record = this.#history.records.get(key)
     this.#reached.delete(key)
@@ -95,11 +95,11 @@ export class Matcher {
     return false
   }
 
-  /** The records without which the run must not go on. Call it when the function has caught up. */
+  /** Returns the required records that the function has not reached. Call it once the replay has caught up. */
   missing(): readonly (CallRecord | ValueRecord)[] {
     const missing: (CallRecord | ValueRecord)[] = []
     for (const record of this.unreached()) if (this.#isRequired(record)) missing.push(record)
-    // So that the cost of a step does not grow with the number of removed calls.
+    // Forget optional records, so that the cost of a step does not grow with the number of removed calls.
     if (missing.length === 0) this.#unreached.clear()
     return missing
   }

@@ -1,7 +1,9 @@
 /**
- * One execution of a workflow function against a history. It does no work and no I/O: it collects the calls that the function
- * makes, and settles them from stored completions, one in each turn and in journal order. A first execution gets its results the
- * same way, so a replay of the same code cannot differ from it. A replay of other code stops at the first difference.
+ * One execution of a workflow function against a history. It runs no steps and does no I/O. It collects the calls that the
+ * function makes, and settles them from stored completions, one in each turn and in journal order.
+ *
+ * A first execution gets its results in the same way, so a replay of the same code cannot differ from it. A replay of changed
+ * code stops at the first difference.
  */
 import { errorText } from '../../../errors/describe-error.ts'
 import {
@@ -32,9 +34,9 @@ import { Matcher } from './matcher.ts'
 import { cancelledError, thrownOf } from './stored-error.ts'
 import { Turns } from './turns.ts'
 
-/** Of calls and recorded values, between two `continueAsNew`. */
+/** The most calls and recorded values that a run may make without `continueAsNew`. */
 export const callsMax = 100_000
-/** So many turns share one iteration of the event loop. */
+/** The most turns in one iteration of the event loop. */
 const turnsMax = 256
 
 export interface ReplayOptions {
@@ -42,9 +44,9 @@ export interface ReplayOptions {
   readonly about: TurnListener['about']
   /** `false` for a run that release 0.3 began. */
   readonly isStrict: boolean
-  /** The last turn that counts as passed. */
+  /** The last turn that an earlier execution counts as having run. `flow.patched` depends on it. */
   readonly passedTo: number
-  /** Absent if no worker executes this replay. */
+  /** Called when the function continues outside a turn. Absent if no worker executes this replay. */
   readonly onStray?: (isTolerated: boolean) => void
 }
 
@@ -56,16 +58,16 @@ export class Replay {
   readonly turns: Turns
   readonly calls: Map<string, Call> = new Map()
   readonly pending: Set<Call> = new Set()
-  /** For the worker to take: new and aborted calls, and what to store if the function fits the history. */
+  /** The worker drains these two lists: new and aborted calls, and the writes to store if the function matches the history. */
   changed: Call[] = []
   unstored: PendingWrite[] = []
   /** In the order of their registration. */
   readonly cancelHandlers: (() => unknown)[] = []
   passedTo: number
   end: FunctionEnd | undefined
-  /** The function gets nothing more, and its calls have no effect. */
+  /** Once this is set, the function receives no more results, and its calls have no effect. */
   halted: Difference | undefined
-  /** Set if a step has made a flow call, and waits in vain for its result. */
+  /** Set if a step has made a flow call, whose promise will never settle. */
   blockedStep: Error | undefined
   /** Attempts of steps that have not returned, including those that timed out. */
   attemptsOpen = 0
@@ -139,7 +141,8 @@ export class Replay {
     const completions = this.#completions
     while (this.#isRunning) {
       if (this.pending.size === 0) {
-        // With no call pending, no order of completions is at stake, so the function may go on when it is ready.
+        // The function awaits something other than a flow call. With no call pending, that cannot reorder completions, so it
+        // is tolerated.
         if (!(await this.turns.awaitFunction(this.#onStray !== undefined))) this.halt(foreignAwait)
       } else if (completions.next() === undefined) return
       else await this.turns.run(Math.min(completions.left, turnsMax), () => this.#deliverNext())
@@ -162,8 +165,9 @@ export class Replay {
   }
 
   /**
-   * Whether a stopping run whose function differs cannot undo its work. It may not have reached what it must cancel or compensate.
-   * Or a call that it misses may be one of several with one name, so that the others have got the wrong results.
+   * Whether a cancelled or failed run, whose function differs from its history, cannot safely compensate. The function may not
+   * have reached a call that must be cancelled or compensated. Or a missing call may share its name with others, which then
+   * received the wrong results.
    */
   isUndoUnsafe(): boolean {
     const { history } = this
@@ -299,14 +303,14 @@ export class Replay {
     call.unlisten = () => signal.removeEventListener('abort', abort)
   }
 
-  /** The error of a step is no bug of the function, whatever its class. */
+  /** A step's error is not a bug in the workflow function, whatever its class. */
   #threw(error: unknown): void {
     if (!isProgrammingError(error) || this.failed.has(error)) this.finish({ kind: 'threw', error })
     else if (this.#isRunning && (this.turns.isActive || this.#stray()))
       this.halt(programmingError(error))
   }
 
-  /** The function has gone on outside a turn. @returns whether that is tolerated. */
+  /** @returns whether the function may continue. */
   #stray(): boolean {
     const isTolerated = this.turns.resume()
     if (!isTolerated) this.halt(foreignAwait)
@@ -362,7 +366,7 @@ export class Replay {
   }
 }
 
-/** By name, because a test runner can give the function another realm. */
+/** Compares names, because a test runner can run the function in another realm. */
 function isProgrammingError(error: unknown): boolean {
   try {
     const { name } = error as Error

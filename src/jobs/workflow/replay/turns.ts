@@ -1,6 +1,7 @@
 /**
- * Runs a workflow function in turns. A turn is one deferred callback and the microtasks that follow it. The callbacks of a batch run
- * back to back, so a turn contains nothing but the function, and whatever is left unhandled in a turn is the function's.
+ * Runs a workflow function in turns. A turn is one activation of the function: a deferred callback, which delivers one result,
+ * and the microtasks that follow it. The callbacks of a batch run back to back, so no other code runs during a turn, and any
+ * unhandled error in it belongs to the function.
  */
 import type { Timer } from '../../../runtime/clock.ts'
 import type { Runtime, TurnListener } from '../../../runtime/runtime.ts'
@@ -38,7 +39,7 @@ export class Turns implements TurnListener {
     this.unhandled.delete(promise)
   }
 
-  /** Calls `act` in each of `count` turns, which share one iteration of the event loop. */
+  /** Calls `action` in each of `count` turns, which share one iteration of the event loop. */
   run(count: number, act: () => unknown): Promise<void> {
     return new Promise((resolve) => {
       let left = count

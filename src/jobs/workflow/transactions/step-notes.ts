@@ -48,7 +48,7 @@ CREATE TABLE IF NOT EXISTS holdfast_workflow_step (
 export interface NoteKey {
   /** The namespace and the name of the workflow. */
   readonly scope: string
-  /** Of the step. */
+  /** The id of the step. */
   readonly id: string
   readonly run: string
 }
@@ -64,7 +64,7 @@ const insert = `INSERT INTO holdfast_workflow_step (scope, id, run, closed, resu
   VALUES (?, ?, ?, 0, '', ?)`
 const byKey = 'WHERE scope = ? AND id = ?'
 
-/** Locks the note until the transaction ends, and makes it if there is none. */
+/** Locks the step's row until the transaction ends, inserting it if necessary. */
 export function* lockNote(
   dialect: SqlDialect,
   { scope, id, run }: NoteKey,
@@ -85,7 +85,7 @@ export function* lockNote(
         values,
       }
   const note = { closed: Number(rows[0]?.closed), result: String(rows[0]?.result) }
-  // Holdfast never commits a blank note, so an older one was committed by the work of an attempt.
+  // Holdfast never commits a blank row, so an older one means that the user's work committed the transaction itself.
   if (note.closed === 0 && note.result === '' && Number(rows[0]?.at_ms) !== nowMs)
     throw endedByWorkError()
   return note
@@ -113,7 +113,7 @@ export function* notesBefore(
   return rows.map(({ id, run }) => ({ scope, id: textOf(id), run: textOf(run) }))
 }
 
-/** @param renewedAtMs keeps the notes, and makes them young again. */
+/** @param renewedAtMs if given, the rows get this timestamp instead of being deleted. */
 export function* purgeNotes(
   scope: string,
   ids: readonly string[],

@@ -1,6 +1,6 @@
 /**
- * `flow.transaction`: the work and a note with its result commit together in the user's database. If the process dies before the
- * journal has the result, the next attempt finds it in the note and does not call the work.
+ * Implements `flow.transaction`. The work and a row with its result commit together in the user's database. If the process
+ * dies before the journal has the result, the next attempt finds that row and does not repeat the work.
  */
 import { errorFields } from '../../../errors/describe-error.ts'
 import { throwIfRefusal } from '../../../errors/inner-outcome.ts'
@@ -46,9 +46,9 @@ export interface TransactionSteps {
   ): Promise<{ readonly result: unknown } | undefined>
 }
 
-/** A note is deleted when it is this old and its run has ended. Until then it also stops a worker that was paused. */
+/** A row is deleted when it is this old and its run has ended. Until then, it also fences off a worker that was paused. */
 const noteAgeMs = 7 * 86_400_000
-/** One transaction in so many looks for twice as many old notes. */
+/** After this many transactions, up to twice as many old rows are purged. */
 const purgeEvery = 100
 const conflictsMax = 20
 

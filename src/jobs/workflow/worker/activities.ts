@@ -1,5 +1,5 @@
 /**
- * What a worker has in flight for one run: attempts, and calls of the store for children. The run is suspended, parked or ended
+ * Tracks the work in flight for one run: step attempts, and store calls for children. The run is suspended, parked or ended
  * only when there is none.
  */
 import { createDeadline } from '../../../runtime/lifecycle/deadlines.ts'
@@ -55,7 +55,7 @@ export class Activities {
     for (const attempt of this.busy.values()) attempt?.abort(reason)
   }
 
-  /** Gives up those of the present attempts that are still running at this time. Their code may go on. */
+  /** Stops waiting at `atMs` for the current attempts that are still running then. Their code may continue. */
   abandonAt(atMs: number, reason: Error): void {
     this.#abandoning = { atMs, reason, attempts: [...this.busy.values()] }
   }

@@ -28,7 +28,7 @@ import { callIdOf, type RunContext } from './run-context.ts'
 
 type Mutable<Type> = { -readonly [Key in keyof Type]: Type[Key] }
 
-/** These are the limits of sagas. */
+/** Sagas have the same limits. */
 export const crashesMax = 10
 const attemptsBeforePivot = 5
 const attemptsBeforeParking = 30
@@ -337,7 +337,7 @@ export class Attempt {
     this.#report(thrown, { attemptsMax })
   }
 
-  /** Whether an attempt at a transaction has committed. Afterwards none can. */
+  /** Finds out whether any attempt's transaction has committed, and prevents them from committing later. */
   async #lookUp(): Promise<{ readonly result: unknown } | 'rolled-back' | 'unknown'> {
     try {
       return (

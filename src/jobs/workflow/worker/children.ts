@@ -11,12 +11,12 @@ import { persistently, type RunContext } from './run-context.ts'
 
 export interface Children {
   begin(calls: readonly Call[]): Promise<void>
-  /** After a crash: begins those that were named but not added. */
+  /** After a crash, begins the children that the journal names but the store does not have. */
   beginIfAbsent(calls: readonly Call[]): Promise<void>
   cancel(calls: readonly Call[]): Promise<void>
 }
 
-/** So many calls of the store are in flight together. */
+/** The most store calls in flight at once. */
 const batchMax = 500
 
 async function inBatches(

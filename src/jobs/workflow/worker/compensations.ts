@@ -20,12 +20,12 @@ export class Compensations {
   readonly #execution: Execution
   readonly #journal: Journal
   readonly #activities: Activities
-  /** The next is the last. */
+  /** A stack: the last call is compensated next. */
   readonly #calls: Call[]
   /** The last worker may have been lost during the next compensation. */
   #isInDoubt: boolean
 
-  /** Make it when no step is running and no child is open. */
+  /** Requires that no step is running and no attached child is unfinished. */
   constructor(context: RunContext, execution: Execution, journal: Journal, activities: Activities) {
     const { replay } = execution
     const { records } = replay.history

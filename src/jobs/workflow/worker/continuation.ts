@@ -14,7 +14,7 @@ export interface Continuation {
   readonly signalAt?: number
 }
 
-/** The ids of so many signals that were read are kept, and as many requests with their replies. */
+/** How many ids of consumed signals, and how many requests with their replies, are carried over for deduplication. */
 const keptMax = 100
 const repliesLengthMax = 1_000_000
 /** Younger replies are all kept, because their callers may not have read them. */

@@ -74,7 +74,8 @@ export async function startExecution(
 ): Promise<Execution> {
   const { schema } = context.definition
   if (schema !== undefined && !history.values.has(inputKey)) {
-    // Once for a run: a default of the schema must not change, and a rule such as "in the future" must not fail a replay.
+    // Validate once for each run: a schema's default must not change, and a rule such as "in the future" must not fail a
+    // replay.
     const subject = `input of ${context.core.subject}`
     const input = storedInput(context, history)
     const { checked } = await checkInput(schema, input, subject, valueLengthMax)

@@ -1,11 +1,10 @@
 /**
- * The ways in which a worker gives up a run: it suspends, parks, continues or ends it. None may miss a signal, a cancel or the end of
- * a child, so each write holds only if the journal is as the worker has seen it. A steady stream of signals would defeat that for
- * ever, so each exit has a way around it:
- *
- * - a continuation keeps the later entries;
- * - after `missesMax` tries, a suspension or parking is written anyway, and the run is due again soon;
- * - after as many, the segment closes the run to signals before it ends it.
+ * The ways in which a worker ends its lease on a run: it suspends, parks, continues or ends the run. No exit may miss a
+ * signal, a cancel or a child's result, so each write is conditional on the journal's length. A steady stream of signals could
+ * make that conflict forever, so each exit has a fallback:
+ * - A continuation keeps the later entries.
+ * - After `conflictsMax` conflicts, a suspension or parking is written unconditionally, and the run is due again soon.
+ * - After as many conflicts, the segment closes the run to signals before it ends it.
  */
 import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -23,7 +22,7 @@ export type Exit =
   | {
       readonly kind: 'suspend'
       readonly untilMs: number
-      /** It has had its turn, and goes behind the other runs. */
+      /** The run has used its time slice, and is queued behind the other runs. */
       readonly isYielding?: boolean
     }
   | { readonly kind: 'park'; readonly parking: Parking }
@@ -37,9 +36,9 @@ export type Exit =
     }
 
 export interface LeaveOptions {
-  /** To store. Above 0, the next worker treats open steps as interrupted. */
+  /** The attempt count to store. If it is above 0, the next worker treats unfinished steps as interrupted. */
   readonly attempt: number
-  /** How often the journal has grown before the write. */
+  /** How many exits have failed because the journal had grown. */
   readonly misses: number
   readonly progress?: string | undefined
   /** The last turn that the function has run. */
@@ -68,7 +67,7 @@ export async function leave(
   if (exit.kind === 'park') return park(context, history, exit.parking, options)
   if (exit.kind === 'suspend') {
     const inMs = Math.min(neverMs, Math.max(0, Math.ceil(exit.untilMs - nowMs)))
-    // The end of a child leaves no sign of whether the function has got it, and `flow.patched` must know.
+    // A child's entry does not show whether the function has received it, which `flow.patched` needs to know.
     const entries =
       turn > history.passedTo
         ? [core.values.encodeEntry(about.id, 'a marker', { type: 'read' })]
@@ -107,8 +106,8 @@ async function release(
 }
 
 /**
- * How a run whose function has returned is left. A `signalOrBegin` that came after the function had given up waiting for it
- * counts as if it had come after the end, so it begins the run afresh.
+ * Chooses the exit for a function that has returned. A `signalOrBegin` that arrived after the function stopped waiting for it
+ * is treated as arriving after the end, so it restarts the run.
  */
 export function exitAtReturn({ meta }: RunContext, replay: Replay, end: StoredEnd): Exit {
   const { history } = replay

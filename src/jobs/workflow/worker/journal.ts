@@ -13,7 +13,6 @@ import type { EffectsEntry, Entry, PendingWrite } from '../replay/entries.ts'
 import type { History } from '../replay/history.ts'
 import { persistently, type RunContext } from './run-context.ts'
 
-/** Of one write. */
 const countMax = 500
 const lengthMax = 1_000_000
 
@@ -36,17 +35,17 @@ interface Queued {
 }
 
 export class Journal {
-  /** For the next write. */
+  /** The status and progress to store with the next write. */
   status: ClaimWrite['status']
   progress: string | undefined
   readonly #context: RunContext
   readonly #history: History
   #queue: Queued[] = []
   #tags: JobTags
-  /** Whether the entry `extended` is on its way, without and with `hasOutput`. */
+  /** Whether an `extended` entry has been queued, and whether one with `hasOutput` has. */
   #isExtended = false
   #hasOutput = false
-  /** The count of leases is set back by the first result, so it counts crashes without progress. */
+  /** The first stored result resets the attempt count, which therefore counts crashes without progress. */
   #isCountingCrashes: boolean
 
   constructor(context: RunContext, history: History) {
@@ -184,8 +183,8 @@ export class Journal {
   }
 
   /**
-   * Narrows a refused write down; the claim has reported it. Refused progress, tags and values of streams are dropped, and a refused
-   * result, reply or error is replaced by the server's reason.
+   * Bisects a refused write, which the claim has already reported. Refused progress, tags and stream values are dropped. A
+   * refused result, reply or error is replaced by the server's reason.
    */
   async #writeAfterRefusal(cause: unknown, count: number, progress?: string): Promise<number> {
     if (progress !== undefined) return count === 0 ? 0 : this.#write(count)

@@ -1,6 +1,6 @@
 /**
- * Caches the executions of long runs after their suspension. A parent of 10,000 children wakes many times, and replaying it each
- * time would be quadratic. A kept execution holds no lease: it reads what has been stored since, like any replay.
+ * Caches the executions of long runs while they are suspended. A parent of 10,000 children wakes many times, and replaying it
+ * each time would take quadratic time. A cached execution holds no lease, and catches up from the journal like any replay.
  */
 import type { JournalEntry, StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -17,7 +17,7 @@ export interface Resumed {
 
 export interface KeptExecutions {
   has(id: string): boolean
-  /** Removes it, and returns it if its history is still the beginning of the stored journal. */
+  /** Removes the run's execution from the cache, and returns it if its history is still a prefix of the stored journal. */
   take(context: RunContext): Promise<Resumed | undefined>
   keep(job: StoredJob, execution: Execution): void
   clear(): void
@@ -26,7 +26,7 @@ export interface KeptExecutions {
 /** A shorter journal is replayed in about the time of a round trip. */
 const entriesMin = 32
 const keepMs = 60_000
-/** Of all workflows of a node. The count limits what their functions hold in variables, which cannot be measured. */
+/** Shared by all workflows of a node. The count bounds the memory in the functions' variables, which cannot be measured. */
 const limits = { sizeBytes: 128 * 2 ** 20, count: 2_000 } as const
 /** Heap in use, as `bench/jobs/long-runs.mjs` shows it. */
 const bytesPer = { execution: 16_000, entry: 600, character: 2 } as const
@@ -63,7 +63,7 @@ export function keptExecutions(core: JobClient): KeptExecutions {
     return kept
   }
 
-  /** At random: of runs that wake in turn, the least recently used is the one that is needed next. */
+  /** Evicts at random. When runs wake in rotation, the least recently used one is the one needed next. */
   function makeRoom(sizeBytes: number): void {
     const { all } = budget
     while (all.size >= limits.count || budget.sizeBytes + sizeBytes > limits.sizeBytes) {

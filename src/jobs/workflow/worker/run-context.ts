@@ -18,7 +18,7 @@ export interface RunContext extends ReplayedRun {
   readonly meta: JobMeta
   readonly deadlines: Deadlines
   readonly transactions: TransactionSteps
-  /** It ends when the steps that the last worker may have been running are recorded as interrupted. */
+  /** Cleared once the steps that the last worker may have been running are recorded as interrupted. */
   isInDoubt: boolean
 }
 
@@ -31,9 +31,9 @@ const hashKey = new Uint8Array(32)
 const escaped = (text: string): string => text.replace(/[%/#@]/g, encodeURIComponent)
 
 /**
- * The id of a step or child: `expense/claim-7/reserve@mjx3k2a1`. The part after `@` tells a run from an earlier one with the same
- * id. Other systems store it, so its form never changes.
- * @param retries of a child by an operator: each needs a new job.
+ * Builds the id of a step or child, such as `expense/claim-7/reserve@mjx3k2a1`. The part after `@` distinguishes the run from
+ * an earlier one with the same id. Other systems store these ids, so the format never changes.
+ * @param retries how often an operator has retried the child. Each retry needs a new job.
  */
 export function callIdOf(context: RunContext, history: History, key: string, retries = 0): string {
   const { name, number, kind, isCleanup } = partsOf(key)

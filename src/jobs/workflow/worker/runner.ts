@@ -1,6 +1,6 @@
 /**
- * Takes up a run that a worker has leased: finds its version, reads its journal, and executes a segment. A run that this process
- * cannot execute is released with a delay and reported.
+ * Executes a leased run: finds its version, reads its journal, starts the replay, and runs a segment. A run that this process
+ * cannot execute is reported, and released with a delay.
  */
 
 import { errorFields, errorText } from '../../../errors/describe-error.ts'
@@ -47,7 +47,7 @@ export function runnerOf(core: JobClient, definitions: ReadonlyMap<number, Defin
   const blocked = new Set<string>()
   const reportedAtMs = new Map<string, number>()
 
-  /** Many runs can have the same trouble, and each comes back, so it is reported once a minute. */
+  /** Many runs can be skipped repeatedly for one cause, so each cause is reported once a minute. */
   async function passOn(
     claim: Claim,
     cause: string,
@@ -144,7 +144,10 @@ export function runnerOf(core: JobClient, definitions: ReadonlyMap<number, Defin
   }
 }
 
-/** Gives up a run without a segment. @returns `false` if `exitOf` gives no exit, which it is asked after each change. */
+/**
+ * Ends the lease without running a segment. `chooseExit` is called again after each conflict.
+ * @returns `false` if it chooses no exit.
+ */
 async function leaveUnexecuted(
   context: RunContext,
   history: History,

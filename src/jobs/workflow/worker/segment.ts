@@ -1,7 +1,11 @@
 /**
- * One segment of a run: from taking its lease to suspending, parking or ending it. The loop stores what has happened, lets the
- * workflow function catch up, checks that it fits the history, and only then starts what it has asked for. The function is never
- * told of a suspension or a cancel: its promises just do not settle.
+ * A segment is the execution of a run under one lease. `#advance` repeats these steps until it returns an exit:
+ * 1. Store the results of finished steps, and read what other processes have appended.
+ * 2. Deliver the stored results to the workflow function.
+ * 3. Check that the function's calls match the history. If they do not, the run will be parked.
+ * 4. Start the steps, timers and children that the function has called.
+ * 5. Wait for work in flight. If there is none, compensate or choose an exit: suspend, park, continue or end.
+ * The function is never told of a suspension or a cancel. Its promises just never settle.
  */
 import { isRefusedValue } from '../../../drivers/shared/batcher.ts'
 import { errorFields, errorText } from '../../../errors/describe-error.ts'
@@ -25,7 +29,7 @@ import { deadlineOf, type RunContext } from './run-context.ts'
 const lingerMs = 100
 /** It is not known which step has made a flow call and will never end, so the others get this long. */
 const blockedStepGraceMs = 1_000
-/** After the run's timeout, for steps that ignore their signal. */
+/** How long steps that ignore their signal may continue after the run has timed out. */
 const timeoutGraceMs = 3_000
 
 export class Segment {
@@ -40,9 +44,9 @@ export class Segment {
   #hasSeenEnd = false
   #hasSeenStop = false
   #hasTimedOut = false
-  /** Of a function that has returned. */
+  /** Set once the function has returned. */
   #result: StoredEnd | undefined
-  /** Of a function that has thrown. */
+  /** Set once the function has thrown. */
   #failure: { readonly thrown: unknown } | undefined
 
   constructor(context: RunContext, journal: Journal, execution: Execution) {
@@ -77,7 +81,7 @@ export class Segment {
         if (await this.#leave(exit, misses))
           return exit.kind === 'suspend' && !claim.isDraining ? this.#execution : undefined
         misses += 1
-        // No other status refuses signals. It lasts for the two round trips until the end.
+        // Block further signals for the two round trips until the end. Only this status does that.
         if (exit.kind === 'end' && misses >= missesMax) journal.status = 'compensating'
         else await journal.read()
       }
@@ -146,7 +150,7 @@ export class Segment {
     }
     this.#onStop()
     if (!isParking && (difference === undefined || replay.stop === undefined)) this.#storeEffects()
-    // While the function differs, its pending calls are those of other code than the one that crashed.
+    // While the function differs from the history, its pending calls are not those that the crashed worker was running.
     if (
       context.isInDoubt &&
       !isParking &&
@@ -191,7 +195,10 @@ export class Segment {
     }
   }
 
-  /** An operator has changed the past while this worker was checking a parked run. Nothing is running. */
+  /**
+   * Replays from the start, because an operator's command arrived while this worker was checking a parked run. No step is
+   * running.
+   */
   async #restart(): Promise<void> {
     const context = this.#context
     this.#execution.host.journal = undefined
@@ -271,7 +278,7 @@ export class Segment {
     return true
   }
 
-  /** A pivot that is still running may yet refuse, so this is asked after every change. */
+  /** A running pivot may still be refused, so this is checked after every change. */
   #failIfFinal(nowMs: number): void {
     const history = this.#history
     if (this.#failure === undefined || history.stop !== undefined || history.isPastPivot) return
@@ -342,7 +349,10 @@ export class Segment {
     return { kind: 'end', end: core.values.encodeEnd(about.id, { status: 'cancelled' }) }
   }
 
-  /** Parks at the call whose error ended the function. `retry` also takes back failures that the function has not seen. */
+  /**
+   * Parks at the call whose error ended the function. It also lists failures that the function has not seen, so that `retry`
+   * reopens them too.
+   */
   #parkingAfter(thrown: unknown): Parking {
     const { replay } = this.#execution
     const call = replay.failed.get(thrown) ?? replay.lastFailed

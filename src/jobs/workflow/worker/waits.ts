@@ -14,9 +14,9 @@ interface Timer {
 
 /** What `settle` has found, besides the entries that it has added. */
 export interface Settled {
-  /** Their backoff is over. */
+  /** The steps whose backoff is over. */
   readonly steps: readonly Call[]
-  /** A wait can consume a message, or has. */
+  /** Whether a wait has consumed a message, or could have. */
   readonly hasMessage: boolean
 }
 
@@ -29,7 +29,7 @@ export class Waits {
   readonly #messageWaits = new Set<Call>()
   /** No timer is due before this. */
   #earliestMs = Number.POSITIVE_INFINITY
-  /** An aborted wait gives its message back. Until that is stored, a later wait would take the wrong one. */
+  /** An aborted wait releases its message. Until that is stored, a later wait would consume the wrong one. */
   #isReturning = false
 
   constructor(history: History) {
@@ -40,7 +40,7 @@ export class Waits {
     return this.#earliestMs
   }
 
-  /** Exact, and linear in the number of timers. */
+  /** Recomputes the exact earliest due time, by scanning all timers. */
   nextDueMs(): number {
     this.#earliestMs = Number.POSITIVE_INFINITY
     for (const [call, { dueAtMs }] of this.#timers) {
@@ -66,7 +66,7 @@ export class Waits {
     this.#earliestMs = Number.POSITIVE_INFINITY
   }
 
-  /** Takes in a sleep or wait that is new or has been aborted. */
+  /** Registers a new sleep or wait, or ends an aborted one. */
   examine(call: Call, journal: Journal, nowMs: number): void {
     const { key, plan } = call
     const record = this.#history.records.get(key)
