@@ -34,7 +34,7 @@ type HandlerOutcome =
 /** A job that this process cannot decode is delayed by half of its age, in the hope that another process can. */
 const skipDelayMs = { min: 1_000, max: 60_000, share: 0.5 } as const
 
-export async function attempt(config: ConsumerConfig, claim: Claim): Promise<void> {
+export async function runAttempt(config: ConsumerConfig, claim: Claim): Promise<void> {
   const { core, events } = config
   const { node, name } = core.options
   const { runtime, observer } = node

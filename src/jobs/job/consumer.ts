@@ -11,7 +11,7 @@ import { createDeadlines } from '../../runtime/lifecycle/deadlines.ts'
 import type { JobClient } from '../core/internal-types.ts'
 import { attemptAliases, attemptNames, checkAttemptOptions } from '../core/options.ts'
 import { createWorker, type JobWorker } from '../core/worker/worker.ts'
-import { attempt } from './attempt.ts'
+import { runAttempt } from './attempt.ts'
 import type { ConsumerConfig, JobEmitter } from './attempt-plan.ts'
 import { beforeRetry } from './crashes.ts'
 import { defaultBackoff } from './failure.ts'
@@ -82,7 +82,7 @@ export function createConsumer(
     ttlMs,
     attemptsMax,
     versions: () => [{ version: definition.version ?? 1 }],
-    work: (claim) => attempt(config, claim),
+    work: (claim) => runAttempt(config, claim),
     beforeRetry: (claim) => beforeRetry(config, claim),
     open: threads?.check,
     async close() {

@@ -18,9 +18,14 @@ import type { DueTimes } from '../../primitives/cron/due-times.ts'
 import { type NextDue, nextDue } from '../../primitives/cron/next-due.ts'
 import { durationMaxMs } from '../core/options.ts'
 import { decodeValue } from '../core/values.ts'
-import { overlapWait } from './overlap.ts'
-import type { RunnerPlan } from './plan.ts'
-import { dueMsOf, jobOptionsOf, parsedSchedule, type StoredSchedule } from './stored-schedule.ts'
+import { resolveOverlap } from './overlap.ts'
+import type { ScheduleSetConfig } from './plan.ts'
+import {
+  parseDueMs,
+  parseSchedule,
+  pickJobOptions,
+  type StoredSchedule,
+} from './stored-schedule.ts'
 
 /** The next state of the record. Without `dueInMs`, it stays leased because its job is pending. */
 interface Decision {
@@ -28,19 +33,19 @@ interface Decision {
   readonly dueInMs?: number | 'never'
 }
 
-const silencedRetryMs = 10_000
+const aheadOfClockRetryMs = 10_000
 
-export const dueIn = (atMs: number | undefined, nowMs: number): number | 'never' =>
+export const toDueInMs = (atMs: number | undefined, nowMs: number): number | 'never' =>
   atMs === undefined ? 'never' : Math.min(durationMaxMs, Math.max(0, Math.ceil(atMs - nowMs)))
 
 /** Stops at the first conflict: the process that changed the record has also set its due time. */
-export async function advance(
-  plan: RunnerPlan,
+export async function advanceSchedule(
+  config: ScheduleSetConfig,
   records: RecordStore,
   { key, value, version }: StoredRecord,
 ): Promise<void> {
-  const { node, subject, space, timesOf } = plan
-  let schedule = parsedSchedule(subject, value)
+  const { node, subject, space, timesOf } = config
+  let schedule = parseSchedule(subject, value)
   let expected: bigint | undefined = version
   const times = timesOf(schedule.timing, schedule.throughMs - 1)
   const put = (from: bigint, { schedule: next, ...due }: Decision) =>
@@ -54,12 +59,12 @@ export async function advance(
     })
 
   if (!schedule.isPending) {
-    const decision = await decide(plan, key, schedule, times)
+    const decision = await decide(config, key, schedule, times)
     expected = await put(expected, decision)
     schedule = decision.schedule
     if (expected === undefined || !schedule.isPending) return
   }
-  await begin(plan, key, schedule)
+  await beginJob(config, key, schedule)
   const nowMs = node.runtime.clock.wallMs()
   const nextMs = schedule.isPaused ? undefined : times.next(cursorOf(schedule, nowMs))
   await put(expected, {
@@ -68,34 +73,34 @@ export async function advance(
     dueInMs:
       schedule.requestedAtMs !== undefined || isBlockedByClockSkew(schedule, times, nowMs)
         ? 0
-        : dueIn(nextMs, nowMs),
+        : toDueInMs(nextMs, nowMs),
   })
 }
 
 async function decide(
-  plan: RunnerPlan,
+  config: ScheduleSetConfig,
   key: string,
   stored: StoredSchedule,
   times: DueTimes,
 ): Promise<Decision> {
-  const nowMs = Math.floor(plan.node.runtime.clock.wallMs())
-  const schedule = checkedAgainstClock(plan, key, stored, times, nowMs)
+  const nowMs = Math.floor(config.node.runtime.clock.wallMs())
+  const schedule = checkClock(config, key, stored, times, nowMs)
   const { isPaused, requestedAtMs } = schedule
   const cursorMs = cursorOf(schedule, nowMs)
-  const { dueMs, atMs }: NextDue = isPaused ? {} : nextDue(times, plan.missed, cursorMs, nowMs)
-  const through = (toMs: number | undefined): StoredSchedule =>
+  const { dueMs, atMs }: NextDue = isPaused ? {} : nextDue(times, config.missed, cursorMs, nowMs)
+  const advanceTo = (toMs: number | undefined): StoredSchedule =>
     toMs === undefined
       ? schedule
       : { ...schedule, ...advancePosition(schedule, toMs, nowMs, times) }
   const runMs = dueMs ?? requestedAtMs
   if (runMs === undefined) {
     // This process's clock may be the wrong one, so let other processes try soon.
-    const isDoubtful = !isPaused && isBlockedByClockSkew(schedule, times, nowMs)
-    const dueInMs = isDoubtful ? silencedRetryMs : dueIn(atMs, nowMs)
-    return { schedule: through(times.last(cursorMs, nowMs)), dueInMs }
+    const isAheadOfClock = !isPaused && isBlockedByClockSkew(schedule, times, nowMs)
+    const dueInMs = isAheadOfClock ? aheadOfClockRetryMs : toDueInMs(atMs, nowMs)
+    return { schedule: advanceTo(times.last(cursorMs, nowMs)), dueInMs }
   }
   const firstMs = times.next(cursorMs) ?? nowMs
-  const wait = await overlapWait(plan, {
+  const wait = await resolveOverlap(config, {
     key,
     schedule,
     nowMs,
@@ -104,14 +109,18 @@ async function decide(
   })
   if (wait !== undefined)
     return { schedule: { ...schedule, stopping: wait.stopping }, dueInMs: wait.inMs }
-  const pending = { lastId: idOf(plan, key, runMs), previousId: schedule.lastId, isPending: true }
+  const pending = {
+    lastId: buildJobId(config, key, runMs),
+    previousId: schedule.lastId,
+    isPending: true,
+  }
   return {
-    schedule: { ...through(dueMs), ...pending, requestedAtMs: undefined, stopping: undefined },
+    schedule: { ...advanceTo(dueMs), ...pending, requestedAtMs: undefined, stopping: undefined },
   }
 }
 
-function checkedAgainstClock(
-  { node, name }: RunnerPlan,
+function checkClock(
+  { node, name }: ScheduleSetConfig,
   key: string,
   schedule: StoredSchedule,
   times: DueTimes,
@@ -122,7 +131,7 @@ function checkedAgainstClock(
     schedule,
     times,
     nowMs,
-    lastId === undefined ? [] : [dueMsOf(lastId)],
+    lastId === undefined ? [] : [parseDueMs(lastId)],
   )
   if (position === undefined && !isBlockedByClockSkew(schedule, times, nowMs)) return schedule
   const event = position === undefined ? 'scheduleAheadOfClock' : 'scheduleClockRecovered'
@@ -130,21 +139,23 @@ function checkedAgainstClock(
   return { ...schedule, ...position }
 }
 
-function idOf({ node, name }: RunnerPlan, key: string, dueMs: number): string {
-  const whole = `${encodeURIComponent(name)}/${key}${node.runtime.idSuffix ?? ''}`
-  const short =
-    whole.length <= 170 ? whole : node.runtime.cryptography.hmac(new Uint8Array(32), whole)
-  return `${short}@${new Date(dueMs).toISOString()}`
+function buildJobId({ node, name }: ScheduleSetConfig, key: string, dueMs: number): string {
+  const fullPrefix = `${encodeURIComponent(name)}/${key}${node.runtime.idSuffix ?? ''}`
+  const prefix =
+    fullPrefix.length <= 170
+      ? fullPrefix
+      : node.runtime.cryptography.hmac(new Uint8Array(32), fullPrefix)
+  return `${prefix}@${new Date(dueMs).toISOString()}`
 }
 
-async function begin(
-  { node, name, target }: RunnerPlan,
+async function beginJob(
+  { node, name, target }: ScheduleSetConfig,
   key: string,
   schedule: StoredSchedule,
 ): Promise<void> {
   const { lastId: id = '', version } = schedule
   const { core } = target
-  const options = { id, ...jobOptionsOf(schedule) }
+  const options = { id, ...pickJobOptions(schedule) }
   try {
     const input = decodeValue(schedule.input)
     // A job's worker upgrades an old input. A workflow begins on its present version.
@@ -153,7 +164,7 @@ async function begin(
         ? core.prepare(input, options, { version })
         : await target.prepare(input, options),
     )
-    const lagMs = Math.max(0, node.runtime.clock.wallMs() - dueMsOf(id))
+    const lagMs = Math.max(0, node.runtime.clock.wallMs() - parseDueMs(id))
     node.observer.measure('scheduleLagMs', lagMs, { name })
   } catch (error) {
     // The job was already begun, and `set` has changed the input since.

@@ -15,12 +15,12 @@ export async function rememberLastJob(
   { key, value }: StoredRecord,
   getJob: (id: string) => Promise<StoredJob | undefined>,
 ): Promise<boolean> {
-  const { lastId, isPending } = fieldsOf(value)
+  const { lastId, isPending } = parseLastJob(value)
   if (lastId === undefined) return true
   // Deleting must work while the job store is down, so a failed lookup counts as unfinished.
-  const isOver = (job: StoredJob | undefined): boolean =>
+  const isFinished = (job: StoredJob | undefined): boolean =>
     job === undefined ? !isPending : hasEnded(job.status)
-  if (await getJob(lastId).then(isOver, () => false)) return true
+  if (await getJob(lastId).then(isFinished, () => false)) return true
   const space = spaceOf(name)
   const expected = (await records.get(space, key))?.version ?? 'absent'
   const write = { space, key, expected, value: JSON.stringify({ lastId }) } as const
@@ -33,24 +33,24 @@ export interface InheritedJob {
   forget(): Promise<void>
 }
 
-export async function inheritedJob(
+export async function findInheritedJob(
   records: RecordStore,
   name: string,
   key: string,
 ): Promise<InheritedJob | undefined> {
   const space = spaceOf(name)
-  const found = await records.get(space, key)
-  if (found === undefined) return undefined
+  const record = await records.get(space, key)
+  if (record === undefined) return undefined
   const ignore = (): void => {} // a leftover record is harmless, and expires
   return {
-    lastId: fieldsOf(found.value).lastId,
+    lastId: parseLastJob(record.value).lastId,
     forget: () =>
-      records.put({ space, key, expected: found.version, expiresInMs: 0 }).then(ignore, ignore),
+      records.put({ space, key, expected: record.version, expiresInMs: 0 }).then(ignore, ignore),
   }
 }
 
 /** A record that cannot be read must still be deletable. */
-function fieldsOf(value: string): { readonly lastId?: string; readonly isPending?: boolean } {
+function parseLastJob(value: string): { readonly lastId?: string; readonly isPending?: boolean } {
   try {
     const { lastId, isPending } = JSON.parse(value)
     return typeof lastId === 'string' ? { lastId, isPending } : {}

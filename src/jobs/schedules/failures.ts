@@ -7,36 +7,41 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import type { SharedOptions } from '../core/types.ts'
 
-type Marking = SharedOptions & { readonly node: HoldfastNode; readonly name: string }
+type MarkerOptions = SharedOptions & { readonly node: HoldfastNode; readonly name: string }
 
 const space = 'schedule-failures'
-const keptMs = 14 * 86_400_000
+const markerTtlMs = 14 * 86_400_000
 const pageSize = 1_000
 const pagesMax = 20
 /** `SET/KEY@TIME`. The first part is a digest if it would be long. */
 const scheduledId = /^(.+)@\d{4}-\d\d-\d\dT[\d:.]{12}Z$/s
 
 /** Does nothing if no schedule began the job, or if the job is retained for as long as a marker. */
-export function markFailure(options: Marking, id: string, retainMs: number): void {
+export function markFailure(options: MarkerOptions, id: string, retainMs: number): void {
   const { node, name, retainedMax, retainedFailedMax = retainedMax } = options
-  if (retainMs >= keptMs && retainedFailedMax === undefined) return
+  if (retainMs >= markerTtlMs && retainedFailedMax === undefined) return
   const key = scheduledId.exec(id)?.[1]
   if (key !== undefined)
-    node.runtime.tasks.spawn(`the mark of "${id}"`, () => store(node, name, key, id))
+    node.runtime.tasks.spawn(`the mark of "${id}"`, () => storeMarker(node, name, key, id))
 }
 
-async function store(node: HoldfastNode, name: string, key: string, id: string): Promise<void> {
+async function storeMarker(
+  node: HoldfastNode,
+  name: string,
+  key: string,
+  id: string,
+): Promise<void> {
   try {
     const records = await (node.hasEngine('records')
       ? node.port('records')
       : node.sharedPort?.('records'))
-    const found = await records?.get(space, key)
+    const marker = await records?.get(space, key)
     const value = JSON.stringify(id)
     // Ids sort by their due time. After a conflict, another job of this schedule has been marked.
-    if (found !== undefined && found.value >= value) return
+    if (marker !== undefined && marker.value >= value) return
     await records?.put({
-      ...{ space, key, value, expiresInMs: keptMs },
-      expected: found?.version ?? 'absent',
+      ...{ space, key, value, expiresInMs: markerTtlMs },
+      expected: marker?.version ?? 'absent',
     })
   } catch (error) {
     node.observer.event('scheduleFailureNotStored', { name, id, ...errorFields(error) })
@@ -44,14 +49,14 @@ async function store(node: HoldfastNode, name: string, key: string, id: string):
 }
 
 /** Returns the job ids in the first 20,000 markers of all sets. */
-export async function failedJobIds(records: RecordStore): Promise<Set<string>> {
+export async function readFailedJobIds(records: RecordStore): Promise<Set<string>> {
   const ids = new Set<string>()
   let after: string | undefined
   for (let pages = 0; pages < pagesMax; pages += 1) {
-    const found = await records.list(space, { limit: pageSize, ...(after && { after }) })
-    for (const { value } of found) ids.add(JSON.parse(value))
-    if (found.length < pageSize) break
-    after = found.at(-1)?.key
+    const page = await records.list(space, { limit: pageSize, ...(after && { after }) })
+    for (const { value } of page) ids.add(JSON.parse(value))
+    if (page.length < pageSize) break
+    after = page.at(-1)?.key
   }
   return ids
 }

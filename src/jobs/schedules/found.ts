@@ -7,43 +7,46 @@ import type { StoredRecord } from '../../ports/record-store.ts'
 import { cursorOf } from '../../primitives/cron/clock-gaps.ts'
 import { decodeValue } from '../core/values.ts'
 import type { FoundSchedule } from './contract.ts'
-import type { RunnerPlan } from './plan.ts'
-import { jobOptionsOf, parsedSchedule } from './stored-schedule.ts'
+import type { ScheduleSetConfig } from './plan.ts'
+import { parseSchedule, pickJobOptions } from './stored-schedule.ts'
 
-export function shown(
-  { node, subject, target, timesOf }: RunnerPlan,
+export function toScheduleView(
+  { node, subject, target, timesOf }: ScheduleSetConfig,
   { key, value }: StoredRecord,
 ): FoundSchedule<unknown> {
-  const schedule = parsedSchedule(subject, value)
+  const schedule = parseSchedule(subject, value)
   const { timing, version = 1, throughMs, lastId, isPaused } = schedule
   const cursorMs = cursorOf(schedule, node.runtime.clock.wallMs())
   const nextMs = isPaused ? undefined : timesOf(timing, throughMs - 1).next(cursorMs)
-  const found = {
+  const view = {
     key,
     ...('everyMs' in timing ? { everyMs: timing.everyMs } : timing),
     input: decodeValue(schedule.input),
-    ...jobOptionsOf(schedule),
+    ...pickJobOptions(schedule),
     next: nextMs === undefined ? undefined : new Date(nextMs),
     ...(lastId !== undefined && { lastId }),
     ...(isPaused && { isPaused }),
   }
-  if (target.upgrade === undefined) return found
+  if (target.upgrade === undefined) return view
   try {
-    return { ...found, input: target.upgrade(found.input, version) }
+    return { ...view, input: target.upgrade(view.input, version) }
   } catch (error) {
     // The timing is still useful, but the caller must not write this input back as the current version.
     const get = (): never => {
       throw error
     }
-    return Object.defineProperty(found, 'input', { get, enumerable: true })
+    return Object.defineProperty(view, 'input', { get, enumerable: true })
   }
 }
 
-export function shownIfReadable(plan: RunnerPlan, record: StoredRecord): FoundSchedule<unknown>[] {
+export function toViewIfReadable(
+  config: ScheduleSetConfig,
+  record: StoredRecord,
+): FoundSchedule<unknown>[] {
   try {
-    return [shown(plan, record)]
+    return [toScheduleView(config, record)]
   } catch (error) {
-    const { node, name } = plan
+    const { node, name } = config
     node.observer.event('scheduleUnreadable', { name, key: record.key, ...errorFields(error) })
     return []
   }

@@ -3,7 +3,7 @@
  */
 import { hasEnded, type StoredJob } from '../../ports/jobs/stored-job.ts'
 import { requestStop } from '../job/stop-request.ts'
-import type { RunnerPlan } from './plan.ts'
+import type { ScheduleSetConfig } from './plan.ts'
 import type { StoredSchedule } from './stored-schedule.ts'
 
 export interface DueSchedule {
@@ -26,42 +26,42 @@ const recheckMs = { min: 50, max: 30_000 } as const
 /** A handler that was asked to stop has one interval for it, within these bounds. */
 const graceMs = { min: 10_000, max: 300_000 } as const
 
-const recheckAfter = (waitedMs: number): number =>
+const recheckDelayMs = (waitedMs: number): number =>
   Math.round(Math.min(recheckMs.max, Math.max(recheckMs.min, waitedMs / 2)))
 
 /** @returns `undefined` if the next job can begin. */
-export async function overlapWait(
-  plan: RunnerPlan,
+export async function resolveOverlap(
+  config: ScheduleSetConfig,
   due: DueSchedule,
 ): Promise<OverlapWait | undefined> {
-  const { node, name, target, overlap } = plan
+  const { node, name, target, overlap } = config
   const { key, schedule, nowMs } = due
   const { lastId: id } = schedule
   if (overlap === 'allow' || id === undefined) return undefined
-  const unfinished = async (): Promise<StoredJob | undefined> => {
+  const getUnfinishedJob = async (): Promise<StoredJob | undefined> => {
     const job = await target.core.get(id)
     return job === undefined || hasEnded(job.status) ? undefined : job
   }
-  let last = await unfinished()
-  if (last !== undefined && overlap === 'replace' && !isOwedItsRun(last, due)) {
+  let last = await getUnfinishedJob()
+  if (last !== undefined && overlap === 'replace' && !isTooEarlyToReplace(last, due)) {
     if (target.core.options.kind === 'workflow') await target.cancel(id)
-    else if (last.status === 'running') return stopRunningJob(plan, due, last)
+    else if (last.status === 'running') return stopRunningJob(config, due, last)
     else await target.core.cancel(id, ['delayed', 'waiting'])
-    last = await unfinished()
-    if (last !== undefined) return waitAfterStop(plan, due, stoppingOf(due, id))
+    last = await getUnfinishedJob()
+    if (last !== undefined) return waitAfterStop(config, due, toStopState(due, id))
   }
   if (last === undefined) return undefined
   // The age of a backlog must not count as waiting, or catching up would be slower than the schedule.
   const waitedMs = nowMs - Math.max(due.sinceMs, last.createdAtMs)
   if (waitedMs > 2 * recheckMs.max) node.observer.event('scheduleBlocked', { name, key, id })
-  return { inMs: recheckAfter(waitedMs) }
+  return { inMs: recheckDelayMs(waitedMs) }
 }
 
 /**
  * Behind a backlog, each replacement would lose its place in the queue, or be stopped as soon as it starts. A job is therefore
  * not replaced before it has started. If it waited for over a tenth of the interval, it may then run for a whole interval.
  */
-function isOwedItsRun(job: StoredJob, { nowMs, intervalMs }: DueSchedule): boolean {
+function isTooEarlyToReplace(job: StoredJob, { nowMs, intervalMs }: DueSchedule): boolean {
   const { status, createdAtMs, startedAtMs } = job
   if (intervalMs === undefined) return false
   if (startedAtMs === undefined) return true
@@ -70,37 +70,37 @@ function isOwedItsRun(job: StoredJob, { nowMs, intervalMs }: DueSchedule): boole
   return status === 'running' && wasLate && Math.abs(nowMs - startedAtMs) < intervalMs
 }
 
-type Stopping = NonNullable<StoredSchedule['stopping']>
+type StopState = NonNullable<StoredSchedule['stopping']>
 
-function stoppingOf({ schedule: { stopping }, nowMs }: DueSchedule, id: string): Stopping {
+function toStopState({ schedule: { stopping }, nowMs }: DueSchedule, id: string): StopState {
   return { id, sinceMs: stopping?.id === id ? Math.min(stopping.sinceMs, nowMs) : nowMs }
 }
 
 function waitAfterStop(
-  { node, name }: RunnerPlan,
+  { node, name }: ScheduleSetConfig,
   { key, nowMs }: DueSchedule,
-  stopping: Stopping,
+  stopping: StopState,
 ): OverlapWait {
   const waitedMs = nowMs - stopping.sinceMs
   if (waitedMs > 2 * recheckMs.max)
     node.observer.event('scheduleBlocked', { name, key, id: stopping.id })
-  return { inMs: recheckAfter(waitedMs), stopping }
+  return { inMs: recheckDelayMs(waitedMs), stopping }
 }
 
 /** The grace period covers a handler that ignores its signal, a worker of 0.3, and a crashed one whose lease has not expired. */
 async function stopRunningJob(
-  plan: RunnerPlan,
+  config: ScheduleSetConfig,
   due: DueSchedule,
   job: StoredJob,
 ): Promise<OverlapWait | undefined> {
-  const { node, name, target } = plan
+  const { node, name, target } = config
   const { id } = job
-  const stopping = stoppingOf(due, id)
+  const stopping = toStopState(due, id)
   const waitedMs = due.nowMs - stopping.sinceMs
   const leftMs = Math.min(graceMs.max, Math.max(graceMs.min, due.intervalMs ?? 0)) - waitedMs
   if (leftMs > 0) {
     await requestStop(target.core, job)
-    return { inMs: Math.min(leftMs, waitAfterStop(plan, due, stopping).inMs), stopping }
+    return { inMs: Math.min(leftMs, waitAfterStop(config, due, stopping).inMs), stopping }
   }
   if (await target.cancel(id))
     node.observer.event('scheduleReplaceTimedOut', { name, key: due.key, id, waitedMs })

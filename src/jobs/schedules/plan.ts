@@ -3,9 +3,9 @@
  */
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Target } from '../core/internal-types.ts'
-import type { TimesOf } from './stored-schedule.ts'
+import type { DueTimesLookup } from './stored-schedule.ts'
 
-export interface RunnerPlan {
+export interface ScheduleSetConfig {
   readonly node: HoldfastNode
   readonly name: string
   readonly subject: string
@@ -13,5 +13,5 @@ export interface RunnerPlan {
   readonly target: Target
   readonly missed: 'skip' | 'once' | 'all'
   readonly overlap: 'allow' | 'forbid' | 'replace'
-  readonly timesOf: TimesOf
+  readonly timesOf: DueTimesLookup
 }

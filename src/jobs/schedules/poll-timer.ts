@@ -22,7 +22,7 @@ export interface PollTimer {
   pauseAfterEmptyTake(nextInMs: number | undefined): number
 }
 
-export function pollTimer({ clock, random }: Pick<Runtime, 'clock' | 'random'>): PollTimer {
+export function createPollTimer({ clock, random }: Pick<Runtime, 'clock' | 'random'>): PollTimer {
   let recheckMs: number = recheck.firstMs
   let expectedAtMs = Number.POSITIVE_INFINITY
   /** Nothing has been due or nearly due since the start, so one recheck is enough. */

@@ -8,9 +8,9 @@ import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../runtime/lifecycle/retry-loop.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { advance } from './advance.ts'
-import type { RunnerPlan } from './plan.ts'
-import { holdMs, pollMs, pollTimer } from './poll-timer.ts'
+import { advanceSchedule } from './advance.ts'
+import type { ScheduleSetConfig } from './plan.ts'
+import { createPollTimer, holdMs, pollMs } from './poll-timer.ts'
 
 const batchMax = 100
 const inFlightMax = 500
@@ -21,17 +21,20 @@ const failingMax = 10_000
 
 /** Runs until `signal` aborts, and then releases every record that it has not finished. */
 export async function runSchedules(
-  plan: RunnerPlan,
+  config: ScheduleSetConfig,
   records: RecordStore,
   signal: AbortSignal,
 ): Promise<void> {
-  const { node, name, subject, space } = plan
+  const { node, name, subject, space } = config
   const { timers, random } = node.runtime
   const wake = notifier(timers)
-  const polls = pollTimer(node.runtime)
-  const reported = { fields: { name }, signal }
-  const takes = trackOutage(node, { task: `the runner of ${subject}`, ...reported })
-  const advances = trackOutage(node, { task: `a due schedule of ${subject}`, ...reported })
+  const polls = createPollTimer(node.runtime)
+  const outageOptions = { fields: { name }, signal }
+  const pollHealth = trackOutage(node, { task: `the runner of ${subject}`, ...outageOptions })
+  const advanceHealth = trackOutage(node, {
+    task: `a due schedule of ${subject}`,
+    ...outageOptions,
+  })
   const inFlight = new Map<string, Promise<void>>()
   /** Records that were taken again while they were in flight. */
   const retaken = new Map<string, StoredRecord>()
@@ -39,22 +42,22 @@ export async function runSchedules(
 
   /** Overwrites any version, because a record that is due too early costs only a read. */
   async function makeDue(key: string, dueInMs: number): Promise<void> {
-    const found = await records.get(space, key)
-    if (found === undefined) return
-    await records.put({ space, key, expected: found.version, dueInMs, wakes: signal.aborted })
+    const record = await records.get(space, key)
+    if (record === undefined) return
+    await records.put({ space, key, expected: record.version, dueInMs, wakes: signal.aborted })
   }
 
   /** Never rejects. */
   async function advanceOrRetry(record: StoredRecord): Promise<void> {
     const { key } = record
     try {
-      await advance(plan, records, record)
-      if (failuresByKey.delete(key) && failuresByKey.size === 0) advances.recovered()
+      await advanceSchedule(config, records, record)
+      if (failuresByKey.delete(key) && failuresByKey.size === 0) advanceHealth.recovered()
     } catch (error) {
       const retryMs = Math.round(backoffMs(retryBackoff, random, 'schedules', countFailure(key)))
-      advances.failed(error, { key, retryMs })
+      advanceHealth.failed(error, { key, retryMs })
       // If this fails too, the record is due when its hold ends.
-      await makeDue(key, retryMs).catch((cause: unknown) => advances.failed(cause, { key }))
+      await makeDue(key, retryMs).catch((cause: unknown) => advanceHealth.failed(cause, { key }))
     }
   }
 
@@ -71,7 +74,7 @@ export async function runSchedules(
       retaken.set(key, record)
       countFailure(key)
       const message = `the job of "${key}" was not begun within ${holdMs} ms`
-      return void advances.failed(new DeadlineExceededError('unknown', message), { key })
+      return void advanceHealth.failed(new DeadlineExceededError('unknown', message), { key })
     }
     const done = advanceOrRetry(record).then(() => {
       const next = retaken.get(key)
@@ -98,7 +101,7 @@ export async function runSchedules(
     wake.notify()
   })
   const backoff = { baseMs: 200, capMs: 30_000, jitter: 'equal' } as const
-  const options = { outage: takes, signal, backoff, stream: 'schedules', wake }
+  const options = { outage: pollHealth, signal, backoff, stream: 'schedules', wake }
   await repeatUntilStopped(node.runtime, options, poll).finally(unwatch)
   await settledWithin(timers, batchWithinMs, Promise.all(inFlight.values()))
   // If this fails, the records are due when their hold ends.

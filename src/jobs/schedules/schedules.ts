@@ -24,7 +24,7 @@ import { settledWithin } from '../../runtime/sleep.ts'
 import { attemptAliases, attemptNames, durationMaxMs, requireKey } from '../core/options.ts'
 import { getTarget } from '../core/targets.ts'
 import { encodeValue, parseMeta, versionOf } from '../core/values.ts'
-import { dueIn } from './advance.ts'
+import { toDueInMs } from './advance.ts'
 import type {
   ScheduledJobOptions,
   ScheduleEntry,
@@ -32,16 +32,16 @@ import type {
   SchedulesOptions,
   ScheduleTiming,
 } from './contract.ts'
-import { inheritedJob, rememberLastJob } from './deleted.ts'
-import { shown, shownIfReadable } from './found.ts'
-import type { RunnerPlan } from './plan.ts'
+import { findInheritedJob, rememberLastJob } from './deleted.ts'
+import { toScheduleView, toViewIfReadable } from './found.ts'
+import type { ScheduleSetConfig } from './plan.ts'
 import { pollMs } from './poll-timer.ts'
 import { runSchedules } from './runner.ts'
 import {
-  cachedTimes,
+  createDueTimesCache,
   isSameTiming,
-  jobOptionsOf,
-  parsedSchedule,
+  parseSchedule,
+  pickJobOptions,
   type StoredSchedule,
   type StoredSet,
   setsSpace,
@@ -106,7 +106,7 @@ export function schedules(
   const target = getTarget(`to of ${subject}`, to)
   requireOneOf(`missed of ${subject}`, missed, ['skip', 'once', 'all'])
   requireOneOf(`overlap of ${subject}`, overlap, ['allow', 'forbid', 'replace'])
-  const plan = {
+  const config = {
     node,
     name,
     subject,
@@ -114,15 +114,15 @@ export function schedules(
     target,
     missed,
     overlap,
-    timesOf: cachedTimes(subject),
+    timesOf: createDueTimesCache(subject),
   }
   return node.part('schedules', name, { to: target.core.subject, missed, overlap }, () =>
-    schedulesPart(plan),
+    createScheduleSet(config),
   )
 }
 
-function schedulesPart(plan: RunnerPlan): Schedules<unknown> & Part {
-  const { node, name, subject, space } = plan
+function createScheduleSet(config: ScheduleSetConfig): Schedules<unknown> & Part {
+  const { node, name, subject, space } = config
   const { timers, tasks } = node.runtime
   let running: Promise<void> | undefined
   const lifecycle = createLifecycle(subject, {
@@ -136,12 +136,15 @@ function schedulesPart(plan: RunnerPlan): Schedules<unknown> & Part {
     )
   })
 
-  const registered = openOnce(async () => register(plan, await open()))
+  const registerOnce = openOnce(async () => register(config, await open()))
 
   /** A compare-and-set loop. `change` returns `undefined` on a conflict, and is then called again. */
-  async function changed(
+  async function updateRecord(
     key: string,
-    change: (found: StoredRecord | undefined, records: RecordStore) => Promise<boolean | undefined>,
+    change: (
+      stored: StoredRecord | undefined,
+      records: RecordStore,
+    ) => Promise<boolean | undefined>,
   ): Promise<boolean> {
     const records = await open()
     for (let round = 0; round < conflictsMax; round += 1) {
@@ -155,21 +158,24 @@ function schedulesPart(plan: RunnerPlan): Schedules<unknown> & Part {
     name,
     async set(key, entry) {
       requireKey(`key of ${subject}`, key)
-      const wanted = await wantedOf(plan, entry)
-      await registered()
-      await changed(key, (found, records) => storeSchedule(plan, records, key, wanted, found))
+      const desired = await toStoredSchedule(config, entry)
+      await registerOnce()
+      await updateRecord(key, (stored, records) =>
+        storeSchedule(config, records, key, desired, stored),
+      )
     },
     async find(key) {
       requireKey(`key of ${subject}`, key)
-      const found = await (await open()).get(space, key)
-      return found && shown(plan, found)
+      const stored = await (await open()).get(space, key)
+      return stored && toScheduleView(config, stored)
     },
     async delete(key) {
       requireKey(`key of ${subject}`, key)
-      return changed(key, async (found, records) => {
-        if (found === undefined) return false
-        if (!(await rememberLastJob(records, name, found, plan.target.core.get))) return undefined
-        const version = await records.put({ space, key, expected: found.version, expiresInMs: 0 })
+      return updateRecord(key, async (stored, records) => {
+        if (stored === undefined) return false
+        if (!(await rememberLastJob(records, name, stored, config.target.core.get)))
+          return undefined
+        const version = await records.put({ space, key, expected: stored.version, expiresInMs: 0 })
         return version === undefined ? undefined : true
       })
     },
@@ -179,21 +185,21 @@ function schedulesPart(plan: RunnerPlan): Schedules<unknown> & Part {
       for (let { after = '', limit: left = Number.POSITIVE_INFINITY } = page ?? {}; left > 0; ) {
         const limit = Math.min(left, 200)
         if (page?.signal?.aborted) throw abortedWaitError(page.signal)
-        const found = await records.list(space, { ...(after !== '' && { after }), limit })
-        const readable = found.flatMap((record) => shownIfReadable(plan, record))
+        const stored = await records.list(space, { ...(after !== '' && { after }), limit })
+        const readable = stored.flatMap((record) => toViewIfReadable(config, record))
         yield* readable
-        if (found.length < limit) return
+        if (stored.length < limit) return
         left -= readable.length
-        after = found.at(-1)?.key ?? ''
+        after = stored.at(-1)?.key ?? ''
       }
     },
     role: 'source',
     ...lifecycle.running,
     async start() {
       const records = await open()
-      await registered()
+      await registerOnce()
       if (running !== undefined) return
-      const loop = withoutContext(timers, () => runSchedules(plan, records, lifecycle.stopping))
+      const loop = withoutContext(timers, () => runSchedules(config, records, lifecycle.stopping))
       running = loop
       tasks.spawn(`the runner of ${subject}`, () => loop)
     },
@@ -201,19 +207,19 @@ function schedulesPart(plan: RunnerPlan): Schedules<unknown> & Part {
 }
 
 /** After a conflict, another process has registered the set. */
-async function register(plan: RunnerPlan, records: RecordStore): Promise<void> {
-  const { name: key, missed, overlap } = plan
-  const { kind, name } = plan.target.core.options
+async function register(config: ScheduleSetConfig, records: RecordStore): Promise<void> {
+  const { name: key, missed, overlap } = config
+  const { kind, name } = config.target.core.options
   const value = JSON.stringify({ to: { kind, name }, missed, overlap } satisfies StoredSet)
-  const found = await records.get(setsSpace, key)
-  if (found?.value === value) return
-  const expected = found?.version ?? 'absent'
+  const stored = await records.get(setsSpace, key)
+  if (stored?.value === value) return
+  const expected = stored?.version ?? 'absent'
   await records.put({ space: setsSpace, key, expected, value, evenIfFull: true })
 }
 
 /** @throws {InvalidArgumentError} */
-export function checkedTiming(
-  { subject, timesOf }: Pick<RunnerPlan, 'subject' | 'timesOf'>,
+export function validateTiming(
+  { subject, timesOf }: Pick<ScheduleSetConfig, 'subject' | 'timesOf'>,
   entry: ScheduleTiming,
   nowMs: number,
 ): Timing {
@@ -237,29 +243,29 @@ export function checkedTiming(
 }
 
 /** Release 0.3 knows only these two options. */
-export const formatOf = (options: ScheduledJobOptions): StoredSchedule['format'] =>
+export const chooseFormat = (options: ScheduledJobOptions): StoredSchedule['format'] =>
   Object.keys(options).every((name) => name === 'group' || name === 'priority') ? 1 : 2
 
 /** @throws {InvalidArgumentError | SchemaMismatchError} */
-async function wantedOf(
-  { node, subject, target, timesOf }: RunnerPlan,
+async function toStoredSchedule(
+  { node, subject, target, timesOf }: ScheduleSetConfig,
   entry: ScheduleEntry<unknown>,
 ): Promise<StoredSchedule> {
   requireObject(`a schedule of ${subject}`, entry)
   checkOptionNames(node, `set() of ${subject}`, entry, entryNames)
   const nowMs = Math.floor(node.runtime.clock.wallMs())
-  const timing = checkedTiming({ subject, timesOf }, entry, nowMs)
+  const timing = validateTiming({ subject, timesOf }, entry, nowMs)
   const input = encodeValue(`input of ${subject}`, entry.input, inputLengthMax)
-  const options = jobOptionsOf(entry)
-  const ofAttempts = Object.keys(attemptNames).find((name) => name in options)
-  if (ofAttempts !== undefined && target.core.options.kind === 'workflow') {
+  const options = pickJobOptions(entry)
+  const attemptOption = Object.keys(attemptNames).find((name) => name in options)
+  if (attemptOption !== undefined && target.core.options.kind === 'workflow') {
     throw new InvalidArgumentError(
-      `a schedule of ${subject} has ${ofAttempts}, but it begins a workflow; set that on the workflow or its steps`,
+      `a schedule of ${subject} has ${attemptOption}, but it begins a workflow; set that on the workflow or its steps`,
     )
   }
   const version = versionOf(parseMeta((await target.prepare(entry.input, options)).meta))
   return {
-    format: formatOf(options),
+    format: chooseFormat(options),
     timing,
     input,
     version: version === 1 ? undefined : version,
@@ -270,44 +276,45 @@ async function wantedOf(
 
 /** @returns `undefined` on a conflict. */
 export async function storeSchedule(
-  plan: Pick<RunnerPlan, 'node' | 'name' | 'subject' | 'space' | 'timesOf'>,
+  config: Pick<ScheduleSetConfig, 'node' | 'name' | 'subject' | 'space' | 'timesOf'>,
   records: RecordStore,
   key: string,
-  wanted: StoredSchedule,
-  found: StoredRecord | undefined,
+  desired: StoredSchedule,
+  stored: StoredRecord | undefined,
 ): Promise<true | undefined> {
-  const nowMs = Math.floor(plan.node.runtime.clock.wallMs())
-  const before = found && parsedSchedule(plan.subject, found.value)
-  const inherited = before ? undefined : await inheritedJob(records, plan.name, key)
-  const kept = before && isSameTiming(before.timing, wanted.timing) ? before : wanted
-  const { timing, throughMs } = kept
-  const times = plan.timesOf(timing, throughMs - 1)
+  const nowMs = Math.floor(config.node.runtime.clock.wallMs())
+  const previous = stored && parseSchedule(config.subject, stored.value)
+  const inherited = previous ? undefined : await findInheritedJob(records, config.name, key)
+  const timingSource =
+    previous && isSameTiming(previous.timing, desired.timing) ? previous : desired
+  const { timing, throughMs } = timingSource
+  const times = config.timesOf(timing, throughMs - 1)
   // A time that was begun early is begun again under the same id, which has no effect while its job is retained.
-  const { gaps } = isBlockedByClockSkew(kept, times, nowMs)
-    ? rewindPosition(kept, nowMs, throughMs + 1)
-    : kept
+  const { gaps } = isBlockedByClockSkew(timingSource, times, nowMs)
+    ? rewindPosition(timingSource, nowMs, throughMs + 1)
+    : timingSource
   const schedule: StoredSchedule = {
-    ...wanted,
+    ...desired,
     timing,
     throughMs,
-    lastId: (before ?? inherited)?.lastId,
-    previousId: before?.previousId,
-    isPending: before?.isPending,
-    isPaused: before?.isPaused,
-    requestedAtMs: before?.requestedAtMs,
-    stopping: before?.stopping,
+    lastId: (previous ?? inherited)?.lastId,
+    previousId: previous?.previousId,
+    isPending: previous?.isPending,
+    isPaused: previous?.isPaused,
+    requestedAtMs: previous?.requestedAtMs,
+    stopping: previous?.stopping,
     gaps,
   }
   const value = JSON.stringify(schedule)
   const cursorMs = cursorOf(schedule, nowMs)
   // After a clock was ahead, the due time of the record may be wrong although its value is not.
-  if (value === found?.value && cursorMs === throughMs) return true
+  if (value === stored?.value && cursorMs === throughMs) return true
   const isDue = schedule.isPending || schedule.requestedAtMs !== undefined
-  const dueInMs = isDue ? 0 : dueIn(times.next(cursorMs), nowMs)
+  const dueInMs = isDue ? 0 : toDueInMs(times.next(cursorMs), nowMs)
   const version = await records.put({
-    space: plan.space,
+    space: config.space,
     key,
-    expected: found?.version ?? 'absent',
+    expected: stored?.version ?? 'absent',
     value,
     dueInMs,
     wakes: dueInMs !== 'never' && dueInMs <= pollMs,

@@ -44,10 +44,10 @@ export interface StoredSet {
   readonly overlap: string
 }
 
-export const parsedSet = (text: string): StoredSet => JSON.parse(text)
+export const parseSet = (text: string): StoredSet => JSON.parse(text)
 
 /** @throws {FormatTooNewError | CorruptDataError} */
-export function parsedSchedule(subject: string, text: string): StoredSchedule {
+export function parseSchedule(subject: string, text: string): StoredSchedule {
   const corrupt = `a schedule of ${subject} cannot be read; delete it and set it again`
   let stored: StoredSchedule | null
   try {
@@ -64,39 +64,39 @@ export function parsedSchedule(subject: string, text: string): StoredSchedule {
 }
 
 /** Omits the options that are `undefined`. */
-export function jobOptionsOf(options: ScheduledJobOptions): ScheduledJobOptions {
+export function pickJobOptions(options: ScheduledJobOptions): ScheduledJobOptions {
   const { group, priority, tags, attemptsMax, backoff, timeoutMs } = options
   const all = Object.entries({ group, priority, tags, attemptsMax, backoff, timeoutMs })
   return Object.fromEntries(all.filter(([, value]) => value !== undefined))
 }
 
 /** The id of a scheduled job ends with its due time. */
-export const dueMsOf = (id: string): number => Date.parse(id.slice(id.lastIndexOf('@') + 1))
+export const parseDueMs = (id: string): number => Date.parse(id.slice(id.lastIndexOf('@') + 1))
 
-export function isSameTiming(one: Timing, other: Timing): boolean {
-  if ('everyMs' in one) return 'everyMs' in other && one.everyMs === other.everyMs
-  return 'cron' in other && one.cron === other.cron && one.timeZone === other.timeZone
+export function isSameTiming(a: Timing, b: Timing): boolean {
+  if ('everyMs' in a) return 'everyMs' in b && a.everyMs === b.everyMs
+  return 'cron' in b && a.cron === b.cron && a.timeZone === b.timeZone
 }
 
 /**
  * @param afterMs a cron expression must have a due time after this.
  * @throws {InvalidArgumentError}
  */
-export type TimesOf = (timing: Timing, afterMs: number) => DueTimes
+export type DueTimesLookup = (timing: Timing, afterMs: number) => DueTimes
 
-const linesMax = 1_000
+const cachedMax = 1_000
 
 /** Many schedules share a few cron expressions, which are slow to parse. */
-export function cachedTimes(subject: string): TimesOf {
-  const lines = new Map<string, DueTimes>()
+export function createDueTimesCache(subject: string): DueTimesLookup {
+  const cache = new Map<string, DueTimes>()
   return (timing, afterMs) => {
     if ('everyMs' in timing) return intervalTimes(timing.everyMs, timing.fromMs)
     const key = JSON.stringify([timing.cron, timing.timeZone])
-    const known =
-      lines.get(key) ?? dueTimes(timing.cron, timing.timeZone, afterMs, `cron of ${subject}`)
-    if (lines.size >= linesMax) lines.clear()
-    lines.set(key, known)
-    return known
+    const times =
+      cache.get(key) ?? dueTimes(timing.cron, timing.timeZone, afterMs, `cron of ${subject}`)
+    if (cache.size >= cachedMax) cache.clear()
+    cache.set(key, times)
+    return times
   }
 }
 

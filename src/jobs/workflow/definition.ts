@@ -11,8 +11,8 @@ import type { JobMeta } from '../core/values.ts'
 import type { Flow } from './flow-contract.ts'
 import type { Difference } from './replay/difference.ts'
 import { type EffectSink, Effects } from './replay/effects.ts'
-import { keyOf } from './replay/entries.ts'
-import { type FlowOptions, flowOf } from './replay/flow.ts'
+import { callKey } from './replay/entries.ts'
+import { createFlow, type FlowOptions } from './replay/flow.ts'
 import type { History } from './replay/history.ts'
 import { Replay, type ReplayOptions } from './replay/replay.ts'
 
@@ -24,7 +24,7 @@ export interface Definition extends Pick<FlowOptions, 'requireDeclared'> {
 }
 
 /** The node's part `workflow`. All versions of a name share one client and one worker. */
-export interface Versions extends Part {
+export interface WorkflowVersions extends Part {
   readonly core: JobClient
   readonly definitions: Map<number, Definition>
 }
@@ -37,20 +37,20 @@ export interface ReplayedRun {
   readonly about: { readonly workflow: string; readonly id: string }
   readonly meta: Pick<JobMeta, 'isStrict' | 'parent'>
   /** Its last worker did not release it, so the function may have run to the end of the history. */
-  readonly isInDoubt: boolean
+  readonly wasInterrupted: boolean
   /** A new copy of what `begin` stored. */
   readInput(): unknown
 }
 
 export type ReplayHost = EffectSink & Required<Pick<ReplayOptions, 'onStray'>>
 
-export const inputKey: string = keyOf('input', '', 1)
+export const inputKey: string = callKey('input', '', 1)
 
-export const passedToOf = ({ isInDoubt }: ReplayedRun, history: History): number =>
-  isInDoubt ? history.length - 1 : history.passedTo
+export const lastExecutedTurn = ({ wasInterrupted }: ReplayedRun, history: History): number =>
+  wasInterrupted ? history.length - 1 : history.lastExecutedTurn
 
 /** Returns the input of `begin` or of the latest `continueAsNew`, before validation. */
-export function storedInput(run: ReplayedRun, history: History): unknown {
+export function readCurrentInput(run: ReplayedRun, history: History): unknown {
   const first = history.continuations === 0 ? undefined : history.read(0)
   return first?.type === 'continued' ? first.input : run.readInput()
 }
@@ -63,7 +63,7 @@ export async function startReplay(
 ): Promise<Replay> {
   const { node, core, definition, about, meta } = run
   const { runtime } = node
-  const stored = storedInput(run, history)
+  const stored = readCurrentInput(run, history)
   const checked = history.values.get(inputKey)?.value as CheckedInput | null | undefined
   // `null`: the schema's output cannot be stored. `undefined`: no worker has checked the input.
   const input =
@@ -74,10 +74,10 @@ export async function startReplay(
     runtime,
     about,
     isStrict: history.isStrict ?? meta.isStrict === true,
-    passedTo: passedToOf(run, history),
+    lastExecutedTurn: lastExecutedTurn(run, history),
     ...(host && { onStray: host.onStray }),
   })
-  const flow = flowOf(replay, {
+  const flow = createFlow(replay, {
     node,
     parentId: meta.parent?.id ?? history.fork?.parentId,
     effects: new Effects(replay, core.values, runtime.clock, host),
@@ -88,14 +88,14 @@ export async function startReplay(
 }
 
 /** Whether the run must be parked for this difference. A stopping run goes on if it can still undo all that it has done. */
-export async function isMisfit(
+export async function mustPark(
   run: ReplayedRun,
   replay: Replay,
   difference: Difference,
 ): Promise<boolean> {
   const { history } = replay
   if (replay.stop !== undefined)
-    return replay.isUndoUnsafe() || (run.isInDoubt && !history.hasCompensations)
+    return replay.isUndoUnsafe() || (run.wasInterrupted && !history.hasCompensations)
   if (replay.isStrict || replay.matcher.isCleanup || difference === replay.halted) return true
   return !(await hasOnlyAddedSteps(replay, run.definition.run, () => startReplay(run, history)))
 }

@@ -10,7 +10,7 @@ import type { JobClient } from '../core/internal-types.ts'
 import type { ListOptions } from '../core/types.ts'
 import { decodeValue, encodeValue, parseMeta, versionOf } from '../core/values.ts'
 import type { ExportedRun } from './contract.ts'
-import { isMisfit, type ReplayedRun, startReplay, type Versions } from './definition.ts'
+import { mustPark, type ReplayedRun, startReplay, type WorkflowVersions } from './definition.ts'
 import type { Difference } from './replay/difference.ts'
 import { History } from './replay/history.ts'
 
@@ -26,7 +26,7 @@ export interface Misfit {
   readonly reason: string
 }
 
-const plain = (value: unknown): unknown =>
+const toPlainJson = (value: unknown): unknown =>
   JSON.parse(encodeValue('a stored value', value, Infinity))
 const plainEntries = {
   decodeEntry: (_: string, { value }: { value: string }) => decodeValue(value),
@@ -51,10 +51,10 @@ export async function exportRuns(
       isStrict: meta.isStrict === true,
       isInDoubt: job.attempt > 0 && job.state !== 'ended',
       ...(meta.parent && { parent: meta.parent }),
-      input: plain(values.decodeInput(job)),
+      input: toPlainJson(values.decodeInput(job)),
       entries: journal.map((stored) => ({
         ...(stored.key !== undefined && { key: stored.key }),
-        value: plain(values.decodeEntry(id, stored)),
+        value: toPlainJson(values.decodeEntry(id, stored)),
       })),
     })
   }
@@ -66,21 +66,21 @@ export async function checkExportedRun(
   node: HoldfastNode,
   exported: ExportedRun,
 ): Promise<Misfit | undefined> {
-  const history = historyOf(exported)
+  const history = importHistory(exported)
   const { workflow, id, version, isStrict, isInDoubt, parent, input } = exported
-  const misfit = ({ expected, got, reason }: Omit<Difference, 'keys'>): Misfit => ({
+  const toMisfit = ({ expected, got, reason }: Omit<Difference, 'keys'>): Misfit => ({
     workflow,
     id,
     expected,
     got,
     reason,
   })
-  const versions = node.findPart('workflow', workflow) as Versions | undefined
+  const versions = node.findPart('workflow', workflow) as WorkflowVersions | undefined
   const definition = versions?.definitions.get(version)
   if (versions === undefined || definition === undefined) {
     const expected = `version ${version} of workflow "${workflow}"`
     const reason = `the code does not define ${expected}; keep it until its runs have ended`
-    return misfit({ expected, got: 'no such definition', reason })
+    return toMisfit({ expected, got: 'no such definition', reason })
   }
   const run: ReplayedRun = {
     node,
@@ -88,31 +88,31 @@ export async function checkExportedRun(
     definition,
     about: { workflow, id },
     meta: { ...(isStrict && { isStrict }), ...(parent && { parent }) },
-    isInDoubt,
+    wasInterrupted: isInDoubt,
     readInput: () => decodeValue(JSON.stringify(input)),
   }
   try {
-    const difference = await misfitOf(run, history)
-    return difference && misfit(difference)
+    const difference = await findDifference(run, history)
+    return difference && toMisfit(difference)
   } catch (error) {
     if (!(error instanceof SchemaMismatchError)) throw error
     const got = errorText(error)
-    return misfit({ expected: 'an input that matches the schema', got, reason: got })
+    return toMisfit({ expected: 'an input that matches the schema', got, reason: got })
   }
 }
 
-async function misfitOf(run: ReplayedRun, history: History): Promise<Difference | undefined> {
+async function findDifference(run: ReplayedRun, history: History): Promise<Difference | undefined> {
   const replay = await startReplay(run, history)
   for (;;) {
     await replay.catchUp()
-    const difference = replay.difference()
-    if (difference !== undefined && (await isMisfit(run, replay, difference))) return difference
+    const difference = replay.findDifference()
+    if (difference !== undefined && (await mustPark(run, replay, difference))) return difference
     if (replay.stop === undefined || !history.hasCleanup) return undefined
     await replay.startCleanup()
   }
 }
 
-function historyOf(run: ExportedRun): History {
+function importHistory(run: ExportedRun): History {
   const expected = 'expected one of the runs that export() of a workflow gives'
   const { format, workflow, id, entries, input } = Object(run) as Partial<ExportedRun>
   const isNamed = typeof workflow === 'string' && typeof id === 'string'

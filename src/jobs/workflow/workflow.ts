@@ -30,7 +30,7 @@ import {
 } from '../core/options.ts'
 import { createProducer } from '../core/producer.ts'
 import { createWorker } from '../core/worker/worker.ts'
-import { methodsOf } from './client/methods.ts'
+import { createWorkflowMethods } from './client/methods.ts'
 import type {
   ReceivedSignals,
   SentSignals,
@@ -38,10 +38,10 @@ import type {
   Workflow,
   WorkflowOptions,
 } from './contract.ts'
-import type { Definition, Versions } from './definition.ts'
+import type { Definition, WorkflowVersions } from './definition.ts'
 import type { AnySignals, Flow, StepResult } from './flow-contract.ts'
 import { nameLengthMax } from './replay/call-plans.ts'
-import { runnerOf } from './worker/runner.ts'
+import { createRunner } from './worker/runner.ts'
 
 const names = optionNames<WorkflowOptions>(
   {
@@ -167,7 +167,7 @@ export function workflow(
   requireSchema(`schema of ${subject}`, schema)
   if (timeoutMs !== undefined)
     requireInteger(`timeoutMs of ${subject}`, timeoutMs, 1, durationMaxMs)
-  const requireDeclared = messageCheck(subject, { signal: signals, request: requests })
+  const requireDeclared = createMessageCheck(subject, { signal: signals, request: requests })
   const definition: Definition = {
     version,
     schema,
@@ -186,17 +186,17 @@ export function workflow(
     concurrency,
     ttlMs,
   }
-  const { core, definitions } = versionsOf(node, name, shared, definition)
-  const own = { schema, signals, requests, timeoutMs, function: run }
-  return node.part('workflow version', `${name} ${version}`, own, () => {
+  const { core, definitions } = getOrCreateVersions(node, name, shared, definition)
+  const versionOptions = { schema, signals, requests, timeoutMs, function: run }
+  return node.part('workflow version', `${name} ${version}`, versionOptions, () => {
     definitions.set(version, definition)
-    const beginning = createProducer(core, definition)
-    const made = methodsOf(core, definition, beginning, options)
-    return { ...createLifecycle(subject).running, start: beginning.start, made }
+    const producer = createProducer(core, definition)
+    const methods = createWorkflowMethods(core, definition, producer, options)
+    return { ...createLifecycle(subject).running, start: producer.start, made: methods }
   }).made
 }
 
-type Shared = {
+type SharedByVersions = {
   readonly [Name in keyof typeof sharedOptionNames]: WorkflowOptions[Name]
 } & {
   readonly concurrency: number
@@ -204,20 +204,20 @@ type Shared = {
 }
 
 /** All versions of a name share one client and one worker. */
-function versionsOf(
+function getOrCreateVersions(
   node: HoldfastNode,
   name: string,
-  shared: Shared,
+  shared: SharedByVersions,
   definition: Definition,
-): Versions {
-  function make(): Versions {
+): WorkflowVersions {
+  function create(): WorkflowVersions {
     const { concurrency, ttlMs, ...limits } = shared
-    const given = Object.fromEntries(
+    const definedLimits = Object.fromEntries(
       Object.entries(limits).filter(([, value]) => value !== undefined),
     )
-    const core = createJobClient({ ...given, node, name, kind: 'workflow' })
+    const core = createJobClient({ ...definedLimits, node, name, kind: 'workflow' })
     const definitions = new Map([[definition.version, definition]])
-    const runner = concurrency === 0 ? undefined : runnerOf(core, definitions)
+    const runner = concurrency === 0 ? undefined : createRunner(core, definitions)
     if (runner !== undefined) {
       node.part('workflow worker', name, {}, () =>
         createWorker(core, {
@@ -239,7 +239,7 @@ function versionsOf(
     return { ...running, core, definitions }
   }
   try {
-    return node.part('workflow', name, shared, make)
+    return node.part('workflow', name, shared, create)
   } catch (cause) {
     const difference = cause instanceof InvalidArgumentError ? cause.details.difference : undefined
     if (difference === undefined) throw cause
@@ -250,7 +250,7 @@ function versionsOf(
   }
 }
 
-function messageCheck(
+function createMessageCheck(
   subject: string,
   declared: Readonly<Record<'signal' | 'request', SignalSchemas | undefined>>,
 ): Definition['requireDeclared'] {
@@ -264,9 +264,9 @@ function messageCheck(
   return (kind, name) => {
     const schemas = declared[kind]
     if (schemas === undefined || Object.hasOwn(schemas, name)) return
-    const known = Object.keys(schemas).map((one) => `"${one}"`)
+    const declaredNames = Object.keys(schemas).map((key) => `"${key}"`)
     throw new InvalidArgumentError(
-      `${subject} has no ${kind} "${name}"; its ${kind}s are ${known.join(', ') || 'none'}`,
+      `${subject} has no ${kind} "${name}"; its ${kind}s are ${declaredNames.join(', ') || 'none'}`,
     )
   }
 }

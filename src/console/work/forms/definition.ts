@@ -10,7 +10,7 @@ import { targets } from '../../../jobs/core/targets.ts'
 import { parseMeta, versionOf } from '../../../jobs/core/values.ts'
 import { readAnnouncedWorkers } from '../../../jobs/core/worker/presence.ts'
 import type { JobOptions } from '../../../jobs/job/types.ts'
-import type { Versions } from '../../../jobs/workflow/definition.ts'
+import type { WorkflowVersions } from '../../../jobs/workflow/definition.ts'
 import type { JobKind, JobName, JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -87,11 +87,11 @@ export async function definitionOf(
 function localDefinition(node: HoldfastNode, kind: JobKind, name: string) {
   const part = node.findPart(kind === 'job' ? 'background job' : 'workflow', name)
   const core =
-    kind === 'job' ? part && targets.get(part)?.core : (part as Versions | undefined)?.core
+    kind === 'job' ? part && targets.get(part)?.core : (part as WorkflowVersions | undefined)?.core
   if (core === undefined) return undefined
   const { retainMs, retainFailedMs, version = 1, schema } = core.options as JobOptions<unknown>
   const versions: Version[] =
-    kind === 'job' ? [{ version, schema }] : [...(part as Versions).definitions.values()]
+    kind === 'job' ? [{ version, schema }] : [...(part as WorkflowVersions).definitions.values()]
   return { retainMs, retainFailedMs, versions }
 }
 

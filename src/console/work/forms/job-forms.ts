@@ -6,7 +6,7 @@ import type { JobClient } from '../../../jobs/core/internal-types.ts'
 import { requireAdmin } from '../../../jobs/core/options.ts'
 import { parseMeta, versionOf } from '../../../jobs/core/values.ts'
 import { forkRun } from '../../../jobs/workflow/client/fork.ts'
-import { callToFork, entriesBefore } from '../../../jobs/workflow/client/fork-history.ts'
+import { findForkCall, selectForkEntries } from '../../../jobs/workflow/client/fork-history.ts'
 import { readHistory } from '../../../jobs/workflow/client/view.ts'
 import { nameLengthMax } from '../../../jobs/workflow/replay/call-plans.ts'
 import { requireInteger, requireText } from '../../../ports/arguments.ts'
@@ -147,7 +147,12 @@ export const fork: Form = {
     await withCore(node, known, async (core) => {
       const history = await readHistory(core, id)
       await atField('before', () =>
-        entriesBefore(core, run, history, callToFork(`run "${id}"`, history, pointOf(fields))),
+        selectForkEntries(
+          core,
+          run,
+          history,
+          findForkCall(`run "${id}"`, history, pointOf(fields)),
+        ),
       )
     })
     const ids = forkIds(node, id)

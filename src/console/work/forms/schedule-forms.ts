@@ -5,17 +5,17 @@ import { StoreBusyError } from '../../../errors.ts'
 import { decodeValue, encodeValue } from '../../../jobs/core/values.ts'
 import type { ScheduleTiming } from '../../../jobs/schedules/contract.ts'
 import {
-  checkedTiming,
-  formatOf,
+  chooseFormat,
   inputLengthMax,
   storeSchedule,
+  validateTiming,
 } from '../../../jobs/schedules/schedules.ts'
 import {
-  cachedTimes,
+  createDueTimesCache,
   isSameTiming,
-  jobOptionsOf,
-  parsedSchedule,
-  parsedSet,
+  parseSchedule,
+  parseSet,
+  pickJobOptions,
   type StoredSchedule,
   setsSpace,
   type Timing,
@@ -48,7 +48,7 @@ import {
 const timesCount = 5
 const conflictsMax = 100
 const subject = 'the set'
-const timesOf = cachedTimes(subject)
+const timesOf = createDueTimesCache(subject)
 const nowOf = ({ runtime }: HoldfastNode): number => Math.floor(runtime.clock.wallMs())
 
 async function setOf(node: HoldfastNode, name: string) {
@@ -59,23 +59,23 @@ async function setOf(node: HoldfastNode, name: string) {
   const space = `schedules/${name}`
   async function read(key: string) {
     const record = await records?.get(space, key)
-    return { record, stored: record && parsedSchedule(`schedules "${name}"`, record.value) }
+    return { record, stored: record && parseSchedule(`schedules "${name}"`, record.value) }
   }
   const plan = { node, name, subject, space, timesOf }
-  return { records, read, plan, to: parsedSet(found.value).to }
+  return { records, read, plan, to: parseSet(found.value).to }
 }
 
 /** Of what `set` gives, not of what changes each time that the schedule is due. */
 function revisionOfSchedule(node: HoldfastNode, schedule: StoredSchedule): string {
   const { timing, input, version = 1 } = schedule
   const when = 'cron' in timing ? [timing.cron, timing.timeZone] : timing.everyMs
-  return revisionOf(node, [when, input, version, jobOptionsOf(schedule)])
+  return revisionOf(node, [when, input, version, pickJobOptions(schedule)])
 }
 
 async function timingOf(node: HoldfastNode, { timing }: FormFields): Promise<Timing> {
   const { cron, timeZone, everyMs } = Object(timing)
   const check = (given: object) => () =>
-    checkedTiming({ subject, timesOf }, given as ScheduleTiming, nowOf(node))
+    validateTiming({ subject, timesOf }, given as ScheduleTiming, nowOf(node))
   if (everyMs !== undefined) return atField('everyMs', check({ cron, everyMs }))
   await atField('timeZone', check({ cron: '0 0 * * *', timeZone })).catch((cause: unknown) => {
     const message = `the time zone is not valid; expected an IANA name such as Europe/Berlin`
@@ -148,12 +148,12 @@ async function wantedOf(
     input = await atField('input', () => encodeValue('the input', parsed, inputLengthMax))
     await checkInput(known, isJob ? version : suggestedVersion(known), decodeValue(input))
   }
-  const options: Record<string, unknown> = { ...(stored && jobOptionsOf(stored)) }
+  const options: Record<string, unknown> = { ...(stored && pickJobOptions(stored)) }
   for (const field of ['group', 'priority', 'tags', 'attemptsMax', 'timeoutMs'] as const)
     if (fields[field] !== undefined) options[field] = fields[field] ?? undefined
-  const given = jobOptionsOf(options)
+  const given = pickJobOptions(options)
   return {
-    ...{ format: formatOf(given), timing, input, version: version === 1 ? undefined : version },
+    ...{ format: chooseFormat(given), timing, input, version: version === 1 ? undefined : version },
     ...given,
     throughMs: nowOf(node),
   }

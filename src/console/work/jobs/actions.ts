@@ -13,7 +13,7 @@ import {
   rollBackRun,
   skipStep,
 } from '../../../jobs/workflow/client/commands.ts'
-import { messageEntry, offerSignal } from '../../../jobs/workflow/client/messages.ts'
+import { encodeMessage, trySendSignal } from '../../../jobs/workflow/client/messages.ts'
 import { nameLengthMax } from '../../../jobs/workflow/replay/call-plans.ts'
 import { requireInteger, requireOneOf, requireText } from '../../../ports/arguments.ts'
 import type { JobKind } from '../../../ports/jobs/job-store.ts'
@@ -91,8 +91,8 @@ const commands: Readonly<Record<JobKind, typeof shared>> = {
     force: (core, { id }, { reason = '' }) => forceRun(core, id, reason),
     async signal(core, { id }, { signal }) {
       const { name = '', payload } = signal ?? {}
-      const entry = messageEntry(core, id, { kind: 'signal', name, payload, id: undefined })
-      return (await offerSignal(core, id, entry)) === undefined
+      const entry = encodeMessage(core, id, { kind: 'signal', name, payload, id: undefined })
+      return (await trySendSignal(core, id, entry)) === undefined
     },
   },
 }

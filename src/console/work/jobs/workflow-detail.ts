@@ -3,7 +3,7 @@
  */
 import { readJournal } from '../../../jobs/core/job-client.ts'
 import { isParkedAtPivot } from '../../../jobs/workflow/client/commands.ts'
-import { type ParkedEntry, partsOf } from '../../../jobs/workflow/replay/entries.ts'
+import { type ParkedEntry, parseCallKey } from '../../../jobs/workflow/replay/entries.ts'
 import { History } from '../../../jobs/workflow/replay/history.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -69,7 +69,9 @@ export async function workflowDetail(
       attemptList: failure && !isInTimeline ? [{ status: 'failed', ...failure }] : undefined,
       timeline,
       streams: history.hasOutput ? await streamsOf(reading, job) : undefined,
-      signals: open.filter(({ kind }) => kind === 'signal').map(({ key }) => partsOf(key).name),
+      signals: open
+        .filter(({ kind }) => kind === 'signal')
+        .map(({ key }) => parseCallKey(key).name),
       notes: [
         parked !== undefined && difference === undefined && `Parked: ${parked.reason}`,
         version !== undefined &&

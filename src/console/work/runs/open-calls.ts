@@ -5,9 +5,9 @@
 import { parseMeta, versionOf } from '../../../jobs/core/values.ts'
 import { decodeAttempt } from '../../../jobs/core/worker/attempt-count.ts'
 import { readAnnouncedWorkers } from '../../../jobs/core/worker/presence.ts'
-import { callOf } from '../../../jobs/workflow/client/view.ts'
+import { toCallView } from '../../../jobs/workflow/client/view.ts'
 import type { CallRecord } from '../../../jobs/workflow/replay/call-record.ts'
-import { partsOf } from '../../../jobs/workflow/replay/entries.ts'
+import { parseCallKey } from '../../../jobs/workflow/replay/entries.ts'
 import type { History } from '../../../jobs/workflow/replay/history.ts'
 import type { JobName, JobStore } from '../../../ports/jobs/job-store.ts'
 import { hasEnded, neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
@@ -70,12 +70,12 @@ export function openCalls(history: History, run: StoredJob): CallRecord[] {
   if (hasEnded(run.status)) return []
   return [...history.records.values()]
     .filter((record) => record.end === undefined && record.kind !== 'begin')
-    .filter((record) => callOf(history, record, false).status !== 'cancelled')
+    .filter((record) => toCallView(history, record, false).status !== 'cancelled')
     .sort((one, other) => other.lastAt - one.lastAt)
 }
 
 export function titleOf(key: string): { readonly type: string; readonly label: string } {
-  const { kind, name, number, isUndo } = partsOf(key)
+  const { kind, name, number, isUndo } = parseCallKey(key)
   const isNamed = kind === 'step' || kind === 'child' || kind === 'sleep'
   return {
     type: isUndo ? 'compensation' : isNamed ? kind : 'wait',

@@ -1,12 +1,12 @@
 /**
  * The calls, signals and requests of a run in the order of time, read from its journal without the workflow function.
  */
-import { callOf } from '../../../jobs/workflow/client/view.ts'
+import { toCallView } from '../../../jobs/workflow/client/view.ts'
 import type { CallRecord } from '../../../jobs/workflow/replay/call-record.ts'
 import {
-  partsOf,
+  parseCallKey,
   type ReplyEntry,
-  replyKeyOf,
+  replyKey,
   type SignalEntry,
 } from '../../../jobs/workflow/replay/entries.ts'
 import type { History, StoredMessage } from '../../../jobs/workflow/replay/history.ts'
@@ -40,7 +40,7 @@ export function timelineOf(
   }
 
   function stepOf(record: CallRecord): WorkStep {
-    const call = callOf(history, record, hasEnded(run.status))
+    const call = toCallView(history, record, hasEnded(run.status))
     const { startedAtMs, endedAtMs, child, error } = call
     const isOpen = call.status === 'running' || call.status === 'waiting'
     const { status, dueAtMs = call.dueAtMs } = isOpen ? callStatus(around, name, run, record) : call
@@ -67,7 +67,7 @@ export function timelineOf(
       value: valueAt(at, () => (history.read(at) as SignalEntry).payload),
     }
     if (kind === 'signal') return step
-    const replyAt = history.replies.get(replyKeyOf(history.stored[at]?.key ?? ''))
+    const replyAt = history.replies.get(replyKey(history.stored[at]?.key ?? ''))
     if (replyAt === undefined) return isRead ? { ...step, status: 'no-reply' } : step
     const { value, error, atMs: endedAtMs } = history.read(replyAt) as ReplyEntry
     const status = error === undefined ? 'replied' : 'refused'
@@ -96,7 +96,7 @@ function forkPointsOf({ records }: History): Map<string, ForkPoint> {
   const points = new Map<string, ForkPoint>()
   const taken = new Set<string>()
   for (const { key, kind, isUndo, isCleanup } of records.values()) {
-    const { name, number } = partsOf(key)
+    const { name, number } = parseCallKey(key)
     if (isUndo || isCleanup || taken.has(`${number}:${name}`)) continue
     taken.add(`${number}:${name}`)
     points.set(kind === 'begin' ? key.replace('begin', 'child') : key, { before: name, number })

@@ -2,7 +2,7 @@
  * The schedules of `schedule()`: each runs a function of the application, and its record keeps the last runs.
  */
 import { parsedState, scheduleSpace } from '../../../compute/schedule/schedule-record.ts'
-import { cachedTimes } from '../../../jobs/schedules/stored-schedule.ts'
+import { createDueTimesCache } from '../../../jobs/schedules/stored-schedule.ts'
 import type { StoredRecord } from '../../../ports/record-store.ts'
 import type { WorkAttempt, WorkEntry } from '../contract.ts'
 import {
@@ -15,7 +15,7 @@ import {
 } from './schedule-group.ts'
 
 const name = 'schedule()'
-const timesOf = cachedTimes('a stored schedule')
+const timesOf = createDueTimesCache('a stored schedule')
 
 function read({ key, value }: StoredRecord, nowMs: number) {
   const stored = parsedState(key, value)

@@ -3,7 +3,7 @@
  */
 import { formatErrorText } from '../../../errors/describe-error.ts'
 import { createJobValues } from '../../../jobs/core/values.ts'
-import { failedJobIds } from '../../../jobs/schedules/failures.ts'
+import { readFailedJobIds } from '../../../jobs/schedules/failures.ts'
 import type { StoredSchedule, StoredSet } from '../../../jobs/schedules/stored-schedule.ts'
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -53,7 +53,7 @@ export function lastFailures(
     await read(schedules.filter(isOpen).map(({ previousId }) => previousId))
     const endedIdOf = (one: Begun) => (isOpen(one) ? one.previousId : one.lastId) ?? ''
     if (schedules.map(endedIdOf).some((id) => id !== '' && !jobs.has(id)))
-      marks ??= storeOf(node, 'records').then((records) => records && failedJobIds(records))
+      marks ??= storeOf(node, 'records').then((records) => records && readFailedJobIds(records))
     const failedIds = await marks
     return (schedule) => {
       const id = endedIdOf(schedule)

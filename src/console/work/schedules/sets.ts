@@ -5,9 +5,9 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { decodeValue } from '../../../jobs/core/values.ts'
 import { rememberLastJob } from '../../../jobs/schedules/deleted.ts'
 import {
-  cachedTimes,
-  dueMsOf,
-  parsedSchedule,
+  createDueTimesCache,
+  parseDueMs,
+  parseSchedule,
   type StoredSet,
   type Timing,
 } from '../../../jobs/schedules/stored-schedule.ts'
@@ -27,7 +27,7 @@ import {
   timeFacts,
 } from './schedule-group.ts'
 
-const timesOf = cachedTimes('a stored schedule')
+const timesOf = createDueTimesCache('a stored schedule')
 
 function timingText(timing: Timing): string {
   if ('cron' in timing) return `${timing.cron} in ${timing.timeZone}`
@@ -37,7 +37,7 @@ function timingText(timing: Timing): string {
 export function setOfSchedules(node: HoldfastNode, name: string, set: StoredSet): ScheduleGroup {
   const { to, missed, overlap } = set
   const facts = [{ label: 'Begins', text: `${to.kind} ${to.name}`, link: to }]
-  const parsed = ({ value }: StoredRecord) => parsedSchedule(`schedules "${name}"`, value)
+  const parsed = ({ value }: StoredRecord) => parseSchedule(`schedules "${name}"`, value)
 
   function read(record: StoredRecord, nowMs: number) {
     const stored = parsed(record)
@@ -46,7 +46,7 @@ export function setOfSchedules(node: HoldfastNode, name: string, set: StoredSet)
     const entry: WorkEntry = {
       ...{ kind: 'schedule', name, id: record.key, summary: timingText(timing) },
       ...stateOf(stored, times, nowMs),
-      atMs: dueMsOf(lastId) || undefined,
+      atMs: parseDueMs(lastId) || undefined,
     }
     return { stored, times, entry }
   }

@@ -3,7 +3,7 @@
  * index but their key, so lists are in the order of keys, and a filter reads a bounded number of records.
  */
 import { InvalidArgumentError, StoreBusyError } from '../../../errors.ts'
-import { parsedSet, setsSpace } from '../../../jobs/schedules/stored-schedule.ts'
+import { parseSet, setsSpace } from '../../../jobs/schedules/stored-schedule.ts'
 import { requireOneOf } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { RecordStore, StoredRecord } from '../../../ports/record-store.ts'
@@ -39,7 +39,7 @@ export function scheduleSource(node: HoldfastNode): WorkSource {
     const records = await storeOf(node, 'records')
     if (records === undefined) return []
     const sets = await records.list(setsSpace, { limit: setsMax })
-    const all = sets.map(({ key, value }) => setOfSchedules(node, key, parsedSet(value)))
+    const all = sets.map(({ key, value }) => setOfSchedules(node, key, parseSet(value)))
     return [codeSchedules(), ...all].map((group) => ({ ...group, records }))
   }
 

@@ -141,12 +141,12 @@ function runWorker(
   const { node, name, kind } = core.options
   const { runtime } = node
   const { ttlMs } = options
-  const client = getStoreClient(node, store, name)
+  const storeClient = getStoreClient(node, store, name)
   const health = trackOutage(node, { task, fields: { kind, name }, answerWithinMs: 3_500, signal })
   const backoff = { baseMs: 50, capMs: retryMaxMs(ttlMs), jitter: 'equal' } as const
   const planner = createFetchPlanner(core.options, options, store, worker.id)
   const executor = new JobExecutor(core, options, {
-    ...{ store, client, signal, onChange, onFailure },
+    ...{ store, client: storeClient, signal, onChange, onFailure },
     onNotStarted: planner.onNotStarted,
     onReleased: planner.markJobsAvailable,
   })
@@ -183,7 +183,7 @@ function runWorker(
     onChange()
   }
 
-  const register = getDispatcher(runtime, client)
+  const register = getDispatcher(runtime, storeClient)
   const registration = register({
     name,
     isFailing: () => failures >= 2,

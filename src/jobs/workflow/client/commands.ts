@@ -7,31 +7,31 @@ import type { BulkCommand } from '../../core/bulk.ts'
 import type { JobClient } from '../../core/internal-types.ts'
 import { resolveRetainMs } from '../../core/options.ts'
 import type { JobError } from '../../core/types.ts'
-import { type Entry, partsOf } from '../replay/entries.ts'
+import { type Entry, parseCallKey } from '../replay/entries.ts'
 import type { History } from '../replay/history.ts'
 import { reportEnd } from '../worker/exits.ts'
-import { receptive } from './messages.ts'
+import { statusesAcceptingMessages } from './messages.ts'
 import { readHistory } from './view.ts'
 
 const wake = { to: 'wake' } as const
 const unstarted: readonly StoredStatus[] = ['delayed', 'waiting']
 
-const nowOf = (core: JobClient): number => Math.floor(core.options.node.runtime.clock.wallMs())
+const wallMs = (core: JobClient): number => Math.floor(core.options.node.runtime.clock.wallMs())
 
-const entryOf = (core: JobClient, id: string, entry: Entry): JournalEntry =>
+const encodeEntry = (core: JobClient, id: string, entry: Entry): JournalEntry =>
   core.values.encodeEntry(id, 'a journal entry', entry)
 
 export async function cancelRun(core: JobClient, id: string): Promise<boolean> {
   const { node, name: workflow } = core.options
-  const early = await core.cancel(id, unstarted)
-  if (early.outcome === 'applied') reportEnd(node, { workflow, id }, 'cancelled')
-  if (early.outcome !== 'refused') return early.outcome === 'applied'
-  if (hasEnded(early.status)) return early.status === 'cancelled'
+  const result = await core.cancel(id, unstarted)
+  if (result.outcome === 'applied') reportEnd(node, { workflow, id }, 'cancelled')
+  if (result.outcome !== 'refused') return result.outcome === 'applied'
+  if (hasEnded(result.status)) return result.status === 'cancelled'
   const before = await readHistory(core, id)
   if (before.stop !== undefined) return before.stop.error === undefined
   if (before.isPastPivot) return false
-  const entries = [entryOf(core, id, { type: 'cancel', atMs: nowOf(core) })]
-  const from = [...receptive, 'compensating'] as const
+  const entries = [encodeEntry(core, id, { type: 'cancel', atMs: wallMs(core) })]
+  const from = [...statusesAcceptingMessages, 'compensating'] as const
   if ((await core.write({ id, from, entries, move: wake })).outcome !== 'applied') return false
   // The journal decides whether the cancel came before a pivot or a failure.
   const after = await readHistory(core, id)
@@ -40,12 +40,12 @@ export async function cancelRun(core: JobClient, id: string): Promise<boolean> {
   return hasExpired
 }
 
-export function cancelling(core: JobClient): BulkCommand {
+export function cancelCommand(core: JobClient): BulkCommand {
   // A run that has started keeps its status until a worker has seen the cancel, so it can be listed twice.
   const started = new Set<string>()
   return {
     method: 'cancelAll',
-    statuses: receptive,
+    statuses: statusesAcceptingMessages,
     followsMoves: true,
     async apply({ id }, from) {
       if (started.has(id)) return false
@@ -72,18 +72,18 @@ async function cancelUnstarted(
  * Retries until the journal is unchanged between the read and the write.
  * @param write must set `seen`. It returns `undefined` to refuse the command.
  */
-async function ifParked(
+async function updateParkedRun(
   core: JobClient,
   id: string,
   command: string,
-  act: (history: History) => ReturnType<JobClient['write']> | undefined,
+  write: (history: History) => ReturnType<JobClient['write']> | undefined,
 ): Promise<boolean> {
   const { node, name: workflow } = core.options
   for (;;) {
     const history = await readHistory(core, id)
-    const written = history.parked === undefined ? undefined : await act(history)
-    if (written?.outcome === 'behind') continue
-    if (written?.outcome !== 'applied') return false
+    const result = history.parked === undefined ? undefined : await write(history)
+    if (result?.outcome === 'behind') continue
+    if (result?.outcome !== 'applied') return false
     node.observer.event('workflowOperated', { workflow, id, command })
     return true
   }
@@ -97,21 +97,22 @@ function resume(
 ): ReturnType<JobClient['write']> {
   const status =
     history.stop === undefined && entry.type !== 'rollBack' ? 'running' : 'compensating'
-  const entries = [entryOf(core, id, entry)]
+  const entries = [encodeEntry(core, id, entry)]
   return core.write({ id, from: ['parked'], seen: history.length, entries, status, move: wake })
 }
 
 export function retryRun(core: JobClient, id: string): Promise<boolean> {
-  return ifParked(core, id, 'retry', (history) =>
-    resume(core, id, history, { type: 'retry', atMs: nowOf(core) }),
+  return updateParkedRun(core, id, 'retry', (history) =>
+    resume(core, id, history, { type: 'retry', atMs: wallMs(core) }),
   )
 }
 
 export function skipStep(core: JobClient, id: string, step: string | undefined): Promise<boolean> {
-  return ifParked(core, id, 'skip', (history) => {
+  return updateParkedRun(core, id, 'skip', (history) => {
     const key = history.parked?.keys[0]
-    if (key === undefined || partsOf(key).name !== (step ?? partsOf(key).name)) return undefined
-    return resume(core, id, history, { type: 'skip', atMs: nowOf(core) })
+    if (key === undefined || parseCallKey(key).name !== (step ?? parseCallKey(key).name))
+      return undefined
+    return resume(core, id, history, { type: 'skip', atMs: wallMs(core) })
   })
 }
 
@@ -134,17 +135,17 @@ export function isParkedAtPivot(history: History): boolean {
 }
 
 export function rollBackRun(core: JobClient, id: string, reason: string): Promise<boolean> {
-  return ifParked(core, id, 'rollBack', (history) => {
+  return updateParkedRun(core, id, 'rollBack', (history) => {
     if (!isParkedAtPivot(history)) return undefined
     const error = operatorError(history, 'rolled-back', reason)
-    return resume(core, id, history, { type: 'rollBack', error, atMs: nowOf(core) })
+    return resume(core, id, history, { type: 'rollBack', error, atMs: wallMs(core) })
   })
 }
 
 export async function forceRun(core: JobClient, id: string, reason: string): Promise<boolean> {
   const { node, name: workflow } = core.options
   const retainMs = resolveRetainMs(core.options, 'failed')
-  const isForced = await ifParked(core, id, 'force', (history) => {
+  const isForced = await updateParkedRun(core, id, 'force', (history) => {
     const end = core.values.encodeEnd(id, {
       status: 'failed',
       error: operatorError(history, 'forced', reason),

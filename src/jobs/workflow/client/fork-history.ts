@@ -8,27 +8,31 @@ import type { JobClient } from '../../core/internal-types.ts'
 import type { ForkOptions } from '../contract.ts'
 import type { CallRecord } from '../replay/call-record.ts'
 import { describeCall } from '../replay/difference.ts'
-import { type Entry, partsOf, undoKeyOf } from '../replay/entries.ts'
+import { type Entry, parseCallKey, undoKey } from '../replay/entries.ts'
 import { History } from '../replay/history.ts'
 
-export interface Copied {
+export interface CopiedEntry {
   readonly entry: Entry
   readonly key?: string | undefined
 }
 
 /** @param subject `run "7" of workflow "order"`. */
-export function callToFork(subject: string, history: History, options: ForkOptions): CallRecord {
+export function findForkCall(subject: string, history: History, options: ForkOptions): CallRecord {
   const { before, number = 1 } = options
-  const calls = [...history.records.values()].filter((one) => !one.isUndo && !one.isCleanup)
-  const found = calls.find(({ key }) => {
-    const parts = partsOf(key)
+  const calls = [...history.records.values()].filter(
+    (record) => !record.isUndo && !record.isCleanup,
+  )
+  const match = calls.find(({ key }) => {
+    const parts = parseCallKey(key)
     return parts.name === before && parts.number === number
   })
-  if (found !== undefined) return found
-  const names = [...new Set(calls.map(({ key }) => `"${partsOf(key).name}"`))]
-  const shown = `${names.slice(0, 20).join(', ') || 'none'}${names.length > 20 ? ', …' : ''}`
+  if (match !== undefined) return match
+  const names = [...new Set(calls.map(({ key }) => `"${parseCallKey(key).name}"`))]
+  const nameList = `${names.slice(0, 20).join(', ') || 'none'}${names.length > 20 ? ', …' : ''}`
   const call = number === 1 ? `"${before}"` : `"${before}" #${number}`
-  throw new InvalidArgumentError(`${subject} has not stored a call ${call}; its calls are ${shown}`)
+  throw new InvalidArgumentError(
+    `${subject} has not stored a call ${call}; its calls are ${nameList}`,
+  )
 }
 
 /** The tags at the cut, if they have changed since. */
@@ -36,26 +40,26 @@ export const tagsAt = (history: History, cut: number): JobTags | undefined =>
   history.tagChanges.find(({ at }) => at >= cut)?.previous
 
 /** @throws {InvalidArgumentError} the fork would rely on work that was undone, or on a child without a result. */
-export function entriesBefore(
+export function selectForkEntries(
   { values }: JobClient,
   { id, status }: StoredJob,
   history: History,
   call: CallRecord,
-): Copied[] {
+): CopiedEntry[] {
   const cut = call.firstAt
   const before = new History(id, values)
   for (const stored of history.stored.slice(0, cut)) before.append(stored)
   const isStopping = history.stop !== undefined && !hasEnded(status)
   const isUndone = (record: CallRecord): boolean =>
-    history.records.has(undoKeyOf(record.key)) ||
+    history.records.has(undoKey(record.key)) ||
     (isStopping && record.hasUndo && record.mayHaveEffect && history.isOwn(record))
-  const late = workBeside(history, before, call, isUndone)
-  const keptKeys = new Set(late.map(({ key }) => key))
+  const concurrent = findConcurrentWork(history, before, call, isUndone)
+  const keptKeys = new Set(concurrent.map(({ key }) => key))
   for (const { key, end, isUndo } of before.records.values()) if (end && !isUndo) keptKeys.add(key)
   for (const key of keptKeys) {
     if (!isUndone(history.records.get(key) as CallRecord)) continue
     throw new InvalidArgumentError(
-      `${describeCall(key)} of run "${id}" was or will be compensated, so a fork cannot build on it; fork before "${partsOf(key).name}"`,
+      `${describeCall(key)} of run "${id}" was or will be compensated, so a fork cannot build on it; fork before "${parseCallKey(key).name}"`,
     )
   }
   const isKept = (entry: Entry, at: number): boolean => {
@@ -64,20 +68,23 @@ export function entriesBefore(
       return keptKeys.has(entry.key)
     return entry.type !== 'cancel' && entry.type !== 'failing' && entry.type !== 'rollBack'
   }
-  const copied = (at: number): Copied => ({ entry: history.read(at), key: history.stored[at]?.key })
+  const copyEntry = (at: number): CopiedEntry => ({
+    entry: history.read(at),
+    key: history.stored[at]?.key,
+  })
   // Entries refer to each other by position, so one that is left out keeps its place.
-  const kept = before.stored.map((_, at): Copied => {
-    const one = copied(at)
+  const kept = before.stored.map((_, at): CopiedEntry => {
+    const one = copyEntry(at)
     return isKept(one.entry, at) ? one : { entry: { type: 'extended' } }
   })
-  const lateAt = late.flatMap(({ firstAt, endAt = firstAt }) =>
+  const concurrentPositions = concurrent.flatMap(({ firstAt, endAt = firstAt }) =>
     firstAt < cut || firstAt === endAt ? [endAt] : [firstAt, endAt],
   )
-  return [...kept, ...lateAt.sort((one, other) => one - other).map(copied)]
+  return [...kept, ...concurrentPositions.sort((one, other) => one - other).map(copyEntry)]
 }
 
 /** Steps and children that were under way at the cut, do not depend on the call, and have got a result since. */
-function workBeside(
+function findConcurrentWork(
   history: History,
   before: History,
   call: CallRecord,
@@ -105,7 +112,7 @@ function workBeside(
     if (end !== undefined && end !== 'cancelled' && (child === undefined || retries === 0))
       return true
     throw new InvalidArgumentError(
-      `${describeCall(key)} was under way at that call, and has no result or was retried; fork before "${partsOf(key).name}"`,
+      `${describeCall(key)} was under way at that call, and has no result or was retried; fork before "${parseCallKey(key).name}"`,
     )
   })
 }

@@ -11,11 +11,11 @@ import { durationMaxMs } from '../../core/options.ts'
 import { parseMeta, versionOf } from '../../core/values.ts'
 import type { ForkOptions } from '../contract.ts'
 import type { Entry } from '../replay/entries.ts'
-import { type Copied, callToFork, entriesBefore, tagsAt } from './fork-history.ts'
+import { type CopiedEntry, findForkCall, selectForkEntries, tagsAt } from './fork-history.ts'
 import { readHistory } from './view.ts'
 
-const countMax = 500
-const lengthMax = 1_000_000
+const chunkEntriesMax = 500
+const chunkLengthMax = 1_000_000
 
 export async function forkRun(core: JobClient, id: string, options: ForkOptions): Promise<string> {
   const { node, name: workflow } = core.options
@@ -26,7 +26,7 @@ export async function forkRun(core: JobClient, id: string, options: ForkOptions)
     )
   }
   const history = await readHistory(core, id)
-  const call = callToFork(`run "${id}" of ${core.subject}`, history, options)
+  const call = findForkCall(`run "${id}" of ${core.subject}`, history, options)
   const cut = call.firstAt
   const meta = parseMeta(origin.meta)
   const { timeoutMs } = meta
@@ -37,7 +37,7 @@ export async function forkRun(core: JobClient, id: string, options: ForkOptions)
     isStrict: history.isStrict ?? meta.isStrict === true,
     deadlineAtMs: timeoutMs && Math.floor(node.runtime.clock.wallMs()) + timeoutMs,
   }
-  const copy = [...entriesBefore(core, origin, history, call), { entry: forked }]
+  const copy = [...selectForkEntries(core, origin, history, call), { entry: forked }]
   const forkOf = `${id}@${origin.createdAtMs}:${cut}`
   const { group, priority } = origin
   const tags = tagsAt(history, cut) ?? origin.tags
@@ -55,14 +55,14 @@ export async function forkRun(core: JobClient, id: string, options: ForkOptions)
   const entries = copy.map(({ entry, key }) =>
     core.values.encodeEntry(job.id, 'an entry', entry, key),
   )
-  const found = (await core.add(job)).isNew ? undefined : await core.get(job.id)
-  if (found !== undefined && parseMeta(found.meta).forkOf !== forkOf) {
+  const existing = (await core.add(job)).isNew ? undefined : await core.get(job.id)
+  if (existing !== undefined && parseMeta(existing.meta).forkOf !== forkOf) {
     throw new KeyReusedError(`${core.subject} already has another run with the id "${job.id}"`, {
       details: { id: job.id },
     })
   }
-  if (found !== undefined && found.status !== 'delayed') return job.id
-  await fill(core, job.id, copy, entries, found).catch((cause: unknown) => {
+  if (existing !== undefined && existing.status !== 'delayed') return job.id
+  await copyJournal(core, job.id, copy, entries, existing).catch((cause: unknown) => {
     const message = `the fork "${job.id}" may be incomplete, and then does not start; fork again with this id: ${errorMessage(cause)}`
     throw new OutcomeUnknownError(message, { cause, details: { id: job.id } })
   })
@@ -70,21 +70,21 @@ export async function forkRun(core: JobClient, id: string, options: ForkOptions)
   return job.id
 }
 
-/** @param found the run, if an earlier call has added it. */
-async function fill(
+/** @param existing the run, if an earlier call has added it. */
+async function copyJournal(
   core: JobClient,
   id: string,
-  copy: readonly Copied[],
+  copy: readonly CopiedEntry[],
   entries: readonly JournalEntry[],
-  found: StoredJob | undefined,
+  existing: StoredJob | undefined,
 ): Promise<void> {
   const from = ['delayed'] as const
-  let isShared = found !== undefined
-  for (let seen = found?.entries ?? 0; seen < entries.length; ) {
-    const written = await core.write({ id, from, seen, entries: partAt(entries, seen) })
-    if (written.outcome === 'absent' || written.outcome === 'refused') return
-    isShared ||= written.outcome !== 'applied'
-    seen = written.entries
+  let isShared = existing !== undefined
+  for (let seen = existing?.entries ?? 0; seen < entries.length; ) {
+    const result = await core.write({ id, from, seen, entries: nextChunk(entries, seen) })
+    if (result.outcome === 'absent' || result.outcome === 'refused') return
+    isShared ||= result.outcome !== 'applied'
+    seen = result.entries
   }
   // Another call may have copied a part. Anything else in between would shift the positions.
   const stored = isShared ? await core.journal(id) : []
@@ -95,13 +95,13 @@ async function fill(
   await core.write({ id, from, move: { to: 'promote' } })
 }
 
-function partAt(entries: readonly JournalEntry[], from: number): readonly JournalEntry[] {
-  const part: JournalEntry[] = []
+function nextChunk(entries: readonly JournalEntry[], from: number): readonly JournalEntry[] {
+  const chunk: JournalEntry[] = []
   let length = 0
-  for (const entry of entries.slice(from, from + countMax)) {
+  for (const entry of entries.slice(from, from + chunkEntriesMax)) {
     length += entry.value.length
-    if (length > lengthMax && part.length > 0) break
-    part.push(entry)
+    if (length > chunkLengthMax && chunk.length > 0) break
+    chunk.push(entry)
   }
-  return part
+  return chunk
 }

@@ -19,7 +19,12 @@ export interface Message {
   readonly id: string | undefined
 }
 
-export const receptive: readonly StoredStatus[] = ['delayed', 'waiting', 'running', 'parked']
+export const statusesAcceptingMessages: readonly StoredStatus[] = [
+  'delayed',
+  'waiting',
+  'running',
+  'parked',
+]
 /** Each further try of `signalOrBegin` means that a whole run began and ended in between, or that one is about to end. */
 const beginTriesMax = 10
 const endingMs = 25
@@ -27,7 +32,7 @@ const endingMs = 25
 const hashKey = new Uint8Array(32)
 
 /** A name may have a NUL, which some engines cannot store in a key. */
-function storableKey(core: JobClient, key: string): string {
+function toStorableKey(core: JobClient, key: string): string {
   if (!key.includes('\0')) return key
   const hash = core.options.node.runtime.cryptography.hmac(hashKey, key)
   return `${key.slice(0, key.indexOf(':'))}:#${hash}`
@@ -36,16 +41,16 @@ function storableKey(core: JobClient, key: string): string {
 /** Release 0.3 stored such a key as it is, on the engines that can. */
 async function isStoredUnhashed(core: JobClient, id: string, hashed: string): Promise<boolean> {
   const journal = await core.journal(id)
-  return journal.some(({ key }) => key?.includes('\0') && storableKey(core, key) === hashed)
+  return journal.some(({ key }) => key?.includes('\0') && toStorableKey(core, key) === hashed)
 }
 
 /** @throws {InvalidArgumentError} the payload cannot be stored. */
-export function messageEntry(core: JobClient, id: string, message: Message): JournalEntry {
+export function encodeMessage(core: JobClient, id: string, message: Message): JournalEntry {
   const { kind, name, payload } = message
   const key =
     message.id === undefined
       ? undefined
-      : storableKey(core, `${kind}:${name.length}:${name}:${message.id}`)
+      : toStorableKey(core, `${kind}:${name.length}:${name}:${message.id}`)
   const atMs = Math.floor(core.options.node.runtime.clock.wallMs())
   const entry: Entry = { type: kind, name, atMs, ...(payload === undefined ? {} : { payload }) }
   return core.values.encodeEntry(id, `payload of ${kind} "${name}"`, entry, key)
@@ -56,25 +61,25 @@ export const appendMessage = (
   id: string,
   entry: JournalEntry,
 ): Promise<WriteResult> =>
-  core.write({ id, from: receptive, entries: [entry], move: { to: 'wake' } })
+  core.write({ id, from: statusesAcceptingMessages, entries: [entry], move: { to: 'wake' } })
 
 /** @returns the status that refused it, `unknown` if there is no such run, or `undefined` if it is stored. */
-export async function offerSignal(
+export async function trySendSignal(
   core: JobClient,
   id: string,
   entry: JournalEntry,
 ): Promise<StoredStatus | 'unknown' | undefined> {
   if (entry.key?.startsWith('signal:#') && (await isStoredUnhashed(core, id, entry.key)))
     return undefined
-  const written = await appendMessage(core, id, entry)
-  if (written.outcome === 'absent') return 'unknown'
-  if (written.outcome === 'refused') return written.status
+  const result = await appendMessage(core, id, entry)
+  if (result.outcome === 'absent') return 'unknown'
+  if (result.outcome === 'refused') return result.status
   const { node, name } = core.options
-  if (written.outcome === 'applied') node.observer.count('workflowSignalsSent', { name })
+  if (result.outcome === 'applied') node.observer.count('workflowSignalsSent', { name })
   return undefined
 }
 
-export function notRunning(
+export function notRunningError(
   core: JobClient,
   id: string,
   status: string,
@@ -86,8 +91,8 @@ export function notRunning(
 }
 
 export async function sendSignal(core: JobClient, id: string, entry: JournalEntry): Promise<void> {
-  const refused = await offerSignal(core, id, entry)
-  if (refused !== undefined) throw notRunning(core, id, refused)
+  const refusingStatus = await trySendSignal(core, id, entry)
+  if (refusingStatus !== undefined) throw notRunningError(core, id, refusingStatus)
 }
 
 /** @param job has the signal as its first entry. @returns whether it has begun a run. */
@@ -100,18 +105,24 @@ export async function signalOrBegin(
   const { values } = core
   const orBegin = { input: values.decodeInput(job), version: versionOf(parseMeta(job.meta)) }
   const signal: Entry = { ...(values.decodeEntry(id, entry) as SignalEntry), orBegin }
-  const offered = values.encodeEntry(id, 'payload and input of signalOrBegin()', signal, entry.key)
+  const signalEntry = values.encodeEntry(
+    id,
+    'payload and input of signalOrBegin()',
+    signal,
+    entry.key,
+  )
   for (let tries = 1; ; tries++) {
-    const refused = await offerSignal(core, id, offered)
-    if (refused === undefined) return false
-    if (tries === beginTriesMax) throw notRunning(core, id, refused)
-    if (refused === 'compensating') {
+    const refusingStatus = await trySendSignal(core, id, signalEntry)
+    if (refusingStatus === undefined) return false
+    if (tries === beginTriesMax) throw notRunningError(core, id, refusingStatus)
+    if (refusingStatus === 'compensating') {
       // If the run was not cancelled and has not failed, this status only blocks signals while it completes.
-      if ((await readHistory(core, id)).stop !== undefined) throw notRunning(core, id, refused)
+      if ((await readHistory(core, id)).stop !== undefined)
+        throw notRunningError(core, id, refusingStatus)
       await sleep(core.options.node.runtime.timers, tries * endingMs)
       continue
     }
-    if (refused !== 'unknown') await core.discard(id)
+    if (refusingStatus !== 'unknown') await core.discard(id)
     try {
       if ((await core.add(job)).isNew) return true
     } catch (error) {

@@ -32,12 +32,12 @@ import type {
 } from '../contract.ts'
 import type { Definition } from '../definition.ts'
 import { exportRuns } from '../export.ts'
-import { checkedSignal, nameLengthMax } from '../replay/call-plans.ts'
+import { checkAbortSignal, nameLengthMax } from '../replay/call-plans.ts'
 import { callsMax } from '../replay/replay.ts'
-import { cancelling, cancelRun, forceRun, retryRun, rollBackRun, skipStep } from './commands.ts'
+import { cancelCommand, cancelRun, forceRun, retryRun, rollBackRun, skipStep } from './commands.ts'
 import { forkRun } from './fork.ts'
-import { type Message, messageEntry, sendSignal, signalOrBegin } from './messages.ts'
-import { requester } from './requests.ts'
+import { encodeMessage, type Message, sendSignal, signalOrBegin } from './messages.ts'
+import { createAsk } from './requests.ts'
 import { readStream } from './streams.ts'
 import { findRun } from './view.ts'
 
@@ -51,18 +51,18 @@ const signalOrBeginNames = optionNames<SignalOrBeginOptions>(
 )
 
 /** Calls `next` synchronously unless the value is a promise, so that calls keep their order. */
-const after = <Value, Next>(
+const andThen = <Value, Next>(
   value: Value | Promise<Value>,
   next: (value: Value) => Next,
 ): Next | Promise<Next> => (value instanceof Promise ? value.then(next) : next(value))
 
 /** Removes `unique`, because deduplicating the run would drop its signal too. */
-function beginOptionsOf(id: string, options: SignalOrBeginOptions): BeginOptions {
+function toBeginOptions(id: string, options: SignalOrBeginOptions): BeginOptions {
   const { unique: _, ...others }: BeginOptions = options
   return { ...others, id }
 }
 
-export function methodsOf(
+export function createWorkflowMethods(
   core: JobClient,
   { version, requireDeclared }: Definition,
   { methods, prepare }: Producer,
@@ -70,9 +70,9 @@ export function methodsOf(
 ): Workflow<unknown, unknown> {
   const { node, name } = core.options
   const { subject } = core
-  const ask = requester(core)
+  const ask = createAsk(core)
 
-  function checked<Options extends object>(
+  function checkOptions<Options extends object>(
     method: string,
     options: Options | undefined,
     names: OptionNames,
@@ -82,36 +82,36 @@ export function methodsOf(
     return options ?? {}
   }
 
-  function idOf(id: string): string {
+  function checkId(id: string): string {
     requireKey(`id of ${subject}`, id)
     return id
   }
 
-  function reasonOf(reason: string): string {
+  function checkReason(reason: string): string {
     requireText('reason', reason, 500)
     return reason
   }
 
-  function requireAddress(id: string, own: string, kind: Message['kind'] = 'signal'): void {
-    idOf(id)
-    requireText(`name of a ${kind} of ${subject}`, own, nameLengthMax)
-    requireDeclared(kind, own)
+  function requireAddress(id: string, messageName: string, kind: Message['kind'] = 'signal'): void {
+    checkId(id)
+    requireText(`name of a ${kind} of ${subject}`, messageName, nameLengthMax)
+    requireDeclared(kind, messageName)
   }
 
-  function entryOf(id: string, message: Message): JournalEntry | Promise<JournalEntry> {
-    const { kind, name: own } = message
-    requireAddress(id, own, kind)
-    if (message.id !== undefined) requireKey(`id of ${kind} "${own}"`, message.id)
-    const schema = (kind === 'signal' ? signals : requests)?.[own]
+  function prepareMessage(id: string, message: Message): JournalEntry | Promise<JournalEntry> {
+    const { kind, name: messageName } = message
+    requireAddress(id, messageName, kind)
+    if (message.id !== undefined) requireKey(`id of ${kind} "${messageName}"`, message.id)
+    const schema = (kind === 'signal' ? signals : requests)?.[messageName]
     const parsed = parseMaybeAsync(
       schema,
       message.payload,
-      `payload of ${kind} "${own}" of ${subject}`,
+      `payload of ${kind} "${messageName}" of ${subject}`,
     )
-    return after(parsed, (payload) => messageEntry(core, id, { ...message, payload }))
+    return andThen(parsed, (payload) => encodeMessage(core, id, { ...message, payload }))
   }
 
-  const made: Workflow<unknown, unknown> = {
+  const workflow: Workflow<unknown, unknown> = {
     name,
     version,
     ...methods,
@@ -123,54 +123,54 @@ export function methodsOf(
     history: (options) => core.history(options),
     workers: () => core.workers(),
     async signal(id, signal, ...[payload, options]) {
-      const own = checked('signal', options, signalNames).id
-      const entry = entryOf(id, { kind: 'signal', name: signal, payload, id: own })
-      await after(entry, (stored) => sendSignal(core, id, stored))
+      const signalId = checkOptions('signal', options, signalNames).id
+      const entry = prepareMessage(id, { kind: 'signal', name: signal, payload, id: signalId })
+      await andThen(entry, (stored) => sendSignal(core, id, stored))
     },
-    async signalOrBegin(id, signal, payload, input, given) {
-      const options = checked('signalOrBegin', given, signalOrBeginNames)
+    async signalOrBegin(id, signal, payload, input, rawOptions) {
+      const options = checkOptions('signalOrBegin', rawOptions, signalOrBeginNames)
       const message = { kind: 'signal', name: signal, payload, id: options.id } as const
-      const isNew = await after(entryOf(id, message), (entry) =>
-        after(prepare(input, beginOptionsOf(id, options), { entry: () => entry }), (job) =>
+      const isNew = await andThen(prepareMessage(id, message), (entry) =>
+        andThen(prepare(input, toBeginOptions(id, options), { entry: () => entry }), (job) =>
           signalOrBegin(core, job, entry),
         ),
       )
       return { id, isNew }
     },
-    async ask(id, request, ...[payload, given]) {
-      const options = checked('ask', given, askNames)
-      const { id: own = node.runtime.random.id('workflow-request') } = options
-      const signal = checkedSignal(`signal of ask() of ${subject}`, options.signal)
-      const entry = entryOf(id, { kind: 'request', name: request, payload, id: own })
-      return (await after(entry, (stored) => ask(id, stored, own, signal))) as never
+    async ask(id, request, ...[payload, rawOptions]) {
+      const options = checkOptions('ask', rawOptions, askNames)
+      const { id: requestId = node.runtime.random.id('workflow-request') } = options
+      const signal = checkAbortSignal(`signal of ask() of ${subject}`, options.signal)
+      const entry = prepareMessage(id, { kind: 'request', name: request, payload, id: requestId })
+      return (await andThen(entry, (stored) => ask(id, stored, requestId, signal))) as never
     },
-    async *stream(id, stream, given) {
-      const options = checked('stream', given, streamNames)
-      checkedSignal(`signal of stream() of ${subject}`, options.signal)
+    async *stream(id, stream, rawOptions) {
+      const options = checkOptions('stream', rawOptions, streamNames)
+      checkAbortSignal(`signal of stream() of ${subject}`, options.signal)
       requireText(`name of a stream of ${subject}`, stream, nameLengthMax)
-      yield* readStream(core, idOf(id), stream, options) as AsyncIterable<never>
+      yield* readStream(core, checkId(id), stream, options) as AsyncIterable<never>
     },
     async fork(id, options) {
       requireObject(`options of fork() of ${subject}`, options)
-      const { before, number = 1 } = checked('fork', options, forkNames)
+      const { before, number = 1 } = checkOptions('fork', options, forkNames)
       requireText(`before in fork() of ${subject}`, before as string, nameLengthMax)
       requireInteger(`number in fork() of ${subject}`, number, 1, callsMax)
-      return { id: await forkRun(core, idOf(id), options) }
+      return { id: await forkRun(core, checkId(id), options) }
     },
     async export(options) {
       requireOptions(`options of export() of ${subject}`, options)
       return exportRuns(core, options)
     },
-    cancel: async (id) => cancelRun(core, idOf(id)),
-    retry: async (id) => retryRun(core, idOf(id)),
+    cancel: async (id) => cancelRun(core, checkId(id)),
+    retry: async (id) => retryRun(core, checkId(id)),
     async skip(id, step) {
       if (step !== undefined) requireText('step', step, nameLengthMax)
-      return skipStep(core, idOf(id), step)
+      return skipStep(core, checkId(id), step)
     },
-    rollBack: async (id, reason) => rollBackRun(core, idOf(id), reasonOf(reason)),
-    force: async (id, reason) => forceRun(core, idOf(id), reasonOf(reason)),
+    rollBack: async (id, reason) => rollBackRun(core, checkId(id), checkReason(reason)),
+    force: async (id, reason) => forceRun(core, checkId(id), checkReason(reason)),
     discard: (id) => core.discard(id),
-    cancelAll: (filter) => applyToAll(core, filter, cancelling(core)),
+    cancelAll: (filter) => applyToAll(core, filter, cancelCommand(core)),
     retryAll: (filter) =>
       applyToAll(core, filter, {
         method: 'retryAll',
@@ -181,30 +181,30 @@ export function methodsOf(
     pause: () => core.pause(true),
     resume: () => core.pause(false),
   }
-  const following = withAliases(core, made)
-  targets.set(following, {
+  const aliased = withAliases(core, workflow)
+  targets.set(aliased, {
     core,
     prepare,
-    cancel: made.cancel,
-    receiver: { requireAddress, signal: following.signal },
+    cancel: workflow.cancel,
+    receiver: { requireAddress, signal: aliased.signal },
   })
-  return following
+  return aliased
 }
 
 function withAliases(
   core: JobClient,
-  made: Workflow<unknown, unknown>,
+  workflow: Workflow<unknown, unknown>,
 ): Workflow<unknown, unknown> {
   return {
-    ...made,
-    find: withAliasFallback(core, made.find),
-    signal: withAliasFallback(core, made.signal, () => false),
-    ask: withAliasFallback(core, made.ask, () => false) as typeof made.ask,
-    cancel: withAliasFallback(core, made.cancel),
-    retry: withAliasFallback(core, made.retry),
-    skip: withAliasFallback(core, made.skip),
-    rollBack: withAliasFallback(core, made.rollBack),
-    force: withAliasFallback(core, made.force),
-    discard: withAliasFallback(core, made.discard),
+    ...workflow,
+    find: withAliasFallback(core, workflow.find),
+    signal: withAliasFallback(core, workflow.signal, () => false),
+    ask: withAliasFallback(core, workflow.ask, () => false) as typeof workflow.ask,
+    cancel: withAliasFallback(core, workflow.cancel),
+    retry: withAliasFallback(core, workflow.retry),
+    skip: withAliasFallback(core, workflow.skip),
+    rollBack: withAliasFallback(core, workflow.rollBack),
+    force: withAliasFallback(core, workflow.force),
+    discard: withAliasFallback(core, workflow.discard),
   }
 }

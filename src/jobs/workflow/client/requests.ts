@@ -11,10 +11,10 @@ import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
 import { abortedWaitError } from '../../../runtime/lifecycle/until-aborted.ts'
 import { type Notifier, notifier } from '../../../runtime/notifier.ts'
 import type { JobClient } from '../../core/internal-types.ts'
-import { type ReplyEntry, replyKeyOf } from '../replay/entries.ts'
+import { type ReplyEntry, replyKey } from '../replay/entries.ts'
 import type { History } from '../replay/history.ts'
-import { thrownOf } from '../replay/stored-error.ts'
-import { appendMessage, notRunning } from './messages.ts'
+import { restoreError } from '../replay/stored-error.ts'
+import { appendMessage, notRunningError } from './messages.ts'
 import { readHistory } from './view.ts'
 
 /** An entry at its position. If it is no longer there, the run has continued as new. */
@@ -24,11 +24,11 @@ interface Anchor {
 }
 
 /** The reply, or the history of a run that has stopped without one. */
-type Answer = { readonly reply: JournalEntry } | { readonly history: History }
+type ReplyResult = { readonly reply: JournalEntry } | { readonly history: History }
 
 interface Waiter {
   readonly key: string
-  resolve(answer: Answer): void
+  resolve(result: ReplyResult): void
   reject(error: unknown): void
 }
 
@@ -43,10 +43,15 @@ const backoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
 /** A read that overlaps `continueAsNew` can miss a reply, so the whole journal is read again at doubling intervals from this one. */
 const rereadMs = 5_000
 
-export function requester(core: JobClient): Ask {
+export function createAsk(core: JobClient): Ask {
   const readers = new Map<string, ReplyReader>()
 
-  function answerTo(id: string, key: string, from?: Anchor, signal?: AbortSignal): Promise<Answer> {
+  function waitForReply(
+    id: string,
+    key: string,
+    from?: Anchor,
+    signal?: AbortSignal,
+  ): Promise<ReplyResult> {
     const reader: ReplyReader =
       readers.get(id) ??
       new ReplyReader(core, id, () => readers.get(id) === reader && readers.delete(id))
@@ -58,38 +63,38 @@ export function requester(core: JobClient): Ask {
     if (signal?.aborted) throw abortedWaitError(signal)
     const key = request.key as string
     const details = { id, requestId }
-    const unknown = (cause: unknown): never => {
+    const throwUnknown = (cause: unknown): never => {
       const code = isHoldfastError(cause) && cause.code === 'cancelled' ? cause.code : undefined
       const message = `the request may have been handled; ask again with the id "${requestId}": ${errorMessage(cause)}`
       throw new HoldfastError(code ?? 'outcome-unknown', 'unknown', message, { cause, details })
     }
     const written = await appendMessage(core, id, request).catch((error: unknown) => {
       if (outcomeOf(error) !== 'unknown') throw error
-      return unknown(error)
+      return throwUnknown(error)
     })
-    if (written.outcome === 'absent') throw notRunning(core, id, 'unknown', 'request')
+    if (written.outcome === 'absent') throw notRunningError(core, id, 'unknown', 'request')
     const from =
       written.outcome === 'applied' ? { at: written.entries - 1, entry: request } : undefined
     // A run that refuses requests may still hold this one, from an earlier call with its id.
     const isStored =
-      written.outcome !== 'refused' || (await core.journal(id)).some((one) => one.key === key)
-    if (!isStored) throw notRunning(core, id, written.status, 'request')
-    const answer = await answerTo(id, replyKeyOf(key), from, signal).catch(unknown)
-    if ('history' in answer) throw unanswered(core, answer.history, key, details)
-    const { value, error } = core.values.decodeEntry(id, answer.reply) as ReplyEntry
+      written.outcome !== 'refused' || (await core.journal(id)).some((entry) => entry.key === key)
+    if (!isStored) throw notRunningError(core, id, written.status, 'request')
+    const result = await waitForReply(id, replyKey(key), from, signal).catch(throwUnknown)
+    if ('history' in result) throw noReplyError(core, result.history, key, details)
+    const { value, error } = core.values.decodeEntry(id, result.reply) as ReplyEntry
     if (error === undefined) return value
-    if (error.outcome !== 'unknown') throw thrownOf(error)
+    if (error.outcome !== 'unknown') throw restoreError(error)
     throw new HoldfastError('no-reply', 'unknown', error.message, { details })
   }
 }
 
-function unanswered(
+function noReplyError(
   { subject }: JobClient,
   history: History,
   key: string,
   details: { readonly id: string },
 ): HoldfastError {
-  const message = history.messages.get(history.stored.findIndex((one) => one.key === key))
+  const message = history.messages.get(history.stored.findIndex((entry) => entry.key === key))
   const ended = `run "${details.id}" of ${subject} has stopped`
   return message?.isRead === false
     ? new HoldfastError('not-running', 'not-applied', `${ended} without reading the request`, {
@@ -128,18 +133,22 @@ class ReplyReader {
     })
   }
 
-  wait(key: string, from: Anchor | undefined, signal: AbortSignal | undefined): Promise<Answer> {
+  wait(
+    key: string,
+    from: Anchor | undefined,
+    signal: AbortSignal | undefined,
+  ): Promise<ReplyResult> {
     let abort = (): void => {}
-    return new Promise<Answer>((resolve, reject) => {
+    return new Promise<ReplyResult>((resolve, reject) => {
       const waiter = { key, resolve, reject }
-      const all = this.#waiters.get(key) ?? new Set()
-      this.#waiters.set(key, all.add(waiter))
+      const waiters = this.#waiters.get(key) ?? new Set()
+      this.#waiters.set(key, waiters.add(waiter))
       this.#anchors.push(from)
       this.#mayHaveStopped = true
       this.#changed.notify()
       abort = () => {
         reject(abortedWaitError(signal as AbortSignal))
-        if (all.delete(waiter) && all.size === 0) this.#waiters.delete(key)
+        if (waiters.delete(waiter) && waiters.size === 0) this.#waiters.delete(key)
         if (this.#waiters.size === 0) this.#close()
       }
       if (signal?.aborted) abort()
@@ -160,12 +169,12 @@ class ReplyReader {
   async #readReplies(): Promise<void> {
     const { node } = this.#core.options
     const { signal } = this.#closed
-    const reading = trackOutage(node, {
+    const health = trackOutage(node, {
       task: `waiting for a reply of ${this.#core.subject}`,
       signal,
     })
     const isFinal = (error: unknown): boolean => outcomeOf(error) === 'invalid'
-    const retry = { outage: reading, signal, backoff, stream: 'workflow-replies', isFinal }
+    const retry = { outage: health, signal, backoff, stream: 'workflow-replies', isFinal }
     const fromMs = node.runtime.clock.monotonicMs()
     for (let rereadAfterMs = rereadMs; !signal.aborted; ) {
       this.#changed.clear()
@@ -194,27 +203,28 @@ class ReplyReader {
     const awaited = [...this.#waiters.keys()]
     let after = anchors.reduce((least, anchor) => Math.min(least, anchor?.at ?? 0), Infinity)
     let entries = await this.#core.journal(this.#id, after)
-    const isThere = (anchor: Anchor | undefined): boolean => {
-      const found = entries[(anchor?.at ?? 0) - after]
-      return found?.value === anchor?.entry.value && found?.key === anchor?.entry.key
+    const isInPlace = (anchor: Anchor | undefined): boolean => {
+      const current = entries[(anchor?.at ?? 0) - after]
+      return current?.value === anchor?.entry.value && current?.key === anchor?.entry.key
     }
-    if (after > 0 && !anchors.every(isThere)) {
+    if (after > 0 && !anchors.every(isInPlace)) {
       after = 0
       entries = await this.#core.journal(this.#id)
     }
     const entry = entries.at(-1)
     this.#anchors.splice(0, anchors.length, entry && { at: after + entries.length - 1, entry })
     this.#deliver(entries)
-    if (after > 0 || this.#lost(awaited, entries).length === 0) return
+    if (after > 0 || this.#findLostRequests(awaited, entries).length === 0) return
     // Read again, because the pages of one read can overlap a continuation.
     const history = await readHistory(this.#core, this.#id)
     this.#deliver(history.stored)
-    for (const key of this.#lost(awaited, history.stored)) this.#answer(key, { history })
+    for (const key of this.#findLostRequests(awaited, history.stored))
+      this.#resolve(key, { history })
   }
 
   /** Returns the awaited keys whose request has left the journal, because the run was replaced or has dropped an old reply. */
-  #lost(awaited: readonly string[], journal: readonly JournalEntry[]): string[] {
-    const stored = new Set(journal.map(({ key }) => key && replyKeyOf(key)))
+  #findLostRequests(awaited: readonly string[], journal: readonly JournalEntry[]): string[] {
+    const stored = new Set(journal.map(({ key }) => key && replyKey(key)))
     return awaited.filter((key) => this.#waiters.has(key) && !stored.has(key))
   }
 
@@ -226,17 +236,17 @@ class ReplyReader {
       throw error
     })
     for (const { at, isRead } of history.stop === undefined ? [] : history.messages.values()) {
-      if (!isRead) this.#answer(replyKeyOf(history.stored[at]?.key ?? ''), { history })
+      if (!isRead) this.#resolve(replyKey(history.stored[at]?.key ?? ''), { history })
     }
   }
 
-  #answer(key: string, answer: Answer): void {
-    for (const { resolve } of this.#waiters.get(key) ?? []) resolve(answer)
+  #resolve(key: string, result: ReplyResult): void {
+    for (const { resolve } of this.#waiters.get(key) ?? []) resolve(result)
     this.#waiters.delete(key)
   }
 
   #deliver(entries: readonly JournalEntry[]): void {
-    for (const reply of entries) this.#answer(reply.key ?? '', { reply })
+    for (const reply of entries) this.#resolve(reply.key ?? '', { reply })
   }
 
   /** @param end settles the remaining waiters. */
@@ -244,7 +254,7 @@ class ReplyReader {
     if (this.#closed.signal.aborted) return
     this.#closed.abort()
     this.#onClose()
-    for (const waiter of [...this.#waiters.values()].flatMap((all) => [...all])) {
+    for (const waiter of [...this.#waiters.values()].flatMap((waiters) => [...waiters])) {
       if (end !== undefined && 'history' in end) waiter.resolve(end)
       else waiter.reject(end?.error)
     }

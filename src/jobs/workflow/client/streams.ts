@@ -9,7 +9,7 @@ import type { StreamItem, StreamOptions } from '../contract.ts'
 import type { StreamRecord } from '../replay/entries.ts'
 
 /** A cursor includes the run's creation time, which distinguishes it from an earlier run with the same id. */
-const cursorForm = /^([0-9a-z]{1,12})\.(\d{1,15})$/
+const cursorPattern = /^([0-9a-z]{1,12})\.(\d{1,15})$/
 
 export async function* readStream(
   core: JobClient,
@@ -18,23 +18,23 @@ export async function* readStream(
   { after, signal }: StreamOptions,
 ): AsyncIterable<StreamItem<unknown>> {
   const subject = `run "${id}" of ${core.subject}`
-  const [, givenStamp, givenPosition = 0] =
-    (typeof after === 'string' && cursorForm.exec(after)) || []
+  const [, cursorStamp, cursorPosition = 0] =
+    (typeof after === 'string' && cursorPattern.exec(after)) || []
   const wrongCursor = (): Error =>
     new InvalidArgumentError(
       `after is ${shownValue(after)}; expected the cursor of a value of ${subject}`,
     )
-  if (after !== undefined && after !== null && givenStamp === undefined) throw wrongCursor()
-  let position = Number(givenPosition)
+  if (after !== undefined && after !== null && cursorStamp === undefined) throw wrongCursor()
+  let position = Number(cursorPosition)
   let stamp: string | undefined
 
   async function requireSameRun(storedId: string): Promise<void> {
     const job = await core.get(storedId)
-    const present = job && Math.floor(job.createdAtMs).toString(36)
-    stamp ??= present
-    if (present === undefined || present !== stamp)
+    const currentStamp = job && Math.floor(job.createdAtMs).toString(36)
+    stamp ??= currentStamp
+    if (currentStamp === undefined || currentStamp !== stamp)
       throw new OutcomeUnknownError(`${subject} was removed before its stream could be read`)
-    if (stamp !== (givenStamp ?? stamp)) throw wrongCursor()
+    if (stamp !== (cursorStamp ?? stamp)) throw wrongCursor()
   }
 
   for await (const run of core.changes(id, signal && { signal })) {
@@ -46,13 +46,13 @@ export async function* readStream(
         if (signal?.aborted) return
         position += 1
         const {
-          name: own,
+          name: streamName,
           value,
           ...origin
         } = core.values.decodeEntry(run.id, {
           value: stored,
         }) as StreamRecord
-        if (own === name) yield { value, cursor: `${stamp}.${position}`, ...origin }
+        if (streamName === name) yield { value, cursor: `${stamp}.${position}`, ...origin }
       }
     }
     // An output that was deleted meanwhile looks like one that has been read to its end.

@@ -13,7 +13,7 @@ import type {
   WorkflowView,
 } from '../contract.ts'
 import type { CallRecord } from '../replay/call-record.ts'
-import { type ParkedEntry, partsOf, type SignalEntry, undoKeyOf } from '../replay/entries.ts'
+import { type ParkedEntry, parseCallKey, type SignalEntry, undoKey } from '../replay/entries.ts'
 import { History } from '../replay/history.ts'
 
 export async function readHistory(core: JobClient, id: string): Promise<History> {
@@ -30,7 +30,7 @@ export async function findRun(
   if (job === undefined) return undefined
   const history = job.entries === 0 ? new History(id, core.values) : await readHistory(core, id)
   const { records, messages, parked, stop, continuations } = history
-  const isOver = hasEnded(job.status)
+  const hasRunEnded = hasEnded(job.status)
   const { forkOf } = parseMeta(job.meta)
   return {
     ...core.toSummary(job),
@@ -38,7 +38,7 @@ export async function findRun(
     continuations,
     ...(forkOf !== undefined && { forkOf: forkOf.slice(0, forkOf.lastIndexOf('@')) }),
     steps: [...records.values()].flatMap((record) =>
-      record.isUndo || record.kind === 'begin' ? [] : [callOf(history, record, isOver)],
+      record.isUndo || record.kind === 'begin' ? [] : [toCallView(history, record, hasRunEnded)],
     ),
     signals: [...messages.values()]
       .filter(({ kind, isRead }) => kind === 'signal' && !isRead)
@@ -47,16 +47,16 @@ export async function findRun(
         payload: (history.read(at) as SignalEntry).payload,
         sentAtMs: atMs,
       })),
-    ...(job.status === 'parked' && parked !== undefined ? { parked: parkedOf(parked) } : {}),
-    ...(stop?.error === undefined || isOver ? {} : { failure: stop.error }),
+    ...(job.status === 'parked' && parked !== undefined ? { parked: toParkedView(parked) } : {}),
+    ...(stop?.error === undefined || hasRunEnded ? {} : { failure: stop.error }),
   }
 }
 
-export function parkedOf(entry: ParkedEntry): WorkflowParked {
+export function toParkedView(entry: ParkedEntry): WorkflowParked {
   const { cause, keys, reason, error, expected, got, atMs } = entry
   return {
     cause,
-    ...(keys[0] !== undefined && { step: partsOf(keys[0]).name }),
+    ...(keys[0] !== undefined && { step: parseCallKey(keys[0]).name }),
     reason,
     ...(expected !== undefined && got !== undefined && { expected, got }),
     ...(error !== undefined && { error }),
@@ -64,12 +64,16 @@ export function parkedOf(entry: ParkedEntry): WorkflowParked {
   }
 }
 
-export function callOf(history: History, record: CallRecord, isOver: boolean): WorkflowCall {
-  const { kind, name, number } = partsOf(record.key)
-  const undo = history.records.get(undoKeyOf(record.key))
+export function toCallView(
+  history: History,
+  record: CallRecord,
+  hasRunEnded: boolean,
+): WorkflowCall {
+  const { kind, name, number } = parseCallKey(record.key)
+  const undo = history.records.get(undoKey(record.key))
   // A child can outlive the run, and compensation waits for it.
   const isAbandoned =
-    isOver ||
+    hasRunEnded ||
     (history.stop !== undefined &&
       !record.isUndo &&
       !record.isCleanup &&
@@ -79,23 +83,23 @@ export function callOf(history: History, record: CallRecord, isOver: boolean): W
     kind: kind === 'begin' ? 'child' : kind,
     name,
     number,
-    ...progressOf(history, record, isAbandoned),
+    ...toCallProgress(history, record, isAbandoned),
     ...(record.child === undefined ? {} : { child: record.child }),
-    ...(undo === undefined ? {} : { compensation: progressOf(history, undo, isOver) }),
+    ...(undo === undefined ? {} : { compensation: toCallProgress(history, undo, hasRunEnded) }),
   }
 }
 
-function progressOf(
+function toCallProgress(
   history: History,
   record: CallRecord,
   isAbandoned: boolean,
 ): WorkflowCallProgress {
   const { end, attempts, startedAtMs, dueAtMs, endedAtMs, error, errors } = record
   const isTimer = !record.isWork
-  const open = isTimer || dueAtMs !== undefined ? 'waiting' : 'running'
+  const openStatus = isTimer || dueAtMs !== undefined ? 'waiting' : 'running'
   const result = history.resultOf(record)
   return {
-    status: end ?? (isAbandoned ? 'cancelled' : open),
+    status: end ?? (isAbandoned ? 'cancelled' : openStatus),
     attempts,
     startedAtMs,
     ...(dueAtMs === undefined || (end !== undefined && !isTimer) ? {} : { dueAtMs }),

@@ -37,7 +37,7 @@ export const nameLengthMax = 150
 export const defaultBackoff: Backoff = { baseMs: 100, capMs: 30_000 }
 const centuryMs = 3_153_600_000_000
 
-const ofStep = {
+const stepOptionNames = {
   signal: true,
   compensate: true,
   pivot: true,
@@ -46,9 +46,12 @@ const ofStep = {
   timeoutMs: true,
 } as const
 const stepAliases = { retries: 'attemptsMax', attempts: 'attemptsMax', retry: 'backoff' } as const
-export const stepNames: OptionNames = optionNames<WorkflowStepOptions<unknown>>(ofStep, stepAliases)
+export const stepNames: OptionNames = optionNames<WorkflowStepOptions<unknown>>(
+  stepOptionNames,
+  stepAliases,
+)
 export const transactionNames: OptionNames = optionNames<WorkflowTransactionOptions<unknown>>(
-  { ...ofStep, isolation: true },
+  { ...stepOptionNames, isolation: true },
   stepAliases,
 )
 const backoffNames = optionNames<Backoff>({ baseMs: true, capMs: true, jitter: true })
@@ -73,7 +76,7 @@ const childNames = optionNames<ChildOptions<unknown>>({
   tags: true,
 })
 
-export function signalOf(
+export function checkCallOptions(
   node: HoldfastNode,
   subject: string,
   options: FlowCallOptions | undefined,
@@ -82,22 +85,22 @@ export function signalOf(
   if (options === undefined) return undefined
   requireOptions(`options of ${subject}`, options)
   checkOptionNames(node, subject, options, names)
-  return checkedSignal(`signal of ${subject}`, options.signal)
+  return checkAbortSignal(`signal of ${subject}`, options.signal)
 }
 
-export function checkedSignal(subject: string, signal?: AbortSignal): AbortSignal | undefined {
+export function checkAbortSignal(subject: string, signal?: AbortSignal): AbortSignal | undefined {
   if (signal == null || typeof signal.addEventListener === 'function') return signal ?? undefined
   throw new InvalidArgumentError(`${subject} is ${shownValue(signal)}; expected an AbortSignal`)
 }
 
-export function stepPlan(
+export function planStep(
   node: HoldfastNode,
   subject: string,
   options: WorkflowStepOptions<unknown> | undefined,
   names: OptionNames,
 ): CallPlan {
   if (options === undefined) return {}
-  const signal = signalOf(node, subject, options, names)
+  const signal = checkCallOptions(node, subject, options, names)
   const { compensate, pivot = false, attemptsMax, timeoutMs } = options
   if (compensate !== undefined) requireHandler(`compensate of ${subject}`, compensate)
   requireBoolean(`pivot of ${subject}`, pivot)
@@ -108,36 +111,36 @@ export function stepPlan(
   }
   if (attemptsMax !== undefined) requireInteger(`attemptsMax of ${subject}`, attemptsMax, 1, 1_000)
   if (timeoutMs !== undefined) requireInteger(`timeoutMs of ${subject}`, timeoutMs, 1, centuryMs)
-  const backoff = backoffOf(node, `backoff of ${subject}`, options.backoff)
+  const backoff = resolveBackoff(node, `backoff of ${subject}`, options.backoff)
   return { signal, compensate, isPivot: pivot, attemptsMax, timeoutMs, backoff }
 }
 
-function backoffOf(node: HoldfastNode, subject: string, given?: Partial<Backoff>): Backoff {
-  if (given === undefined) return defaultBackoff
-  requireOptions(subject, given)
-  checkOptionNames(node, subject, given, backoffNames)
-  const { baseMs = Math.min(defaultBackoff.baseMs, given.capMs ?? Number.POSITIVE_INFINITY) } =
-    given
-  const { capMs = Math.max(baseMs, defaultBackoff.capMs), jitter = 'full' } = given
+function resolveBackoff(node: HoldfastNode, subject: string, options?: Partial<Backoff>): Backoff {
+  if (options === undefined) return defaultBackoff
+  requireOptions(subject, options)
+  checkOptionNames(node, subject, options, backoffNames)
+  const { baseMs = Math.min(defaultBackoff.baseMs, options.capMs ?? Number.POSITIVE_INFINITY) } =
+    options
+  const { capMs = Math.max(baseMs, defaultBackoff.capMs), jitter = 'full' } = options
   requireInteger(`baseMs in ${subject}`, baseMs, 1, 3_600_000)
   requireInteger(`capMs in ${subject}`, capMs, baseMs, 86_400_000)
   requireOneOf(`jitter in ${subject}`, jitter, ['full', 'equal', 'decorrelated', 'none'])
   return { baseMs, capMs, jitter }
 }
 
-export function childPlan(
+export function planChild(
   node: HoldfastNode,
   subject: string,
   child: unknown,
   input: string,
-  given: ChildOptions<unknown> | undefined,
+  childOptions: ChildOptions<unknown> | undefined,
 ): CallPlan {
   const target = getTarget(subject, child)
   if (target.core.options.node !== node) {
     throw new InvalidArgumentError(`${subject} is defined on another node than its parent`)
   }
-  const signal = signalOf(node, subject, given, childNames)
-  const { compensate, detached = false, priority, group, delayMs, tags } = given ?? {}
+  const signal = checkCallOptions(node, subject, childOptions, childNames)
+  const { compensate, detached = false, priority, group, delayMs, tags } = childOptions ?? {}
   requireBoolean(`detached of ${subject}`, detached)
   if (compensate !== undefined) requireFunction(`compensate of ${subject}`, compensate)
   if (detached && compensate !== undefined) {
@@ -162,28 +165,31 @@ export function requireDatabase(subject: string, database: Database<unknown>): v
 }
 
 /** A negative duration counts as 0, because a deadline minus `flow.now()` can be negative. */
-export function checkedDuration(subject: string, value: number): number {
+export function checkDuration(subject: string, value: number): number {
   if (typeof value === 'number' && value <= centuryMs) return Math.max(0, value)
   throw new InvalidArgumentError(
     `${subject} is ${shownValue(value)}; expected a number of milliseconds up to ${centuryMs}`,
   )
 }
 
-export function waitPlan(
+export function planWait(
   node: HoldfastNode,
   subject: string,
   inboxes: readonly string[],
   options: SignalWaitOptions | undefined,
   names: OptionNames = waitNames,
 ): CallPlan {
-  const signal = signalOf(node, subject, options, names)
+  const signal = checkCallOptions(node, subject, options, names)
   const timeoutMs = options?.timeoutMs
   if (timeoutMs === undefined) return { signal, inboxes }
-  return { signal, inboxes, durationMs: checkedDuration(`timeoutMs of ${subject}`, timeoutMs) }
+  return { signal, inboxes, durationMs: checkDuration(`timeoutMs of ${subject}`, timeoutMs) }
 }
 
 /** For `signals` and `requests` of `waitForAny`. */
-export function checkedNames(subject: string, names: readonly string[] = []): readonly string[] {
+export function checkMessageNames(
+  subject: string,
+  names: readonly string[] = [],
+): readonly string[] {
   if (!Array.isArray(names))
     throw new InvalidArgumentError(`${subject} is ${shownValue(names)}; expected an array of names`)
   for (const name of names) requireText(`a name in ${subject}`, name, nameLengthMax)
@@ -194,7 +200,7 @@ export function checkedNames(subject: string, names: readonly string[] = []): re
  * Plans a step that sends a signal with the step's id as its idempotency key. The receiver's schema validates the payload when
  * the step runs.
  */
-export function signalPlan(
+export function planSignal(
   subject: string,
   workflow: unknown,
   id: string,
@@ -212,6 +218,6 @@ export function signalPlan(
   receiver.requireAddress(id, signal)
   const copy = decodeValue(encodeValue(`payload of ${subject}`, payload))
   const work: CallPlan['work'] = (step) =>
-    receiver.signal(history.presentIdOf(id), signal, copy, { id: step.id })
+    receiver.signal(history.currentChildId(id), signal, copy, { id: step.id })
   return { work, isSignal: true, attemptsMax: 1_000 }
 }

@@ -3,7 +3,7 @@
  */
 import type { JobError } from '../../core/types.ts'
 import type { FailedAttempt } from '../contract.ts'
-import { type CallEnd, type CallKind, partsOf, type StartedEntry } from './entries.ts'
+import { type CallEnd, type CallKind, parseCallKey, type StartedEntry } from './entries.ts'
 
 const errorsMax = 20
 
@@ -53,14 +53,14 @@ export class CallRecord implements Matchable {
   retries = 0
   errors: readonly FailedAttempt[] = []
   /** An attempt without a result may have taken effect. */
-  isInDoubt = false
+  hasUnknownOutcome = false
   hasUndo = false
   skips = 0
   isMovable = false
   child: StartedEntry['child'] = undefined
 
   constructor(key: string, at: number, startedAtMs: number) {
-    const { kind, isUndo, isCleanup } = partsOf(key)
+    const { kind, isUndo, isCleanup } = parseCallKey(key)
     this.key = key
     this.kind = kind
     this.isUndo = isUndo
@@ -72,7 +72,7 @@ export class CallRecord implements Matchable {
 
   get mayHaveEffect(): boolean {
     if (this.end === undefined) return true
-    return this.end === 'completed' || this.end === 'skipped' || this.isInDoubt
+    return this.end === 'completed' || this.end === 'skipped' || this.hasUnknownOutcome
   }
 
   get isWork(): boolean {
@@ -80,7 +80,7 @@ export class CallRecord implements Matchable {
   }
 
   /** Whether this is a sleep, or a wait that consumed no message. A run loses no data if it continues without such a call. */
-  get isOnlyTime(): boolean {
+  get isPureWait(): boolean {
     return !this.isWork && this.signalAt === undefined
   }
 

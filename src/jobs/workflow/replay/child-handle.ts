@@ -6,12 +6,12 @@ import type { ChildHandle } from '../flow-contract.ts'
 import type { CallRecord } from './call-record.ts'
 import { describeCall, programmingError } from './difference.ts'
 import { callsMax, type Replay } from './replay.ts'
-import { cancelledError, thrownOf } from './stored-error.ts'
+import { cancelledError, restoreError } from './stored-error.ts'
 
 /** @param result of the child's call. */
-export function childHandle(
+export function createChildHandle(
   replay: Replay,
-  begun: CallRecord,
+  beginRecord: CallRecord,
   key: string,
   result: Promise<unknown>,
 ): ChildHandle<unknown> {
@@ -24,11 +24,11 @@ export function childHandle(
   async function resultInCleanup(): Promise<unknown> {
     const isKnown = !isDetached || (record.endAt ?? Infinity) < (history.stop?.at ?? 0)
     if (isKnown && record.end === 'completed') return history.resultOf(record)
-    throw isKnown && record.error ? thrownOf(record.error) : cancelledError(key)
+    throw isKnown && record.error ? restoreError(record.error) : cancelledError(key)
   }
 
   return {
-    id: history.resultOf(begun) as string,
+    id: history.resultOf(beginRecord) as string,
     result() {
       if (++count <= callsMax)
         return matcher.isCleanup && !record.isCleanup ? resultInCleanup() : result

@@ -7,7 +7,7 @@ import type { CallRecord } from './call-record.ts'
 import type { Completion, History } from './history.ts'
 import type { Matcher } from './matcher.ts'
 
-interface Replayed {
+interface ReplayState {
   readonly history: History
   readonly matcher: Matcher
   readonly calls: ReadonlyMap<string, Call>
@@ -16,25 +16,25 @@ interface Replayed {
 }
 
 export class Completions {
-  readonly #replay: Replayed
+  readonly #replay: ReplayState
   #cursor = 0
   /** Completions that were skipped, and whose call the function has made since. The latest is first. */
   readonly #overdue: Completion[] = []
 
-  constructor(replay: Replayed) {
+  constructor(replay: ReplayState) {
     this.#replay = replay
   }
 
   /** An upper bound on the completions that can be delivered now. */
-  get left(): number {
+  get remaining(): number {
     return this.#replay.history.completions.length - this.#cursor + this.#overdue.length
   }
 
   onCalled(record: CallRecord): void {
-    const passed = this.#replay.history.completions[this.#cursor - 1]
+    const lastPassed = this.#replay.history.completions[this.#cursor - 1]
     const at = record.endAt
-    if (passed === undefined || at === undefined || at > passed.at) return
-    const before = this.#overdue.findLastIndex((one) => one.at > at)
+    if (lastPassed === undefined || at === undefined || at > lastPassed.at) return
+    const before = this.#overdue.findLastIndex((completion) => completion.at > at)
     this.#overdue.splice(before + 1, 0, { at, record })
   }
 
@@ -56,7 +56,7 @@ export class Completions {
       const { at, record } = completion
       if (record.isCleanup !== matcher.isCleanup) {
         if (record.isCleanup) return undefined
-      } else if (record.endAt === at && !calls.has(record.key) && !matcher.mayPassOver(record))
+      } else if (record.endAt === at && !calls.has(record.key) && !matcher.maySkip(record))
         return undefined
     }
     return undefined

@@ -5,7 +5,7 @@
 import { errorText } from '../../../errors/describe-error.ts'
 import type { JobError } from '../../core/types.ts'
 import { toJobError } from '../../core/values.ts'
-import { partsOf } from './entries.ts'
+import { parseCallKey } from './entries.ts'
 
 export interface Difference {
   /** The records that `skip` acts on. */
@@ -31,7 +31,7 @@ const methods = new Set(['now', 'random', 'uuid', 'onCancel'])
 
 /** `step "charge" #2` */
 export function describeCall(key: string): string {
-  const { kind, name, number } = partsOf(key)
+  const { kind, name, number } = parseCallKey(key)
   const call = methods.has(kind)
     ? `flow.${kind}(${name && `"${name}"`})`
     : `${nouns[kind] ?? kind} "${name}"`
@@ -46,21 +46,21 @@ export function unreachedCalls(keys: readonly string[], got: string, error?: Job
 }
 
 /** A call matches the record of another call. */
-export function otherCall(key: string, expected: string, got: string): Difference {
+export function mismatchedCall(key: string, expected: string, got: string): Difference {
   const reason = `the workflow function differs from the history: expected ${expected}, but got ${got}; ${remedy}`
   return { keys: [key], expected, got, reason }
 }
 
 export function lateCall(key: string, after: string, wasSkipped: boolean): Difference {
   const call = describeCall(key)
-  const difference = otherCall(key, `${call} before ${after}`, `${call} after it`)
+  const difference = mismatchedCall(key, `${call} before ${after}`, `${call} after it`)
   if (!wasSkipped) return difference
   return { ...difference, reason: `${difference.reason}. Another skip() executes it again` }
 }
 
 export function addedValue(key: string): Difference {
   const got = describeCall(key)
-  const difference = otherCall(key, 'no further call of that name at this point', got)
+  const difference = mismatchedCall(key, 'no further call of that name at this point', got)
   return { ...difference, keys: [], reason: `${difference.reason}, or give the new call a name` }
 }
 

@@ -13,7 +13,7 @@ import {
   type EffectsEntry,
   type PendingWrite,
   type ReplyEntry,
-  replyKeyOf,
+  replyKey,
   type StreamRecord,
 } from './entries.ts'
 import type { Replay } from './replay.ts'
@@ -53,20 +53,20 @@ export class Effects {
   }
 
   progress(value: unknown): void {
-    this.#guarded('progress', (sink) =>
+    this.#tryPublish('progress', (sink) =>
       sink.setProgress(this.#values.encodeProgress(this.#id, value)),
     )
   }
 
   emit(name: string, value: unknown): void {
-    this.#once('a value of a stream', (effects) => ({
+    this.#storeOnce('a value of a stream', (effects) => ({
       output: encodeStreamRecord(this.#values, this.#id, { name, value }),
       effects,
     }))
   }
 
   tag(tags: Readonly<Record<string, string | undefined>>): void {
-    this.#once('tags', (effects) => {
+    this.#storeOnce('tags', (effects) => {
       requireObject('tags in flow.tag()', tags)
       return { tags: { ...tags }, effects }
     })
@@ -75,18 +75,18 @@ export class Effects {
   /** @param requestAt the position of the request in the journal. */
   reply(requestAt: number, value: unknown): void {
     const { history } = this.#replay
-    const key = replyKeyOf(history.stored[requestAt]?.key as string)
-    this.#guarded('a reply', () => {
+    const key = replyKey(history.stored[requestAt]?.key as string)
+    this.#tryPublish('a reply', () => {
       if (this.#replied.has(key)) throw new InvalidArgumentError('the request has a reply already')
       this.#replied.add(key)
       if (history.replies.has(key)) return
-      const entry = this.#replyOf(value)
+      const entry = this.#toReplyEntry(value)
       this.#store({ entry, stored: this.#values.encodeEntry(this.#id, 'a reply', entry, key) })
     })
   }
 
   /** The caller of `ask` gets the error of a reply that cannot be stored. */
-  #replyOf(value: unknown): ReplyEntry {
+  #toReplyEntry(value: unknown): ReplyEntry {
     const atMs = Math.floor(this.#clock.wallMs())
     if (isRefusal(value)) return { type: 'reply', error: toJobError(value), atMs }
     try {
@@ -100,10 +100,13 @@ export class Effects {
   }
 
   /** Numbers the function's effects within each turn, so that a replay skips those that are already stored. */
-  #once(what: EffectKind, writeOf: (effects: EffectsEntry | undefined) => PendingWrite): void {
+  #storeOnce(
+    what: EffectKind,
+    buildWrite: (effects: EffectsEntry | undefined) => PendingWrite,
+  ): void {
     const { turns, matcher, history } = this.#replay
     let effects: EffectsEntry | undefined
-    if (turns.isActive || this.#replay.attemptsOpen === 0) {
+    if (turns.isActive || this.#replay.runningAttempts === 0) {
       const { turn } = matcher
       const count = this.#last?.turn === turn ? this.#last.count + 1 : 1
       this.#last = { type: 'effects', turn, count }
@@ -115,7 +118,7 @@ export class Effects {
       )
         return
     }
-    this.#guarded(what, () => this.#store(writeOf(effects)))
+    this.#tryPublish(what, () => this.#store(buildWrite(effects)))
   }
 
   /**
@@ -124,14 +127,14 @@ export class Effects {
    */
   #store(write: PendingWrite): void {
     const replay = this.#replay
-    if (replay.turns.isActive || replay.turns.isAwaiting) replay.unstored.push(write)
+    if (replay.turns.isActive || replay.turns.isAwaiting) replay.pendingWrites.push(write)
     else this.#sink?.store(write)
   }
 
-  #guarded(what: EffectKind, act: (sink: EffectSink) => void): void {
+  #tryPublish(what: EffectKind, publish: (sink: EffectSink) => void): void {
     if (this.#sink === undefined) return
     try {
-      act(this.#sink)
+      publish(this.#sink)
     } catch (error) {
       this.#sink.onDropped(what, error)
     }

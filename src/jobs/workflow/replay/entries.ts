@@ -11,10 +11,10 @@ import type { ParkCause, WorkflowCall } from '../contract.ts'
 export type CallKind = WorkflowCall['kind'] | 'begin'
 
 /** `step:2:charge` is the second step named `charge`. Its compensation is `undo:step:2:charge`. */
-export const keyOf = (kind: string, name: string, number: number): string =>
+export const callKey = (kind: string, name: string, number: number): string =>
   `${kind}:${number}:${name}`
 
-export const undoKeyOf = (key: string): string => `undo:${key}`
+export const undoKey = (key: string): string => `undo:${key}`
 
 /** Precedes the keys of the calls that `onCancel` handlers make. */
 export const cleanupPrefix = 'cleanup:'
@@ -27,7 +27,7 @@ export interface KeyParts {
   readonly isCleanup: boolean
 }
 
-export function partsOf(key: string): KeyParts {
+export function parseCallKey(key: string): KeyParts {
   const isUndo = key.startsWith('undo:')
   const isCleanup = key.startsWith(cleanupPrefix)
   const from = isUndo || isCleanup ? key.indexOf(':') + 1 : 0
@@ -43,7 +43,7 @@ export function partsOf(key: string): KeyParts {
 }
 
 /** The key of the reply to the request that is stored under this key. */
-export const replyKeyOf = (requestKey: string): string => `reply:${requestKey}`
+export const replyKey = (requestKey: string): string => `reply:${requestKey}`
 
 /**
  * A turn (see `turns.ts`) is numbered by the journal position of the completion that it delivers. The first turn delivers
@@ -52,7 +52,7 @@ export const replyKeyOf = (requestKey: string): string => `reply:${requestKey}`
 export const firstTurn = -1
 export const beforeFirstTurn = -2
 
-interface OfCall {
+interface CallEntry {
   readonly key: string
   readonly atMs: number
   /** The call has a compensation. */
@@ -60,7 +60,7 @@ interface OfCall {
 }
 
 /** Stored before a timer, a child or a pivot starts, and for another step once it has run for a while. */
-export interface StartedEntry extends OfCall {
+export interface StartedEntry extends CallEntry {
   readonly type: 'started'
   readonly dueAtMs?: number
   readonly child?: { readonly name: string; readonly id: string }
@@ -68,7 +68,7 @@ export interface StartedEntry extends OfCall {
 }
 
 /** An attempt that may have taken effect, and is not the last. Without `retryAtMs` a crash interrupted it. */
-export interface FailedEntry extends OfCall {
+export interface FailedEntry extends CallEntry {
   readonly type: 'failed'
   readonly startedAtMs?: number
   readonly error: JobError
@@ -79,7 +79,7 @@ export interface FailedEntry extends OfCall {
 
 export type CallEnd = 'completed' | 'failed' | 'timed-out' | 'cancelled' | 'skipped'
 
-export interface EndedEntry extends OfCall {
+export interface EndedEntry extends CallEntry {
   readonly type: 'ended'
   readonly status: CallEnd
   readonly startedAtMs?: number

@@ -18,22 +18,22 @@ import type { ChildOptions, Flow, SignalWaitOptions, WaitForAnyOptions } from '.
 import type { CallPlan } from './call.ts'
 import {
   anyNames,
-  checkedDuration,
-  checkedNames,
-  childPlan,
+  checkCallOptions,
+  checkDuration,
+  checkMessageNames,
   nameLengthMax,
+  planChild,
+  planSignal,
+  planStep,
+  planWait,
   requireDatabase,
-  signalOf,
-  signalPlan,
   sleepNames,
   stepNames,
-  stepPlan,
   transactionNames,
-  waitPlan,
 } from './call-plans.ts'
 import type { CallRecord } from './call-record.ts'
-import { childHandle } from './child-handle.ts'
-import { describeCall, otherCall, programmingError } from './difference.ts'
+import { createChildHandle } from './child-handle.ts'
+import { describeCall, mismatchedCall, programmingError } from './difference.ts'
 import type { Effects } from './effects.ts'
 import type { CallKind } from './entries.ts'
 import { inboxOf, type StoredMessage } from './history.ts'
@@ -51,13 +51,13 @@ type MakeCall = (
   method: string,
   kind: CallKind,
   name: string,
-  planOf: (subject: string, key: string) => CallPlan,
+  buildPlan: (subject: string, key: string) => CallPlan,
 ) => Promise<never>
 
 const ignore = (): void => {}
 const never = (): Promise<never> => new Promise(ignore)
 
-export function flowOf(replay: Replay, options: FlowOptions): Flow {
+export function createFlow(replay: Replay, options: FlowOptions): Flow {
   const { node, parentId, effects } = options
   const { history, matcher } = replay
   const { clock, random } = node.runtime
@@ -65,13 +65,13 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
   let ignoredCalls = 0
 
   /** Rejections are marked as handled, because the function may await the promise later, or never if the run is suspended. */
-  const call: MakeCall = (method, kind, name, planOf) => {
-    if (!replay.admits(method, true)) return never()
+  const call: MakeCall = (method, kind, name, buildPlan) => {
+    if (!replay.acceptsCall(method, true)) return never()
     try {
       requireText(`name in flow.${method}()`, name, nameLengthMax)
       const promise = replay.call(kind, name, (key) => {
-        const plan = planOf(`${kind} "${name}"`, key)
-        if (matcher.isCleanup) requireFitForCleanup(`${kind} "${name}"`, plan)
+        const plan = buildPlan(`${kind} "${name}"`, key)
+        if (matcher.isCleanup) requireAllowedInCleanup(`${kind} "${name}"`, plan)
         return plan
       })
       promise.catch(ignore)
@@ -83,9 +83,9 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
   }
 
   /** A halted function gets `fallback`, and runs on without effect until its next await. */
-  function immediate<Value>(method: string, act: () => Value, fallback: () => Value): Value {
+  function callSync<Value>(method: string, action: () => Value, fallback: () => Value): Value {
     try {
-      if (replay.admits(method, false)) return act()
+      if (replay.acceptsCall(method, false)) return action()
     } catch (error) {
       replay.halt(programmingError(error))
     }
@@ -94,30 +94,30 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
     return fallback()
   }
 
-  function recorded<Value>(method: string, name: string | undefined, make: () => Value): Value {
+  function recordValue<Value>(method: string, name: string | undefined, make: () => Value): Value {
     const record = (): Value => {
       if (name !== undefined) requireText(`name in flow.${method}()`, name, nameLengthMax)
       return replay.value(method, name ?? '', make)
     }
-    return immediate(method, record, make)
+    return callSync(method, record, make)
   }
 
-  function child(
+  function callChild(
     method: string,
     name: string,
     target: unknown,
     input: unknown,
-    given?: ChildOptions<never>,
+    callOptions?: ChildOptions<never>,
   ): Promise<never> {
     return call(method, 'child', name, (subject, key) => {
       const record = history.records.get(key)
       // Copy the input at the time of the call, unless the child has already ended.
       const encoded = record?.end === undefined ? encodeValue(`input of ${subject}`, input) : 'null'
-      const plan = childPlan(node, subject, target, encoded, given as never)
+      const plan = planChild(node, subject, target, encoded, callOptions as never)
       if (record === undefined) checkBeginOptions(node, subject, plan.child?.options ?? {})
       const [stored, called] = [record?.child?.name, plan.child?.target.core.options.name]
       if (stored !== undefined && stored !== called && replay.isStrict && record?.skips === 0)
-        replay.halt(otherCall(key, `${subject} of "${stored}"`, `${subject} of "${called}"`))
+        replay.halt(mismatchedCall(key, `${subject} of "${stored}"`, `${subject} of "${called}"`))
       return method === 'begin' ? { ...plan, hasHandle: true } : plan
     })
   }
@@ -125,34 +125,35 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
   const flow: Flow = {
     id: replay.turns.about.id,
     parentId,
-    step: (name, work, given) =>
+    step: (name, work, callOptions) =>
       call('step', 'step', name, (subject) => {
         requireHandler(`work of ${subject}`, work)
-        return { work, ...stepPlan(node, subject, given as never, stepNames) }
+        return { work, ...planStep(node, subject, callOptions as never, stepNames) }
       }),
-    transaction: (name, database, work, given) =>
+    transaction: (name, database, work, callOptions) =>
       call('transaction', 'step', name, (subject) => {
         requireDatabase(subject, database)
         requireHandler(`work of ${subject}`, work)
-        const plan = stepPlan(node, subject, given as never, transactionNames)
-        const isolation = given?.isolation
+        const plan = planStep(node, subject, callOptions as never, transactionNames)
+        const isolation = callOptions?.isolation
         if (isolation !== undefined) requireOneOf(`isolation of ${subject}`, isolation, isolations)
         return { ...plan, transaction: { database, isolation, work: work as never } }
       }),
-    sleep: (name, durationMs, given) =>
+    sleep: (name, durationMs, callOptions) =>
       call('sleep', 'sleep', name, (subject) => ({
-        signal: signalOf(node, subject, given, sleepNames),
-        durationMs: checkedDuration(`duration of ${subject}`, durationMs),
+        signal: checkCallOptions(node, subject, callOptions, sleepNames),
+        durationMs: checkDuration(`duration of ${subject}`, durationMs),
       })),
-    ...waitMethods(replay, options, call),
-    run: (name, target, input, given) => child('run', name, target, input, given as never),
-    begin(name, target, input, given) {
-      const result = child('begin', name, target, input, given as never)
+    ...createWaitMethods(replay, options, call),
+    run: (name, target, input, callOptions) =>
+      callChild('run', name, target, input, callOptions as never),
+    begin(name, target, input, callOptions) {
+      const result = callChild('begin', name, target, input, callOptions as never)
       return call('begin', 'begin', name, () => {
         const childKey = matcher.lastKey('child', name) as string
         const resultOf = (begun: CallRecord): unknown =>
-          childHandle(replay, begun, childKey, result)
-        return { signal: given?.signal, childKey, resultOf }
+          createChildHandle(replay, begun, childKey, result)
+        return { signal: callOptions?.signal, childKey, resultOf }
       })
     },
     signal: (name, workflow, id, signal, ...[payload]) =>
@@ -160,7 +161,7 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
         // The arguments of a signal that has been sent no longer matter.
         history.records.get(key)?.end
           ? {}
-          : signalPlan(subject, workflow, id, signal, payload, history),
+          : planSignal(subject, workflow, id, signal, payload, history),
       ),
     onCancel(name, handler) {
       const register = (): void => {
@@ -170,29 +171,30 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
           throw new InvalidArgumentError('flow.onCancel() was called inside an onCancel handler')
         replay.value('onCancel', name, () => true)
         const inContext = captureContinuation()
-        const entered = (): Promise<unknown> =>
+        const runInContext = (): Promise<unknown> =>
           new Promise((resolve) => inContext(() => resolve((async () => handler(flow))())))
-        replay.cancelHandlers.push(entered)
+        replay.cancelHandlers.push(runInContext)
       }
-      immediate('onCancel', register, ignore)
+      callSync('onCancel', register, ignore)
     },
-    now: (name) => recorded('now', name, () => Math.floor(clock.wallMs())),
-    random: (name) => recorded('random', name, () => random.fraction('workflow-random')),
-    uuid: (name) => recorded('uuid', name, () => uuidOf(random.id('workflow-uuid'))),
+    now: (name) => recordValue('now', name, () => Math.floor(clock.wallMs())),
+    random: (name) => recordValue('random', name, () => random.fraction('workflow-random')),
+    uuid: (name) => recordValue('uuid', name, () => formatUuid(random.id('workflow-uuid'))),
     patched(name) {
-      const isNewHere = (): boolean => matcher.turn > replay.passedTo && !matcher.isReplaying()
+      const isNewHere = (): boolean =>
+        matcher.turn > replay.lastExecutedTurn && !matcher.isReplaying()
       const decide = (): boolean => {
         requireText('name in flow.patched()', name, nameLengthMax)
         patches.set(name, replay.value('patched', name, isNewHere))
         return patches.get(name) as boolean
       }
-      return patches.get(name) ?? immediate('patched', decide, () => false)
+      return patches.get(name) ?? callSync('patched', decide, () => false)
     },
     progress: (value) => effects.progress(value),
     emit: (name, value) => effects.emit(name, value),
     tag: (tags) => effects.tag(tags),
     continueAsNew(input) {
-      if (!replay.admits('continueAsNew', true)) return never()
+      if (!replay.acceptsCall('continueAsNew', true)) return never()
       try {
         if (matcher.isCleanup)
           throw new InvalidArgumentError('flow.continueAsNew() was called in an onCancel handler')
@@ -207,7 +209,7 @@ export function flowOf(replay: Replay, options: FlowOptions): Flow {
   return flow
 }
 
-function waitMethods(
+function createWaitMethods(
   replay: Replay,
   { node, effects, requireDeclared }: FlowOptions,
   call: MakeCall,
@@ -222,7 +224,7 @@ function waitMethods(
   const messageOf = (record: CallRecord | undefined): StoredMessage | undefined =>
     history.messages.get(record?.signalAt ?? -1)
 
-  function received(record: CallRecord): object | undefined {
+  function toReceivedMessage(record: CallRecord): object | undefined {
     const message = messageOf(record)
     if (message === undefined) return undefined
     const { kind, name, at } = message
@@ -231,45 +233,61 @@ function waitMethods(
     return { kind, name, payload, reply: (value?: unknown) => effects.reply(at, value) }
   }
 
-  function anyPlan(subject: string, key: string, given: WaitForAnyOptions<string, string>) {
-    requireObject(`options of ${subject}`, given)
+  function planWaitForAny(
+    subject: string,
+    key: string,
+    callOptions: WaitForAnyOptions<string, string>,
+  ) {
+    requireObject(`options of ${subject}`, callOptions)
     const inboxes = [
-      ...checkedNames(`signals of ${subject}`, given.signals).map((one) => inbox('signal', one)),
-      ...checkedNames(`requests of ${subject}`, given.requests).map((one) => inbox('request', one)),
+      ...checkMessageNames(`signals of ${subject}`, callOptions.signals).map((name) =>
+        inbox('signal', name),
+      ),
+      ...checkMessageNames(`requests of ${subject}`, callOptions.requests).map((name) =>
+        inbox('request', name),
+      ),
     ]
-    const plan = waitPlan(node, subject, inboxes, given, anyNames)
+    const plan = planWait(node, subject, inboxes, callOptions, anyNames)
     if (inboxes.length === 0 && plan.durationMs === undefined) {
       throw new InvalidArgumentError(
         `${subject} would wait for ever; expected signals, requests or timeoutMs`,
       )
     }
-    const got = messageOf(history.records.get(key))
-    if (got !== undefined && !inboxes.includes(inboxOf(got.kind, got.name))) {
-      const expected = `${subject} that accepts the ${got.kind} "${got.name}"`
+    const consumed = messageOf(history.records.get(key))
+    if (consumed !== undefined && !inboxes.includes(inboxOf(consumed.kind, consumed.name))) {
+      const expected = `${subject} that accepts the ${consumed.kind} "${consumed.name}"`
       if (history.records.get(key)?.skips === 0)
-        replay.halt(otherCall(key, expected, 'one that does not'))
+        replay.halt(mismatchedCall(key, expected, 'one that does not'))
     }
-    return { ...plan, resultOf: (record: CallRecord) => received(record) ?? { kind: 'timeout' } }
+    return {
+      ...plan,
+      resultOf: (record: CallRecord) => toReceivedMessage(record) ?? { kind: 'timeout' },
+    }
   }
 
   return {
-    waitForSignal: (name: string, given?: SignalWaitOptions) =>
+    waitForSignal: (name: string, callOptions?: SignalWaitOptions) =>
       call('waitForSignal', 'signal', name, (subject) => ({
-        ...waitPlan(node, subject, [inbox('signal', name)], given),
+        ...planWait(node, subject, [inbox('signal', name)], callOptions),
         resultOf: (record) => (record.isEmptySignal ? null : history.resultOf(record)),
       })),
-    waitForRequest: (name: string, given?: SignalWaitOptions) =>
+    waitForRequest: (name: string, callOptions?: SignalWaitOptions) =>
       call('waitForRequest', 'request', name, (subject) => ({
-        ...waitPlan(node, subject, [inbox('request', name)], given),
-        resultOf: received,
+        ...planWait(node, subject, [inbox('request', name)], callOptions),
+        resultOf: toReceivedMessage,
       })),
-    waitForAny: (name: string, given: WaitForAnyOptions<string, string>) =>
-      call('waitForAny', 'any', name, (_, key) => anyPlan(describeCall(key), key, given)),
+    waitForAny: (name: string, callOptions: WaitForAnyOptions<string, string>) =>
+      call('waitForAny', 'any', name, (_, key) =>
+        planWaitForAny(describeCall(key), key, callOptions),
+      ),
   }
 }
 
 /** A cancelled run accepts no messages, and nothing comes after its cleanup. */
-function requireFitForCleanup(subject: string, { inboxes, compensate, isPivot }: CallPlan): void {
+function requireAllowedInCleanup(
+  subject: string,
+  { inboxes, compensate, isPivot }: CallPlan,
+): void {
   if (inboxes === undefined && compensate === undefined && !isPivot) return
   throw new InvalidArgumentError(
     `${subject} is in an onCancel handler, which cannot wait for signals or requests, or use compensate or pivot`,
@@ -277,7 +295,7 @@ function requireFitForCleanup(subject: string, { inboxes, compensate, isPivot }:
 }
 
 /** Version 4, from 32 random hex digits. */
-function uuidOf(hex: string): string {
+function formatUuid(hex: string): string {
   const variant = '89ab'[Number.parseInt(hex.charAt(16), 16) % 4]
   return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-4${hex.slice(13, 16)}-${variant}${hex.slice(17, 20)}-${hex.slice(20)}`
 }

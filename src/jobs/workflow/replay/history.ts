@@ -44,7 +44,7 @@ export interface StoredMessage {
 export const inboxOf = (kind: StoredMessage['kind'], name: string): string => `${kind}:${name}`
 
 /** Entries that a worker writes only after it has run the function up to them. */
-const signsOfProgress = new Set(['started', 'failed', 'ended', 'failing', 'effects'])
+const progressEntryTypes = new Set(['started', 'failed', 'ended', 'failing', 'effects'])
 
 export class History {
   readonly stored: JournalEntry[] = []
@@ -68,7 +68,7 @@ export class History {
   fork: (ForkedEntry & { readonly at: number }) | undefined
   continuations = 0
   /** The last turn that the function is known to have run. */
-  passedTo: number = beforeFirstTurn
+  lastExecutedTurn: number = beforeFirstTurn
   effects: EffectsEntry | undefined
   isExtended = false
   hasOutput = false
@@ -101,7 +101,7 @@ export class History {
   }
 
   /** The id of a child after an operator's `retry` has begun it again. Any other id stays as it is. */
-  presentIdOf(id: string): string {
+  currentChildId(id: string): string {
     return this.#children.get(id)?.child?.id ?? id
   }
 
@@ -132,11 +132,11 @@ export class History {
   }
 
   /** @param decoded saves decoding, if the caller already has the entry. */
-  append(stored: JournalEntry, known?: Entry): void {
-    const entry = known ?? (this.#codec.decodeEntry(this.#id, stored) as Entry)
+  append(stored: JournalEntry, decoded?: Entry): void {
+    const entry = decoded ?? (this.#codec.decodeEntry(this.#id, stored) as Entry)
     const at = this.stored.length
     this.#apply(entry, at, stored.key)
-    if (signsOfProgress.has(entry.type)) this.passedTo = at
+    if (progressEntryTypes.has(entry.type)) this.lastExecutedTurn = at
     this.stored.push(stored)
     this.textLength += stored.value.length
   }
@@ -144,26 +144,26 @@ export class History {
   #apply(entry: Entry, at: number, key: string | undefined): void {
     switch (entry.type) {
       case 'started':
-        this.#started(entry, at)
+        this.#applyStarted(entry, at)
         break
       case 'failed':
-        this.#failed(entry, at)
+        this.#applyFailed(entry, at)
         break
       case 'ended':
-        this.#ended(entry, at)
+        this.#applyEnded(entry, at)
         break
       case 'child':
-        this.#childEnded(entry, at)
+        this.#applyChildEnd(entry, at)
         break
       case 'signal':
       case 'request':
-        this.#received(entry, at)
+        this.#applyMessage(entry, at)
         break
       case 'reply':
         this.replies.set(key as string, at)
         break
       case 'value':
-        this.#recorded(entry, at)
+        this.#applyValue(entry, at)
         break
       case 'effects':
         this.effects = entry
@@ -176,7 +176,7 @@ export class History {
         this.tagChanges.push({ at, previous: entry.previous })
         break
       case 'forked':
-        this.#forked(entry, at)
+        this.#applyForked(entry, at)
         break
       case 'cancel':
         if (this.stop !== undefined || this.isPastPivot) break
@@ -187,7 +187,7 @@ export class History {
         this.stop ??= { at, error: entry.error }
         break
       case 'parked':
-        this.#parked(entry)
+        this.#applyParked(entry)
         break
       case 'resumed':
         this.parked = undefined
@@ -195,7 +195,7 @@ export class History {
       case 'retry':
       case 'skip':
       case 'rollBack':
-        this.#commanded(entry, at)
+        this.#applyCommand(entry, at)
         break
       case 'continued':
         this.continuations = entry.count
@@ -203,7 +203,7 @@ export class History {
         this.deadlineAtMs = entry.deadlineAtMs
         break
       case 'read':
-        if (key === undefined) this.passedTo = at
+        if (key === undefined) this.lastExecutedTurn = at
         break
       default:
         throw new FormatTooNewError(
@@ -212,7 +212,7 @@ export class History {
     }
   }
 
-  #recordOf(entry: StartedEntry | FailedEntry | EndedEntry, at: number): CallRecord {
+  #getOrCreateRecord(entry: StartedEntry | FailedEntry | EndedEntry, at: number): CallRecord {
     const { key } = entry
     let record = this.records.get(key)
     if (record === undefined) {
@@ -227,10 +227,10 @@ export class History {
     return record
   }
 
-  #started(entry: StartedEntry, at: number): void {
+  #applyStarted(entry: StartedEntry, at: number): void {
     // The worker finds the cancel before this entry, and does not start the pivot.
     if (entry.pivot && this.stop !== undefined) return
-    const record = this.#recordOf(entry, at)
+    const record = this.#getOrCreateRecord(entry, at)
     record.dueAtMs = entry.dueAtMs
     if (entry.pivot) this.pivots.add(record)
     if (entry.child === undefined) return
@@ -238,19 +238,19 @@ export class History {
     this.#children.set(entry.child.id, record)
   }
 
-  #failed(entry: FailedEntry, at: number): void {
+  #applyFailed(entry: FailedEntry, at: number): void {
     const { error, startedAtMs, atMs, retryAtMs } = entry
-    const record = this.#recordOf(entry, at)
+    const record = this.#getOrCreateRecord(entry, at)
     record.attempts += 1
     if (!entry.uncounted) record[retryAtMs === undefined ? 'crashes' : 'failures'] += 1
     record.dueAtMs = retryAtMs
-    record.isInDoubt = true
+    record.hasUnknownOutcome = true
     const times = { ...(startedAtMs === undefined ? {} : { startedAtMs }), endedAtMs: atMs }
     record.addError({ attempt: record.attempts, error, ...times })
   }
 
-  #ended(entry: EndedEntry, at: number): void {
-    const record = this.#recordOf(entry, at)
+  #applyEnded(entry: EndedEntry, at: number): void {
+    const record = this.#getOrCreateRecord(entry, at)
     // A wait was aborted after its signal had been stored, but before the workflow function got it.
     if (record.signalAt !== undefined) this.#setRead(record.signalAt, false)
     record.signalAt = entry.signal
@@ -258,14 +258,14 @@ export class History {
     if (entry.signal !== undefined) this.#setRead(entry.signal, true)
     if (record.kind === 'step' || record.isUndo) record.attempts += 1
     this.#complete(record, at, entry.status, entry.atMs, entry.error)
-    if (entry.clean) record.isInDoubt = false
+    if (entry.clean) record.hasUnknownOutcome = false
   }
 
   /** The end of a child from before `continueAsNew` has no record. */
-  #childEnded({ key, end, atMs }: ChildEntry, at: number): void {
+  #applyChildEnd({ key, end, atMs }: ChildEntry, at: number): void {
     const record = this.#children.get(key)
     if (record === undefined || record.end !== undefined) return
-    record.isInDoubt ||= end.status === 'cancelled'
+    record.hasUnknownOutcome ||= end.status === 'cancelled'
     this.#complete(record, at, end.status, atMs, end.status === 'failed' ? end.error : undefined)
   }
 
@@ -275,19 +275,19 @@ export class History {
     record.end = end
     record.endedAtMs = atMs
     record.error = error
-    record.isInDoubt ||= error?.outcome === 'unknown'
+    record.hasUnknownOutcome ||= error?.outcome === 'unknown'
     if (!record.isUndo) this.completions.push({ at, record })
   }
 
-  #recorded({ key, value, turn }: Extract<Entry, { type: 'value' }>, at: number): void {
+  #applyValue({ key, value, turn }: Extract<Entry, { type: 'value' }>, at: number): void {
     const record = { key, value, turn, firstAt: at, skips: 0, isMovable: false }
     this.values.set(key, record)
     if (key.startsWith('input:')) return
     this.order.push(record)
-    this.passedTo = at
+    this.lastExecutedTurn = at
   }
 
-  #received({ type, name, payload, atMs }: SignalEntry | RequestEntry, at: number): void {
+  #applyMessage({ type, name, payload, atMs }: SignalEntry | RequestEntry, at: number): void {
     const message = { at, kind: type, name, atMs, isEmpty: payload === undefined, isRead: false }
     this.messages.set(at, message)
     const queue = this.#unread.get(inboxOf(type, name))
@@ -304,25 +304,25 @@ export class History {
       queue.from = Math.min(queue.from, queue.all.lastIndexOf(message))
   }
 
-  #parked(entry: ParkedEntry): void {
+  #applyParked(entry: ParkedEntry): void {
     const hasMissedCancel = this.stop !== undefined && this.stop.at >= (entry.seen ?? Infinity)
     if (hasMissedCancel) return
     this.parked = entry
-    this.passedTo = entry.passedTo ?? this.passedTo
+    this.lastExecutedTurn = entry.passedTo ?? this.lastExecutedTurn
     if (this.parkedSince?.reason !== entry.reason) this.parkedSince = entry
   }
 
   /** The turn that made the call before which the run was forked counts as new. */
-  #forked(entry: ForkedEntry, at: number): void {
+  #applyForked(entry: ForkedEntry, at: number): void {
     this.fork = { ...entry, at }
     this.isStrict = entry.isStrict
     this.deadlineAtMs = entry.deadlineAtMs
     this.parked = undefined
     const [before, last] = [this.completions.at(-2), this.completions.at(-1)]
-    this.passedTo = last === undefined ? beforeFirstTurn : (before?.at ?? firstTurn)
+    this.lastExecutedTurn = last === undefined ? beforeFirstTurn : (before?.at ?? firstTurn)
   }
 
-  #commanded(entry: CommandEntry, at: number): void {
+  #applyCommand(entry: CommandEntry, at: number): void {
     const { parked } = this
     if (parked === undefined) return
     this.parked = undefined
@@ -342,13 +342,13 @@ export class History {
     const records = parked.keys.flatMap((key) => this.records.get(key) ?? [])
     const [first] = records
     if (first === undefined) return
-    if (parked.cause === 'failed' || first.isCleanup) this.#loosenAfter(first.endAt ?? at)
+    if (parked.cause === 'failed' || first.isCleanup) this.#markMovableAfter(first.endAt ?? at)
     if (entry.type === 'skip') this.#complete(first, at, 'skipped', entry.atMs)
     else for (const record of records) record.reopen()
   }
 
   /** The function may have made these calls only because of the error that an operator has now retried or skipped. */
-  #loosenAfter(at: number): void {
+  #markMovableAfter(at: number): void {
     for (const record of this.order) record.isMovable ||= record.firstAt > at
   }
 }

@@ -5,7 +5,7 @@
  * in whose turn the call was made, so a record that is older than the present turn belongs to another call.
  */
 import { CallRecord, type Matchable, type ValueRecord } from './call-record.ts'
-import { cleanupPrefix, firstTurn, keyOf, partsOf } from './entries.ts'
+import { callKey, cleanupPrefix, firstTurn, parseCallKey } from './entries.ts'
 import type { History } from './history.ts'
 
 /** Markers are exempt from the order check, so a deploy can add, move and remove them. */
@@ -45,7 +45,9 @@ export class Matcher {
   }
 
   keyOf(kind: string, name: string, number: number): string {
-    return this.isCleanup ? cleanupPrefix + keyOf(kind, name, number) : keyOf(kind, name, number)
+    return this.isCleanup
+      ? cleanupPrefix + callKey(kind, name, number)
+      : callKey(kind, name, number)
   }
 
   lastKey(kind: string, name: string): string | undefined {
@@ -56,14 +58,14 @@ export class Matcher {
   /** Returns the key for a new call. Stale sleeps and values of that name belong to calls that were removed, and are skipped. */
   match(kind: string, name: string): string {
     const { records, values } = this.#history
-    const counted = `${kind}:${name}`
-    for (let number = (this.#numbers.get(counted) ?? 0) + 1; ; number++) {
+    const counterKey = `${kind}:${name}`
+    for (let number = (this.#numbers.get(counterKey) ?? 0) + 1; ; number++) {
       const key = this.keyOf(kind, name, number)
       const record = records.get(key) ?? values.get(key)
-      const isPassed = record !== undefined && !isMarker(kind) && this.isTooOld(record)
+      const isStale = record !== undefined && !isMarker(kind) && this.isTooOld(record)
       // The first `skip` lets the function get here. The second says that this is another call.
-      if (isPassed && (!hasResult(record) || record.skips > 1)) continue
-      this.#numbers.set(counted, number)
+      if (isStale && (!hasResult(record) || record.skips > 1)) continue
+      this.#numbers.set(counterKey, number)
       this.#reached.add(key)
       this.#unreached.delete(key)
       if (record instanceof CallRecord) this.#reachedTo = Math.max(this.#reachedTo, record.firstAt)
@@ -72,7 +74,7 @@ export class Matcher {
   }
 
   /** Undoes the match of a call that has halted the function. */
-  forget(key: string): void {
+  unmatch(key: string): void {
     const record = this.#history.records.get(key)
     this.#reached.delete(key)
     if (record !== undefined) this.#unreached.set(key, record)
@@ -83,8 +85,8 @@ export class Matcher {
   }
 
   /** Whether later completions can be delivered although the function has not made this call. */
-  mayPassOver(record: CallRecord): boolean {
-    return !this.#isStrict || record.isMovable || record.skips > 0 || record.isOnlyTime
+  maySkip(record: CallRecord): boolean {
+    return !this.#isStrict || record.isMovable || record.skips > 0 || record.isPureWait
   }
 
   /** Whether the function has yet to make a call that it made before. */
@@ -119,14 +121,14 @@ export class Matcher {
     if (record.skips > 0 || record.isMovable) return false
     if (!(record instanceof CallRecord)) {
       // If there are fewer calls of its name than before, one of them may have got the value of another.
-      const { kind, name, number } = partsOf(record.key)
+      const { kind, name, number } = parseCallKey(record.key)
       return this.#isStrict && number > (this.#numbers.get(`${kind}:${name}`) ?? number)
     }
     if (!this.#isStrict) return record.isWork
     // A removed sleep looks like a postponed one, until the function makes a call that came after it.
-    return !record.isOnlyTime || record.endAt === undefined || record.endAt > this.#reachedTo
+    return !record.isPureWait || record.endAt === undefined || record.endAt > this.#reachedTo
   }
 }
 
 const hasResult = (record: CallRecord | ValueRecord): boolean =>
-  record instanceof CallRecord && !record.isOnlyTime
+  record instanceof CallRecord && !record.isPureWait

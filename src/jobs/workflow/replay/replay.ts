@@ -31,7 +31,7 @@ import {
 import { beforeFirstTurn, type CallKind, type PendingWrite } from './entries.ts'
 import type { History } from './history.ts'
 import { Matcher } from './matcher.ts'
-import { cancelledError, thrownOf } from './stored-error.ts'
+import { cancelledError, restoreError } from './stored-error.ts'
 import { Turns } from './turns.ts'
 
 /** The most calls and recorded values that a run may make without `continueAsNew`. */
@@ -45,7 +45,7 @@ export interface ReplayOptions {
   /** `false` for a run that release 0.3 began. */
   readonly isStrict: boolean
   /** The last turn that an earlier execution counts as having run. `flow.patched` depends on it. */
-  readonly passedTo: number
+  readonly lastExecutedTurn: number
   /** Called when the function continues outside a turn. Absent if no worker executes this replay. */
   readonly onStray?: (isTolerated: boolean) => void
 }
@@ -59,22 +59,22 @@ export class Replay {
   readonly calls: Map<string, Call> = new Map()
   readonly pending: Set<Call> = new Set()
   /** The worker drains these two lists: new and aborted calls, and the writes to store if the function matches the history. */
-  changed: Call[] = []
-  unstored: PendingWrite[] = []
+  changedCalls: Call[] = []
+  pendingWrites: PendingWrite[] = []
   /** In the order of their registration. */
   readonly cancelHandlers: (() => unknown)[] = []
-  passedTo: number
+  lastExecutedTurn: number
   end: FunctionEnd | undefined
   /** Once this is set, the function receives no more results, and its calls have no effect. */
   halted: Difference | undefined
   /** Set if a step has made a flow call, whose promise will never settle. */
   blockedStep: Error | undefined
   /** Attempts of steps that have not returned, including those that timed out. */
-  attemptsOpen = 0
+  runningAttempts = 0
   /** The call whose error was delivered in the last turn. */
   lastFailed: Call | undefined
   /** The calls by the errors with which they were rejected. */
-  readonly failed: Map<unknown, Call> = new Map()
+  readonly callsByError: Map<unknown, Call> = new Map()
   readonly #onStray: ReplayOptions['onStray']
   readonly #completions: Completions
   /** Values that the function has got in an earlier turn than the one that made them. */
@@ -86,9 +86,9 @@ export class Replay {
     this.history = history
     this.revision = history.revision
     this.isStrict = options.isStrict
-    this.passedTo = options.passedTo
+    this.lastExecutedTurn = options.lastExecutedTurn
     this.matcher = new Matcher(history, options.isStrict)
-    this.turns = new Turns(options.runtime, options.about, (error) => this.#threw(error))
+    this.turns = new Turns(options.runtime, options.about, (error) => this.#onThrow(error))
     this.#onStray = options.onStray
     this.#completions = new Completions(this)
   }
@@ -100,34 +100,34 @@ export class Replay {
 
   /** The last turn that has run without an error. */
   get lastGoodTurn(): number {
-    return Math.max(this.passedTo, this.#previousTurn)
+    return Math.max(this.lastExecutedTurn, this.#previousTurn)
   }
 
   /** Runs the function until its first await. */
   start(run: () => unknown): Promise<void> {
     const { isCleanup } = this.matcher
-    const threw = (error: unknown): void => {
-      if (isCleanup === this.matcher.isCleanup) this.#threw(error)
+    const onThrow = (error: unknown): void => {
+      if (isCleanup === this.matcher.isCleanup) this.#onThrow(error)
     }
-    const returned = (result: unknown): void => {
-      if (isRefusal(result)) threw(result)
+    const onReturn = (result: unknown): void => {
+      if (isRefusal(result)) onThrow(result)
       else if (isCleanup === this.matcher.isCleanup) this.finish({ kind: 'returned', result })
     }
-    return this.turns.run(1, () => new Promise((resolve) => resolve(run())).then(returned, threw))
+    return this.turns.run(1, () => new Promise((resolve) => resolve(run())).then(onReturn, onThrow))
   }
 
   /** Leaves the function where it is, and runs its `onCancel` handlers in its place, the last one first. */
   startCleanup(): Promise<void> {
     for (const call of this.pending) this.#settle(call, 'aborted')
     this.calls.clear()
-    this.changed = []
-    this.unstored = []
+    this.changedCalls = []
+    this.pendingWrites = []
     this.end = undefined
     this.halted = undefined
     this.lastFailed = undefined
     this.blockedStep = undefined
     this.matcher.startCleanup(this.history.stop?.at as number)
-    if (!this.history.hasCleanup) this.passedTo = beforeFirstTurn
+    if (!this.history.hasCleanup) this.lastExecutedTurn = beforeFirstTurn
     return this.start(async () => {
       for (const handler of this.cancelHandlers.toReversed()) {
         const result = await handler()
@@ -145,12 +145,13 @@ export class Replay {
         // is tolerated.
         if (!(await this.turns.awaitFunction(this.#onStray !== undefined))) this.halt(foreignAwait)
       } else if (completions.next() === undefined) return
-      else await this.turns.run(Math.min(completions.left, turnsMax), () => this.#deliverNext())
+      else
+        await this.turns.run(Math.min(completions.remaining, turnsMax), () => this.#deliverNext())
     }
   }
 
   /** How the function differs from the history, or what is wrong with it. Call it after `catchUp`. */
-  difference(): Difference | undefined {
+  findDifference(): Difference | undefined {
     if (this.halted !== undefined) return this.halted
     const keys = this.matcher.missing().map(({ key }) => key)
     if (keys.length === 0) return undefined
@@ -158,7 +159,7 @@ export class Replay {
     if (end?.kind === 'threw')
       return unreachedCalls(keys, errorText(end.error), toJobError(end.error))
     const [call] = [...pending].sort(
-      (one, other) => Number(history.records.has(one.key)) - Number(history.records.has(other.key)),
+      (a, b) => Number(history.records.has(a.key)) - Number(history.records.has(b.key)),
     )
     const isOver = end !== undefined || call === undefined
     return unreachedCalls(keys, isOver ? 'the end of the function' : describeCall(call.key))
@@ -194,9 +195,9 @@ export class Replay {
   }
 
   /** Call it first in every flow call that is matched with the history. @returns `false` if the call must have no effect. */
-  admits(method: string, isAsync: boolean): boolean {
+  acceptsCall(method: string, isAsync: boolean): boolean {
     if (this.turns.isActive) return this.#isRunning
-    if (this.attemptsOpen === 0) return this.#isRunning && this.#stray()
+    if (this.runningAttempts === 0) return this.#isRunning && this.#onResumedOutsideTurn()
     const message = `flow.${method}() was called inside a step, or after awaiting something that is not a flow call; call it from the workflow function, and do other asynchronous work inside flow.step()`
     const error = new InvalidArgumentError(message)
     this.halt(programmingError(error))
@@ -207,7 +208,7 @@ export class Replay {
   }
 
   /** @throws the arguments are wrong, or the call is one too many. */
-  call(kind: CallKind, name: string, planOf: (key: string) => CallPlan): Promise<unknown> {
+  call(kind: CallKind, name: string, buildPlan: (key: string) => CallPlan): Promise<unknown> {
     const last = this.calls.get(this.matcher.lastKey(kind, name) ?? '')
     if (last?.state === 'pending' && !last.plan.hasHandle) {
       const advice =
@@ -224,13 +225,13 @@ export class Replay {
     try {
       if (record !== undefined && this.matcher.isTooOld(record))
         this.halt(lateCall(key, describeCall(this.#lastDelivered), record.skips > 0))
-      plan = planOf(key)
+      plan = buildPlan(key)
     } catch (error) {
-      this.matcher.forget(key)
+      this.matcher.unmatch(key)
       throw error
     }
     if (this.halted !== undefined) {
-      this.matcher.forget(key)
+      this.matcher.unmatch(key)
       return new Promise(() => {})
     }
     return new Promise((resolve, reject) => {
@@ -269,12 +270,12 @@ export class Replay {
         (previous.firstAt > turn && this.matcher.isReplaying()))
     if (isShifted && this.isStrict) this.halt(addedValue(key))
     const value = make()
-    this.unstored.push({ entry: { type: 'value', key, value, turn } })
+    this.pendingWrites.push({ entry: { type: 'value', key, value, turn } })
     return value
   }
 
   finish(end: FunctionEnd): void {
-    if (this.#isRunning && (this.turns.isActive || this.#stray())) this.end = end
+    if (this.#isRunning && (this.turns.isActive || this.#onResumedOutsideTurn())) this.end = end
   }
 
   get #isRunning(): boolean {
@@ -296,7 +297,7 @@ export class Replay {
       this.#abort(call)
       return
     }
-    this.changed.push(call)
+    this.changedCalls.push(call)
     if (signal === undefined) return
     const abort = (): void => this.#abort(call)
     signal.addEventListener('abort', abort)
@@ -304,14 +305,15 @@ export class Replay {
   }
 
   /** A step's error is not a bug in the workflow function, whatever its class. */
-  #threw(error: unknown): void {
-    if (!isProgrammingError(error) || this.failed.has(error)) this.finish({ kind: 'threw', error })
-    else if (this.#isRunning && (this.turns.isActive || this.#stray()))
+  #onThrow(error: unknown): void {
+    if (!isProgrammingError(error) || this.callsByError.has(error))
+      this.finish({ kind: 'threw', error })
+    else if (this.#isRunning && (this.turns.isActive || this.#onResumedOutsideTurn()))
       this.halt(programmingError(error))
   }
 
   /** @returns whether the function may continue. */
-  #stray(): boolean {
+  #onResumedOutsideTurn(): boolean {
     const isTolerated = this.turns.resume()
     if (!isTolerated) this.halt(foreignAwait)
     this.#onStray?.(isTolerated)
@@ -333,9 +335,9 @@ export class Replay {
       resolveCall(call, resultOf === undefined ? this.history.resultOf(record) : resultOf(record))
       return
     }
-    const error = record.error === undefined ? cancelledError(call.key) : thrownOf(record.error)
+    const error = record.error === undefined ? cancelledError(call.key) : restoreError(record.error)
     this.lastFailed = call
-    this.failed.set(error, call)
+    this.callsByError.set(error, call)
     call.reject(error)
   }
 
@@ -348,7 +350,7 @@ export class Replay {
       return
     }
     this.#settle(call, 'aborted')
-    this.changed.push(call)
+    this.changedCalls.push(call)
     const cause: unknown = call.plan.signal?.reason
     const message = `${call.kind} "${call.name}" was aborted`
     const isWork = call.kind === 'step' || call.kind === 'child' || call.kind === 'begin'

@@ -5,48 +5,48 @@
 import type { ErrorDescription } from '../../../errors/describe-error.ts'
 import { CancelledError, HoldfastError, Refusal } from '../../../errors.ts'
 import type { JobError } from '../../core/types.ts'
-import { partsOf } from './entries.ts'
+import { parseCallKey } from './entries.ts'
 
 const builtIn = new Map<string | undefined, ErrorConstructor>(
   [TypeError, RangeError, SyntaxError, ReferenceError, URIError].map((type) => [type.name, type]),
 )
 
-export function thrownOf(stored: JobError): Error {
+export function restoreError(stored: JobError): Error {
   const { message, code, outcome, details } = stored
   if (outcome === 'unknown' || code === undefined)
-    return Object.assign(errorOf(stored), stored.fields)
+    return Object.assign(restorePlainError(stored), stored.fields)
   const options = details === undefined ? {} : { details: JSON.parse(JSON.stringify(details)) }
   const error =
     outcome === 'not-applied' && code.endsWith('refused')
       ? new Refusal(message, options)
       : new HoldfastError(code, outcome, message, options)
-  return completed(error, stored)
+  return withStoredFields(error, stored)
 }
 
 /** For a call that has ended as `cancelled`, which stores no error. */
 export function cancelledError(key: string): Error {
-  const { kind, name } = partsOf(key)
+  const { kind, name } = parseCallKey(key)
   const message = `${kind} "${name}" was cancelled`
   return kind === 'child'
     ? new HoldfastError('cancelled', 'unknown', message)
     : new CancelledError(message)
 }
 
-function errorOf(stored: ErrorDescription): Error {
+function restorePlainError(stored: ErrorDescription): Error {
   const { name, message, code, errors } = stored
   const error =
     errors === undefined
       ? new (builtIn.get(name) ?? Error)(message)
-      : new AggregateError(errors.map(errorOf), message)
-  return completed(code === undefined ? error : Object.assign(error, { code }), stored)
+      : new AggregateError(errors.map(restorePlainError), message)
+  return withStoredFields(code === undefined ? error : Object.assign(error, { code }), stored)
 }
 
-function completed(error: Error, stored: ErrorDescription): Error {
+function withStoredFields(error: Error, stored: ErrorDescription): Error {
   const { name = 'Error', message, stack, cause } = stored
   const hidden = (value: unknown) => ({ value, writable: true, configurable: true })
   return Object.defineProperties(error, {
     name: hidden(name),
     stack: hidden(`${name}: ${message}${stack === undefined ? '' : `\n${stack}`}`),
-    ...(cause === undefined ? {} : { cause: hidden(errorOf(cause)) }),
+    ...(cause === undefined ? {} : { cause: hidden(restorePlainError(cause)) }),
   })
 }

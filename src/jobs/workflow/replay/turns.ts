@@ -40,13 +40,13 @@ export class Turns implements TurnListener {
   }
 
   /** Calls `action` in each of `count` turns, which share one iteration of the event loop. */
-  run(count: number, act: () => unknown): Promise<void> {
+  run(count: number, action: () => unknown): Promise<void> {
     return new Promise((resolve) => {
       let left = count
       const tick = (): void => {
         this.isShared = false
         this.#setActive(left-- > 0)
-        if (this.isActive) act()
+        if (this.isActive) action()
         else resolve()
       }
       for (let index = 0; index <= count; index++) this.#runtime.timers.defer(tick)

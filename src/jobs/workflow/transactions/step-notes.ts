@@ -45,7 +45,7 @@ CREATE TABLE IF NOT EXISTS holdfast_workflow_step (
   migrations: [],
 }
 
-export interface NoteKey {
+export interface StepRowKey {
   /** The namespace and the name of the workflow. */
   readonly scope: string
   /** The id of the step. */
@@ -53,7 +53,7 @@ export interface NoteKey {
   readonly run: string
 }
 
-export interface Note {
+export interface StepRow {
   /** Attempts up to this one must not commit any more. */
   readonly closed: number
   /** Empty until an attempt has committed. */
@@ -65,11 +65,11 @@ const insert = `INSERT INTO holdfast_workflow_step (scope, id, run, closed, resu
 const byKey = 'WHERE scope = ? AND id = ?'
 
 /** Locks the step's row until the transaction ends, inserting it if necessary. */
-export function* lockNote(
+export function* lockStepRow(
   dialect: SqlDialect,
-  { scope, id, run }: NoteKey,
+  { scope, id, run }: StepRowKey,
   nowMs: number,
-): TransactionPart<Note> {
+): TransactionPart<StepRow> {
   const values = [scope, id, run, nowMs]
   // INSERT IGNORE takes a shared lock, and two attempts that both have one deadlock.
   if (dialect === 'mysql')
@@ -84,16 +84,16 @@ export function* lockNote(
           DO UPDATE SET closed = holdfast_workflow_step.closed RETURNING closed, result, at_ms`,
         values,
       }
-  const note = { closed: Number(rows[0]?.closed), result: String(rows[0]?.result) }
+  const row = { closed: Number(rows[0]?.closed), result: String(rows[0]?.result) }
   // Holdfast never commits a blank row, so an older one means that the user's work committed the transaction itself.
-  if (note.closed === 0 && note.result === '' && Number(rows[0]?.at_ms) !== nowMs)
+  if (row.closed === 0 && row.result === '' && Number(rows[0]?.at_ms) !== nowMs)
     throw endedByWorkError()
-  return note
+  return row
 }
 
-export function* changeNote(
-  { scope, id }: NoteKey,
-  { closed, result }: Note,
+export function* updateStepRow(
+  { scope, id }: StepRowKey,
+  { closed, result }: StepRow,
 ): TransactionPart<void> {
   yield {
     text: `UPDATE holdfast_workflow_step SET closed = ?, result = ? ${byKey}`,
@@ -101,11 +101,11 @@ export function* changeNote(
   }
 }
 
-export function* notesBefore(
+export function* listRowsBefore(
   scope: string,
   beforeMs: number,
   count: number,
-): TransactionPart<readonly NoteKey[]> {
+): TransactionPart<readonly StepRowKey[]> {
   const { rows } = yield {
     text: `SELECT id, run FROM holdfast_workflow_step WHERE scope = ? AND at_ms < ? ORDER BY at_ms LIMIT ${count}`,
     values: [scope, beforeMs],
@@ -114,17 +114,17 @@ export function* notesBefore(
 }
 
 /** @param renewedAtMs if given, the rows get this timestamp instead of being deleted. */
-export function* purgeNotes(
+export function* deleteOrRenewRows(
   scope: string,
   ids: readonly string[],
   renewedAtMs?: number,
 ): TransactionPart<void> {
   if (ids.length === 0) return
-  const those = `WHERE scope = ? AND id IN (${ids.map(() => '?').join(', ')})`
+  const where = `WHERE scope = ? AND id IN (${ids.map(() => '?').join(', ')})`
   yield renewedAtMs === undefined
-    ? { text: `DELETE FROM holdfast_workflow_step ${those}`, values: [scope, ...ids] }
+    ? { text: `DELETE FROM holdfast_workflow_step ${where}`, values: [scope, ...ids] }
     : {
-        text: `UPDATE holdfast_workflow_step SET at_ms = ? ${those}`,
+        text: `UPDATE holdfast_workflow_step SET at_ms = ? ${where}`,
         values: [renewedAtMs, scope, ...ids],
       }
 }

@@ -26,19 +26,19 @@ import { decodeValue, encodeValue } from '../../core/values.ts'
 import type { WorkflowStepContext } from '../flow-contract.ts'
 import type { Call, CallPlan } from '../replay/call.ts'
 import {
-  changeNote,
-  lockNote,
-  type Note,
-  type NoteKey,
-  notesBefore,
-  purgeNotes,
+  deleteOrRenewRows,
+  listRowsBefore,
+  lockStepRow,
+  type StepRow,
+  type StepRowKey,
+  updateStepRow,
   workflowStepSchema,
 } from './step-notes.ts'
 
 export interface TransactionSteps {
   run(run: string, call: Call, context: WorkflowStepContext): Promise<unknown>
   /** Keeps the attempts up to `attempt` from committing. @returns the result, if one has committed. */
-  close(
+  fence(
     run: string,
     call: Call,
     id: string,
@@ -47,24 +47,24 @@ export interface TransactionSteps {
 }
 
 /** A row is deleted when it is this old and its run has ended. Until then, it also fences off a worker that was paused. */
-const noteAgeMs = 7 * 86_400_000
+const rowRetainMs = 7 * 86_400_000
 /** After this many transactions, up to twice as many old rows are purged. */
 const purgeEvery = 100
 const conflictsMax = 20
 
 const planOf = (call: Call) => call.plan.transaction as NonNullable<CallPlan['transaction']>
 
-export function transactionSteps(core: JobClient): TransactionSteps {
+export function createTransactionSteps(core: JobClient): TransactionSteps {
   const { node, name } = core.options
   const { encryption, runtime } = node
   const scope = `${node.namespace}/${name}`
   const prepared = new WeakMap<object, OpenOnce<void>>()
   const nowMs = (): number => Math.floor(runtime.clock.wallMs())
-  const placeOf = ({ id }: NoteKey): readonly string[] => ['workflow-step', scope, id]
-  const resultOf = (key: NoteKey, note: Note): unknown =>
-    decodeValue(encryption.decrypt(note.result, placeOf(key)))
+  const encryptionContext = ({ id }: StepRowKey): readonly string[] => ['workflow-step', scope, id]
+  const decodeResult = (key: StepRowKey, row: StepRow): unknown =>
+    decodeValue(encryption.decrypt(row.result, encryptionContext(key)))
   /** The name of a step may have a NUL, which Postgres cannot store. The id has every `%` of the name escaped. */
-  const keyOf = ({ dialect }: Database<unknown>, id: string, run: string): NoteKey => ({
+  const rowKey = ({ dialect }: Database<unknown>, id: string, run: string): StepRowKey => ({
     scope,
     id: dialect === 'postgres' ? id.replaceAll('\0', '%00') : id,
     run,
@@ -76,24 +76,26 @@ export function transactionSteps(core: JobClient): TransactionSteps {
       await node.nameClaims?.claim('transactional workflow', name)
       await ensureSchema(node, migratedDatabase(database), workflowStepSchema)
     }
-    const known = prepared.get(database) ?? openOnce(createTable)
-    prepared.set(database, known)
-    return known()
+    const createOnce = prepared.get(database) ?? openOnce(createTable)
+    prepared.set(database, createOnce)
+    return createOnce()
   }
 
   async function purge(database: Database<unknown>): Promise<void> {
-    const alone = async <Result>(part: () => TransactionPart<Result>): Promise<Result> =>
+    const inTransaction = async <Result>(part: () => TransactionPart<Result>): Promise<Result> =>
       (await database.transaction((tx) => join(tx as Transaction, part, database.schema))) as Result
     try {
-      const old = await alone(() => notesBefore(scope, nowMs() - noteAgeMs, 2 * purgeEvery))
+      const old = await inTransaction(() =>
+        listRowsBefore(scope, nowMs() - rowRetainMs, 2 * purgeEvery),
+      )
       if (old.length === 0) return
       const jobs = await (await core.open()).get(name, [...new Set(old.map(({ run }) => run))])
       const open = new Set(jobs.flatMap(({ id, state }) => (state === 'ended' ? [] : [id])))
       const idsOf = (isOpen: boolean) =>
         old.flatMap(({ id, run }) => (open.has(run) === isOpen ? [id] : []))
-      await alone(function* () {
-        yield* purgeNotes(scope, idsOf(false))
-        yield* purgeNotes(scope, idsOf(true), nowMs())
+      await inTransaction(function* () {
+        yield* deleteOrRenewRows(scope, idsOf(false))
+        yield* deleteOrRenewRows(scope, idsOf(true), nowMs())
       })
     } catch (error) {
       if (node.signal.aborted) return
@@ -101,32 +103,37 @@ export function transactionSteps(core: JobClient): TransactionSteps {
     }
   }
 
-  function* once(tx: Transaction, key: NoteKey, call: Call, context: WorkflowStepContext): Steps {
+  function* runOnce(
+    tx: Transaction,
+    key: StepRowKey,
+    call: Call,
+    context: WorkflowStepContext,
+  ): Steps {
     const { schema } = planOf(call).database
-    const note = (yield join(tx, (dialect) => lockNote(dialect, key, nowMs()), schema)) as Note
-    if (note.result !== '') return resultOf(key, note)
-    if (note.closed >= context.attempt) {
+    const row = (yield join(tx, (dialect) => lockStepRow(dialect, key, nowMs()), schema)) as StepRow
+    if (row.result !== '') return decodeResult(key, row)
+    if (row.closed >= context.attempt) {
       throw new LeaseLostError(
         `the run has given up attempt ${context.attempt} at step "${call.name}"`,
       )
     }
-    const answer = planOf(call).work(tx, context)
-    if (statementRunner(tx).sync && catchRejection(answer, () => {})) throw notSynchronousError()
-    const result = throwIfRefusal(yield answer)
+    const returned = planOf(call).work(tx, context)
+    if (statementRunner(tx).sync && catchRejection(returned, () => {})) throw notSynchronousError()
+    const result = throwIfRefusal(yield returned)
     const text = encodeValue(`result of step "${call.name}"`, result)
-    const committed = { ...note, result: encryption.encrypt(text, placeOf(key)) }
-    yield join(tx, () => changeNote(key, committed), schema)
+    const committed = { ...row, result: encryption.encrypt(text, encryptionContext(key)) }
+    yield join(tx, () => updateStepRow(key, committed), schema)
     return decodeValue(text)
   }
 
   return {
     async run(run, call, context) {
       const { database, isolation } = planOf(call)
-      const key = keyOf(database, context.id, run)
+      const key = rowKey(database, context.id, run)
       const { signal } = context
       await prepare(database)
       const work = (tx: unknown): unknown => {
-        const steps = once(tx as Transaction, key, call, context)
+        const steps = runOnce(tx as Transaction, key, call, context)
         return statementRunner(tx as Transaction).sync ? runSync(steps) : runAsync(steps)
       }
       const options = isolation === undefined ? { signal } : { signal, isolation }
@@ -135,14 +142,14 @@ export function transactionSteps(core: JobClient): TransactionSteps {
       if (count++ % purgeEvery === 0) runtime.tasks.spawn('workflow-notes', () => purge(database))
       return result
     },
-    async close(run, call, id, attempt) {
+    async fence(run, call, id, attempt) {
       const { database } = planOf(call)
-      const key = keyOf(database, id, run)
-      function* closing(dialect: SqlDialect): TransactionPart<Note> {
-        const note = yield* lockNote(dialect, key, nowMs())
-        if (note.result === '')
-          yield* changeNote(key, { ...note, closed: Math.max(note.closed, attempt) })
-        return note
+      const key = rowKey(database, id, run)
+      function* fenceAttempts(dialect: SqlDialect): TransactionPart<StepRow> {
+        const row = yield* lockStepRow(dialect, key, nowMs())
+        if (row.result === '')
+          yield* updateStepRow(key, { ...row, closed: Math.max(row.closed, attempt) })
+        return row
       }
       await prepare(database)
       const retry = {
@@ -151,10 +158,12 @@ export function transactionSteps(core: JobClient): TransactionSteps {
         signal: undefined,
         isConflict: isSqlConflict,
       }
-      const note = await retryConflicts(node, retry, () =>
-        database.transaction<Note>((tx) => join(tx as Transaction, closing, database.schema)),
+      const row = await retryConflicts(node, retry, () =>
+        database.transaction<StepRow>((tx) =>
+          join(tx as Transaction, fenceAttempts, database.schema),
+        ),
       )
-      return note.result === '' ? undefined : { result: resultOf(key, note) }
+      return row.result === '' ? undefined : { result: decodeResult(key, row) }
     },
   }
 }

@@ -4,7 +4,7 @@
  */
 import { createDeadline } from '../../../runtime/lifecycle/deadlines.ts'
 import type { Call } from '../replay/call.ts'
-import type { Attempt } from './attempt.ts'
+import type { StepAttempt } from './attempt.ts'
 import type { Journal } from './journal.ts'
 import type { RunContext } from './run-context.ts'
 
@@ -13,15 +13,19 @@ const announceAfterMs = 1_000
 
 export class Activities {
   /** Calls that must be left alone: their activity is running, or its entry is not stored yet. */
-  readonly busy: Map<Call, Attempt | undefined> = new Map()
+  readonly busy: Map<Call, StepAttempt | undefined> = new Map()
   readonly #context: RunContext
   readonly #journal: Journal
   #finished: Call[] = []
   /** Oldest first. */
-  readonly #unannounced = new Set<Attempt>()
+  readonly #unannounced = new Set<StepAttempt>()
   #failure: { readonly thrown: unknown } | undefined
   #abandoning:
-    | { readonly atMs: number; readonly reason: Error; readonly attempts: (Attempt | undefined)[] }
+    | {
+        readonly atMs: number
+        readonly reason: Error
+        readonly attempts: (StepAttempt | undefined)[]
+      }
     | undefined
   #isWoken = false
   #resume: (() => void) | undefined
@@ -39,16 +43,16 @@ export class Activities {
     this.#resume = undefined
   }
 
-  attempt(attempt: Attempt): void {
+  startAttempt(attempt: StepAttempt): void {
     if (!attempt.isAnnounced) this.#unannounced.add(attempt)
     this.busy.set(attempt.call, attempt)
-    this.#follow([attempt.call], attempt.run())
+    this.#wakeWhenSettled([attempt.call], attempt.run())
   }
 
   track(calls: readonly Call[], work: (calls: readonly Call[]) => Promise<void>): void {
     if (calls.length === 0) return
     for (const call of calls) this.busy.set(call, undefined)
-    this.#follow(calls, work(calls))
+    this.#wakeWhenSettled(calls, work(calls))
   }
 
   abortAll(reason: Error): void {
@@ -75,17 +79,21 @@ export class Activities {
       this.busy.delete(call)
       if (attempt === undefined) continue
       this.#unannounced.delete(attempt)
-      attempt.note('stored')
+      attempt.notifyProbe('stored')
     }
     return finished
   }
 
   /** Waits until something has happened since `collect`, or until this wall time. */
-  async idle(untilMs: number): Promise<void> {
+  async waitForChange(untilMs: number): Promise<void> {
     const { deadlines, node } = this.#context
     const { clock } = node.runtime
     const nowMs = clock.wallMs()
-    const dueMs = Math.min(untilMs, this.#abandon(nowMs), this.#announce(Math.floor(nowMs)))
+    const dueMs = Math.min(
+      untilMs,
+      this.#abandonIfDue(nowMs),
+      this.#announceSlowAttempts(Math.floor(nowMs)),
+    )
     if (this.#isWoken || this.#journal.hasUnstored || this.#hasProgress) return
     if (dueMs !== Number.POSITIVE_INFINITY) {
       this.#deadline.atMs = clock.monotonicMs() + Math.max(0, dueMs - nowMs)
@@ -97,7 +105,7 @@ export class Activities {
   }
 
   /** @returns when attempts are to be abandoned. */
-  #abandon(nowMs: number): number {
+  #abandonIfDue(nowMs: number): number {
     if (this.#abandoning === undefined) return Number.POSITIVE_INFINITY
     const { atMs, reason, attempts } = this.#abandoning
     if (atMs > nowMs) return atMs
@@ -112,7 +120,7 @@ export class Activities {
   }
 
   /** @returns when the next attempt is to be announced. */
-  #announce(nowMs: number): number {
+  #announceSlowAttempts(nowMs: number): number {
     for (const attempt of this.#unannounced) {
       const { key, startedAtMs: atMs, call, isUndo } = attempt
       if (atMs + announceAfterMs > nowMs) return atMs + announceAfterMs
@@ -124,7 +132,7 @@ export class Activities {
     return Number.POSITIVE_INFINITY
   }
 
-  #follow(calls: readonly Call[], work: Promise<void>): void {
+  #wakeWhenSettled(calls: readonly Call[], work: Promise<void>): void {
     work.then(
       () => {
         for (const call of calls) this.#finished.push(call)

@@ -20,11 +20,11 @@ import type { Call } from '../replay/call.ts'
 import { defaultBackoff } from '../replay/call-plans.ts'
 import type { CallRecord } from '../replay/call-record.ts'
 import { encodeStreamRecord } from '../replay/effects.ts'
-import { type EndedEntry, partsOf, undoKeyOf } from '../replay/entries.ts'
+import { type EndedEntry, parseCallKey, undoKey } from '../replay/entries.ts'
 import type { Replay } from '../replay/replay.ts'
-import type { Execution, Host } from './execution.ts'
+import type { Execution, ExecutionHost } from './execution.ts'
 import type { Journal } from './journal.ts'
-import { callIdOf, type RunContext } from './run-context.ts'
+import { buildCallId, type RunContext } from './run-context.ts'
 
 type Mutable<Type> = { -readonly [Key in keyof Type]: Type[Key] }
 
@@ -45,9 +45,9 @@ class StepContext implements WorkflowStepContext {
   readonly attempt: number
   declare readonly signal: AbortSignal
   readonly emit: WorkflowStepContext['emit']
-  readonly #owner: Attempt
+  readonly #owner: StepAttempt
 
-  constructor(id: string, attempt: number, owner: Attempt) {
+  constructor(id: string, attempt: number, owner: StepAttempt) {
     this.id = id
     this.attempt = attempt
     this.emit = (name, value) => owner.emit(name, value)
@@ -56,7 +56,7 @@ class StepContext implements WorkflowStepContext {
   }
 }
 
-export class Attempt {
+export class StepAttempt {
   readonly call: Call
   readonly isUndo: boolean
   readonly key: string
@@ -67,12 +67,12 @@ export class Attempt {
   hasEnded = false
   readonly #context: RunContext
   readonly #replay: Replay
-  readonly #host: Host
+  readonly #host: ExecutionHost
   readonly #journal: Journal
   readonly #record: CallRecord | undefined
   readonly #stepContext: StepContext
   #controller: AbortController | undefined
-  #aborted: Error | undefined
+  #abortReason: Error | undefined
   /** Ends the wait for the user's code. */
   #giveUp: ((error: Error) => void) | undefined
   #isAbandoned = false
@@ -88,7 +88,7 @@ export class Attempt {
     const { history } = replay
     this.call = call
     this.isUndo = isUndo
-    this.key = isUndo ? undoKeyOf(call.key) : call.key
+    this.key = isUndo ? undoKey(call.key) : call.key
     this.startedAtMs = Math.floor(context.node.runtime.clock.wallMs())
     this.#context = context
     this.#replay = replay
@@ -96,20 +96,20 @@ export class Attempt {
     this.#journal = journal
     this.#record = history.records.get(this.key)
     this.isAnnounced = this.#record !== undefined && this.#record.dueAtMs === undefined
-    const id = callIdOf(context, history, call.key)
+    const id = buildCallId(context, history, call.key)
     this.#stepContext = new StepContext(id, (this.#record?.attempts ?? 0) + 1, this)
   }
 
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
       this.#controller = new AbortController()
-      if (this.#aborted !== undefined) this.#controller.abort(this.#aborted)
+      if (this.#abortReason !== undefined) this.#controller.abort(this.#abortReason)
     }
     return this.#controller.signal
   }
 
   abort(reason: Error): void {
-    this.#aborted ??= reason
+    this.#abortReason ??= reason
     this.#controller?.abort(reason)
   }
 
@@ -125,7 +125,7 @@ export class Attempt {
     const { core, about } = this.#context
     try {
       if (this.#isOver) throw new InvalidArgumentError(`this attempt at ${this.#subject()} is over`)
-      const { name: step, number } = partsOf(this.key)
+      const { name: step, number } = parseCallKey(this.key)
       const record = { name, value, step, number, attempt: this.#stepContext.attempt }
       this.#host.store({ output: encodeStreamRecord(core.values, about.id, record) })
     } catch (error) {
@@ -133,7 +133,7 @@ export class Attempt {
     }
   }
 
-  note(phase: 'started' | 'ran' | 'stored'): void {
+  notifyProbe(phase: 'started' | 'ran' | 'stored'): void {
     const { node, about } = this.#context
     // No spread here and below: it gives each object a shape of its own, which is slow.
     const data = { workflow: about.workflow, id: about.id, step: this.call.name, phase }
@@ -165,26 +165,26 @@ export class Attempt {
     const fromMs = clock.monotonicMs()
     let result: unknown
     let failure: { readonly thrown: unknown } | undefined
-    this.note('started')
+    this.notifyProbe('started')
     try {
       result = throwIfRefusal(await this.#withinTimeout(this.#work()))
     } catch (thrown) {
       failure = { thrown }
     }
     this.#isOver = true
-    this.note('ran')
+    this.notifyProbe('ran')
     node.observer.measure('workflowStepMs', clock.monotonicMs() - fromMs, { name: about.workflow })
     if (this.#context.claim.stopReason !== undefined) return
-    failure ??= this.#completed(result)
+    failure ??= this.#recordSuccess(result)
     if (failure === undefined) return
     this.#context.core.internals.recorder.count(about.workflow, 'failedAttempts')
     span.set('error.type', toJobError(failure.thrown).name ?? 'Error')
-    await this.#failed(failure.thrown)
+    await this.#recordFailure(failure.thrown)
   }
 
   async #work(): Promise<unknown> {
     const { work, transaction } = this.call.plan
-    this.#replay.attemptsOpen += 1
+    this.#replay.runningAttempts += 1
     try {
       if (this.isUndo) return await this.#compensate()
       if (transaction === undefined) return await work?.(this.#stepContext)
@@ -194,7 +194,7 @@ export class Attempt {
         this.#stepContext,
       )
     } finally {
-      this.#replay.attemptsOpen -= 1
+      this.#replay.runningAttempts -= 1
     }
   }
 
@@ -209,16 +209,16 @@ export class Attempt {
       record.end !== 'completed' &&
       record.end !== 'skipped'
     ) {
-      const committed = await this.#closeTransaction(record.attempts + 1)
+      const committed = await this.#fenceTransaction(record.attempts + 1)
       if (committed === undefined) return
       result = committed.result
     }
     throwIfRefusal(await call.plan.compensate?.(result, this.#stepContext))
   }
 
-  #closeTransaction(attempt: number): Promise<{ readonly result: unknown } | undefined> {
+  #fenceTransaction(attempt: number): Promise<{ readonly result: unknown } | undefined> {
     const { transactions, about } = this.#context
-    return transactions.close(about.id, this.call, this.#stepContext.id, attempt)
+    return transactions.fence(about.id, this.call, this.#stepContext.id, attempt)
   }
 
   #withinTimeout<Result>(work: Promise<Result>): Promise<Result> {
@@ -243,7 +243,7 @@ export class Attempt {
     return `${this.isUndo ? 'the compensation of ' : ''}${this.call.kind} "${this.call.name}"`
   }
 
-  #fields(): Pick<EndedEntry, 'key' | 'atMs' | 'undo'> & { readonly startedAtMs: number } {
+  #entryFields(): Pick<EndedEntry, 'key' | 'atMs' | 'undo'> & { readonly startedAtMs: number } {
     const atMs = Math.floor(this.#context.node.runtime.clock.wallMs())
     const fields = { key: this.key, atMs, startedAtMs: this.startedAtMs }
     return this.isUndo || this.call.plan.compensate === undefined
@@ -252,8 +252,8 @@ export class Attempt {
   }
 
   /** @returns the failure, if the result cannot be stored. Another attempt would end the same way. */
-  #completed(result: unknown): { readonly thrown: unknown } | undefined {
-    const { key, atMs, startedAtMs, undo } = this.#fields()
+  #recordSuccess(result: unknown): { readonly thrown: unknown } | undefined {
+    const { key, atMs, startedAtMs, undo } = this.#entryFields()
     const entry: Mutable<EndedEntry> = {
       type: 'ended',
       status: 'completed',
@@ -269,22 +269,22 @@ export class Attempt {
       const message = `${this.#subject()} has run, but ${errorMessage(cause)}`
       return { thrown: new InvalidArgumentError(message, { cause }) }
     }
-    this.#ended('completed')
+    this.#markEnded('completed')
     return undefined
   }
 
-  #ended(ending: string): void {
+  #markEnded(ending: string): void {
     const { node, about } = this.#context
     this.hasEnded = true
     const name = this.isUndo ? 'workflowCompensationsRun' : 'workflowStepsRun'
     node.observer.count(name, { name: about.workflow, ending })
   }
 
-  async #failed(thrown: unknown): Promise<void> {
+  async #recordFailure(thrown: unknown): Promise<void> {
     const { plan } = this.call
     const { history } = this.#replay
     if (this.#isAbandoned && !this.isUndo && thrown === this.#replay.blockedStep) {
-      const fields = this.#fields()
+      const fields = this.#entryFields()
       const error = toJobError(thrown)
       this.#journal.add({
         type: 'failed',
@@ -293,7 +293,7 @@ export class Attempt {
         retryAtMs: fields.atMs,
         uncounted: true,
       })
-      this.#ended('failed')
+      this.#markEnded('failed')
       return
     }
     const isForward = !this.isUndo && !history.isPastPivot
@@ -314,9 +314,9 @@ export class Attempt {
       isRefused || isNotSent || failures >= attemptsMax || innerOutcomeOf(thrown) === 'invalid'
     if (!isFinal) {
       const { random } = this.#context.node.runtime
-      const ownMs = backoffMs(plan.backoff ?? defaultBackoff, random, 'workflow-retry', failures)
-      const retryMs = Math.ceil(Math.max(ownMs, retryAfterMsOf(thrown)))
-      const fields = this.#fields()
+      const delayMs = backoffMs(plan.backoff ?? defaultBackoff, random, 'workflow-retry', failures)
+      const retryMs = Math.ceil(Math.max(delayMs, retryAfterMsOf(thrown)))
+      const fields = this.#entryFields()
       this.#journal.add({ type: 'failed', ...fields, error, retryAtMs: fields.atMs + retryMs })
       const isRetried =
         this.isUndo || (this.#replay.stop === undefined && this.call.state === 'pending')
@@ -325,23 +325,24 @@ export class Attempt {
     }
     const isCertain = isRefused && this.#stepContext.attempt === 1
     const isTransaction = plan.transaction !== undefined && !this.isUndo
-    const found = isTransaction && !isCertain ? await this.#lookUp() : 'unknown'
-    if (typeof found === 'object' && this.#completed(found.result) === undefined) return
+    const transaction = isTransaction && !isCertain ? await this.#resolveTransaction() : 'unknown'
+    if (typeof transaction === 'object' && this.#recordSuccess(transaction.result) === undefined)
+      return
     this.#journal.add({
       type: 'ended',
       status: 'failed',
-      ...this.#fields(),
+      ...this.#entryFields(),
       error: isRefused && thrown.outcome === 'unknown' ? { ...error, outcome: 'unknown' } : error,
-      ...(found === 'rolled-back' ? { clean: true } : {}),
+      ...(transaction === 'rolled-back' ? { clean: true } : {}),
     })
     this.#report(thrown, { attemptsMax })
   }
 
   /** Finds out whether any attempt's transaction has committed, and prevents them from committing later. */
-  async #lookUp(): Promise<{ readonly result: unknown } | 'rolled-back' | 'unknown'> {
+  async #resolveTransaction(): Promise<{ readonly result: unknown } | 'rolled-back' | 'unknown'> {
     try {
       return (
-        (await this.#withinTimeout(this.#closeTransaction(this.#stepContext.attempt))) ??
+        (await this.#withinTimeout(this.#fenceTransaction(this.#stepContext.attempt))) ??
         'rolled-back'
       )
     } catch {
@@ -366,6 +367,6 @@ export class Attempt {
     }
     if (this.isUndo) node.observer.event('workflowCompensationFailed', fields)
     else node.observer.event('workflowStepFailed', fields)
-    this.#ended(ending)
+    this.#markEnded(ending)
   }
 }

@@ -7,7 +7,7 @@ import { decodeValue, toJobError } from '../../core/values.ts'
 import type { Call, CallPlan } from '../replay/call.ts'
 import type { History } from '../replay/history.ts'
 import type { Journal } from './journal.ts'
-import { persistently, type RunContext } from './run-context.ts'
+import { type RunContext, retryWhileLeased } from './run-context.ts'
 
 export interface Children {
   begin(calls: readonly Call[]): Promise<void>
@@ -21,14 +21,14 @@ const batchMax = 500
 
 async function inBatches(
   calls: readonly Call[],
-  act: (call: Call) => Promise<unknown>,
+  action: (call: Call) => Promise<unknown>,
 ): Promise<void> {
   for (let from = 0; from < calls.length; from += batchMax) {
-    await Promise.all(calls.slice(from, from + batchMax).map(act))
+    await Promise.all(calls.slice(from, from + batchMax).map(action))
   }
 }
 
-export function childrenOf(context: RunContext, history: History, journal: Journal): Children {
+export function createChildren(context: RunContext, history: History, journal: Journal): Children {
   const { node, core, claim, about } = context
   const idOf = (call: Call): string => history.records.get(call.key)?.child?.id as string
   const planOf = (call: Call) => call.plan.child as NonNullable<CallPlan['child']>
@@ -39,7 +39,7 @@ export function childrenOf(context: RunContext, history: History, journal: Journ
     const extras = { parent: { name: about.workflow, id: about.id, key: id } }
     try {
       const job = await target.prepare(decodeValue(input), { ...options, id }, extras)
-      if (claim.isHeld()) await persistently(context, () => target.core.add(job))
+      if (claim.isHeld()) await retryWhileLeased(context, () => target.core.add(job))
     } catch (thrown) {
       if (outcomeOf(thrown) !== 'invalid') throw thrown
       const error = toJobError(thrown, 'invalid')
@@ -53,12 +53,12 @@ export function childrenOf(context: RunContext, history: History, journal: Journ
     async beginIfAbsent(calls) {
       const absent = new Set(calls)
       await inBatches(calls, async (call) => {
-        const found = await persistently(context, () => planOf(call).target.core.get(idOf(call)))
-        if (found !== undefined) absent.delete(call)
+        const job = await retryWhileLeased(context, () => planOf(call).target.core.get(idOf(call)))
+        if (job !== undefined) absent.delete(call)
       })
       if (absent.size === 0) return
       // A child expires only after its end is in this journal, so a read after the lookup tells "gone" from "never added".
-      const later = await persistently(context, () => core.journal(about.id, history.length))
+      const later = await retryWhileLeased(context, () => core.journal(about.id, history.length))
       const ended = new Set(later.map(({ key }) => key))
       const isOpen = (call: Call): boolean =>
         history.records.get(call.key)?.end === undefined && !ended.has(idOf(call))
@@ -66,7 +66,7 @@ export function childrenOf(context: RunContext, history: History, journal: Journ
     },
     cancel: (calls) =>
       inBatches(calls, (call) =>
-        persistently(context, () => planOf(call).target.cancel(idOf(call))),
+        retryWhileLeased(context, () => planOf(call).target.cancel(idOf(call))),
       ),
   }
 }

@@ -5,14 +5,14 @@
 import { errorText } from '../../../errors/describe-error.ts'
 import type { Call } from '../replay/call.ts'
 import type { CallRecord } from '../replay/call-record.ts'
-import { undoKeyOf } from '../replay/entries.ts'
-import { thrownOf } from '../replay/stored-error.ts'
+import { undoKey } from '../replay/entries.ts'
+import { restoreError } from '../replay/stored-error.ts'
 import type { Activities } from './activities.ts'
-import { Attempt, crashesMax } from './attempt.ts'
+import { crashesMax, StepAttempt } from './attempt.ts'
 import type { Execution } from './execution.ts'
 import type { Exit } from './exits.ts'
 import type { Journal } from './journal.ts'
-import { interruption } from './planner.ts'
+import { interruptionError } from './planner.ts'
 import type { RunContext } from './run-context.ts'
 
 export class Compensations {
@@ -23,7 +23,7 @@ export class Compensations {
   /** A stack: the last call is compensated next. */
   readonly #calls: Call[]
   /** The last worker may have been lost during the next compensation. */
-  #isInDoubt: boolean
+  #wasInterrupted: boolean
 
   /** Requires that no step is running and no attached child is unfinished. */
   constructor(context: RunContext, execution: Execution, journal: Journal, activities: Activities) {
@@ -36,17 +36,18 @@ export class Compensations {
     this.#execution = execution
     this.#journal = journal
     this.#activities = activities
-    this.#isInDoubt = context.claim.job.attempt > 1 && context.claim.job.status === 'compensating'
+    this.#wasInterrupted =
+      context.claim.job.attempt > 1 && context.claim.job.status === 'compensating'
     this.#calls = [...replay.calls.values()]
       .filter(({ key, plan }) => plan.compensate !== undefined && needsUndo(records.get(key)))
-      .sort((one, other) => lastAt(one) - lastAt(other))
+      .sort((a, b) => lastAt(a) - lastAt(b))
   }
 
   /** @returns `undefined` if it has started a compensation or added to the journal. */
   next(nowMs: number, beforeWork: () => void): Exit | 'done' | undefined {
     const { records, parked } = this.#execution.replay.history
     for (let call = this.#calls.at(-1); call !== undefined; call = this.#calls.at(-1)) {
-      const key = undoKeyOf(call.key)
+      const key = undoKey(call.key)
       const record = records.get(key)
       const subject = `the compensation of ${call.kind} "${call.name}"`
       if (record?.end === 'completed' || record?.end === 'skipped') {
@@ -55,23 +56,24 @@ export class Compensations {
       }
       if (record?.error !== undefined) {
         const { error } = record
-        const reason = `${subject} failed: ${errorText(thrownOf(error))}`
+        const reason = `${subject} failed: ${errorText(restoreError(error))}`
         return { kind: 'park', parking: { cause: 'compensation', keys: [key], reason, error } }
       }
       if (record !== undefined && record.crashes >= crashesMax) {
         const reason = `the process was lost ${record.crashes} times during ${subject}`
         return { kind: 'park', parking: { cause: 'crashes', keys: [key], reason } }
       }
-      const isInDoubt = this.#isInDoubt
-      this.#isInDoubt = false
+      const wasInterrupted = this.#wasInterrupted
+      this.#wasInterrupted = false
       const dueAtMs = record?.dueAtMs ?? nowMs
       if (dueAtMs > nowMs) return { kind: 'suspend', untilMs: dueAtMs }
-      if (isInDoubt) this.#journal.add({ type: 'failed', key, atMs: nowMs, error: interruption })
+      if (wasInterrupted)
+        this.#journal.add({ type: 'failed', key, atMs: nowMs, error: interruptionError })
       else if (parked !== undefined) beforeWork()
       else if (this.#context.claim.isDraining) return { kind: 'suspend', untilMs: nowMs }
       else if (this.#context.claim.isHeld())
-        this.#activities.attempt(
-          new Attempt(this.#context, this.#execution, this.#journal, call, true),
+        this.#activities.startAttempt(
+          new StepAttempt(this.#context, this.#execution, this.#journal, call, true),
         )
       return undefined
     }

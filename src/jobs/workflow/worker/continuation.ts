@@ -3,9 +3,9 @@
  */
 import type { JournalEntry } from '../../../ports/jobs/stored-job.ts'
 import type { JobError } from '../../core/types.ts'
-import { type Entry, type ReplyEntry, replyKeyOf, type SignalEntry } from '../replay/entries.ts'
+import { type Entry, type ReplyEntry, replyKey, type SignalEntry } from '../replay/entries.ts'
 import type { Replay } from '../replay/replay.ts'
-import { deadlineOf, type RunContext } from './run-context.ts'
+import { type RunContext, runDeadlineAtMs } from './run-context.ts'
 
 export interface Continuation {
   readonly input: unknown
@@ -20,7 +20,7 @@ const repliesLengthMax = 1_000_000
 /** Younger replies are all kept, because their callers may not have read them. */
 const replyKeptMs = 15_000
 
-const unanswered: JobError = {
+const noReplyError: JobError = {
   name: 'HoldfastError',
   code: 'no-reply',
   message: 'the run has read the request, and continued as new without a reply',
@@ -28,7 +28,7 @@ const unanswered: JobError = {
 }
 
 /** Positions in the journal. A message counts as unread unless the function has got it. */
-export function unreadMessages(replay: Replay): ReadonlySet<number> {
+export function findUnreadMessages(replay: Replay): ReadonlySet<number> {
   const { history } = replay
   const undelivered = new Set<number | undefined>()
   for (const { key, state } of replay.calls.values()) {
@@ -41,15 +41,15 @@ export function unreadMessages(replay: Replay): ReadonlySet<number> {
   return unread
 }
 
-export function journalAfter(
+export function buildContinuationJournal(
   context: RunContext,
   { replay, input, signalAt }: Continuation,
   nowMs: number,
 ): readonly JournalEntry[] {
   const { core, about, definition } = context
   const { history } = replay
-  const unread = unreadMessages(replay)
-  const entryOf = (entry: Entry, key?: string): JournalEntry =>
+  const unread = findUnreadMessages(replay)
+  const encode = (entry: Entry, key?: string): JournalEntry =>
     core.values.encodeEntry(about.id, 'input of continueAsNew', entry, key)
   const readKeys = (prefix: string): string[] =>
     history.stored.flatMap(({ key }, at) => (key?.startsWith(prefix) && !unread.has(at) ? key : []))
@@ -58,14 +58,14 @@ export function journalAfter(
   const replies = readKeys('request:')
     .toReversed()
     .flatMap((key, index) => {
-      const at = history.replies.get(replyKeyOf(key))
+      const at = history.replies.get(replyKey(key))
       const reply =
         history.stored[at ?? -1] ??
-        entryOf({ type: 'reply', error: unanswered, atMs: nowMs }, replyKeyOf(key))
+        encode({ type: 'reply', error: noReplyError, atMs: nowMs }, replyKey(key))
       repliesLength += reply.value.length
-      const isSpare = at !== undefined && (index >= keptMax || repliesLength > repliesLengthMax)
-      const isOld = isSpare && (history.read(at) as ReplyEntry).atMs < nowMs - replyKeptMs
-      return isOld ? [] : [reply, entryOf({ type: 'read' }, key)]
+      const isOverLimit = at !== undefined && (index >= keptMax || repliesLength > repliesLengthMax)
+      const isOld = isOverLimit && (history.read(at) as ReplyEntry).atMs < nowMs - replyKeptMs
+      return isOld ? [] : [reply, encode({ type: 'read' }, key)]
     })
     .toReversed()
   const messages = [...unread].map((at) => {
@@ -73,14 +73,14 @@ export function journalAfter(
     if (at !== signalAt) return stored
     // A signal begins at most one run, even if that does not read it.
     const { orBegin: _, ...signal } = history.read(at) as SignalEntry
-    return entryOf(signal, stored.key)
+    return encode(signal, stored.key)
   })
   const { timeoutMs } = definition
-  const carried = history.isPastPivot ? undefined : deadlineOf(context, history)
-  const deadlineAtMs = signalAt === undefined ? carried : timeoutMs && nowMs + timeoutMs
+  const carriedDeadline = history.isPastPivot ? undefined : runDeadlineAtMs(context, history)
+  const deadlineAtMs = signalAt === undefined ? carriedDeadline : timeoutMs && nowMs + timeoutMs
   const { continuations, isExtended, hasOutput } = history
   return [
-    entryOf({
+    encode({
       type: 'continued',
       count: continuations + 1,
       input,
@@ -88,11 +88,11 @@ export function journalAfter(
       ...(deadlineAtMs !== undefined && { deadlineAtMs }),
     }),
     ...(isExtended || deadlineAtMs !== undefined
-      ? [entryOf({ type: 'extended', ...(hasOutput && { hasOutput }) })]
+      ? [encode({ type: 'extended', ...(hasOutput && { hasOutput }) })]
       : []),
     ...readKeys('signal:')
       .slice(-keptMax)
-      .map((key) => entryOf({ type: 'read' }, key)),
+      .map((key) => encode({ type: 'read' }, key)),
     ...replies,
     ...messages,
   ]

@@ -6,7 +6,7 @@ import { errorFields } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../../errors.ts'
 import { checkInput } from '../../../transactions/steps/checked-input.ts'
 import { valueLengthMax } from '../../core/values.ts'
-import { inputKey, type ReplayHost, startReplay, storedInput } from '../definition.ts'
+import { inputKey, type ReplayHost, readCurrentInput, startReplay } from '../definition.ts'
 import type { Call } from '../replay/call.ts'
 import type { EffectKind } from '../replay/effects.ts'
 import type { PendingWrite } from '../replay/entries.ts'
@@ -18,7 +18,7 @@ import { Waits } from './waits.ts'
 
 export interface Execution {
   readonly replay: Replay
-  readonly host: Host
+  readonly host: ExecutionHost
   readonly waits: Waits
   /** Children that are known to exist, and may not have ended. */
   readonly children: Set<Call>
@@ -26,7 +26,7 @@ export interface Execution {
 }
 
 /** Passes what the function and its steps publish to the worker that holds the run, if one does. */
-export class Host implements ReplayHost {
+export class ExecutionHost implements ReplayHost {
   journal: Journal | undefined
   wake: (() => void) | undefined
   readonly #observer: RunContext['node']['observer']
@@ -77,12 +77,12 @@ export async function startExecution(
     // Validate once for each run: a schema's default must not change, and a rule such as "in the future" must not fail a
     // replay.
     const subject = `input of ${context.core.subject}`
-    const input = storedInput(context, history)
+    const input = readCurrentInput(context, history)
     const { checked } = await checkInput(schema, input, subject, valueLengthMax)
     journal.add({ type: 'value', key: inputKey, value: checked ?? null })
     await journal.sync()
   }
-  const host = new Host(context, journal)
+  const host = new ExecutionHost(context, journal)
   const replay = await startReplay(context, history, host)
   const waits = new Waits(history)
   return { replay, host, waits, children: new Set(), cancelledChildren: new Set() }

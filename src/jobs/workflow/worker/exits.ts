@@ -10,10 +10,10 @@ import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { ClaimWrite } from '../../core/internal-types.ts'
 import { type StoredEnd, versionOf } from '../../core/values.ts'
-import { type Entry, type ParkedEntry, partsOf, type SignalEntry } from '../replay/entries.ts'
+import { type Entry, type ParkedEntry, parseCallKey, type SignalEntry } from '../replay/entries.ts'
 import { type History, inboxOf } from '../replay/history.ts'
 import type { Replay } from '../replay/replay.ts'
-import { type Continuation, journalAfter, unreadMessages } from './continuation.ts'
+import { buildContinuationJournal, type Continuation, findUnreadMessages } from './continuation.ts'
 import type { RunContext } from './run-context.ts'
 
 export type Parking = Omit<ParkedEntry, 'type' | 'atMs' | 'seen'>
@@ -35,33 +35,33 @@ export type Exit =
       readonly unread?: ReadonlySet<number>
     }
 
-export interface LeaveOptions {
+export interface ExitOptions {
   /** The attempt count to store. If it is above 0, the next worker treats unfinished steps as interrupted. */
   readonly attempt: number
   /** How many exits have failed because the journal had grown. */
-  readonly misses: number
+  readonly conflicts: number
   readonly progress?: string | undefined
   /** The last turn that the function has run. */
   readonly turn?: number
 }
 
-export const missesMax = 2
+export const conflictsMax = 2
 const dueAgainMs = 100
 /** A run that is parked because of its code is tried again, because a deploy or another process may have code that fits. */
 const recheckMinMs = 10_000
 const recheckMaxMs = 86_400_000
 /** A run with replies or streams is kept at least so long, so that its readers get the last of them. */
-const readersMs = 10_000
+const retainForReadersMs = 10_000
 
 /** @returns `false` if the journal has grown, and the run is still held. */
-export async function leave(
+export async function storeExit(
   context: RunContext,
   history: History,
   exit: Exit,
-  options: LeaveOptions,
+  options: ExitOptions,
 ): Promise<boolean> {
   const { node, core, claim, about } = context
-  const { progress, misses, turn = history.passedTo } = options
+  const { progress, conflicts, turn = history.lastExecutedTurn } = options
   const nowMs = node.runtime.clock.wallMs()
   const seen = history.length
   if (exit.kind === 'park') return park(context, history, exit.parking, options)
@@ -69,18 +69,18 @@ export async function leave(
     const inMs = Math.min(neverMs, Math.max(0, Math.ceil(exit.untilMs - nowMs)))
     // A child's entry does not show whether the function has received it, which `flow.patched` needs to know.
     const entries =
-      turn > history.passedTo
+      turn > history.lastExecutedTurn
         ? [core.values.encodeEntry(about.id, 'a marker', { type: 'read' })]
         : []
     return release(context, history, inMs, { entries }, options, exit.isYielding)
   }
   if (exit.kind === 'continue') {
-    const entries = journalAfter(context, exit, Math.floor(nowMs))
-    const status = misses < missesMax ? undefined : 'running'
+    const entries = buildContinuationJournal(context, exit, Math.floor(nowMs))
+    const status = conflicts < conflictsMax ? undefined : 'running'
     const write = { seen, attempt: 0, progress, status, clears: true, keepsLater: true } as const
     return (await claim.release(0, { ...write, entries }, true)).outcome === 'applied'
   }
-  const retainMinMs = history.hasOutput || history.replies.size > 0 ? readersMs : 0
+  const retainMinMs = history.hasOutput || history.replies.size > 0 ? retainForReadersMs : 0
   if ((await claim.end(exit.end, { seen, progress }, retainMinMs)).outcome === 'behind')
     return false
   reportEnd(node, about, exit.end.status, exit.error)
@@ -95,14 +95,14 @@ async function release(
   history: History,
   inMs: number,
   write: ClaimWrite,
-  { attempt, misses, progress }: LeaveOptions,
+  { attempt, conflicts, progress }: ExitOptions,
   requeue?: boolean,
 ): Promise<boolean> {
-  const all = { ...write, attempt, progress }
-  const written = await (misses < missesMax && inMs > 0
-    ? claim.release(inMs, { ...all, seen: history.length })
-    : claim.release(Math.min(inMs, dueAgainMs), all, requeue || misses >= missesMax))
-  return written.outcome === 'applied'
+  const fullWrite = { ...write, attempt, progress }
+  const result = await (conflicts < conflictsMax && inMs > 0
+    ? claim.release(inMs, { ...fullWrite, seen: history.length })
+    : claim.release(Math.min(inMs, dueAgainMs), fullWrite, requeue || conflicts >= conflictsMax))
+  return result.outcome === 'applied'
 }
 
 /**
@@ -112,18 +112,21 @@ async function release(
 export function exitAtReturn({ meta }: RunContext, replay: Replay, end: StoredEnd): Exit {
   const { history } = replay
   if (history.messages.size === 0) return { kind: 'end', end }
-  const unread = unreadMessages(replay)
+  const unread = findUnreadMessages(replay)
   if (meta.parent !== undefined) return { kind: 'end', end, unread }
-  const lastWaitGot = new Map<string, boolean>()
+  const lastWaitReceived = new Map<string, boolean>()
   for (const { plan, key, state } of replay.calls.values()) {
     const at = state === 'settled' ? history.records.get(key)?.signalAt : undefined
     const message = history.messages.get(at ?? -1)
-    const got = message && inboxOf(message.kind, message.name)
-    for (const inbox of plan.inboxes ?? []) lastWaitGot.set(inbox, inbox === got)
+    const receivedInbox = message && inboxOf(message.kind, message.name)
+    for (const inbox of plan.inboxes ?? []) lastWaitReceived.set(inbox, inbox === receivedInbox)
   }
   for (const at of unread) {
     const { name, orBegin } = history.read(at) as SignalEntry
-    if (orBegin?.version === versionOf(meta) && lastWaitGot.get(inboxOf('signal', name)) === false)
+    if (
+      orBegin?.version === versionOf(meta) &&
+      lastWaitReceived.get(inboxOf('signal', name)) === false
+    )
       return { kind: 'continue', input: orBegin.input, replay, signalAt: at }
   }
   return { kind: 'end', end, unread }
@@ -159,7 +162,7 @@ async function park(
   context: RunContext,
   history: History,
   parking: Parking,
-  options: LeaveOptions,
+  options: ExitOptions,
 ): Promise<boolean> {
   const { node, core, about } = context
   const atMs = Math.floor(node.runtime.clock.wallMs())
@@ -167,12 +170,12 @@ async function park(
   const { parked, parkedSince } = history
   const parkedMs = parkedSince?.reason === reason ? atMs - parkedSince.atMs : 0
   const inMs = cause === 'code' ? Math.min(recheckMaxMs, Math.max(recheckMinMs, parkedMs)) : neverMs
-  const isNews = parked?.reason !== reason
+  const isNewReason = parked?.reason !== reason
   const entry: Entry = { type: 'parked', ...parking, seen: history.length, atMs }
-  const entries = isNews ? [core.values.encodeEntry(about.id, 'a journal entry', entry)] : []
+  const entries = isNewReason ? [core.values.encodeEntry(about.id, 'a journal entry', entry)] : []
   if (!(await release(context, history, inMs, { status: 'parked', entries }, options))) return false
-  if (!isNews) return true
-  const step = keys[0] === undefined ? {} : { step: partsOf(keys[0]).name }
+  if (!isNewReason) return true
+  const step = keys[0] === undefined ? {} : { step: parseCallKey(keys[0]).name }
   node.observer.event('workflowParked', { ...about, ...step, cause, reason })
   node.observer.count('workflowsParked', { name: about.workflow, cause })
   node.emit('workflowParked', { name: about.workflow, id: about.id, ...step, reason })

@@ -11,10 +11,10 @@ import { toStorableError } from '../../core/store/refusal.ts'
 import { toJobError } from '../../core/values.ts'
 import type { EffectsEntry, Entry, PendingWrite } from '../replay/entries.ts'
 import type { History } from '../replay/history.ts'
-import { persistently, type RunContext } from './run-context.ts'
+import { type RunContext, retryWhileLeased } from './run-context.ts'
 
-const countMax = 500
-const lengthMax = 1_000_000
+const writeItemsMax = 500
+const writeLengthMax = 1_000_000
 
 /** The journal cannot be decrypted or decoded by this process. */
 export class UnreadableRun extends Error {
@@ -25,7 +25,7 @@ export class UnreadableRun extends Error {
 /** The store has refused an entry, and nothing can stand in for it. */
 export class RefusedEntry extends Error {}
 
-interface Queued {
+interface QueuedWrite {
   readonly entry?: Entry
   readonly stored?: JournalEntry
   readonly isStandIn?: true
@@ -40,7 +40,7 @@ export class Journal {
   progress: string | undefined
   readonly #context: RunContext
   readonly #history: History
-  #queue: Queued[] = []
+  #queue: QueuedWrite[] = []
   #tags: JobTags
   /** Whether an `extended` entry has been queued, and whether one with `hasOutput` has. */
   #isExtended = false
@@ -67,7 +67,7 @@ export class Journal {
   /** @throws {InvalidArgumentError} it holds a value that cannot be stored. */
   add(entry: Entry, subject = 'a journal entry'): void {
     const stored = this.#encode(entry, subject)
-    if (isBeyondRelease03(entry)) this.#extend(false)
+    if (isBeyondRelease03(entry)) this.#markExtended(false)
     this.#queue.push({ stored, entry })
   }
 
@@ -81,12 +81,12 @@ export class Journal {
     if (this.#context.core.internals.storeIfOpen()?.output === undefined)
       throw new CapabilityMissingError('the driver of jobs keeps neither streams nor tags')
     if ('output' in write) {
-      this.#extend(true)
+      this.#markExtended(true)
       this.#queue.push(write)
       return
     }
-    const all = Object.entries({ ...this.#tags, ...write.tags })
-    const tags = Object.fromEntries(all.filter(([, value]) => value !== undefined))
+    const merged = Object.entries({ ...this.#tags, ...write.tags })
+    const tags = Object.fromEntries(merged.filter(([, value]) => value !== undefined))
     requireTags('tags in flow.tag()', tags)
     this.add({ type: 'tagged', previous: this.#tags })
     this.#tags = tags
@@ -97,14 +97,14 @@ export class Journal {
   async sync(): Promise<void> {
     let left = this.#queue.length
     if (left === 0 && this.progress !== undefined) await this.#write(0)
-    while (left > 0 || this.status !== undefined) left -= await this.#write(countMax)
+    while (left > 0 || this.status !== undefined) left -= await this.#write(writeItemsMax)
     if (this.#context.claim.journalLength > this.#history.length) await this.read()
   }
 
   async read(): Promise<void> {
     const { core, about } = this.#context
     const history = this.#history
-    this.append(await persistently(this.#context, () => core.journal(about.id, history.length)))
+    this.append(await retryWhileLeased(this.#context, () => core.journal(about.id, history.length)))
   }
 
   /** @param entries read from the store, from the end of the history on. */
@@ -121,7 +121,7 @@ export class Journal {
     return core.values.encodeEntry(about.id, subject, entry, key)
   }
 
-  #extend(hasOutput: boolean): void {
+  #markExtended(hasOutput: boolean): void {
     const history = this.#history
     if (hasOutput ? this.#hasOutput || history.hasOutput : this.#isExtended || history.isExtended)
       return
@@ -130,12 +130,12 @@ export class Journal {
     this.add({ type: 'extended', ...(hasOutput && { hasOutput }) })
   }
 
-  #take(atMost: number): Queued[] {
+  #takeBatch(atMost: number): QueuedWrite[] {
     let count = 0
     for (let length = 0; count < this.#queue.length && count < atMost; count++) {
-      const { stored, output } = this.#queue[count] as Queued
+      const { stored, output } = this.#queue[count] as QueuedWrite
       length += (stored?.value ?? output ?? '').length
-      if (length > lengthMax && count > 0) break
+      if (length > writeLengthMax && count > 0) break
     }
     return this.#queue.splice(0, count)
   }
@@ -143,8 +143,8 @@ export class Journal {
   /** @returns how many items have left the queue. */
   async #write(atMost: number): Promise<number> {
     const history = this.#history
-    const batch = this.#take(atMost)
-    const added: Queued[] = []
+    const batch = this.#takeBatch(atMost)
+    const added: QueuedWrite[] = []
     let output: string[] | undefined
     let tags: JobTags | undefined
     let effects: EffectsEntry | undefined
@@ -190,8 +190,8 @@ export class Journal {
     if (progress !== undefined) return count === 0 ? 0 : this.#write(count)
     if (count > 1) return this.#write(Math.ceil(count / 2))
     const [first] = this.#queue
-    if (first !== undefined && first.entry === undefined) return this.#take(1).length
-    const entry = first?.entry && !first.isStandIn ? standInFor(first.entry, cause) : undefined
+    if (first !== undefined && first.entry === undefined) return this.#takeBatch(1).length
+    const entry = first?.entry && !first.isStandIn ? toFallbackEntry(first.entry, cause) : undefined
     if (entry === undefined)
       throw new RefusedEntry(toStorableError('an entry of its journal', cause).message, { cause })
     const stored = this.#encode(entry, undefined, first?.stored?.key)
@@ -206,7 +206,7 @@ function isBeyondRelease03(entry: Entry): boolean {
   return 'empty' in entry || /^(request|any|begin|onCancel|cleanup):/.test(entry.key)
 }
 
-function standInFor(entry: Entry, cause: unknown): Entry | undefined {
+function toFallbackEntry(entry: Entry, cause: unknown): Entry | undefined {
   if (entry.type === 'reply') {
     const error = toJobError(toStorableError('the reply to a request that was handled', cause))
     return { type: 'reply', error, atMs: entry.atMs }

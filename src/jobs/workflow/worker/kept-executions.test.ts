@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { withWorkflows } from '../../../testing/scenarios/workflow/fixture.sim.ts'
 import { workflow } from '../workflow.ts'
-import { keptExecutions } from './kept-executions.ts'
+import { createExecutionCache } from './kept-executions.ts'
 
 /** Collects words after a long start. */
 function collector(node) {
@@ -92,7 +92,7 @@ const entries = Array.from({ length: 50 }, (_, index) => ({ value: `${index}` })
 it(
   'shares one limit in bytes among the workflows of a node',
   withWorkflows(async ({ node }) => {
-    const caches = ['a', 'b'].map((name) => keptExecutions({ options: { node, name } }))
+    const caches = ['a', 'b'].map((name) => createExecutionCache({ options: { node, name } }))
     const ids = [...'0123456789']
     const count = () => caches.flatMap(({ has }) => ids.filter(has)).length
     for (const { keep } of caches)
@@ -109,7 +109,7 @@ it(
     let stored = entries
     const journal = async (_, after) => stored.slice(after)
     const open = async () => ({ journal: async () => stored.slice(0, 1) })
-    const kept = keptExecutions({ options: { node }, journal, open })
+    const kept = createExecutionCache({ options: { node }, journal, open })
     const job = { id: 'run', input: '', attempt: 1, entries: 50 }
     function resume() {
       kept.keep(job, executionOf(entries))

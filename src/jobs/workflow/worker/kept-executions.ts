@@ -7,31 +7,31 @@ import type { HoldfastNode } from '../../../ports/node.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import type { JobClient } from '../../core/internal-types.ts'
 import type { Execution } from './execution.ts'
-import { persistently, type RunContext } from './run-context.ts'
+import { type RunContext, retryWhileLeased } from './run-context.ts'
 
-export interface Resumed {
+export interface CacheHit {
   readonly execution: Execution
   /** The stored entries that its history lacks. */
   readonly later: readonly JournalEntry[]
 }
 
-export interface KeptExecutions {
+export interface ExecutionCache {
   has(id: string): boolean
   /** Removes the run's execution from the cache, and returns it if its history is still a prefix of the stored journal. */
-  take(context: RunContext): Promise<Resumed | undefined>
+  take(context: RunContext): Promise<CacheHit | undefined>
   keep(job: StoredJob, execution: Execution): void
   clear(): void
 }
 
 /** A shorter journal is replayed in about the time of a round trip. */
 const entriesMin = 32
-const keepMs = 60_000
+const cacheTtlMs = 60_000
 /** Shared by all workflows of a node. The count bounds the memory in the functions' variables, which cannot be measured. */
 const limits = { sizeBytes: 128 * 2 ** 20, count: 2_000 } as const
 /** Heap in use, as `bench/jobs/long-runs.mjs` shows it. */
 const bytesPer = { execution: 16_000, entry: 600, character: 2 } as const
 
-interface Kept {
+interface CacheEntry {
   readonly execution: Execution
   readonly job: Pick<StoredJob, 'createdAtMs' | 'input' | 'meta'>
   readonly sizeBytes: number
@@ -40,27 +40,27 @@ interface Kept {
 }
 
 interface Budget {
-  readonly all: Set<Kept>
+  readonly all: Set<CacheEntry>
   sizeBytes: number
 }
 
 const budgets = new WeakMap<HoldfastNode, Budget>()
 
-export function keptExecutions(core: JobClient): KeptExecutions {
+export function createExecutionCache(core: JobClient): ExecutionCache {
   const { node, name } = core.options
   const { timers, random } = node.runtime
-  const byId = new Map<string, Kept>()
+  const byId = new Map<string, CacheEntry>()
   const budget = budgets.get(node) ?? { all: new Set(), sizeBytes: 0 }
   budgets.set(node, budget)
 
-  function remove(id: string): Kept | undefined {
-    const kept = byId.get(id)
-    if (kept === undefined) return undefined
+  function remove(id: string): CacheEntry | undefined {
+    const cached = byId.get(id)
+    if (cached === undefined) return undefined
     byId.delete(id)
-    kept.timer.cancel()
-    budget.all.delete(kept)
-    budget.sizeBytes -= kept.sizeBytes
-    return kept
+    cached.timer.cancel()
+    budget.all.delete(cached)
+    budget.sizeBytes -= cached.sizeBytes
+    return cached
   }
 
   /** Evicts at random. When runs wake in rotation, the least recently used one is the one needed next. */
@@ -76,13 +76,13 @@ export function keptExecutions(core: JobClient): KeptExecutions {
     has: (id) => byId.has(id),
     async take(context) {
       const { job } = context.claim
-      const kept = remove(job.id)
-      if (kept === undefined || !isSameRun(kept.job, job) || job.attempt > 1) return undefined
-      const { execution } = kept
+      const cached = remove(job.id)
+      if (cached === undefined || !isSameRun(cached.job, job) || job.attempt > 1) return undefined
+      const { execution } = cached
       const { history, halted } = execution.replay
       if (halted !== undefined || job.entries < history.length) return undefined
       // `continueAsNew` in another process replaces the first entry, and a failover can lose the last ones.
-      const [[first], [last, ...later]] = await persistently(context, async () =>
+      const [[first], [last, ...later]] = await retryWhileLeased(context, async () =>
         Promise.all([
           (await core.open()).journal(name, job.id, 0, 1),
           core.journal(job.id, history.length - 1),
@@ -102,10 +102,10 @@ export function keptExecutions(core: JobClient): KeptExecutions {
       remove(id)
       makeRoom(sizeBytes)
       const evict = (): unknown => remove(id)
-      const timer = timers.schedule(keepMs, evict, { background: true })
-      const kept = { execution, job: { createdAtMs, input, meta }, sizeBytes, timer, evict }
-      byId.set(id, kept)
-      budget.all.add(kept)
+      const timer = timers.schedule(cacheTtlMs, evict, { background: true })
+      const cached = { execution, job: { createdAtMs, input, meta }, sizeBytes, timer, evict }
+      byId.set(id, cached)
+      budget.all.add(cached)
       budget.sizeBytes += sizeBytes
     },
     clear() {
@@ -114,5 +114,5 @@ export function keptExecutions(core: JobClient): KeptExecutions {
   }
 }
 
-const isSameRun = (one: Kept['job'], other: Kept['job']): boolean =>
-  one.createdAtMs === other.createdAtMs && one.meta === other.meta && one.input === other.input
+const isSameRun = (a: CacheEntry['job'], b: CacheEntry['job']): boolean =>
+  a.createdAtMs === b.createdAtMs && a.meta === b.meta && a.input === b.input

@@ -7,14 +7,14 @@ import type { JobError } from '../../core/types.ts'
 import type { Call } from '../replay/call.ts'
 import type { CallRecord } from '../replay/call-record.ts'
 import type { Activities } from './activities.ts'
-import { Attempt, crashesMax } from './attempt.ts'
-import { childrenOf } from './children.ts'
+import { crashesMax, StepAttempt } from './attempt.ts'
+import { createChildren } from './children.ts'
 import type { Execution } from './execution.ts'
 import type { Parking } from './exits.ts'
 import type { Journal } from './journal.ts'
-import { callIdOf, type RunContext } from './run-context.ts'
+import { buildCallId, type RunContext } from './run-context.ts'
 
-export const interruption: JobError = {
+export const interruptionError: JobError = {
   name: 'OutcomeUnknownError',
   code: 'worker-lost',
   message: 'the process crashed, stopped or lost the run during this attempt',
@@ -29,7 +29,7 @@ export class Planner {
   /** Nothing more is started, and the run is parked when its activities have ended. */
   parking: Parking | undefined
   /** A step was not started, or a message not read, because the process is shutting down. */
-  isCutShort = false
+  isPausedByDrain = false
   /** A message was not read because the run's time slice is over. */
   isYielding = false
   readonly #context: RunContext
@@ -37,7 +37,7 @@ export class Planner {
   readonly #journal: Journal
   readonly #activities: Activities
   /** Children that the journal names may not have been added. */
-  readonly #doubtsChildren: boolean
+  readonly #mustVerifyChildren: boolean
   /** `begin` calls whose children have not been added yet. */
   readonly #begins = new Set<Call>()
   #firstMessageAtMs: number | undefined
@@ -47,17 +47,17 @@ export class Planner {
     execution: Execution,
     journal: Journal,
     activities: Activities,
-    doubtsChildren: boolean,
+    mustVerifyChildren: boolean,
   ) {
     this.#context = context
     this.#execution = execution
     this.#journal = journal
     this.#activities = activities
-    this.#doubtsChildren = doubtsChildren
+    this.#mustVerifyChildren = mustVerifyChildren
   }
 
   /** Examines every call again, because the function has ended or the run is stopping. */
-  reconsider(): void {
+  reexamineAll(): void {
     const { replay, waits } = this.#execution
     waits.clear()
     for (const call of replay.calls.values()) {
@@ -76,7 +76,7 @@ export class Planner {
         continue
       if ((record?.dueAtMs ?? 0) > nowMs || (plan.isPivot && record === undefined)) continue
       const undo = plan.compensate === undefined ? {} : { undo: true as const }
-      this.#journal.add({ type: 'failed', key, atMs: nowMs, error: interruption, ...undo })
+      this.#journal.add({ type: 'failed', key, atMs: nowMs, error: interruptionError, ...undo })
       this.#context.node.observer.event('workflowStepInterrupted', {
         ...this.#context.about,
         step: call.name,
@@ -89,40 +89,40 @@ export class Planner {
     const { replay, waits } = this.#execution
     const { claim } = this.#context
     const isForward = replay.end === undefined && replay.stop === undefined
-    const wanted: Call[] = []
+    const toStart: Call[] = []
     const children: Call[] = []
     const examine = (call: Call): void => {
-      if (call.kind === 'step') this.#examineStep(call, nowMs, wanted)
-      else if (call.kind === 'child') (this.#isToBegin(call) ? wanted : children).push(call)
+      if (call.kind === 'step') this.#examineStep(call, nowMs, toStart)
+      else if (call.kind === 'child') (this.#shouldBeginChild(call) ? toStart : children).push(call)
       else if (call.kind === 'begin') this.#begins.add(call)
       else if (isForward) waits.examine(call, this.#journal, nowMs)
     }
     for (const call of this.todo) examine(call)
     this.todo.clear()
-    const isIdle = wanted.length === 0 && this.#activities.busy.size === 0
+    const isIdle = toStart.length === 0 && this.#activities.busy.size === 0
     const isSliceOver = isIdle && nowMs - (this.#firstMessageAtMs ?? nowMs) >= timeSliceMs
     const mayConsume = !isSliceOver && !claim.isDraining
     const { steps, hasMessage } = waits.settle(this.#journal, nowMs, mayConsume)
     if (hasMessage) this.#firstMessageAtMs ??= nowMs
     this.isYielding = hasMessage && isSliceOver
-    this.isCutShort ||= hasMessage && claim.isDraining
+    this.isPausedByDrain ||= hasMessage && claim.isDraining
     for (const call of steps) examine(call)
-    if (children.length > 0) this.#followChildren(children)
+    if (children.length > 0) this.#reconcileChildren(children)
     if (this.#begins.size > 0 && isForward) this.#completeBegins(nowMs)
-    if (wanted.length === 0 || this.parking !== undefined) return
+    if (toStart.length === 0 || this.parking !== undefined) return
     if (claim.isDraining) {
-      this.isCutShort = true
+      this.isPausedByDrain = true
       return
     }
     beforeWork()
-    await this.#start(wanted, nowMs)
+    await this.#start(toStart, nowMs)
   }
 
   #recordOf(call: Call): CallRecord | undefined {
     return this.#execution.replay.history.records.get(call.key)
   }
 
-  #examineStep(call: Call, nowMs: number, wanted: Call[]): void {
+  #examineStep(call: Call, nowMs: number, toStart: Call[]): void {
     const { waits } = this.#execution
     const { busy } = this.#activities
     const record = this.#recordOf(call)
@@ -136,7 +136,7 @@ export class Planner {
       this.parking ??= { cause: 'crashes', keys: [call.key], reason }
     } else if (record?.dueAtMs !== undefined && record.dueAtMs > nowMs) {
       waits.setTimer(call, record.dueAtMs)
-    } else wanted.push(call)
+    } else toStart.push(call)
   }
 
   #mayRun(call: Call, record: CallRecord | undefined): boolean {
@@ -146,7 +146,7 @@ export class Planner {
     return end === undefined || (end.kind !== 'threw' && (record?.failures ?? 0) === 0)
   }
 
-  #isToBegin(call: Call): boolean {
+  #shouldBeginChild(call: Call): boolean {
     const { end, stop } = this.#execution.replay
     const record = this.#recordOf(call)
     if (record?.child !== undefined || record?.end !== undefined) return false
@@ -154,12 +154,12 @@ export class Planner {
     return end === undefined || call.plan.child?.isDetached === true
   }
 
-  #followChildren(calls: readonly Call[]): void {
+  #reconcileChildren(calls: readonly Call[]): void {
     const { replay, children, cancelledChildren } = this.#execution
     const { end, stop, history } = replay
     const isOver = stop !== undefined || (end !== undefined && end.kind !== 'threw')
-    const doubted: Call[] = []
-    const unwanted: Call[] = []
+    const toVerify: Call[] = []
+    const toCancel: Call[] = []
     for (const call of calls) {
       const record = this.#recordOf(call)
       if (record?.child === undefined || record.end !== undefined) continue
@@ -167,15 +167,15 @@ export class Planner {
       const isKnown = children.has(call)
       children.add(call)
       const isAttached = isOver && this.parking === undefined && !call.plan.child?.isDetached
-      if (!isKnown && this.#doubtsChildren) doubted.push(call)
+      if (!isKnown && this.#mustVerifyChildren) toVerify.push(call)
       else if ((call.state === 'aborted' || isAttached) && !cancelledChildren.has(call)) {
         cancelledChildren.add(call)
-        unwanted.push(call)
+        toCancel.push(call)
       }
     }
-    const { beginIfAbsent, cancel } = childrenOf(this.#context, history, this.#journal)
-    this.#activities.track(doubted, beginIfAbsent)
-    this.#activities.track(unwanted, cancel)
+    const { beginIfAbsent, cancel } = createChildren(this.#context, history, this.#journal)
+    this.#activities.track(toVerify, beginIfAbsent)
+    this.#activities.track(toCancel, cancel)
   }
 
   /** A `begin` call ends when its child has been added, or with the error that kept it from being added. */
@@ -203,27 +203,29 @@ export class Planner {
     const { history } = replay
     const journal = this.#journal
     const { stop } = history
-    for (const call of calls) this.#announce(call, nowMs)
+    for (const call of calls) this.#recordStart(call, nowMs)
     if (journal.hasUnstored) await journal.sync()
     if (history.revision !== replay.revision || !this.#context.claim.isHeld()) return
     const begun: Call[] = []
     for (const call of calls) {
       if (call.kind === 'child') begun.push(call)
       else if (history.stop === stop) {
-        this.#activities.attempt(new Attempt(this.#context, this.#execution, journal, call, false))
+        this.#activities.startAttempt(
+          new StepAttempt(this.#context, this.#execution, journal, call, false),
+        )
       }
     }
     if (begun.length === 0) return
     for (const call of begun) children.add(call)
-    this.#activities.track(begun, childrenOf(this.#context, history, journal).begin)
+    this.#activities.track(begun, createChildren(this.#context, history, journal).begin)
   }
 
-  #announce(call: Call, atMs: number): void {
+  #recordStart(call: Call, atMs: number): void {
     const { history } = this.#execution.replay
     const { key, plan } = call
     const record = this.#recordOf(call)
     if (plan.child !== undefined) {
-      const id = callIdOf(this.#context, history, key, record?.retries)
+      const id = buildCallId(this.#context, history, key, record?.retries)
       const child = { name: plan.child.target.core.options.name, id }
       const undo = plan.compensate === undefined ? {} : { undo: true as const }
       this.#journal.add({ type: 'started', key, atMs, child, ...undo })

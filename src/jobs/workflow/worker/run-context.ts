@@ -9,7 +9,7 @@ import { sleep } from '../../../runtime/sleep.ts'
 import type { Claim } from '../../core/internal-types.ts'
 import type { JobMeta } from '../../core/values.ts'
 import type { ReplayedRun } from '../definition.ts'
-import { partsOf } from '../replay/entries.ts'
+import { parseCallKey } from '../replay/entries.ts'
 import type { History } from '../replay/history.ts'
 import type { TransactionSteps } from '../transactions/transaction-steps.ts'
 
@@ -19,43 +19,49 @@ export interface RunContext extends ReplayedRun {
   readonly deadlines: Deadlines
   readonly transactions: TransactionSteps
   /** Cleared once the steps that the last worker may have been running are recorded as interrupted. */
-  isInDoubt: boolean
+  wasInterrupted: boolean
 }
 
 /** When the run times out. A continuation or a fork brings its own time. */
-export const deadlineOf = ({ meta }: RunContext, history: History): number | undefined =>
+export const runDeadlineAtMs = ({ meta }: RunContext, history: History): number | undefined =>
   history.isStrict === undefined ? meta.deadlineAtMs : history.deadlineAtMs
 
 const idLengthMax = 200
 const hashKey = new Uint8Array(32)
-const escaped = (text: string): string => text.replace(/[%/#@]/g, encodeURIComponent)
+const escapeIdPart = (text: string): string => text.replace(/[%/#@]/g, encodeURIComponent)
 
 /**
  * Builds the id of a step or child, such as `expense/claim-7/reserve@mjx3k2a1`. The part after `@` distinguishes the run from
  * an earlier one with the same id. Other systems store these ids, so the format never changes.
  * @param retries how often an operator has retried the child. Each retry needs a new job.
  */
-export function callIdOf(context: RunContext, history: History, key: string, retries = 0): string {
-  const { name, number, kind, isCleanup } = partsOf(key)
+export function buildCallId(
+  context: RunContext,
+  history: History,
+  key: string,
+  retries = 0,
+): string {
+  const { name, number, kind, isCleanup } = parseCallKey(key)
   const { continuations } = history
   const { id, createdAtMs } = context.claim.job
   const { salt } = context.meta
   // The id of a child is that of a job, which cannot have a NUL.
-  const own = kind === 'child' ? escaped(name).replaceAll('\0', '%00') : escaped(name)
-  const call = number === 1 ? own : `${own}#${number}`
+  const escapedName =
+    kind === 'child' ? escapeIdPart(name).replaceAll('\0', '%00') : escapeIdPart(name)
+  const call = number === 1 ? escapedName : `${escapedName}#${number}`
   const pass = continuations === 0 ? '' : `.${continuations}`
   const child = kind === 'child' ? `-${retries + 1}` : ''
   const run = `${Math.floor(createdAtMs).toString(36)}${pass}${child}${isCleanup ? '-cleanup' : ''}${salt ? `+${salt}` : ''}`
-  const whole = `${escaped(context.about.workflow)}/${id}/${call}@${run}`
-  if (whole.length <= idLengthMax) return whole
-  const hash = context.node.runtime.cryptography.hmac(hashKey, whole).slice(0, 32)
-  return `${whole.slice(0, idLengthMax - 33).toWellFormed()}~${hash}`
+  const fullId = `${escapeIdPart(context.about.workflow)}/${id}/${call}@${run}`
+  if (fullId.length <= idLengthMax) return fullId
+  const hash = context.node.runtime.cryptography.hmac(hashKey, fullId).slice(0, 32)
+  return `${fullId.slice(0, idLengthMax - 33).toWellFormed()}~${hash}`
 }
 
 const outageBackoff = { baseMs: 100, capMs: 5_000 }
 
 /** Retries a call of the store for as long as the run is held, so that an outage does not abandon the steps that are running. */
-export async function persistently<Result>(
+export async function retryWhileLeased<Result>(
   context: RunContext,
   work: () => Promise<Result>,
 ): Promise<Result> {

@@ -13,11 +13,11 @@ import { isolationMsAfter } from '../../core/worker/crash-isolation.ts'
 import { recordSkippedJob } from '../../core/worker/presence.ts'
 import type { Definition } from '../definition.ts'
 import { History } from '../replay/history.ts'
-import { transactionSteps } from '../transactions/transaction-steps.ts'
+import { createTransactionSteps } from '../transactions/transaction-steps.ts'
 import { type Execution, startExecution } from './execution.ts'
-import { type Exit, leave, missesMax } from './exits.ts'
+import { conflictsMax, type Exit, storeExit } from './exits.ts'
 import { Journal, RefusedEntry, UnreadableRun } from './journal.ts'
-import { keptExecutions } from './kept-executions.ts'
+import { createExecutionCache } from './kept-executions.ts'
 import type { RunContext } from './run-context.ts'
 import { Segment } from './segment.ts'
 
@@ -32,23 +32,26 @@ const crashesWithoutProgressMax = 15
 /** A graceful stop that interrupts a step counts too, so the first few are no reason to slow a run down. */
 const crashesBeforeIsolation = 4
 /** How long a run that this process cannot execute is left to others. */
-const passOnMs = 5_000
+const skipDelayMs = 5_000
 const reportEveryMs = 60_000
 const blockedMax = 100_000
 
 /** @param definitions by version. More may be added later. */
-export function runnerOf(core: JobClient, definitions: ReadonlyMap<number, Definition>): Runner {
+export function createRunner(
+  core: JobClient,
+  definitions: ReadonlyMap<number, Definition>,
+): Runner {
   const { node, name: workflow } = core.options
   const { observer, runtime } = node
   const deadlines = deadlinesOf(runtime.clock, runtime.timers)
-  const transactions = transactionSteps(core)
-  const kept = keptExecutions(core)
+  const transactions = createTransactionSteps(core)
+  const cache = createExecutionCache(core)
   /** Runs in which a step has made a flow call. Each check would run that step again, and this process has the same code. */
   const blocked = new Set<string>()
   const reportedAtMs = new Map<string, number>()
 
   /** Many runs can be skipped repeatedly for one cause, so each cause is reported once a minute. */
-  async function passOn(
+  async function skipRun(
     claim: Claim,
     cause: string,
     hadStarted: boolean,
@@ -60,31 +63,39 @@ export function runnerOf(core: JobClient, definitions: ReadonlyMap<number, Defin
       report()
     }
     observer.count('workflowsPassedOn', { name: workflow, cause })
-    await (hadStarted ? claim.release(passOnMs, { attempt: 1 }) : claim.releaseUnstarted(passOnMs))
+    await (hadStarted
+      ? claim.release(skipDelayMs, { attempt: 1 })
+      : claim.releaseUnstarted(skipDelayMs))
   }
 
   async function execute(context: RunContext): Promise<void> {
     const { claim } = context
-    const found = kept.has(claim.job.id) ? await kept.take(context) : undefined
-    const resumed = found?.execution
+    const cached = cache.has(claim.job.id) ? await cache.take(context) : undefined
+    const resumed = cached?.execution
     const history = resumed?.replay.history ?? new History(claim.job.id, core.values)
     const journal = new Journal(context, history)
-    if (found !== undefined) journal.append(found.later)
+    if (cached !== undefined) journal.append(cached.later)
     if (claim.journalLength > history.length) await journal.read()
     const blockedKey = (): string => `${claim.job.id}@${claim.job.createdAtMs}:${history.revision}`
-    if (await staysParked(context, history, journal, () => blocked.has(blockedKey()))) return
+    if (await keepParked(context, history, journal, () => blocked.has(blockedKey()))) return
     let execution: Execution
     try {
       const isCurrent = resumed?.replay.revision === history.revision
       execution = isCurrent ? resumed : await startExecution(context, history, journal)
     } catch (error) {
       if (!(error instanceof SchemaMismatchError)) throw error
-      const exit = exitAtInput(context, history, error)
-      await leaveUnexecuted(context, history, journal, context.isInDoubt ? 1 : 0, () => exit)
+      const exit = exitForInvalidInput(context, history, error)
+      await exitWithoutExecuting(
+        context,
+        history,
+        journal,
+        context.wasInterrupted ? 1 : 0,
+        () => exit,
+      )
       return
     }
     const suspended = await new Segment(context, journal, execution).run()
-    if (suspended !== undefined) kept.keep(claim.job, suspended)
+    if (suspended !== undefined) cache.keep(claim.job, suspended)
     if (execution.replay.blockedStep === undefined) return
     if (blocked.size >= blockedMax) blocked.delete(blocked.values().next().value as string)
     blocked.add(blockedKey())
@@ -99,7 +110,7 @@ export function runnerOf(core: JobClient, definitions: ReadonlyMap<number, Defin
       if (definition === undefined) {
         const report = (): void => observer.event('workflowVersionMissing', { ...about, version })
         recordSkippedJob(core, job.id, version)
-        return passOn(claim, `version ${version}`, false, report)
+        return skipRun(claim, `version ${version}`, false, report)
       }
       const readInput = (): unknown => {
         try {
@@ -108,7 +119,7 @@ export function runnerOf(core: JobClient, definitions: ReadonlyMap<number, Defin
           throw new UnreadableRun('its input cannot be read', { cause })
         }
       }
-      const isInDoubt = job.attempt > 1
+      const wasInterrupted = job.attempt > 1
       const context = {
         node,
         core,
@@ -118,7 +129,7 @@ export function runnerOf(core: JobClient, definitions: ReadonlyMap<number, Defin
         meta,
         definition,
         about,
-        isInDoubt,
+        isInDoubt: wasInterrupted,
         readInput,
       }
       core.internals.recorder.countStart(workflow, job)
@@ -132,14 +143,14 @@ export function runnerOf(core: JobClient, definitions: ReadonlyMap<number, Defin
         const fields = { ...about, ...errorFields(error.cause) }
         const report = (): void => observer.event('workflowUnreadable', fields)
         recordSkippedJob(core, job.id)
-        await passOn(claim, 'unreadable', error.hadStarted, report)
+        await skipRun(claim, 'unreadable', error.hadStarted, report)
       }
     },
     beforeRetry: ({ job: { attempt } }) =>
       attempt > crashesBeforeIsolation ? isolationMsAfter(attempt - crashesBeforeIsolation + 1) : 0,
     close() {
       deadlines.close()
-      kept.clear()
+      cache.clear()
     },
   }
 }
@@ -148,25 +159,25 @@ export function runnerOf(core: JobClient, definitions: ReadonlyMap<number, Defin
  * Ends the lease without running a segment. `chooseExit` is called again after each conflict.
  * @returns `false` if it chooses no exit.
  */
-async function leaveUnexecuted(
+async function exitWithoutExecuting(
   context: RunContext,
   history: History,
   journal: Journal,
   attempt: number,
-  exitOf: () => Exit | undefined,
+  chooseExit: () => Exit | undefined,
 ): Promise<boolean> {
-  for (let misses = 0; ; misses++) {
-    const exit = exitOf()
+  for (let conflicts = 0; ; conflicts++) {
+    const exit = chooseExit()
     if (exit === undefined) return false
-    if (await leave(context, history, exit, { attempt, misses })) return true
-    if (exit.kind === 'end' && misses >= missesMax) journal.status = 'compensating'
+    if (await storeExit(context, history, exit, { attempt, conflicts })) return true
+    if (exit.kind === 'end' && conflicts >= conflictsMax) journal.status = 'compensating'
     await journal.sync()
     await journal.read()
   }
 }
 
 /** Releases a run that a signal has woken although it is parked, and parks one that keeps crashing its workers. */
-function staysParked(
+function keepParked(
   context: RunContext,
   history: History,
   journal: Journal,
@@ -174,14 +185,20 @@ function staysParked(
 ): Promise<boolean> {
   const crashes = context.claim.job.attempt - 1
   const isParked = (): boolean => history.parked !== undefined && history.parked.cause !== 'code'
-  return leaveUnexecuted(context, history, journal, isParked() || isBlocked() ? crashes : 1, () => {
-    if (isParked()) return { kind: 'suspend', untilMs: Number.POSITIVE_INFINITY }
-    if (history.parked !== undefined && isBlocked())
-      return { kind: 'park', parking: history.parked }
-    if (crashes < crashesWithoutProgressMax) return undefined
-    const reason = `its process was lost ${crashes} times without any progress`
-    return { kind: 'park', parking: { cause: 'crashes', keys: [], reason } }
-  })
+  return exitWithoutExecuting(
+    context,
+    history,
+    journal,
+    isParked() || isBlocked() ? crashes : 1,
+    () => {
+      if (isParked()) return { kind: 'suspend', untilMs: Number.POSITIVE_INFINITY }
+      if (history.parked !== undefined && isBlocked())
+        return { kind: 'park', parking: history.parked }
+      if (crashes < crashesWithoutProgressMax) return undefined
+      const reason = `its process was lost ${crashes} times without any progress`
+      return { kind: 'park', parking: { cause: 'crashes', keys: [], reason } }
+    },
+  )
 }
 
 /** The run cannot record what it does, as with a step's name that the database cannot encode, so going on would repeat it. */
@@ -193,11 +210,11 @@ async function parkAfterRefusal(
   const journal = new Journal(context, history)
   const exit: Exit = { kind: 'park', parking: { cause: 'failed', keys: [], reason } }
   await journal.read()
-  await leaveUnexecuted(context, history, journal, 1, () => exit)
+  await exitWithoutExecuting(context, history, journal, 1, () => exit)
 }
 
 /** If the schema has changed under a run that has done work, that work cannot be compensated without the function. */
-function exitAtInput({ core, about }: RunContext, history: History, thrown: Error): Exit {
+function exitForInvalidInput({ core, about }: RunContext, history: History, thrown: Error): Exit {
   const error = toJobError(thrown, 'invalid')
   const reason = errorText(thrown)
   if (history.records.size > 0)

@@ -13,20 +13,20 @@ import { CancelledError, DeadlineExceededError } from '../../../errors.ts'
 import { toStorableError } from '../../core/store/refusal.ts'
 import type { JobError } from '../../core/types.ts'
 import { type StoredEnd, toJobError } from '../../core/values.ts'
-import { isMisfit, passedToOf } from '../definition.ts'
+import { lastExecutedTurn, mustPark } from '../definition.ts'
 import { type Difference, keysMax } from '../replay/difference.ts'
 import type { History } from '../replay/history.ts'
-import { thrownOf } from '../replay/stored-error.ts'
+import { restoreError } from '../replay/stored-error.ts'
 import { Activities } from './activities.ts'
 import { Compensations } from './compensations.ts'
 import { type Execution, startExecution } from './execution.ts'
-import { type Exit, exitAtReturn, leave, missesMax, type Parking } from './exits.ts'
+import { conflictsMax, type Exit, exitAtReturn, type Parking, storeExit } from './exits.ts'
 import { type Journal, RefusedEntry, UnreadableRun } from './journal.ts'
 import { Planner } from './planner.ts'
-import { deadlineOf, type RunContext } from './run-context.ts'
+import { type RunContext, runDeadlineAtMs } from './run-context.ts'
 
 /** A shorter wait is spent in the process, because a suspension would cost more. */
-const lingerMs = 100
+const suspendAfterMs = 100
 /** It is not known which step has made a flow call and will never end, so the others get this long. */
 const blockedStepGraceMs = 1_000
 /** How long steps that ignore their signal may continue after the run has timed out. */
@@ -57,8 +57,14 @@ export class Segment {
     this.#journal = journal
     this.#activities = new Activities(context, journal)
     this.#execution = execution
-    this.#planner = new Planner(context, execution, journal, this.#activities, context.isInDoubt)
-    replay.passedTo = passedToOf(context, history)
+    this.#planner = new Planner(
+      context,
+      execution,
+      journal,
+      this.#activities,
+      context.wasInterrupted,
+    )
+    replay.lastExecutedTurn = lastExecutedTurn(context, history)
     // An exit under a stream of signals can leave another status behind.
     const isRunning = history.parked === undefined && history.stop === undefined
     if (isRunning && context.claim.job.status !== 'running') journal.status = 'running'
@@ -75,14 +81,14 @@ export class Segment {
       activities.wake()
     })
     try {
-      for (let misses = 0; claim.stopReason === undefined; ) {
+      for (let conflicts = 0; claim.stopReason === undefined; ) {
         const exit = await this.#advance()
         if (exit === undefined) continue
-        if (await this.#leave(exit, misses))
+        if (await this.#exit(exit, conflicts))
           return exit.kind === 'suspend' && !claim.isDraining ? this.#execution : undefined
-        misses += 1
+        conflicts += 1
         // Block further signals for the two round trips until the end. Only this status does that.
-        if (exit.kind === 'end' && misses >= missesMax) journal.status = 'compensating'
+        if (exit.kind === 'end' && conflicts >= conflictsMax) journal.status = 'compensating'
         else await journal.read()
       }
       return undefined
@@ -97,22 +103,26 @@ export class Segment {
   }
 
   /** A result or next input that the store refuses fails the run, as one that cannot be encoded does. */
-  async #leave(exit: Exit, misses: number): Promise<boolean> {
+  async #exit(exit: Exit, conflicts: number): Promise<boolean> {
     const context = this.#context
     const { progress } = this.#journal
     const { turn } = this.#execution.replay.matcher
-    const options = { attempt: context.isInDoubt ? 1 : 0, misses, progress, turn }
+    const options = { attempt: context.wasInterrupted ? 1 : 0, misses: conflicts, progress, turn }
     try {
-      const hasLeft = await leave(context, this.#history, exit, options)
-      if (hasLeft && (exit.kind === 'end' || exit.kind === 'continue')) this.#reportUnhandled()
-      return hasLeft
+      const hasExited = await storeExit(context, this.#history, exit, options)
+      if (hasExited && (exit.kind === 'end' || exit.kind === 'continue')) this.#reportUnhandled()
+      return hasExited
     } catch (cause) {
       if (!isRefusedValue(cause)) throw cause
       this.#journal.progress = undefined
       if (progress !== undefined) return false
-      const isOwn = exit.kind === 'continue' || (exit.kind === 'end' && exit.end === this.#result)
-      const thrown = toStorableError(isOwn ? 'the result of the run' : 'its new state', cause)
-      if (!isOwn) throw new RefusedEntry(thrown.message, { cause })
+      const isFunctionValue =
+        exit.kind === 'continue' || (exit.kind === 'end' && exit.end === this.#result)
+      const thrown = toStorableError(
+        isFunctionValue ? 'the result of the run' : 'its new state',
+        cause,
+      )
+      if (!isFunctionValue) throw new RefusedEntry(thrown.message, { cause })
       this.#failure = { thrown }
       return false
     }
@@ -140,9 +150,9 @@ export class Segment {
     await replay.catchUp()
     const { length } = history
     for (const call of finished) planner.todo.add(call)
-    for (const call of replay.changed.splice(0)) planner.todo.add(call)
-    const difference = replay.difference()
-    const isParking = difference !== undefined && (await isMisfit(context, replay, difference))
+    for (const call of replay.changedCalls.splice(0)) planner.todo.add(call)
+    const difference = replay.findDifference()
+    const isParking = difference !== undefined && (await mustPark(context, replay, difference))
     const nowMs = Math.floor(node.runtime.clock.wallMs())
     if (replay.blockedStep !== undefined && replay.blockedStep !== this.#blockedStep) {
       this.#blockedStep = replay.blockedStep
@@ -152,17 +162,17 @@ export class Segment {
     if (!isParking && (difference === undefined || replay.stop === undefined)) this.#storeEffects()
     // While the function differs from the history, its pending calls are not those that the crashed worker was running.
     if (
-      context.isInDoubt &&
+      context.wasInterrupted &&
       !isParking &&
       (difference === undefined || replay.stop !== undefined)
     ) {
       planner.recordInterruptions(nowMs)
       await journal.sync()
-      context.isInDoubt = false
+      context.wasInterrupted = false
       return undefined
     }
     if (!isParking) {
-      if (this.#failIfLate(nowMs)) return undefined
+      if (this.#failIfTimedOut(nowMs)) return undefined
       this.#onEnd()
       await planner.plan(nowMs, () => this.#unpark(nowMs))
       this.#failIfFinal(nowMs)
@@ -170,22 +180,22 @@ export class Segment {
     if (!journal.isCurrent || history.length !== length || claim.stopReason !== undefined)
       return undefined
     if (activities.busy.size > 0) {
-      const timerMs = planner.isCutShort ? Infinity : waits.earliestMs
-      await activities.idle(isParking ? Infinity : Math.min(timerMs, this.#deadlineAtMs))
+      const timerMs = planner.isPausedByDrain ? Infinity : waits.earliestMs
+      await activities.waitForChange(isParking ? Infinity : Math.min(timerMs, this.#deadlineAtMs))
       return undefined
     }
-    const exit = isParking ? this.#parkAt(difference) : await this.#conclude(nowMs)
+    const exit = isParking ? this.#parkAt(difference) : await this.#chooseExit(nowMs)
     if (exit?.kind !== 'suspend') return exit
     this.#unpark(nowMs)
     if (!journal.isCurrent) return undefined
-    if (exit.isYielding || exit.untilMs - nowMs > lingerMs || claim.isDraining) return exit
-    await activities.idle(exit.untilMs)
+    if (exit.isYielding || exit.untilMs - nowMs > suspendAfterMs || claim.isDraining) return exit
+    await activities.waitForChange(exit.untilMs)
     return undefined
   }
 
   #storeEffects(): void {
     const { replay, host } = this.#execution
-    for (const write of replay.unstored.splice(0)) {
+    for (const write of replay.pendingWrites.splice(0)) {
       try {
         this.#journal.push(write)
       } catch (error) {
@@ -209,10 +219,16 @@ export class Segment {
     this.#resetFunction(true)
   }
 
-  #resetFunction(doubtsChildren: boolean): void {
+  #resetFunction(mustVerifyChildren: boolean): void {
     const execution = this.#execution
     const activities = this.#activities
-    this.#planner = new Planner(this.#context, execution, this.#journal, activities, doubtsChildren)
+    this.#planner = new Planner(
+      this.#context,
+      execution,
+      this.#journal,
+      activities,
+      mustVerifyChildren,
+    )
     this.#hasSeenEnd = false
     this.#result = undefined
     this.#failure = undefined
@@ -231,7 +247,7 @@ export class Segment {
     if (stop === undefined || this.#hasSeenStop) return
     this.#hasSeenStop = true
     this.#planner.parking = undefined
-    this.#planner.reconsider()
+    this.#planner.reexamineAll()
     const { status, entries } = this.#context.claim.job
     if (this.#history.parked === undefined && (status !== 'compensating' || stop.at >= entries))
       this.#journal.status = 'compensating'
@@ -244,7 +260,7 @@ export class Segment {
     const { end, stop } = this.#execution.replay
     if (end === undefined || stop !== undefined || this.#hasSeenEnd) return
     this.#hasSeenEnd = true
-    this.#planner.reconsider()
+    this.#planner.reexamineAll()
     if (end.kind === 'threw') this.#failure = { thrown: end.error }
     try {
       if (end.kind === 'returned')
@@ -256,7 +272,7 @@ export class Segment {
 
   /** `Infinity` once the timeout can change nothing. After the function's end or a stop, it only gives up the steps that still run. */
   get #deadlineAtMs(): number {
-    const atMs = deadlineOf(this.#context, this.#history)
+    const atMs = runDeadlineAtMs(this.#context, this.#history)
     if (atMs === undefined || this.#history.isPastPivot) return Infinity
     const isUndoing = this.#compensations !== undefined || this.#execution.replay.matcher.isCleanup
     const hasSteps = this.#activities.busy.size > 0 && !this.#hasTimedOut && !isUndoing
@@ -268,7 +284,7 @@ export class Segment {
     return this.#history.stop === undefined && (end === undefined || end.kind === 'continued')
   }
 
-  #failIfLate(nowMs: number): boolean {
+  #failIfTimedOut(nowMs: number): boolean {
     if (this.#deadlineAtMs > nowMs) return false
     const error = new DeadlineExceededError('unknown', 'the run did not end within its timeoutMs')
     if (this.#isForward) this.#fail(toJobError(error), nowMs)
@@ -282,7 +298,7 @@ export class Segment {
   #failIfFinal(nowMs: number): void {
     const history = this.#history
     if (this.#failure === undefined || history.stop !== undefined || history.isPastPivot) return
-    if (this.#planner.parking !== undefined || this.#planner.isCutShort) return
+    if (this.#planner.parking !== undefined || this.#planner.isPausedByDrain) return
     this.#fail(toJobError(this.#failure.thrown), nowMs)
   }
 
@@ -299,25 +315,25 @@ export class Segment {
   }
 
   /** Nothing is in flight, and the function has caught up. @returns `undefined` if it has started something. */
-  #conclude(nowMs: number): Exit | undefined | Promise<undefined> {
+  #chooseExit(nowMs: number): Exit | undefined | Promise<undefined> {
     const { replay, waits } = this.#execution
     const { stop, end, matcher } = replay
     const planner = this.#planner
     if (planner.parking !== undefined) return { kind: 'park', parking: planner.parking }
-    if (planner.isCutShort) return { kind: 'suspend', untilMs: nowMs }
-    if (stop !== undefined) return this.#stopping(stop.error, nowMs)
+    if (planner.isPausedByDrain) return { kind: 'suspend', untilMs: nowMs }
+    if (stop !== undefined) return this.#compensate(stop.error, nowMs)
     if (this.#failure !== undefined)
-      return { kind: 'park', parking: this.#parkingAfter(this.#failure.thrown) }
+      return { kind: 'park', parking: this.#toParking(this.#failure.thrown) }
     if (this.#result !== undefined)
       return matcher.isCleanup
-        ? this.#cancelled()
+        ? this.#cancelledExit()
         : exitAtReturn(this.#context, replay, this.#result)
     if (end?.kind === 'continued') return { kind: 'continue', input: end.input, replay }
     if (planner.isYielding) return { kind: 'suspend', untilMs: nowMs, isYielding: true }
     return { kind: 'suspend', untilMs: Math.min(waits.nextDueMs(), this.#deadlineAtMs) }
   }
 
-  #stopping(error: JobError | undefined, nowMs: number): Exit | undefined | Promise<undefined> {
+  #compensate(error: JobError | undefined, nowMs: number): Exit | undefined | Promise<undefined> {
     const { core, about } = this.#context
     const { replay, children } = this.#execution
     for (const call of children) {
@@ -335,16 +351,17 @@ export class Segment {
     if (next !== 'done') return next
     if (error !== undefined) {
       const end = core.values.encodeEnd(about.id, { status: 'failed', error })
-      return { kind: 'end', end, error: errorText(thrownOf(error)) }
+      return { kind: 'end', end, error: errorText(restoreError(error)) }
     }
-    if (replay.cancelHandlers.length === 0 && !this.#history.hasCleanup) return this.#cancelled()
+    if (replay.cancelHandlers.length === 0 && !this.#history.hasCleanup)
+      return this.#cancelledExit()
     // The last worker may have been lost during the cleanup.
-    this.#context.isInDoubt = this.#context.claim.job.attempt > 1
-    this.#resetFunction(this.#context.isInDoubt)
+    this.#context.wasInterrupted = this.#context.claim.job.attempt > 1
+    this.#resetFunction(this.#context.wasInterrupted)
     return replay.startCleanup().then(() => undefined)
   }
 
-  #cancelled(): Exit {
+  #cancelledExit(): Exit {
     const { core, about } = this.#context
     return { kind: 'end', end: core.values.encodeEnd(about.id, { status: 'cancelled' }) }
   }
@@ -353,9 +370,9 @@ export class Segment {
    * Parks at the call whose error ended the function. It also lists failures that the function has not seen, so that `retry`
    * reopens them too.
    */
-  #parkingAfter(thrown: unknown): Parking {
+  #toParking(thrown: unknown): Parking {
     const { replay } = this.#execution
-    const call = replay.failed.get(thrown) ?? replay.lastFailed
+    const call = replay.callsByError.get(thrown) ?? replay.lastFailed
     const unseen = [...replay.pending].filter(
       ({ key }) => this.#history.records.get(key)?.end === 'failed',
     )

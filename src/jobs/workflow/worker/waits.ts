@@ -13,14 +13,14 @@ interface Timer {
 }
 
 /** What `settle` has found, besides the entries that it has added. */
-export interface Settled {
+export interface SettleResult {
   /** The steps whose backoff is over. */
   readonly steps: readonly Call[]
   /** Whether a wait has consumed a message, or could have. */
   readonly hasMessage: boolean
 }
 
-const nothing: Settled = { steps: [], hasMessage: false }
+const nothing: SettleResult = { steps: [], hasMessage: false }
 
 export class Waits {
   readonly #history: History
@@ -30,7 +30,7 @@ export class Waits {
   /** No timer is due before this. */
   #earliestMs = Number.POSITIVE_INFINITY
   /** An aborted wait releases its message. Until that is stored, a later wait would consume the wrong one. */
-  #isReturning = false
+  #isReleasingMessage = false
 
   constructor(history: History) {
     this.#history = history
@@ -73,7 +73,7 @@ export class Waits {
     if (call.state === 'aborted') {
       this.remove(call)
       if (record?.end !== undefined && record.signalAt === undefined) return
-      this.#isReturning ||= record?.signalAt !== undefined
+      this.#isReleasingMessage ||= record?.signalAt !== undefined
       journal.add({ type: 'ended', key, status: 'cancelled', atMs: nowMs })
       return
     }
@@ -96,23 +96,23 @@ export class Waits {
    * Ends the timers that were due before the next message, or else gives that message to its wait. Messages go one at a time and in
    * their stored order, because the function may wait for an older one after each.
    */
-  settle(journal: Journal, nowMs: number, mayConsume: boolean): Settled {
-    if (this.#isReturning) {
-      this.#isReturning = false
+  settle(journal: Journal, nowMs: number, mayConsume: boolean): SettleResult {
+    if (this.#isReleasingMessage) {
+      this.#isReleasingMessage = false
       return nothing
     }
     if (this.#messageWaits.size === 0 && this.#earliestMs > nowMs) return nothing
     const { steps, due } = this.#dueTimers(nowMs)
     let next: { readonly call: Call; readonly message: StoredMessage } | undefined
     for (const call of this.#messageWaits) {
-      const message = this.#messageFor(call)
+      const message = this.#findMessage(call)
       if (message !== undefined && message.at < (next?.message.at ?? Number.POSITIVE_INFINITY))
         next = { call, message }
     }
     let hasEndedTimer = false
     for (const [call, timer] of due) {
       if (next !== undefined && !isAfter(next.message, timer)) break
-      if (this.#messageFor(call) !== undefined) continue
+      if (this.#findMessage(call) !== undefined) continue
       this.remove(call)
       const status = call.kind === 'sleep' ? 'completed' : 'timed-out'
       journal.add({ type: 'ended', key: call.key, atMs: nowMs, status })
@@ -146,11 +146,11 @@ export class Waits {
       else this.remove(call)
       if (call.kind === 'step') steps.push(call)
     }
-    return { steps, due: due.sort(([, one], [, other]) => one.dueAtMs - other.dueAtMs) }
+    return { steps, due: due.sort(([, a], [, b]) => a.dueAtMs - b.dueAtMs) }
   }
 
   /** The oldest message that the wait accepts, unless that came after its timeout. */
-  #messageFor(call: Call): StoredMessage | undefined {
+  #findMessage(call: Call): StoredMessage | undefined {
     if (this.#hasEnded(call)) {
       this.remove(call)
       return undefined
