@@ -44,6 +44,7 @@ export type {
   RescheduleOptions,
   RunLater,
 } from './job/types.ts'
+export { schedules } from './schedules/schedules.ts'
 export type {
   FoundSchedule,
   ScheduledJobOptions,
@@ -51,8 +52,23 @@ export type {
   Schedules,
   SchedulesOptions,
   ScheduleTiming,
-} from './schedules/contract.ts'
-export { schedules } from './schedules/schedules.ts'
+} from './schedules/types.ts'
+export type {
+  Child,
+  ChildHandle,
+  ChildOptions,
+  Cleanup,
+  Flow,
+  FlowCallOptions,
+  Received,
+  ReceivedRequest,
+  ReceivedSignal,
+  SignalWaitOptions,
+  WaitForAnyOptions,
+  WorkflowStepContext,
+  WorkflowStepOptions,
+  WorkflowTransactionOptions,
+} from './workflow/flow-types.ts'
 export type {
   AskOptions,
   ExportedRun,
@@ -71,21 +87,5 @@ export type {
   WorkflowStatus,
   WorkflowSummary,
   WorkflowView,
-} from './workflow/contract.ts'
-export type {
-  Child,
-  ChildHandle,
-  ChildOptions,
-  Cleanup,
-  Flow,
-  FlowCallOptions,
-  Received,
-  ReceivedRequest,
-  ReceivedSignal,
-  SignalWaitOptions,
-  WaitForAnyOptions,
-  WorkflowStepContext,
-  WorkflowStepOptions,
-  WorkflowTransactionOptions,
-} from './workflow/flow-contract.ts'
+} from './workflow/types.ts'
 export { workflow } from './workflow/workflow.ts'

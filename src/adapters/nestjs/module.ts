@@ -9,7 +9,7 @@ import type { Sessions } from '../../data/sessions/sessions.ts'
 import { errorReport, errorText } from '../../errors/describe-error.ts'
 import { HoldfastError } from '../../errors.ts'
 import type { JobOptions } from '../../jobs/job/types.ts'
-import type { WorkflowOptions } from '../../jobs/workflow/contract.ts'
+import type { WorkflowOptions } from '../../jobs/workflow/types.ts'
 import type { QueueOptions } from '../../messaging/queue/queue.ts'
 import {
   drainMsOf,

@@ -4,7 +4,7 @@
 import { ConfigurationError } from '../../errors.ts'
 import type { JobWorker } from '../../jobs/core/worker/worker.ts'
 import type { JobConsumeOptions, JobHandler } from '../../jobs/job/types.ts'
-import type { AnySignals, Flow } from '../../jobs/workflow/flow-contract.ts'
+import type { AnySignals, Flow } from '../../jobs/workflow/flow-types.ts'
 import type { ConsumeOptions } from '../../messaging/queue/consume-options.ts'
 import type { Handler } from '../../messaging/queue/handler.ts'
 import { requireObject, requireOptions, requireText } from '../../ports/arguments.ts'

@@ -4,8 +4,8 @@
  */
 import type { DynamicModule } from '@nestjs/common'
 import { ConfigurationError } from '../../errors.ts'
-import type { Schedules } from '../../jobs/schedules/contract.ts'
 import { schedules } from '../../jobs/schedules/schedules.ts'
+import type { Schedules } from '../../jobs/schedules/types.ts'
 import { requireObject, requireOptions, requireText } from '../../ports/arguments.ts'
 import { type Features, featuresToken, type SchedulesRegistration } from './features.ts'
 import { getJobToken, getSchedulesToken, getWorkflowToken } from './tokens.ts'

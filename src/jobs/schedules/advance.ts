@@ -18,8 +18,8 @@ import type { DueTimes } from '../../primitives/cron/due-times.ts'
 import { type NextDue, nextDue } from '../../primitives/cron/next-due.ts'
 import { durationMaxMs } from '../core/options.ts'
 import { decodeValue } from '../core/values.ts'
+import type { ScheduleSetConfig } from './config.ts'
 import { resolveOverlap } from './overlap.ts'
-import type { ScheduleSetConfig } from './plan.ts'
 import {
   parseDueMs,
   parseSchedule,

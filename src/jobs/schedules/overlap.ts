@@ -3,7 +3,7 @@
  */
 import { hasEnded, type StoredJob } from '../../ports/jobs/stored-job.ts'
 import { requestStop } from '../job/stop-request.ts'
-import type { ScheduleSetConfig } from './plan.ts'
+import type { ScheduleSetConfig } from './config.ts'
 import type { StoredSchedule } from './stored-schedule.ts'
 
 export interface DueSchedule {

@@ -9,7 +9,7 @@ import { repeatUntilStopped } from '../../runtime/lifecycle/retry-loop.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { advanceSchedule } from './advance.ts'
-import type { ScheduleSetConfig } from './plan.ts'
+import type { ScheduleSetConfig } from './config.ts'
 import { createPollTimer, holdMs, pollMs } from './poll-timer.ts'
 
 const batchMax = 100

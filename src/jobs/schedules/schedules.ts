@@ -25,16 +25,8 @@ import { attemptAliases, attemptNames, durationMaxMs, requireKey } from '../core
 import { getTarget } from '../core/targets.ts'
 import { encodeValue, parseMeta, versionOf } from '../core/values.ts'
 import { toDueInMs } from './advance.ts'
-import type {
-  ScheduledJobOptions,
-  ScheduleEntry,
-  Schedules,
-  SchedulesOptions,
-  ScheduleTiming,
-} from './contract.ts'
-import { findInheritedJob, rememberLastJob } from './deleted.ts'
-import { toScheduleView, toViewIfReadable } from './found.ts'
-import type { ScheduleSetConfig } from './plan.ts'
+import type { ScheduleSetConfig } from './config.ts'
+import { findInheritedJob, rememberLastJob } from './inherited-job.ts'
 import { pollMs } from './poll-timer.ts'
 import { runSchedules } from './runner.ts'
 import {
@@ -47,6 +39,14 @@ import {
   setsSpace,
   type Timing,
 } from './stored-schedule.ts'
+import type {
+  ScheduledJobOptions,
+  ScheduleEntry,
+  Schedules,
+  SchedulesOptions,
+  ScheduleTiming,
+} from './types.ts'
+import { toScheduleView, toViewIfReadable } from './view.ts'
 
 const names = optionNames<SchedulesOptions<unknown>>(
   { to: true, missed: true, overlap: true },

@@ -6,7 +6,7 @@ import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
 import type { JobKind } from '../../ports/jobs/job-store.ts'
 import type { Position } from '../../primitives/cron/clock-gaps.ts'
 import { type DueTimes, dueTimes } from '../../primitives/cron/due-times.ts'
-import type { ScheduledJobOptions } from './contract.ts'
+import type { ScheduledJobOptions } from './types.ts'
 
 export type Timing =
   | { readonly cron: string; readonly timeZone: string }

@@ -9,10 +9,10 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import type { JobClient } from '../core/internal-types.ts'
 import type { ListOptions } from '../core/types.ts'
 import { decodeValue, encodeValue, parseMeta, versionOf } from '../core/values.ts'
-import type { ExportedRun } from './contract.ts'
 import { mustPark, type ReplayedRun, startReplay, type WorkflowVersions } from './definition.ts'
 import type { Difference } from './replay/difference.ts'
 import { History } from './replay/history.ts'
+import type { ExportedRun } from './types.ts'
 
 /** A stored run whose history the code cannot replay, so that a worker would park it. */
 export interface Misfit {

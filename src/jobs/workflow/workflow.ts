@@ -31,16 +31,16 @@ import {
 import { createProducer } from '../core/producer.ts'
 import { createWorker } from '../core/worker/worker.ts'
 import { createWorkflowMethods } from './client/methods.ts'
+import type { Definition, WorkflowVersions } from './definition.ts'
+import type { AnySignals, Flow, StepResult } from './flow-types.ts'
+import { nameLengthMax } from './replay/call-plans.ts'
 import type {
   ReceivedSignals,
   SentSignals,
   SignalSchemas,
   Workflow,
   WorkflowOptions,
-} from './contract.ts'
-import type { Definition, WorkflowVersions } from './definition.ts'
-import type { AnySignals, Flow, StepResult } from './flow-contract.ts'
-import { nameLengthMax } from './replay/call-plans.ts'
+} from './types.ts'
 import { createRunner } from './worker/runner.ts'
 
 const names = optionNames<WorkflowOptions>(

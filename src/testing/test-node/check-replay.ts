@@ -2,8 +2,8 @@
  * `checkReplay()`: replays stored runs against new code, before it is deployed.
  */
 import { InvalidArgumentError } from '../../errors.ts'
-import type { ExportedRun } from '../../jobs/workflow/contract.ts'
 import { checkExportedRun, type Misfit } from '../../jobs/workflow/export.ts'
+import type { ExportedRun } from '../../jobs/workflow/types.ts'
 import { requireFunction, shownValue } from '../../ports/arguments.ts'
 import type { TestNode } from './contract.ts'
 import { testNode } from './test-node.ts'

@@ -3,7 +3,7 @@
  */
 import { holdfast } from '../../compat/node/holdfast.ts'
 import { InvalidArgumentError } from '../../errors.ts'
-import type { Workflow } from '../../jobs/workflow/contract.ts'
+import type { Workflow } from '../../jobs/workflow/types.ts'
 import type { Fields, Observer } from '../../observability/observer.ts'
 import { noSpan } from '../../observability/observer.ts'
 import { requireInteger } from '../../ports/arguments.ts'

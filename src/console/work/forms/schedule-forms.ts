@@ -3,7 +3,6 @@
  */
 import { StoreBusyError } from '../../../errors.ts'
 import { decodeValue, encodeValue } from '../../../jobs/core/values.ts'
-import type { ScheduleTiming } from '../../../jobs/schedules/contract.ts'
 import {
   chooseFormat,
   inputLengthMax,
@@ -20,6 +19,7 @@ import {
   setsSpace,
   type Timing,
 } from '../../../jobs/schedules/stored-schedule.ts'
+import type { ScheduleTiming } from '../../../jobs/schedules/types.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { storeOf } from '../stores.ts'
 import type { FormFields, FormState, Submitted } from './contract.ts'

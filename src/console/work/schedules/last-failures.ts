@@ -3,7 +3,7 @@
  */
 import { formatErrorText } from '../../../errors/describe-error.ts'
 import { createJobValues } from '../../../jobs/core/values.ts'
-import { readFailedJobIds } from '../../../jobs/schedules/failures.ts'
+import { readFailedJobIds } from '../../../jobs/schedules/failure-markers.ts'
 import type { StoredSchedule, StoredSet } from '../../../jobs/schedules/stored-schedule.ts'
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'

@@ -3,7 +3,7 @@
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { decodeValue } from '../../../jobs/core/values.ts'
-import { rememberLastJob } from '../../../jobs/schedules/deleted.ts'
+import { rememberLastJob } from '../../../jobs/schedules/inherited-job.ts'
 import {
   createDueTimesCache,
   parseDueMs,

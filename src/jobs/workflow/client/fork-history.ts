@@ -5,11 +5,11 @@
 import { InvalidArgumentError } from '../../../errors.ts'
 import { hasEnded, type JobTags, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { JobClient } from '../../core/internal-types.ts'
-import type { ForkOptions } from '../contract.ts'
 import type { CallRecord } from '../replay/call-record.ts'
 import { describeCall } from '../replay/difference.ts'
 import { type Entry, parseCallKey, undoKey } from '../replay/entries.ts'
 import { History } from '../replay/history.ts'
+import type { ForkOptions } from '../types.ts'
 
 export interface CopiedEntry {
   readonly entry: Entry

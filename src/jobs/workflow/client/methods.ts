@@ -21,6 +21,10 @@ import { withAliasFallback } from '../../core/outbox/aliases.ts'
 import type { Producer } from '../../core/producer.ts'
 import { targets } from '../../core/targets.ts'
 import type { BeginOptions } from '../../core/types.ts'
+import type { Definition } from '../definition.ts'
+import { exportRuns } from '../export.ts'
+import { checkAbortSignal, nameLengthMax } from '../replay/call-plans.ts'
+import { callsMax } from '../replay/replay.ts'
 import type {
   AskOptions,
   ForkOptions,
@@ -29,11 +33,7 @@ import type {
   StreamOptions,
   Workflow,
   WorkflowOptions,
-} from '../contract.ts'
-import type { Definition } from '../definition.ts'
-import { exportRuns } from '../export.ts'
-import { checkAbortSignal, nameLengthMax } from '../replay/call-plans.ts'
-import { callsMax } from '../replay/replay.ts'
+} from '../types.ts'
 import { cancelCommand, cancelRun, forceRun, retryRun, rollBackRun, skipStep } from './commands.ts'
 import { forkRun } from './fork.ts'
 import { encodeMessage, type Message, sendSignal, signalOrBegin } from './messages.ts'

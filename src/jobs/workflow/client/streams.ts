@@ -5,8 +5,8 @@ import { InvalidArgumentError, OutcomeUnknownError } from '../../../errors.ts'
 import { shownValue } from '../../../ports/arguments.ts'
 import { hasEnded } from '../../../ports/jobs/stored-job.ts'
 import type { JobClient } from '../../core/internal-types.ts'
-import type { StreamItem, StreamOptions } from '../contract.ts'
 import type { StreamRecord } from '../replay/entries.ts'
+import type { StreamItem, StreamOptions } from '../types.ts'
 
 /** A cursor includes the run's creation time, which distinguishes it from an earlier run with the same id. */
 const cursorPattern = /^([0-9a-z]{1,12})\.(\d{1,15})$/

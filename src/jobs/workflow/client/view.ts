@@ -6,15 +6,10 @@ import { hasEnded } from '../../../ports/jobs/stored-job.ts'
 import type { JobClient } from '../../core/internal-types.ts'
 import { isInvalidId } from '../../core/options.ts'
 import { parseMeta, versionOf } from '../../core/values.ts'
-import type {
-  WorkflowCall,
-  WorkflowCallProgress,
-  WorkflowParked,
-  WorkflowView,
-} from '../contract.ts'
 import type { CallRecord } from '../replay/call-record.ts'
 import { type ParkedEntry, parseCallKey, type SignalEntry, undoKey } from '../replay/entries.ts'
 import { History } from '../replay/history.ts'
+import type { WorkflowCall, WorkflowCallProgress, WorkflowParked, WorkflowView } from '../types.ts'
 
 export async function readHistory(core: JobClient, id: string): Promise<History> {
   const history = new History(id, core.values)

@@ -29,7 +29,7 @@ import type {
   WaitForAnyOptions,
   WorkflowStepOptions,
   WorkflowTransactionOptions,
-} from '../flow-contract.ts'
+} from '../flow-types.ts'
 import type { CallPlan } from './call.ts'
 import type { History } from './history.ts'
 

@@ -2,7 +2,7 @@
  * What a run's journal says about one flow call.
  */
 import type { JobError } from '../../core/types.ts'
-import type { FailedAttempt } from '../contract.ts'
+import type { FailedAttempt } from '../types.ts'
 import { type CallEnd, type CallKind, parseCallKey, type StartedEntry } from './entries.ts'
 
 const errorsMax = 20

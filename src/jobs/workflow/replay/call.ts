@@ -6,7 +6,7 @@ import type { Backoff } from '../../../runtime/backoff.ts'
 import type { Continuation } from '../../../runtime/lifecycle/continuation.ts'
 import type { Target } from '../../core/internal-types.ts'
 import type { BeginOptions } from '../../core/types.ts'
-import type { WorkflowStepContext } from '../flow-contract.ts'
+import type { WorkflowStepContext } from '../flow-types.ts'
 import type { CallRecord } from './call-record.ts'
 import type { CallKind } from './entries.ts'
 

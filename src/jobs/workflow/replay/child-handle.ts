@@ -2,7 +2,7 @@
  * The handle that `flow.begin` returns.
  */
 import { LimitExceededError } from '../../../errors.ts'
-import type { ChildHandle } from '../flow-contract.ts'
+import type { ChildHandle } from '../flow-types.ts'
 import type { CallRecord } from './call-record.ts'
 import { describeCall, programmingError } from './difference.ts'
 import { callsMax, type Replay } from './replay.ts'

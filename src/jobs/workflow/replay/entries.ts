@@ -5,7 +5,7 @@
 import type { JobTags, JournalEntry } from '../../../ports/jobs/stored-job.ts'
 import type { JobError } from '../../core/types.ts'
 import type { ChildEntry } from '../../core/values.ts'
-import type { ParkCause, WorkflowCall } from '../contract.ts'
+import type { ParkCause, WorkflowCall } from '../types.ts'
 
 /** `begin` is the part of `flow.begin` that gives the handle. The child's result is a `child` call of the same name. */
 export type CallKind = WorkflowCall['kind'] | 'begin'

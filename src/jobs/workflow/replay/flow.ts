@@ -14,7 +14,7 @@ import { isolations } from '../../../ports/transaction.ts'
 import { captureContinuation } from '../../../runtime/lifecycle/continuation.ts'
 import { checkBeginOptions } from '../../core/options.ts'
 import { decodeValue, encodeValue } from '../../core/values.ts'
-import type { ChildOptions, Flow, SignalWaitOptions, WaitForAnyOptions } from '../flow-contract.ts'
+import type { ChildOptions, Flow, SignalWaitOptions, WaitForAnyOptions } from '../flow-types.ts'
 import type { CallPlan } from './call.ts'
 import {
   anyNames,

@@ -23,7 +23,7 @@ import { isSqlConflict } from '../../../transactions/isolation/transaction.ts'
 import { runAsync, runSync, type Steps } from '../../../transactions/participant/savepoints.ts'
 import type { JobClient } from '../../core/internal-types.ts'
 import { decodeValue, encodeValue } from '../../core/values.ts'
-import type { WorkflowStepContext } from '../flow-contract.ts'
+import type { WorkflowStepContext } from '../flow-types.ts'
 import type { Call, CallPlan } from '../replay/call.ts'
 import {
   deleteOrRenewRows,
@@ -33,7 +33,7 @@ import {
   type StepRowKey,
   updateStepRow,
   workflowStepSchema,
-} from './step-notes.ts'
+} from './step-table.ts'
 
 export interface TransactionSteps {
   run(run: string, call: Call, context: WorkflowStepContext): Promise<unknown>

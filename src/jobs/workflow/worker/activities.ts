@@ -4,9 +4,9 @@
  */
 import { createDeadline } from '../../../runtime/lifecycle/deadlines.ts'
 import type { Call } from '../replay/call.ts'
-import type { StepAttempt } from './attempt.ts'
 import type { Journal } from './journal.ts'
 import type { RunContext } from './run-context.ts'
+import type { StepAttempt } from './step-attempt.ts'
 
 /** A step that runs for longer gets a `started` entry, so that `find` shows it. Shorter ones cost one write. */
 const announceAfterMs = 1_000

@@ -8,12 +8,12 @@ import type { CallRecord } from '../replay/call-record.ts'
 import { undoKey } from '../replay/entries.ts'
 import { restoreError } from '../replay/stored-error.ts'
 import type { Activities } from './activities.ts'
-import { crashesMax, StepAttempt } from './attempt.ts'
 import type { Execution } from './execution.ts'
 import type { Exit } from './exits.ts'
 import type { Journal } from './journal.ts'
 import { interruptionError } from './planner.ts'
 import type { RunContext } from './run-context.ts'
+import { crashesMax, StepAttempt } from './step-attempt.ts'
 
 export class Compensations {
   readonly #context: RunContext

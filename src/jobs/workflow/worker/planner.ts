@@ -7,12 +7,12 @@ import type { JobError } from '../../core/types.ts'
 import type { Call } from '../replay/call.ts'
 import type { CallRecord } from '../replay/call-record.ts'
 import type { Activities } from './activities.ts'
-import { crashesMax, StepAttempt } from './attempt.ts'
 import { createChildren } from './children.ts'
 import type { Execution } from './execution.ts'
 import type { Parking } from './exits.ts'
 import type { Journal } from './journal.ts'
 import { buildCallId, type RunContext } from './run-context.ts'
+import { crashesMax, StepAttempt } from './step-attempt.ts'
 
 export const interruptionError: JobError = {
   name: 'OutcomeUnknownError',

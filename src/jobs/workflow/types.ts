@@ -19,7 +19,7 @@ import type {
   LiveWorker,
   SharedOptions,
 } from '../core/types.ts'
-import type { AnySignals } from './flow-contract.ts'
+import type { AnySignals } from './flow-types.ts'
 
 /** A run that has started is `running` also while it sleeps or waits. `delayed` and `waiting` mean that it has not started. */
 export type WorkflowStatus = JobStatus | 'compensating' | 'parked'

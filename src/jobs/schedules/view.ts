@@ -6,9 +6,9 @@ import { errorFields } from '../../errors/describe-error.ts'
 import type { StoredRecord } from '../../ports/record-store.ts'
 import { cursorOf } from '../../primitives/cron/clock-gaps.ts'
 import { decodeValue } from '../core/values.ts'
-import type { FoundSchedule } from './contract.ts'
-import type { ScheduleSetConfig } from './plan.ts'
+import type { ScheduleSetConfig } from './config.ts'
 import { parseSchedule, pickJobOptions } from './stored-schedule.ts'
+import type { FoundSchedule } from './types.ts'
 
 export function toScheduleView(
   { node, subject, target, timesOf }: ScheduleSetConfig,

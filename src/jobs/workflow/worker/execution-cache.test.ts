@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { withWorkflows } from '../../../testing/scenarios/workflow/fixture.sim.ts'
 import { workflow } from '../workflow.ts'
-import { createExecutionCache } from './kept-executions.ts'
+import { createExecutionCache } from './execution-cache.ts'
 
 /** Collects words after a long start. */
 function collector(node) {
