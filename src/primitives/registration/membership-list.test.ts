@@ -9,9 +9,9 @@ import {
 } from './membership-list.ts'
 
 const entryOf = (name: string, incarnation: number, value = `${name}${incarnation}`) => {
-  const life = { incarnation: BigInt(incarnation), turn: 1 }
+  const id = { incarnation: BigInt(incarnation), sequence: 1 }
   const entry: RegistryEntry = {
-    ...{ key: registrationKey('p/', name, life), value, incarnation: life.incarnation },
+    ...{ key: registrationKey('p/', name, id), value, incarnation: id.incarnation },
   }
   return entry
 }

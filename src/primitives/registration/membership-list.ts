@@ -134,9 +134,9 @@ export function parseRegistrationKey(
   const slash = key.lastIndexOf('/')
   if (!key.startsWith(prefix) || slash <= prefix.length) return undefined
   const idText = key.slice(slash + 1)
-  const [, incarnation, turn] = idPattern.exec(idText) ?? []
+  const [, incarnation, sequence] = idPattern.exec(idText) ?? []
   if (incarnation === undefined) return undefined
-  const id = { incarnation: BigInt(incarnation), turn: Number(turn) }
+  const id = { incarnation: BigInt(incarnation), sequence: Number(sequence) }
   return { name: key.slice(prefix.length, slash), id, idText }
 }
 
