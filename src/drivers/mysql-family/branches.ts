@@ -6,7 +6,7 @@ import type { BranchId, BranchStore } from '../../ports/database-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { RunSql } from '../shared/branches/branch-markers.ts'
 import { sqlBranches } from '../shared/branches/sql-branches.ts'
-import { type Mysql2Pool, mariadbError } from './client.ts'
+import { type Mysql2Pool, toMysqlError } from './client.ts'
 import { type Mysql2Transaction, mysqlSession } from './database.ts'
 import type { Product } from './server/errors.ts'
 import { isSupportedVersion } from './server/preflight.ts'
@@ -29,7 +29,7 @@ export function mysqlBranches(
     // 0 means no limit.
     poolSize: (inner?.config?.connectionLimit ?? 10) || Number.POSITIVE_INFINITY,
     connect: () => mysqlSession(pool),
-    error: (cause) => mariadbError(cause, 'sent', product),
+    error: (cause) => toMysqlError(cause, 'sent', product),
     async check(query) {
       format = await checkServerAndGetFormat(query)
     },

@@ -28,7 +28,7 @@ import {
   serverKindOf,
 } from './server/preflight.ts'
 
-export { toMysqlError as mariadbError } from './server/errors.ts'
+export { toMysqlError } from './server/errors.ts'
 export type { Mysql2Pool, Mysql2PoolConnection } from './server/mysql2.ts'
 
 export interface MysqlConnectionOptions {

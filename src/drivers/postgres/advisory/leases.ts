@@ -149,7 +149,7 @@ export async function advisoryLeases(
     try {
       const row = await current.query<TokenRow>(lockStatement, [keyOf(name), attemptId, holder])
       if (row.token === null) return toRefusal(request)
-      if (!pending.isOver) return recordGrant(request, sentMs, row)
+      if (!pending.isWithdrawn) return recordGrant(request, sentMs, row)
       await unlock(current, name)
       return toRefusal(request)
     } catch (error) {

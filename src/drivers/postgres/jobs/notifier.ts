@@ -16,7 +16,7 @@ import { jobChannel } from './tables.ts'
 export type ScopedNotification = readonly [scope: string, hint: JobHint]
 
 export interface JobNotifier {
-  readonly sender: Pick<NotificationSender, 'isBusy' | 'count' | 'ensure' | 'ensureAfter'>
+  readonly sender: Pick<NotificationSender, 'isBusy' | 'recordCall' | 'ensure' | 'ensureAfter'>
   toPayload(scope: string, kind: JobHint): string
   /** Sends the notifications in the background. */
   send(scope: string, notifications: Iterable<JobHint>): void

@@ -38,7 +38,7 @@ async function poolerFinding(
   isDirect: boolean,
 ): Promise<ServerFinding> {
   if (isDirect) return finding('pooler', 'none', false)
-  const events = { lost() {}, notified() {} }
+  const events = { onLost() {}, onNotification() {} }
   const listenConnection = await openListenConnection(
     connection.sessions,
     runtime.timers,
