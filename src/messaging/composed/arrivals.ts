@@ -1,6 +1,6 @@
 /**
- * Arrivals: what the broker delivers is looked at before a consumer gets it. Was it taken back, is another copy of it
- * there already, is the rest of a long delay still to come?
+ * Checks each delivery from a broker before the consumer gets it. It drops cancelled messages and duplicates, and republishes
+ * a message whose long delay is not over.
  */
 
 import type { OutageReports } from '../../ports/data/outage-reports.ts'
@@ -23,10 +23,10 @@ export interface ArrivalOptions {
 }
 
 export interface Arrival {
-  /** For the broker. */
+  /** The receiver to pass to the broker. */
   readonly receiver: Receiver
   settle(receipt: string, how: Settlement): Promise<'settled' | 'lost'>
-  /** What is still looked at goes back. */
+  /** Releases the deliveries that are still being checked. */
   stop(): void
 }
 
@@ -47,12 +47,12 @@ const backoff = { baseMs: 20, capMs: 2_000, jitter: 'equal' } as const
 export function arrivals(options: ArrivalOptions): Arrival {
   const { runtime, notes, receiver, keyOf, publish, retryMaxMs, outage } = options
   const { clock, timers, random } = runtime
-  /** Not yet given to the consumer. */
+  /** The receipts of deliveries that are being checked. */
   const looking = new Set<string>()
   const held = new Map<string, Held>()
   let isStopped = false
 
-  /** The records may be away. The message stays here until they are back, or until it is lost. */
+  /** Retries a store call until it succeeds, the delivery is lost, or the filter stops. */
   async function untilKnown<Value>(
     receipt: string,
     ask: () => Promise<Value>,
@@ -68,7 +68,7 @@ export function arrivals(options: ArrivalOptions): Arrival {
     return undefined
   }
 
-  /** @returns what becomes of it, or `undefined`: the consumer gets it. */
+  /** @returns how to settle the delivery, or `undefined` to pass it to the consumer. */
   async function look(
     delivery: Delivery,
     noted: Noted | undefined,
@@ -100,7 +100,7 @@ export function arrivals(options: ArrivalOptions): Arrival {
     else await settle(receipt, end ?? giveBack)
   }
 
-  /** Longer than the broker can wait: a new message, and then the end of this one. */
+  /** Publishes a new copy for a retry delay that exceeds the broker's limit. The caller then acknowledges the old one. */
   async function retryLate({ delivery, noted }: Held, delayMs: number, counts: boolean) {
     const { message, attempt } = delivery
     const headers = {
@@ -118,7 +118,8 @@ export function arrivals(options: ArrivalOptions): Arrival {
     held.delete(receipt)
     if (own === undefined || how.outcome !== 'retry') return options.settle(receipt, how)
     const { noted } = own
-    // First the note: a message that is back in the queue can be taken at once. If that fails, `cancel` answers `false` for it.
+    // Update the record first, because a requeued message can be delivered at once. If that fails, `cancel` returns `false`
+    // for it.
     if (noted !== undefined) await notes.returned(noted.key, noted.copy).catch(() => {})
     if (how.delayMs <= retryMaxMs) return options.settle(receipt, how)
     const isStored = await retryLate(own, how.delayMs, how.counts !== false)
@@ -138,7 +139,7 @@ export function arrivals(options: ArrivalOptions): Arrival {
         runtime.tasks.spawn('look at a message', () => arrive(delivery, own))
       },
       lost(receipt) {
-        // One that nobody has seen is settled when the look at it ends.
+        // The consumer has not seen a delivery that is being checked. It is settled when the check ends.
         if (!looking.delete(receipt)) receiver.lost(receipt)
       },
     },

@@ -1,9 +1,8 @@
 /**
- * Notes about message ids, in records: which copy of a message counts, and what has become of it. They give a broker that
- * knows no ids remembered ids, coalescing and a way back.
+ * Adds deduplication, coalescing and cancellation to brokers without message ids, with one record for each id.
  *
- * A broker cannot be asked whether a message is there whose confirmation was lost. So each publication is a copy with a
- * name of its own. Of the copies that may be there the first to come is delivered, and the others are dropped.
+ * A broker cannot be asked whether it stored a message whose confirmation was lost. Each publish attempt is therefore a *copy*
+ * with its own token. Of the copies that may be stored, the first to arrive is delivered, and the others are dropped.
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import { OutcomeUnknownError } from '../../errors.ts'
@@ -16,46 +15,51 @@ import { tombstones } from './tombstones.ts'
 export type Once = NonNullable<QueueMessage['once']>
 
 export interface IdNotes {
-  /** @returns `false`: the id is taken. Else this copy is the one that counts, from now on. */
+  /**
+   * Registers a copy before it is published.
+   * @returns `false` if the message is a duplicate.
+   */
   claim(key: string, copy: string, once: Once, expiresInMs: number): Promise<boolean>
-  /** It is known to be stored, or known not to be. A hint: without it the next sender waits. */
+  /** These two record the result of the publish. They are best effort: without them, the next sender of the id waits. */
   stored(key: string, copy: string): Promise<void>
   notStored(key: string, copy: string): Promise<void>
-  /** Nobody knows. The next sender of this id need not wait. */
+  /** Records that the publish had an unknown outcome, so that the next sender of the id need not wait. */
   unknown(key: string, copy: string): Promise<void>
-  /** A copy has come. @returns `false`: it was taken back, or another one counts. */
+  /**
+   * Decides whether to deliver a copy that has arrived.
+   * @returns `false` if it was cancelled, or another copy won.
+   */
   admit(key: string, copy: string): Promise<boolean>
-  /** It goes back to the queue. */
   returned(key: string, copy: string): Promise<void>
-  /** @returns `false` unless it waits. */
+  /** @returns `false` if the message is not waiting. */
   cancel(key: string): Promise<boolean>
   cancelledAgoMs(key: string): Promise<number | undefined>
 }
 
 /**
- * `storing`: its sender has not said yet. `unknown`: its sender does not know. `free`: there is none, but what was taken
- * back may still come.
+ * The stored entry of an id. In the state `storing` a publish is in flight, and in `unknown` its outcome is unknown. In `free`
+ * no live copy exists, but cancelled ones may still arrive.
  */
 interface Note {
   readonly state: 'storing' | 'unknown' | 'waiting' | 'taken' | 'cancelled' | 'free'
-  /** Any of them may be there; one, once it was delivered. */
+  /** The copies that the broker may have. After a delivery, only the delivered one remains. */
   readonly copies: readonly string[]
   readonly dropped: readonly string[]
-  /** The life of the note, which covers the delay of its copies. */
+  /** The retention of the entry, which covers the delay of its copies. */
   readonly keptMs?: number
   /** Wall time. Absent in 0.2. */
   readonly cancelledAtMs?: number
 }
 
 const space = 'queue-ids'
-/** A sender that says nothing for so long has died. If it has not, its copy is as good as the next one. */
+/** A sender that has not finished in this time is presumed dead. If it is alive, its copy competes with the next one. */
 const storingMsMax = 2_000
 const lookEveryMs = 20
 const droppedMax = 50
 
 export function idNotes(records: RecordStore, { clock, timers }: Runtime): IdNotes {
   const cancelled = tombstones(records)
-  /** Changes the note until nobody else has been faster. `undefined` from `change`: it stays as it is. */
+  /** A compare-and-set loop. If `change` returns `undefined`, nothing is written. */
   async function update(
     key: string,
     change: (note: Note) => Note | 'gone' | undefined,
@@ -69,7 +73,7 @@ export function idNotes(records: RecordStore, { clock, timers }: Runtime): IdNot
       if (version !== undefined) return true
     }
   }
-  /** From one of these states to another, if this copy counts. */
+  /** Changes the state if it is one of `from` and this copy is a candidate. */
   const move = (
     key: string,
     copy: string,
@@ -80,7 +84,7 @@ export function idNotes(records: RecordStore, { clock, timers }: Runtime): IdNot
       note.copies.includes(copy) && from.includes(note.state) ? { ...note, state } : undefined,
     )
 
-  /** A copy meets its note or its tombstone, if the note is still there when the tombstone is written. */
+  /** Verifies that the entry still exists afterwards, so that an arriving copy always finds the entry or its tombstone. */
   async function bury(key: string, { copies, keptMs = 0 }: Note): Promise<void> {
     await Promise.all(copies.map((copy) => cancelled.add(`${key}:${copy}`, keptMs)))
     const found = await records.get(space, key)
@@ -134,7 +138,7 @@ export function idNotes(records: RecordStore, { clock, timers }: Runtime): IdNot
         const { copies, dropped, state } = note
         const counts = copies.includes(copy)
         isWanted = !dropped.includes(copy) && !(counts && state === 'cancelled')
-        // Not on the list: it was delivered before the next one of its id was stored, and comes again.
+        // An unlisted copy is the redelivery of an earlier message with the same id.
         if (!isWanted || !counts || state === 'taken') return undefined
         const others = copies.filter((other) => other !== copy)
         return {
@@ -182,7 +186,6 @@ function isTaken({ state }: Note, once: Once): boolean {
   return once === 'remembered' && state === 'taken'
 }
 
-/** The note of the next copy. */
 function next(note: Note | undefined, copy: string): Note {
   const { state = 'free', copies = [], dropped = [] } = note ?? {}
   if (state === 'storing' || state === 'unknown') {

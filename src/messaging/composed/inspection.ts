@@ -1,8 +1,8 @@
 /**
- * Inspection of dead letters, for brokers that can only deliver them: they are received, looked at, and given back. Nobody
- * else sees them meanwhile.
+ * Inspects dead letters on brokers that can only deliver them: it receives, reads and releases them. Other clients cannot see
+ * them meanwhile.
  *
- * It sees the oldest thousand. Those behind them come in sight when these are gone, or are put back all at once.
+ * Only the oldest thousand are visible, except to a redrive of all.
  */
 import { requireInteger } from '../../ports/arguments.ts'
 import {
@@ -21,7 +21,7 @@ import { withoutOwnHeaders } from './own-headers.ts'
 
 const seenMax = 1_000
 const ttlMs = 30_000
-/** Nothing has come for so long: somebody else has the rest. */
+/** If nothing arrives for this long, another client is assumed to hold the rest. */
 const quietMs = 2_000
 const done: Settlement = { outcome: 'done' }
 const back: Settlement = { outcome: 'retry', delayMs: 0 }
@@ -41,8 +41,8 @@ export function inspectionOf(inner: QueueStore, runtime: Runtime): QueueInspecti
 
 function composedInspection(inner: QueueStore, runtime: Runtime): QueueInspection {
   /**
-   * Receives this many letters, each of which `answer` settles at once, or holds by `undefined` until all are there. What
-   * was held goes back.
+   * Receives `count` dead letters. `decide` returns a settlement for each, or `undefined` to hold it until all have arrived
+   * and then release it.
    */
   async function receive(
     queue: string,
@@ -80,7 +80,7 @@ function composedInspection(inner: QueueStore, runtime: Runtime): QueueInspectio
       await changed.wait({ timeoutMs: quietMs })
     }
     const stopped = inflow.stop()
-    // In their order, so that they stand in it again.
+    // Release them one by one to preserve their order.
     for (const { receipt } of held) await inflow.settle(receipt, back)
     await stopped
     if (failure !== undefined) throw failure.error

@@ -1,5 +1,5 @@
 /**
- * Opening of the queues of a node: the engine as it is, or with what it lacks added over the node's records.
+ * Opens the node's queue store, and adds the capabilities that its engine lacks by means of the record store.
  */
 
 import { outcomeOf } from '../../errors.ts'
@@ -9,7 +9,7 @@ import type { RecordStore } from '../../ports/record-store.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { composedOver, composedQueues } from './queue-store.ts'
 
-/** All queues of a node share one, so that it is told once what is added. */
+/** All queues of a node share one composed store, so `queuesComposed` is reported once. */
 const opened = processWide('open.opened', () => new WeakMap<QueueStore, QueueStore>())
 
 export async function openComposedQueues(node: HoldfastNode): Promise<QueueStore> {
@@ -21,13 +21,13 @@ export async function openComposedQueues(node: HoldfastNode): Promise<QueueStore
   const records = await recordsOf(node)
   const composed = records ? composedQueues(inner, records, node.runtime) : inner
   const first = opened.get(inner)
-  if (first !== undefined) return first // somebody has opened it meanwhile
+  if (first !== undefined) return first // a concurrent call has opened it
   opened.set(inner, composed)
   if (records) node.observer.event('queuesComposed', { added: added.join(', '), writes: 3 })
   return composed
 }
 
-/** Without them a queue that asks for what is missing is refused by name, and all others work. */
+/** Without a record store, only queues that need a missing capability fail. */
 async function recordsOf(node: HoldfastNode): Promise<RecordStore | undefined> {
   try {
     return await node.port('records')

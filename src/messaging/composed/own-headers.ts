@@ -1,9 +1,9 @@
 /**
- * Headers that the composed store adds on the way and takes off again.
+ * Headers that the composed store adds when it publishes, and removes before delivery.
  */
 import type { QueueMessage } from '../../ports/queue-store.ts'
 
-/** Which copy of its id this is. */
+/** The token of this publish attempt. */
 export const noteHeader = 'holdfast-copy'
 /** Wall time in milliseconds before which it must not be delivered. */
 export const dueHeader = 'holdfast-due'
@@ -15,11 +15,11 @@ export interface OwnHeaders {
   readonly copy: string | undefined
   readonly dueMs: number | undefined
   readonly attempts: number
-  /** As its sender gave it. */
+  /** The message without these headers. */
   readonly message: QueueMessage
 }
 
-/** Another program may have written it. */
+/** Tolerates invalid values, because another program may have written the header. */
 const number = (text: string | undefined): number | undefined =>
   text !== undefined && Number.isFinite(Number(text)) ? Number(text) : undefined
 

@@ -1,13 +1,13 @@
 /**
- * Age of the oldest message, for brokers that do not tell it: all processes share in a record since when nothing older can
- * be ready. That is when one of them last saw the queue empty, or when the newest message was published that came out.
+ * Estimates the age of the oldest message on brokers that do not report it. All processes share a lower bound in a record: the
+ * last time that one saw the queue empty, or the publish time of the newest delivered message.
  */
 import type { QueueStats, QueueStore } from '../../ports/queue-store.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import type { Runtime } from '../../runtime/index.ts'
 
 export interface QueueAges {
-  /** A message is about to be sent: was the queue empty? */
+  /** Checks whether the queue is empty, before a message is sent. */
   sent(queue: string): void
   delivered(queue: string, publishedAtMs: number): void
   stats(queue: string): Promise<QueueStats>
@@ -21,7 +21,7 @@ interface Age {
 }
 
 const space = 'queue-ages'
-/** At most one look and one write per queue in this time. */
+/** The minimum interval between checks, and between writes, for each queue. */
 const stepMs = 1_000
 
 export function queueAges(inner: QueueStore, records: RecordStore, runtime: Runtime): QueueAges {
@@ -34,7 +34,10 @@ export function queueAges(inner: QueueStore, records: RecordStore, runtime: Runt
     return age
   }
 
-  /** Tells the others, if it is news. @returns what is known by all. */
+  /**
+   * Stores the local bound if it is newer.
+   * @returns the shared bound.
+   */
   async function share(queue: string): Promise<number> {
     const age = ageOf(queue)
     const found = await records.get(space, queue)
@@ -42,7 +45,7 @@ export function queueAges(inner: QueueStore, records: RecordStore, runtime: Runt
     age.sharedMs = known
     if (age.sinceMs < known + stepMs) return known
     const value = String(age.sinceMs)
-    // Whoever was faster knows about the same.
+    // A conflict is harmless, because the other writer has stored about the same time.
     await records.put({ space, key: queue, expected: found?.version ?? 'absent', value })
     age.sharedMs = age.sinceMs
     return age.sinceMs
@@ -52,7 +55,7 @@ export function queueAges(inner: QueueStore, records: RecordStore, runtime: Runt
     const age = ageOf(queue)
     if (age.sinceMs < age.sharedMs + stepMs) return
     age.sharedMs = age.sinceMs
-    share(queue).catch(() => {}) // the next one will
+    share(queue).catch(() => {}) // a later call tries again
   }
 
   async function look(queue: string): Promise<QueueStats> {
@@ -71,7 +74,7 @@ export function queueAges(inner: QueueStore, records: RecordStore, runtime: Runt
         age.lookedMs = nowMs
         look(queue).then(
           () => shareSoon(queue),
-          () => {}, // the next one will
+          () => {}, // a later call tries again
         )
       }
     },

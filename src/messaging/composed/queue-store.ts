@@ -1,9 +1,9 @@
 /**
- * Composed queue store: what a broker lacks is added from outside, once for all brokers. Remembered ids, coalescing and
- * cancelling stand on notes in records; a delay that is too long for the broker is waited for in several parts.
+ * Wraps any broker's queue store to add what it lacks. Deduplication, coalescing and cancellation use records, and a delay
+ * beyond the broker's limit is split into several.
  *
- * It costs those who use it: three small writes for a message with `once`, and nothing for others. Only messages with
- * `once` can be taken back, as long as their note is kept; until they would have come, `stats` still counts them.
+ * A message with `once` costs three small writes, and others cost nothing. Only messages with `once` can be cancelled, while
+ * their record is kept. `stats` counts a cancelled message until the broker delivers it.
  */
 import { outcomeOf } from '../../errors.ts'
 import type {
@@ -22,15 +22,15 @@ import { inspectionOf } from './inspection.ts'
 import { dueHeader, noteHeader } from './own-headers.ts'
 import { queueAges } from './queue-ages.ts'
 
-/** Longer ones are cut into parts: up to a hundred years. */
+/** 100 years. */
 const delayMaxMs = 3_155_760_000_000
 const retainMsDefault = 600_000
-/** For how long one that waits keeps others out, if nobody takes it. */
+/** How long an undelivered message coalesces later ones with its id. */
 const coalesceMs = 604_800_000
 
 const added = ['onceRemembered', 'onceWhileWaiting', 'cancel'] as const
 
-/** What the broker lacks and records give. Empty: it needs no help. */
+/** Lists the capabilities that the broker lacks and that records can provide. */
 export const composedOver = (capabilities: QueueCapabilities): readonly (typeof added)[number][] =>
   added.filter((name) => capabilities[name] === 'refused')
 
@@ -58,7 +58,7 @@ export function composedQueues(
   const retained = new Map<string, number>()
   const ages = inner.capabilities.age === 'seen' ? queueAges(inner, records, runtime) : undefined
 
-  /** The first part of a long delay. What is left is known by the wall clock when it comes. */
+  /** Publishes with at most the broker's longest delay. A header has the due time, from which the receiver computes the rest. */
   function publishPart(queue: string, message: QueueMessage): Promise<Published> {
     const { delayMs = 0, headers } = message
     const partMs = inner.capabilities.delayMaxMs
@@ -84,7 +84,7 @@ export function composedQueues(
     try {
       const published = await publishPart(queue, { ...message, headers })
       const told = published === 'stored' ? notes.stored(key, copy) : notes.notStored(key, copy)
-      await told.catch(() => {}) // a hint: without it the next sender of this id waits
+      await told.catch(() => {}) // best effort: if it fails, the next sender of this id waits
       return published
     } catch (error) {
       const isUnknown = outcomeOf(error) === 'unknown'
@@ -151,5 +151,5 @@ const inflowOf = (inner: Inflow, { settle, stop }: Arrival): Inflow => ({
   },
 })
 
-/** One text for a queue and an id, which no other two give. */
+/** The length prefix makes the key unambiguous. */
 const noteKey = (queue: string, id: string): string => `${queue.length}:${queue}:${id}`

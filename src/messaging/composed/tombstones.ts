@@ -1,21 +1,21 @@
 /**
- * Tombstones of cancelled messages. A broker keeps a cancelled copy until a consumer drops it, and that can be long after
- * the note about its id has expired: behind a backlog, or when the clock steps forward. So each such copy has a record
- * of its own, which outlives the note.
+ * Tombstones of cancelled messages. A broker keeps a cancelled copy until a consumer drops it. Behind a backlog, or after a
+ * clock jump, that can be long after its deduplication record has expired. Each cancelled copy therefore gets a longer-lived
+ * record.
  */
 import type { RecordStore } from '../../ports/record-store.ts'
 
 export interface Tombstones {
   /** @param dueWithinMs the delay of the copy is over by then. */
   add(copy: string, dueWithinMs: number): Promise<void>
-  /** The copy has come. @returns whether it has a tombstone. */
+  /** Returns whether an arriving copy has a tombstone, and shortens its retention if so. */
   arrived(copy: string): Promise<boolean>
 }
 
 const space = 'queue-cancelled'
-/** For a copy that is due and has not come: it may never have been stored. */
+/** The retention while the copy has not arrived. It may never have been stored. */
 const awaitedMs = 365 * 86_400_000
-/** For a copy that was dropped: it comes again if the acknowledgement is lost. */
+/** The retention after the copy was dropped. It is redelivered if the acknowledgement is lost. */
 const droppedMs = 30 * 86_400_000
 const expiresMsMax = 100 * awaitedMs
 

@@ -94,7 +94,7 @@ function bodyOf(subject: string, bytes: unknown): string {
   }
   const view = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const text = textOfBytes(view)
-  // Encryption knows its own bodies by these beginnings.
+  // Text with these prefixes would be mistaken for an encrypted or forged body.
   return isEncrypted(text) || text.startsWith(forgedPrefix) ? base64TextOf(view) : text
 }
 

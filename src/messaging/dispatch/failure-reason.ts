@@ -7,7 +7,7 @@ import { isRefusal } from '../../errors.ts'
 const reasonMax = 4_000
 const ownFields = new Set(['name', 'message', 'stack', 'code', 'outcome'])
 
-/** What a refusal says. Of any other value: its message, code, fields and stack, and those of its causes. */
+/** Returns the message of a refusal. For any other error it includes the code, fields, stack and causes. */
 export function reasonOf(error: unknown): string {
   if (isRefusal(error)) return verdictOf(error)
   const { name, code, cause, errors } = describeError(error)
@@ -21,7 +21,7 @@ export function reasonOf(error: unknown): string {
   return storable([first, ...shown, ...rest].join('\n'))
 }
 
-/** For an error that is a verdict on the message, such as a refusal. Its stack would tell nothing. */
+/** For an error about the message itself, such as a refusal, whose stack would not help. */
 export function verdictOf({ message, cause }: Error): string {
   return storable(cause === undefined ? message : `${message}\nCaused by: ${errorReport(cause)}`)
 }

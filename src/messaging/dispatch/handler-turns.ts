@@ -13,7 +13,7 @@ export type HandlerTurns = (start: () => void) => void
 const sliceMs = 10
 /** A heartbeat takes several iterations, so after a longer slice the loop stays free for a share of that time. */
 const rest = { afterMs: 40, share: 0.05, msMax: 50 } as const
-/** Callbacks in one iteration. Those that find the slice used up were planned in vain. */
+/** Limits the callbacks in one iteration, because those that run after the slice has ended are wasted. */
 const plannedMax = 1_000
 
 const byRuntime = processWide('handler-turns.byRuntime', () => new WeakMap<object, HandlerTurns>())

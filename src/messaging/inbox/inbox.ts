@@ -1,10 +1,9 @@
 /**
- * An inbox: notes in the user's own transaction which messages have taken effect, so that a repeat changes nothing.
+ * An inbox records message ids in the user's transaction, so that a redelivery has no effect.
  *
- * Promised: for one id `first` is true in at most one transaction that commits. The note goes in before the effect and
- * by insertion, never "look, then insert": two deliveries at once would both look and see nothing.
- * Not promised: anything about what is not in the transaction, as e-mails and calls are; and nothing for a repeat that
- * comes later than `retainMs`.
+ * Guaranteed: for one id, `first` is true in at most one committed transaction. It inserts the id instead of reading first,
+ * because two concurrent deliveries would both read nothing. Not guaranteed: effects outside the transaction, such as e-mails,
+ * or a redelivery later than `retainMs`.
  */
 
 import { requireInteger, requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
@@ -88,7 +87,7 @@ const inboxNames = optionNames<InboxOptions>(
 )
 const afterFailure = { baseMs: 1_000, capMs: 30_000, jitter: 'equal' } as const
 const weekMs = 604_800_000
-/** Deleted in one statement: small enough to hold up nobody. */
+/** The rows that one statement deletes: few enough not to block other transactions. */
 const forgottenMax = 1_000
 
 /**

@@ -1,5 +1,5 @@
 /**
- * A database that is asked in batches (`sqliteDatabase`), as the relay reads it. Wake-ups stay in this process.
+ * Adapts a batch database (`sqliteDatabase`) for the relay. Its notifications stay within this process.
  */
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'

@@ -1,6 +1,6 @@
 /**
- * Wake-ups after a commit that nobody reports: a joined part hears when it has written, not when the transaction ends.
- * Unless the database can tell, the relay is woken a few times with growing pauses; what commits later is found by its own slow poll.
+ * Wakes the relay after the user's commit, which Holdfast cannot observe from inside the transaction. Unless the database can
+ * report it, the relay is woken a few times at growing intervals. Its regular poll finds later commits.
  */
 
 import { errorMessage } from '../../errors/describe-error.ts'
@@ -18,7 +18,7 @@ import { outboxSchema } from './outbox-table.ts'
 const pausesMs = [5, 20, 100, 500, 2_000]
 
 export interface CommitWakes {
-  /** Something was written in a transaction that will end soon. */
+  /** Call it after writing in a transaction. */
   written(): void
   stop(): void
 }
@@ -40,7 +40,7 @@ export function commitWakes(timers: Timers, wake: () => void): CommitWakes {
 
   return {
     written() {
-      // The first wake that is under way serves all who write until then.
+      // A pending first wake-up covers all writes until it fires.
       if (timer !== undefined && pause === 0) return
       timer?.cancel()
       pause = 0

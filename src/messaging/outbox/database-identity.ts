@@ -1,6 +1,6 @@
 /**
- * Database identity: a random id in a table of its own. A message that is written in another database than the one that
- * the relay reads would never be sent, and nobody would hear of it.
+ * Identifies a database by a random id in a table. Without this check, a message written to a different database from the one
+ * that the relay reads would silently never be sent.
  */
 import { ConfigurationError, CorruptDataError } from '../../errors.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
@@ -15,7 +15,7 @@ export interface DatabaseIdentity {
   mismatch(consequence: string): ConfigurationError
 }
 
-/** @param stored reads the id from another table than `holdfast_database`, and stores `fresh` if there is none. */
+/** @param readOrCreate reads the id, and stores `fresh` if there is none. The default uses `holdfast_database`. */
 export async function databaseIdentity(
   { runtime, observer }: HoldfastNode,
   database: DatabaseStore,

@@ -23,8 +23,8 @@ export type SentLater<Options extends EntryOptions = SendOptions> = Omit<
 const kinds = ['queue', 'topic', 'job-inlet'] as const
 
 /**
- * @returns `queue/orders`.
- * @throws {InvalidArgumentError} it is none of this node, so no relay could find it.
+ * @returns an address such as `queue/orders`.
+ * @throws {InvalidArgumentError} the destination does not belong to this node, so no relay could find it.
  */
 export function addressOf(node: HoldfastNode, to: object): `${(typeof kinds)[number]}/${string}` {
   const { name } = (to ?? {}) as { readonly name?: unknown }

@@ -1,9 +1,8 @@
 /**
- * The outbox table: messages that transactions have left, until they are sent. The statements for it, in each dialect.
+ * The outbox table and its statements, for each dialect.
  *
- * There is no cursor. Transactions commit in another order than they got their numbers in, so a reader that goes on
- * from the largest number it has seen passes over those that commit late. Here a row is found until it is deleted, and
- * it is deleted by its own number once it is sent.
+ * There is no cursor. Transactions can commit out of sequence order, so a reader that continued from the highest number seen
+ * would skip late commits. Instead, each row is deleted by its number once it is sent.
  */
 
 import type { PartStatement, PartTables } from '../../ports/transaction.ts'
@@ -83,7 +82,7 @@ export interface OutboxRow {
   readonly reason: string | null
 }
 
-/** @param identity of the database that the relay reads: in any other one nothing is inserted. */
+/** @param identity the id of the relay's database. In any other database, nothing is inserted. */
 export function insertRow(
   outbox: string,
   { target, id, message, at }: Omit<OutboxRow, 'seq' | 'reason'>,
@@ -98,7 +97,7 @@ export function insertRow(
   }
 }
 
-/** The oldest, but for those to `paused` targets. */
+/** Selects the oldest rows, except those for `paused` targets. */
 export function oldestRows(
   outbox: string,
   paused: readonly string[],
@@ -141,7 +140,7 @@ function fromNumbers(outbox: string, numbers: readonly SqlValue[]): PartStatemen
   }
 }
 
-/** To the dead letters, or back from there. */
+/** Moves a row to the dead letters, or back. */
 export function moveRow(
   from: string,
   to: string,
@@ -170,7 +169,7 @@ export function rowOf(found: Readonly<Record<string, unknown>>): OutboxRow {
 const text = (value: unknown): string =>
   value instanceof Uint8Array ? new TextDecoder().decode(value) : String(value)
 
-/** To the next power of two, so that the database sees ten statements and not a thousand. */
+/** Padding limits the number of distinct statements that the database sees. */
 function paddedList(numbers: readonly SqlValue[]): readonly SqlValue[] {
   const length = 2 ** Math.ceil(Math.log2(numbers.length))
   return Array.from({ length }, (_, index) => numbers[Math.min(index, numbers.length - 1)] ?? 0)

@@ -1,11 +1,12 @@
 /**
- * A transactional outbox: a message is written in the user's own transaction and sent after its commit, never without.
+ * A transactional outbox: a message is written in the user's transaction, and sent after the commit.
  *
- * Promised: of a transaction that commits every message reaches its queue, though this process dies; of one that rolls
- * back, none. Messages of one key leave in the order of their `send`, where one transaction waits for the other: write
- * or lock the row that the key names before you send.
- * Not promised: an order between transactions that do not wait for each other; and a message can be stored twice if its
- * relay is interrupted for longer than the queue remembers ids. Handlers that must not repeat have an inbox.
+ * Guaranteed: every message of a committed transaction reaches its destination, even if this process crashes, and none of a
+ * rolled-back one does. Messages with the same key are sent in order if their transactions are serialized, so write or lock
+ * the key's row before sending.
+ *
+ * Not guaranteed: order between concurrent transactions. A message can also be stored twice if its relay is interrupted for
+ * longer than the queue's deduplication window; use an inbox against that.
  */
 
 import {
@@ -203,7 +204,7 @@ function outboxPart(
 
   async function close(reason: Error, drainMs: number): Promise<void> {
     wakes.stop()
-    // What is being sent is sent again by others, under the same id.
+    // Another relay resends unfinished messages under the same ids.
     if (relaying !== undefined) await settledWithin(runtime.timers, drainMs, relaying)
     await leases?.close(new ClosedError(reason.message))
   }

@@ -1,5 +1,6 @@
 /**
- * The relay's life: of all processes that define an outbox one sends, and another takes over when it dies.
+ * The relay's main loop. Of the processes that define an outbox, the holder of a lease sends, and another takes over if it
+ * crashes.
  */
 
 import type { CommitStream } from '../../ports/data/commit-stream.ts'
@@ -15,15 +16,15 @@ import { answerWithinMs } from '../dispatch/engine-timeout.ts'
 import { batchMax, outboxRelay, type Relay } from './relay.ts'
 import { streamedRelay } from './streamed-relay.ts'
 
-/** Looks this often while nothing happens: wake-ups can be lost, and some databases have none. */
+/** The idle poll interval. Notifications can be lost, and some databases have none. */
 const idleMs = 5_000
-/** After the last message the looks become rarer, step by step. */
+/** After the last message, the poll interval grows to `idleMs`. */
 const looks = { baseMs: 50, capMs: idleMs }
 
 export interface RelayLoopOptions {
   readonly node: HoldfastNode
   readonly name: string
-  /** The outbox as its rows name it, and as others are told of it. */
+  /** The name of the outbox in its rows and notifications. */
   readonly path: string
   readonly database: DatabaseStore
   readonly stream: CommitStream | undefined
@@ -74,7 +75,7 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
       emptyLooks = found > 0 ? 0 : emptyLooks + 1
       if (everyMs > 0 && found > 0 && found < batchMax) await pause(everyMs)
       if (found > 0) continue
-      // Who knows the queue may be waiting for the right.
+      // Release the lease after the pause, because a process that defines the queue may be waiting for it.
       if (relay.lacksQueue()) return pause(idleMs)
       await wakes.wait({ timeoutMs: nextLookMs(relay, emptyLooks), signal: over, background: true })
     }

@@ -1,8 +1,8 @@
 /**
- * The outbox relay: sends what committed transactions have left, and deletes it once it is sent.
+ * The outbox relay sends committed rows, and then deletes them.
  *
- * Order: of one key, a message leaves only after the one before it was stored by its queue. So two relays at once,
- * while an old one has not noticed that it is over, send the same in the same order, and the queue keeps each id once.
+ * A message is sent only after the previous one of its key has been stored. If an old relay overlaps with its successor, both
+ * therefore send the same messages in the same order, and the queue deduplicates them by id.
  */
 
 import { errorFields, errorMessage } from '../../errors/describe-error.ts'
@@ -25,18 +25,21 @@ import {
 import { rowFaults } from './row-faults.ts'
 import { orderKeyOf, sendStored } from './stored-message.ts'
 
-/** Rows of one look. */
+/** The maximum number of rows in one poll. */
 export const batchMax = 256
 const pauseAfterFailure = { baseMs: 100, capMs: 30_000, jitter: 'equal' } as const
 
 export interface Relay {
-  /** Sends the oldest, or the rows with these numbers. @returns how many were found. */
+  /**
+   * Sends the oldest rows, or those with these sequence numbers.
+   * @returns how many rows it found.
+   */
   send(isHeld: () => boolean, numbers?: readonly SqlValue[]): Promise<number>
   /** This process has become the relay, so the oldest rows may have been sent by the last one. */
   tookOver(): void
-  /** How long until the first queue that was left alone is tried again. `Infinity` if there is none. */
+  /** Returns the time until the first paused destination is retried, or `Infinity` if none is paused. */
   pausedMs(): number
-  /** Has this process met a queue that it has not defined? Another may know it. */
+  /** Whether a row has a destination that this process cannot send to, although another might. */
   lacksQueue(): boolean
 }
 
@@ -75,7 +78,7 @@ export function outboxRelay(
 
   function pause(target: string, error: unknown): void {
     const known = pauses.get(target)
-    // Of all that fail in one round the first one counts.
+    // Only the first failure of a round extends the backoff.
     if (known !== undefined && known.untilMs > clock.monotonicMs()) return
     const failures = (known?.failures ?? 0) + 1
     const pauseMs = backoffMs(pauseAfterFailure, random, 'outbox-pause', failures)
@@ -84,7 +87,7 @@ export function outboxRelay(
     outageOf(target).failed(error, { retryMs: Math.round(pauseMs) })
   }
 
-  /** @returns `done`: it is sent. `blocked`: those behind it must wait. */
+  /** @returns `done` if it was sent, `parked` if it was dead-lettered, and `blocked` if later rows must wait. */
   async function sendRow(
     row: OutboxRow,
     mayRepeat: boolean,
@@ -111,7 +114,10 @@ export function outboxRelay(
     observer.event('outboxMessageParked', { outbox: name, to: target, id, ...errorFields(error) })
   }
 
-  /** A row of an unknown secret hides its key, so all behind it to the same target wait. A forged or damaged one is parked. */
+  /**
+   * A row under an unknown secret hides its key, so it blocks all later rows for its target. A forged or damaged row is
+   * dead-lettered.
+   */
   async function decrypted(rows: readonly OutboxRow[]): Promise<readonly ReadableRow[]> {
     const readable: ReadableRow[] = []
     const blocked = new Set<string>()
@@ -188,7 +194,7 @@ export function outboxRelay(
   }
 }
 
-/** What belongs to one key of one target leaves one after the other; what has no key leaves at once. */
+/** Groups the rows that must be sent sequentially: those with the same target and key. A row without a key is its own group. */
 function inOrder(rows: readonly ReadableRow[]): ReadonlyMap<string, readonly OutboxRow[]> {
   const groups = new Map<string, OutboxRow[]>()
   for (const row of rows) {

@@ -14,12 +14,12 @@ export interface RowFaults {
   isOfRow(row: OutboxRow, error: unknown): boolean
 }
 
-/** About the store or the process, whatever the row. */
+/** These errors concern the store or the process, not the row. */
 const ofStore: readonly string[] = ['configuration', 'corrupt-data', 'format-too-new']
 /** Postgres's data exceptions; a packet, character or length that MySQL refuses. */
 const valueCodes = /^(22[0-9A-Z]{3}|1153|1366|1406)$/
 const tooLarge = /too[ _](?:large|long|big)|larger than|max_payload|maximum payload/i
-/** Refusals of one row, each after the destination has accepted another. */
+/** How many rejections put the blame on a row. One counts only if the destination has accepted another row since the last. */
 const strikesMax = 3
 const suspectsMax = 1_000
 

@@ -27,7 +27,7 @@ export interface StoredMessage {
 export interface PreparedMessage {
   /** JSON of a `StoredMessage`. */
   readonly text: string
-  /** The verdict of an asynchronous schema. Its rejection may be left unhandled. */
+  /** The pending validation of an asynchronous schema. Its rejection may be left unhandled. */
   readonly checking: Promise<unknown> | undefined
 }
 
@@ -65,7 +65,7 @@ export function prepareMessage(
 ): PreparedMessage {
   const { payloads } = internalsOf(to)
   const { body, checking } = payloads.encodeNow(payload)
-  checking?.catch(() => {}) // for the caller, or else the relay validates it again and parks it
+  checking?.catch(() => {}) // if the caller does not await it, the relay validates again and dead-letters it
   const { text: json, form } = body
 
   function textWith(trace: TraceHeaders | undefined): string {
@@ -85,7 +85,7 @@ export function prepareMessage(
   }
 }
 
-/** The others were reported to their sender, and must not make a strict relay park the message. Without `id`. */
+/** Drops `id` and unknown options. Those were reported to the sender, and must not make a strict relay reject the message. */
 function knownOptions(to: Destination<never, never>, options: SentLater): SentLater {
   const { known } = internalsOf(to).optionNames
   return Object.fromEntries(
@@ -138,7 +138,7 @@ export async function sendStored(
   const { payloads, cancelledAgoMs } = internalsOf(to)
   const ageMs = Math.max(0, runtime.clock.wallMs() - row.at)
   const agoMs = mayRepeat ? await cancelledAgoMs?.(row.id) : undefined
-  // In doubt it is sent: both times are whole milliseconds.
+  // Both times are whole milliseconds. If they are too close to order, the message is sent.
   if (agoMs !== undefined && agoMs + 1 < ageMs) {
     return observer.event('cancelledMessageSkipped', { queue: to.name, id: row.id })
   }

@@ -1,8 +1,9 @@
 /**
- * A relay on a commit stream (log tailing): it reads the rows that the stream names, by their primary key.
+ * A relay that tails the database's log, and reads the reported rows by primary key.
  *
- * The table stays the truth. When the stream is down, a queue is blocked or too much waits, the relay searches the table
- * as usual. It goes back to the stream after a search that began while the stream was ready and left nothing behind.
+ * The table remains the source of truth. If the stream is down, a destination is blocked or the backlog is too large, the
+ * relay scans the table as usual. It returns to the stream after a scan that began while the stream was ready and left no rows
+ * behind.
  */
 
 import type { CommitStream } from '../../ports/data/commit-stream.ts'
@@ -29,7 +30,7 @@ interface StreamedRelayOptions {
 }
 
 const numbersMax = 10_000
-/** Somebody may have taken the table out of the publication. */
+/** The table is also scanned periodically, in case it was removed from the publication. */
 const searchEveryMs = 60_000
 const afterFailure = { baseMs: 500, capMs: 30_000, jitter: 'equal' } as const
 

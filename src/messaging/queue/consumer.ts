@@ -1,6 +1,6 @@
 /**
- * The consumer: from `start()` until `stop()` the store brings messages as long as there is room. There is nothing to
- * renew: the driver shows signs of life, one for all that is in flight.
+ * The lifecycle of a queue's consumer. From `start()` until `stop()`, the store delivers messages while there are free slots.
+ * The driver sends the heartbeats.
  */
 
 import { outcomeOf } from '../../errors.ts'
@@ -16,7 +16,7 @@ import { type ConsumerPlan, type InFlight, inFlight } from './in-flight.ts'
 import { requireSupport } from './support.ts'
 
 const openPause = { baseMs: 200, capMs: 60_000, jitter: 'equal' } as const
-/** How long the last settlements may take when the consumer stops. What they miss comes again elsewhere. */
+/** How long shutdown waits for the last settlements. Unsettled messages are redelivered. */
 const lastAnswersMs = 2_000
 
 export function consumer(plan: ConsumerPlan): Pausable {
@@ -81,7 +81,7 @@ export function consumer(plan: ConsumerPlan): Pausable {
   }
 }
 
-/** The inflow of one consumer. After a pause the next begins only when the last has ended, so `concurrency` holds. */
+/** A subscription that can be paused. It resumes only after the previous one has drained, so that `concurrency` holds. */
 function intakeOf(plan: ConsumerPlan, stopping: AbortSignal, outage: Outage) {
   const { queue, inFlightMax, ttlMs } = plan
   let store: QueueStore | undefined

@@ -1,6 +1,5 @@
 /**
- * Dead letters: messages that were given up, listed page by page, and put back all at once or at a pace that their
- * consumers can bear.
+ * Lists the dead letters of a queue, and redrives them at once or at a limited rate.
  */
 
 import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
@@ -45,7 +44,7 @@ export interface RedriveOptions {
 // Letters come with their bodies, which may be large.
 const pageMax = 100
 const redriveMax = 1_000
-/** Ids that one call keeps in memory. What is left takes another call. */
+/** The maximum number of ids that one redrive selects. */
 const chosenMax = 100_000
 
 const paceNames = optionNames<RedriveOptions>({ count: true, everyMs: true })
@@ -60,7 +59,7 @@ async function inspectionOf(queue: OpenedQueue): Promise<QueueInspection> {
   )
 }
 
-/** All of them, oldest first; with `limit` at most so many. */
+/** Yields dead letters, oldest first, up to `limit`. */
 export async function* deadLettersOf(
   queue: OpenedQueue,
   payloads: Payloads<unknown>,
@@ -102,7 +101,7 @@ async function letterOf(
   }
 }
 
-/** @returns how many were put back. Ends early when `over` aborts. */
+/** @returns how many were redriven. It stops early if `signal` aborts. */
 export async function redrive(
   queue: OpenedQueue,
   payloads: Payloads<unknown>,
@@ -146,7 +145,7 @@ export function checkRedrive(
   requireInteger('everyMs', pace.everyMs, 1, 86_400_000)
 }
 
-/** Chosen before the first is moved: one that dies again meanwhile would otherwise go round for ever. */
+/** All ids are selected before any is moved. Otherwise a message that fails again could be redriven forever. */
 async function chosen(
   queue: OpenedQueue,
   payloads: Payloads<unknown>,

@@ -1,6 +1,5 @@
 /**
- * What follows from a failed attempt: the message comes again after a growing pause, or becomes a dead letter with
- * the reason. There is one rule for all queues.
+ * Decides whether a failed message is retried with backoff or dead-lettered. Queues and topics share this policy.
  */
 
 import { type ErrorFields, errorFields, errorMessage } from '../../errors/describe-error.ts'
@@ -22,7 +21,7 @@ export interface FailureRule {
   readonly queue: QueueIdentity
   readonly attemptsMax: number
   readonly backoff: Backoff
-  /** The rest of a key follows its dead letter. */
+  /** Whether a dead letter also dead-letters the later messages of its key. */
   readonly parksKey: boolean
 }
 
@@ -58,7 +57,7 @@ export function afterFailure(rule: FailureRule, delivery: Delivery, error: unkno
   return { outcome: 'retry', delayMs: retryMs }
 }
 
-/** Nobody was there to say why: each time the process died, or was cut off from the store. */
+/** The error for a message whose attempts all ended without a result, because the process crashed or lost the store. */
 export function endedWithoutAnswer(deliveries: number, attemptsMax: number): DeadlineExceededError {
   // A higher limit allowed them, so they may have failed in the ordinary way.
   if (deliveries > attemptsMax)
@@ -79,19 +78,19 @@ function timedOut(message: string): DeadlineExceededError {
   return error
 }
 
-/** Who refused because of load may know a better time than we do. */
+/** An error's `retryAfterMs` can extend the backoff, up to a day. */
 function pauseMs({ queue, backoff }: FailureRule, attempt: number, error: unknown): number {
   const { random } = queue.node.runtime
   const ownMs = backoffMs({ jitter: 'equal', ...backoff }, random, 'queue-retry', attempt)
   return Math.round(Math.max(ownMs, Math.min(retryAfterMsOf(error), dayMs)))
 }
 
-/** A message that cannot be read now, or that was refused, will not do better later. */
+/** Retrying does not help a message that is unreadable or was refused. */
 function isFinal(error: unknown): boolean {
   return isRefusal(error) || isUnreadable(error)
 }
 
-/** It is about the message, and not a fault in the handler's code. */
+/** Whether the error is about the message and not the handler's code, so that its stack is irrelevant. */
 function isVerdict(error: unknown): error is Error {
   return isFinal(error) || timeouts.has(error as object)
 }

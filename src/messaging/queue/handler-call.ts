@@ -1,6 +1,5 @@
 /**
- * A call of a handler, with the deliveries it works on. There is one for each message, so it is light: its abort
- * signal exists only if the handler asks for it.
+ * One invocation of a handler, with its deliveries. There is one for each message, so the abort signal is created lazily.
  */
 
 import type { Delivery } from '../../ports/queue-store.ts'
@@ -10,9 +9,9 @@ export class HandlerCall {
   readonly deliveries: readonly Delivery[]
   /** When `holdMaxMs` is over. Absent until the handler starts. */
   deadline: Deadline | undefined
-  /** Settled or given back: what the handler still says does not count. */
+  /** The deliveries are settled or released, so a later result of the handler is ignored. */
   isOver = false
-  /** Why it should stop. */
+  /** The abort reason. */
   reason: Error | undefined
   #abort: AbortController | undefined
 
@@ -35,7 +34,7 @@ export class HandlerCall {
     this.#abort?.abort(reason)
   }
 
-  /** A handler that fails because it was told to stop says nothing new. */
+  /** Whether the handler failed only because it was aborted. */
   isToldReason(error: unknown): boolean {
     if (this.reason === undefined) return false
     try {

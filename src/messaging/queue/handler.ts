@@ -1,5 +1,5 @@
 /**
- * Handlers: how a message, or a batch of them, is given to the user's function, and what its answer means for each.
+ * Calls the user's handler with a message or a batch, and turns its result into a success or failure for each message.
  */
 
 import { InvalidArgumentError, isRefusal, type Refusal } from '../../errors.ts'
@@ -56,12 +56,12 @@ export type BatchHandler<Payload> = (
 // biome-ignore lint/suspicious/noConfusingVoidType: most handlers return nothing
 export type BatchAnswer = void | Refusal | readonly PromiseSettledResult<unknown>[]
 
-/** In an object, because anything can be thrown. */
+/** Wraps the error, because even `undefined` can be thrown. */
 export interface Failure {
   readonly error: unknown
 }
 
-/** By delivery, or one for all; `undefined`: it is done. */
+/** One result for all deliveries, or one for each. `undefined` means success. */
 export type CallResult = Failure | undefined | readonly (Failure | undefined)[]
 
 /** Never rejects. */
@@ -98,7 +98,7 @@ export function singleWork<Payload>(
     return node.observer.span(spanName, options, () => handle(call, message))
   }
 
-  // There is one for each message: the less an asynchronous function holds, the less it costs.
+  // This runs for every message, so the async function is kept small.
   return async (call) => {
     try {
       await process(call)

@@ -1,6 +1,6 @@
 /**
- * In-flight messages of a consumer: each is given to the handler, and settled by its answer. One timer for all finds
- * handlers that do not end; nothing else is kept for a message.
+ * Tracks a consumer's messages in flight: passes each to the handler, and settles it according to the result. One shared timer
+ * enforces `holdMaxMs`.
  */
 import { errorFields } from '../../errors/describe-error.ts'
 import { LeaseLostError } from '../../errors.ts'
@@ -24,9 +24,9 @@ export interface ConsumerPlan extends KnownOptions {
   readonly work: Work
   readonly payloads: Payloads<unknown>
   readonly parksKey: boolean
-  /** Messages in hand at most. */
+  /** The maximum number of unsettled messages. */
   readonly inFlightMax: number
-  /** Calls of the handler at once. Without batches, the other messages in flight are prefetched. */
+  /** The maximum number of concurrent handler calls. Without batches, further messages in flight are prefetched. */
   readonly callsMax: number
   /** The handler takes all of them in one call, one call at a time. */
   readonly isBatch: boolean
@@ -36,9 +36,9 @@ export interface InFlight extends Receiver {
   size(): number
   /** The five messages whose handlers have run longest, if for more than a second. */
   slowest(): readonly { readonly id: string; readonly runningMs: number }[]
-  /** Those that no handler has begun. */
+  /** Releases the messages whose handler has not started. */
   giveBackWaiting(): void
-  /** All, whatever their handlers still do. */
+  /** Releases all messages, and aborts their handlers. */
   giveBackAll(why: Error): void
 }
 
@@ -46,10 +46,10 @@ const done: Settlement = { outcome: 'done' }
 const comeAgain: Settlement = { outcome: 'retry', delayMs: 0 }
 const giveBack: Settlement = { outcome: 'retry', delayMs: 0, counts: false }
 const notStarted: Settlement = { ...giveBack }
-/** A message of an unknown version waits for a process that knows it: half as long as it is old. */
+/** A message that this process cannot read is left to others for half of its age, within these bounds. */
 const unknownMs = { min: 1_000, max: 60_000, share: 0.5 } as const
 
-/** @param inflow is there before the first delivery comes. */
+/** @param inflow must return the subscription from the first delivery on. */
 export function inFlight(
   plan: ConsumerPlan,
   delayMaxMs: number,
@@ -60,7 +60,7 @@ export function inFlight(
   const { runtime, observer } = node
   const { clock } = runtime
   const labels = { queue: name }
-  /** By receipt. Also those whose handler has not had its turn. */
+  /** By receipt, including calls that are scheduled but have not started. */
   const calls = new Map<string, HandlerCall>()
   const limits = createDeadlines(clock, runtime.timers)
   const inTurn = handlerTurnsOf(runtime)
@@ -98,7 +98,7 @@ export function inFlight(
     settle(delivery, isTooLong ? { ...how, delayMs: delayMaxMs } : how)
   }
 
-  /** By its age, because what does not count leaves no trace that a delay could grow by. */
+  /** The delay grows with the message's age, because these attempts are not counted. */
   function returnUnknown(delivery: Delivery): void {
     const ageMs = clock.wallMs() - delivery.publishedAtMs
     const aimMs = Math.min(unknownMs.max, Math.max(unknownMs.min, ageMs * unknownMs.share))
@@ -170,7 +170,7 @@ export function inFlight(
         else take(delivery)
       }
     },
-    /** It stays in hand until the handler has ended; then the store says whether that still counts. */
+    /** A lost message stays in flight until its handler ends. The store then decides whether the settlement counts. */
     lost(receipt) {
       const left = waiting?.remove(receipt)
       const call = calls.get(receipt)
@@ -179,7 +179,7 @@ export function inFlight(
       const why = new LeaseLostError(
         `lost the lease on message "${id}" of queue "${name}": the consumer missed its heartbeat or lost its connection`,
       )
-      if (delivery === undefined) return // the rest of its batch was lost first, and all went back
+      if (delivery === undefined) return // its whole batch was released after an earlier loss
       observer.event('deliveryLost', { queue: name, id, error: why.message })
       if (left !== undefined) settle(left, notStarted)
       else if (call?.deadline !== undefined) call.abort(why)
@@ -199,7 +199,7 @@ export function inFlight(
   }
 }
 
-/** Only for who needs it: a message that can begin at once does not wait there. */
+/** Only batches, rate limits and prefetching need a buffer. */
 function intakeOf(
   { queue, pace, isBatch, inFlightMax, callsMax }: ConsumerPlan,
   begin: (deliveries: readonly Delivery[]) => void,

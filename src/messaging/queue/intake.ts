@@ -1,48 +1,53 @@
 /**
- * The intake of a consumer that takes batches, prefetches or keeps a pace: messages wait here, delivered and not begun, until
- * the handler may have them. Never more than `count` begin in any span of `everyMs` (a sliding window, so that no
- * two bursts meet at its edge).
+ * Buffers deliveries until the handler can take them, for a consumer with batches, prefetching or a rate limit. The rate limit
+ * is a sliding window: at most `count` messages start in any span of `everyMs`.
  */
 import type { Delivery } from '../../ports/queue-store.ts'
 import type { Runtime, Timer } from '../../runtime/index.ts'
 
 export interface IntakeOptions {
   readonly runtime: Runtime
-  /** Messages in one call. */
+  /** The maximum number of messages in one call. */
   readonly sizeMax: number
-  /** Calls at once. */
+  /** The maximum number of concurrent calls. */
   readonly callsMax: number
   readonly pace: { readonly count: number; readonly everyMs: number } | undefined
   begin(deliveries: readonly Delivery[]): void
   /** Whether an operator has paused the queue. Absent where the engine stores no pause. */
   readonly isQueuePaused: (() => Promise<boolean>) | undefined
-  /** Gets each message that waits while the queue is paused. */
+  /** Called for each buffered message when the queue is paused. */
   giveBack(delivery: Delivery): void
 }
 
-/** How often the intake asks whether the queue is paused, while messages wait. */
+/** How often the buffer checks for a pause while it holds messages. */
 const pauseCheckMs = 1_000
 
 export interface Intake {
   take(delivery: Delivery): void
-  /** Puts it before those of `take`. @returns `false`, and leaves it, if `countMax` such messages wait already. */
+  /**
+   * Adds a delivery ahead of the ordinary ones.
+   * @returns `false` if `countMax` such deliveries are already buffered.
+   */
   takeFirst(delivery: Delivery, countMax: number): boolean
   /** How many calls could begin without waiting for another to end. */
   freeCalls(): number
   /** Begins no call until this has resolved. */
   pauseUntil(resumed: Promise<void> | undefined): void
-  /** A call is over, even if its handler never returns: the next may begin. */
+  /** Frees the slot of a call that has ended or timed out. */
   ended(): void
   /** @returns the delivery, if it was still waiting. */
   remove(receipt: string): Delivery | undefined
-  /** Begins no more. @returns what was waiting. */
+  /**
+   * Stops dispatching.
+   * @returns the buffered deliveries.
+   */
   close(): readonly Delivery[]
 }
 
 export function intake(options: IntakeOptions): Intake {
   const { runtime, sizeMax, callsMax, pace, begin, isQueuePaused, giveBack } = options
   const { clock, timers } = runtime
-  /** When the last `count` messages began; the oldest is at `oldest`. */
+  /** A ring buffer with the start times of the last `count` messages. */
   const begun: number[] = []
   let oldest = 0
   let waiting: Delivery[] = []
@@ -54,7 +59,7 @@ export function intake(options: IntakeOptions): Intake {
   let timer: Timer | undefined
   let pauseCheck: Timer | undefined
 
-  /** How many may begin now; if none, a timer looks again. */
+  /** Returns how many messages the rate limit allows now. If none, it sets a timer to try again. */
   function allowed(): number {
     if (pace === undefined) return sizeMax
     const nowMs = clock.monotonicMs()
@@ -96,7 +101,7 @@ export function intake(options: IntakeOptions): Intake {
     }
   }
 
-  /** What one answer of the engine brings belongs into one batch. */
+  /** Deferred, so that the deliveries of one response form one batch. */
   function nextSoon(): void {
     if (isDeferred) return
     isDeferred = true
@@ -107,7 +112,7 @@ export function intake(options: IntakeOptions): Intake {
     })
   }
 
-  /** A pause stops only the engine's deliveries, so what waits here must go back. */
+  /** A pause stops only the engine's deliveries, so buffered messages must be released. */
   function watchPause(): void {
     if (isQueuePaused === undefined || pauseCheck !== undefined || waiting.length === 0) return
     const check = async (): Promise<void> => {

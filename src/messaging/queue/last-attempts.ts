@@ -19,10 +19,10 @@ export interface LastAttemptsPlan {
   settle(delivery: Delivery, how: Settlement): Promise<void> | undefined
 }
 
-/** How long a last attempt stays away from a consumer that cannot stop prefetching. */
+/** The redelivery delay of a last attempt if the consumer cannot stop prefetching. */
 const awayMs = 1_000
 
-/** @returns takes each delivery into the intake, or gives it back. */
+/** @returns a function that buffers or releases each delivery. */
 export function guardLastAttempts(plan: LastAttemptsPlan): (delivery: Delivery) => void {
   const { runtime, attemptsMax, callsMax, inFlightMax, delayMaxMs, waiting } = plan
   let isLimited = false

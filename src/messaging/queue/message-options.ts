@@ -1,5 +1,5 @@
 /**
- * Options of a message: what the sender says about it, checked, and how the store is asked to keep it.
+ * Validates the options of a message, and converts them to the store's form.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
@@ -145,14 +145,13 @@ export function headersOf(
   const own = { ...(contentType !== undefined && { 'content-type': contentType }), ...given }
   return {
     ...own,
-    // The consumer's span hangs on this one, however much later it begins.
+    // The consumer's span continues this trace, however much later it starts.
     ...(traceparent === undefined ? {} : { traceparent }),
     ...(tracestate !== undefined && fits({ ...own, tracestate }) ? { tracestate } : {}),
     ...(form === '1' ? {} : { [versionHeader]: form }),
   }
 }
 
-/** Are these headers within the limits of a sender? */
 function fits(headers: Readonly<Record<string, string>>): boolean {
   const pairs = Object.entries(headers)
   return pairs.length <= headersMax && pairs.flat().join('').length <= headersLengthMax
@@ -166,7 +165,7 @@ export function copyOf<Options extends MessageOptions>(options: Options): Option
 
 type Stored = { -readonly [Name in keyof QueueMessage]: QueueMessage[Name] }
 
-/** What the store is asked to keep. Ids are remembered only for those who gave one: it costs a note per message. */
+/** Only a message with a caller's id is deduplicated, because that costs a stored marker. */
 export function storedAs(id: string, body: string, options: MessageOptions): Stored {
   const stored: Stored = { id, body }
   if (options.id !== undefined) stored.once = options.coalesce ? 'while-waiting' : 'remembered'

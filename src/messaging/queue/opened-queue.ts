@@ -1,6 +1,6 @@
 /**
- * Lazy opening of a queue: its store is opened and the queue declared when somebody first needs it, and both are
- * tried again if they fail. What sends, consumes and shows dead letters shares one of these.
+ * Opens the store and declares the queue on first use, and again after a failure. The queue's sender, consumers and
+ * dead-letter methods share one instance.
  */
 
 import { outcomeOf } from '../../errors.ts'
@@ -19,11 +19,11 @@ export interface OpenedStore {
   readonly store: QueueStore
   /** As they were when it was opened. */
   readonly settings: QueueSettings
-  /** Whatever a message asks for, the engine has it. */
+  /** The engine has every capability, so messages need no check. */
   readonly refusesNothing: boolean
 }
 
-/** What work on a message needs to know of where it came from, be it a queue or a group of a topic. */
+/** Identifies the source of a message: a queue, or a topic's consumer group. */
 export interface QueueIdentity {
   readonly node: HoldfastNode
   readonly name: string
@@ -31,14 +31,11 @@ export interface QueueIdentity {
 
 export interface OpenedQueue extends QueueIdentity {
   open(): Promise<OpenedStore>
-  /** The same without waiting, if it is open. */
+  /** Returns the store if it is already open. */
   current(): OpenedStore | undefined
-  /**
-   * For `node.start()`: says what can never work. A store that is only busy is left to those who need it, because
-   * they try again.
-   */
+  /** For `node.start()`. It throws on permanent errors, and leaves a failed declaration to be retried on use. */
   start(): Promise<QueueStore>
-  /** Withdraws what the console sees. */
+  /** Removes the queue's snapshot. */
   close(): void
 }
 
@@ -65,7 +62,7 @@ export function openedQueue(
     const store = await openQueueStore(node)
     checkSupport(store)
     await node.nameClaims?.claim('queue', name)
-    // Who names no limit leaves that of others as it is.
+    // Omitted settings keep their stored values.
     const { lengthMax, retainMs } = definition
     const settings = await store.declare(name, {
       ...(lengthMax === undefined ? {} : { lengthMax }),

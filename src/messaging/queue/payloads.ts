@@ -52,19 +52,22 @@ type Readable = Pick<QueueMessage, 'id' | 'body' | 'headers'>
 export interface Payloads<Payload> {
   /** The form of what this process sends as plain JSON. */
   readonly plainForm: string
-  /** Of a byte codec. */
+  /** Set by a byte codec. */
   readonly contentType: string | undefined
   /**
    * Accepts only what `decode` will accept. Returns a promise only if the schema does.
    * @throws {SchemaMismatchError | InvalidArgumentError} it does not match, or cannot be encoded.
    */
   encode(payload: unknown): Body | Promise<Body>
-  /** Gives the body at once and as JSON, and validates only what will arrive. `checking` is the verdict of an asynchronous schema. */
+  /**
+   * Encodes to JSON synchronously, and validates only the decoded value. `checking` is the pending validation of an
+   * asynchronous schema.
+   */
   encodeNow(payload: unknown): {
     readonly body: Body
     readonly checking: Promise<unknown> | undefined
   }
-  /** Takes what `encodeNow` gave. `send` then stores the body as it is. */
+  /** Rebuilds a body from the output of `encodeNow`, which `send` then stores unchanged. */
   encoded(text: string, form: string): Body
   /** Whether this process has the version, codec and secret to read it. */
   knows(message: Readable): boolean
@@ -87,7 +90,7 @@ const needsCodec = (message: Readable): boolean => formOf(message).endsWith(code
 const versionOf = (message: Readable): string =>
   needsCodec(message) ? formOf(message).slice(0, -codecMark.length) : formOf(message)
 
-/** @param of what it belongs to, for messages: `queue "orders"`. */
+/** @param owner for messages, such as `queue "orders"`. */
 export function payloadsOf<Payload>(
   context: MisuseContext,
   of: string,

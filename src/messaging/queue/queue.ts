@@ -1,13 +1,10 @@
 /**
- * A queue hands each message to one consumer, keeps it for that one while it works, and gives it to
- * another if the first dies. Think of a cloakroom: the message stays in the house until somebody
- * returns with the ticket of this very visit.
+ * A queue leases each message to one consumer, and redelivers it if that consumer crashes.
  *
- * Promised: once `send` resolves the message is delivered at least once until a handler returns (or it
- * becomes a dead letter); messages with the same key are handled one at a time in the order sent; never
- * before their delay is over.
- * Not promised: exactly one delivery. A consumer can die between its effect and the acknowledgement, so
- * make the effect idempotent by the delivery's `id`.
+ * Guaranteed: once `send` resolves, the message is delivered at least once, until a handler returns or it is dead-lettered.
+ * Messages with the same key are handled one at a time in send order, and none is delivered before its delay is over. Not
+ * guaranteed: exactly-once delivery. A consumer can crash between its effect and the acknowledgement, so make the effect
+ * idempotent by the delivery's `id`.
  */
 
 import {

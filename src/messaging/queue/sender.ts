@@ -1,6 +1,6 @@
 /**
- * The sending side of a queue: messages leave in the order of the calls, those of one turn of the event loop
- * together, and wait for room in a full queue if asked to.
+ * The sending side of a queue. It preserves call order, and can wait for capacity in a full queue. The store batches the
+ * messages of one tick.
  */
 
 import { errorMessage } from '../../errors/describe-error.ts'
@@ -42,12 +42,11 @@ export interface Sender<Payload> {
   sendAll(messages: readonly MessageToSend<Payload>[], options?: RoomOptions): Promise<void>
 }
 
-/** Its schema may need time. */
 type Soon<Value> = Value | Promise<Value>
 
 const roomPause = { baseMs: 50, capMs: 1_000, jitter: 'equal' } as const
 
-/** @param over ends all waits for room. */
+/** @param closeSignal ends all waits for capacity. */
 export function sender<Payload>(
   queue: OpenedQueue,
   payloads: Payloads<unknown>,
@@ -74,7 +73,7 @@ export function sender<Payload>(
     return stored
   }
 
-  /** Resolves when it is stored, or was before. */
+  /** Resolves when the message is stored, or is found to be a duplicate. */
   function store(toSend: Soon<QueueMessage>, options: RoomOptions): Promise<void> {
     return publish(toSend).then((published) =>
       published === 'full' ? storeWhenFree(toSend, options) : undefined,
@@ -173,12 +172,12 @@ export function sender<Payload>(
 /** Hands messages to the store in the order of the calls, though some wait for their schema or for the store. */
 function publisher(queue: OpenedQueue): (message: Soon<QueueMessage>) => Promise<Published> {
   const { name } = queue
-  /** Resolves when all who wait have reached the store. */
+  /** Resolves when all earlier messages have been passed to the store. */
   let line: Promise<unknown> | undefined
 
   async function publishInLine(message: Soon<QueueMessage>): Promise<Published> {
     const ready = Promise.all([message, queue.open(), line])
-    // In an object, so that the next in line waits for the call and not for its answer.
+    // The promise is wrapped, so that the next message waits for this call and not for its response.
     const called = ready.then(([known, { store }]) => {
       requireMessageSupport(name, store.capabilities, known)
       return { published: store.publish(name, known) }

@@ -1,5 +1,5 @@
 /**
- * Capability check: what a queue asks of its engine and the engine refuses is refused by name, with what to do.
+ * Checks that a queue's engine has the capabilities that the queue uses.
  */
 import { CapabilityMissingError } from '../../errors.ts'
 import type { QueueCapabilities, QueueMessage } from '../../ports/queue-store.ts'
@@ -28,7 +28,10 @@ export function requireSupport(
   )
 }
 
-/** What a single message asks for. @throws {CapabilityMissingError} */
+/**
+ * Checks the capabilities that one message needs.
+ * @throws {CapabilityMissingError}
+ */
 export function requireMessageSupport(
   queue: string,
   capabilities: QueueCapabilities,

@@ -10,7 +10,10 @@ import type { CallResult } from '../queue/handler.ts'
 import type { HandlerCall } from '../queue/handler-call.ts'
 
 export interface AttemptGuard {
-  /** @param work never rejects. @returns its result, or why nobody waits for it any longer. */
+  /**
+   * @param work must not reject.
+   * @returns its result, or the error that ended the wait.
+   */
   wait(call: HandlerCall, work: Promise<CallResult>): Promise<CallResult>
   end(): void
 }

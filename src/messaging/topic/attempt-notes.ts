@@ -1,15 +1,15 @@
 /**
- * Notes of attempts: how often somebody began with the message at which a partition stands, so that one that kills its
- * processes is found out. A log does not count; and a note for each message would cost more than the message. So only
- * the first one of a new owner is noted, and those that failed before.
+ * Counts the attempts at a partition's current message, to detect one that crashes its consumers. Logs do not count
+ * deliveries, and a write for every message would cost too much. So only retries and the first message of a new owner are
+ * recorded.
  */
 import type { StoredEntry } from '../../ports/log-store.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 
 export interface AttemptNotes {
-  /** How often it was begun by others. */
+  /** Returns how many attempts earlier owners have started. */
   before(entry: StoredEntry): Promise<number>
-  /** Before the handler is called. */
+  /** Records an attempt. Call it before the handler. */
   write(entry: StoredEntry, attempt: number): Promise<void>
 }
 

@@ -1,7 +1,6 @@
 /**
- * Commits the checkpoint of one partition behind its handlers, at most every 25 ms and together with those of all others of
- * this process: no message waits for the commit of the one before, and few round trips are made. What a process had
- * done since then is done again if it dies.
+ * Commits a partition's checkpoint in the background, at most every 25 ms and in the same tick as the consumer's other
+ * partitions. Messages do not wait for commits, and those handled since the last one are repeated after a crash.
  */
 
 import type { Partition, Position } from '../../ports/log-store.ts'
@@ -11,13 +10,16 @@ import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 
 export interface CheckpointCommits {
-  /** All up to this position has had its effect. */
+  /** Records that all entries up to this position are handled. */
   done(position: Position): void
   /** Commits at once. Resolves when the last one is stored, or the partition is lost. Never rejects. */
   flushed(): Promise<void>
 }
 
-/** Calls back at the next moment that is common to all. @returns changes its mind. */
+/**
+ * Runs the callback at the next shared tick.
+ * @returns a function that cancels it.
+ */
 export type CommitPace = (callback: () => void) => () => void
 
 const everyMs = 25

@@ -27,7 +27,7 @@ export interface GroupDefinition<Payload> extends GroupOptions {
 }
 
 export interface DeadQueue<Payload> {
-  /** Stores it; a repeat within ten minutes is stored once. */
+  /** Dead-letters an entry. A repeat within ten minutes is stored once. */
   bury(entry: StoredEntry, reason: string, attempts: number): Promise<void>
   consume(handler: Handler<Payload>, options: ConsumeOptions): Running
   letters(page?: Page): AsyncIterable<DeadLetter>

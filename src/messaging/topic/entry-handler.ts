@@ -1,6 +1,6 @@
 /**
- * Handles one message of a partition in place: attempt after attempt, until the handler returns or the message is given
- * up. The rest of the partition waits, which keeps the order.
+ * Handles one message of a partition, and retries it until it succeeds or is dead-lettered. The rest of the partition waits,
+ * which preserves the order.
  */
 
 import type { StoredEntry } from '../../ports/log-store.ts'
@@ -20,13 +20,16 @@ export interface EntryHandling<Payload> {
   readonly free: Slots
   readonly guard: AttemptGuard
   readonly notes: AttemptNotes
-  /** Asks a store until it answers. `undefined`: the partition was revoked meanwhile. */
+  /**
+   * Retries a store call until it succeeds.
+   * @returns `undefined` if the partition is revoked first.
+   */
   persist<Answer>(ask: () => Promise<Answer>): Promise<Answer | undefined>
   readonly revoked: AbortSignal
   readonly lost: AbortSignal
 }
 
-/** @returns `false`: it was not finished, and the partition is to be given back. */
+/** @returns `false` if the entry is unfinished, and the partition must be released. */
 export type HandleEntry = (entry: StoredEntry, isFirst: boolean) => Promise<boolean>
 
 export function entryHandler<Payload>(handling: EntryHandling<Payload>): HandleEntry {
@@ -45,7 +48,7 @@ export function entryHandler<Payload>(handling: EntryHandling<Payload>): HandleE
     return guard.wait(call, work(call))
   }
 
-  /** @returns `revoked`: it waited for a slot or for its turn until the partition was wanted elsewhere. */
+  /** @returns `revoked` if the partition was revoked before the handler could start. */
   async function inSlot(entry: StoredEntry, attempt: number): Promise<CallResult | 'revoked'> {
     await free.take()
     try {
@@ -57,7 +60,7 @@ export function entryHandler<Payload>(handling: EntryHandling<Payload>): HandleE
     }
   }
 
-  /** Takes the note back: otherwise rebalances alone would make a dead letter of a message that waits for a slot. */
+  /** Uncounts an attempt that never started. Otherwise rebalances alone could dead-letter a message that waits for a slot. */
   async function notBegun(entry: StoredEntry, attempt: number, isNoted: boolean): Promise<false> {
     // If that fails, the message has one attempt less, as after a crash.
     if (isNoted && !lost.aborted)

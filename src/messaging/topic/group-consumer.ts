@@ -1,5 +1,5 @@
 /**
- * The consumer of a group: a member of it from `start()` until `stop()`, which works on each partition that it is given.
+ * A member of a consumer group. From `start()` until `stop()`, it works on each partition that is assigned to it.
  */
 
 import { requireInteger } from '../../ports/arguments.ts'
@@ -16,7 +16,7 @@ import { partitionWorker } from './partition-worker.ts'
 const openPause = { baseMs: 200, capMs: 60_000, jitter: 'equal' } as const
 /** How long the last checkpoints may take when the consumer stops. What they miss is handled again elsewhere. */
 const lastCommitsMs = 2_000
-/** How long `node.start()` waits until a group that begins at the end has begun. */
+/** How long `node.start()` waits for a consumer with `start: 'newest'` to join its group. */
 const joinedMs = 5_000
 /** How long a consumer that cannot read a message stays out of its group, and how often it checks that others remain. */
 const absence = { durationMs: 60_000, checkEveryMs: 5_000 } as const

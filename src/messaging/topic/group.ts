@@ -1,6 +1,6 @@
 /**
- * A group of a topic (consumer group): its processes share the partitions, and each goes on where the last one was.
- * What it gives up is kept in a queue of its own.
+ * A topic's consumer group. Its processes share the partitions, and resume from the group's checkpoints. Its dead letters are
+ * kept in a queue.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'

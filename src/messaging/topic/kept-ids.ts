@@ -8,17 +8,17 @@ import type { HandledIds } from './handled-ids.ts'
 
 export interface KnownIds {
   readonly ids: HandledIds
-  /** Of the last entry that they cover. */
+  /** The position of the last entry that the ids cover. */
   readonly position: Position
 }
 
 export interface KeptIds {
   keep(partition: number, known: KnownIds): void
-  /** Removes them. */
+  /** Removes and returns the ids of a partition. */
   take(partition: number): KnownIds | undefined
 }
 
-/** @param stopped drops all. */
+/** @param stopped clears the cache when it aborts. */
 export function keptIds(timers: Timers, keptMs: number, stopped: AbortSignal): KeptIds {
   const kept = new Map<number, { readonly known: KnownIds; readonly timer: Timer }>()
   function take(partition: number): KnownIds | undefined {

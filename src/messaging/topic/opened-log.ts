@@ -1,5 +1,5 @@
 /**
- * Lazy opening of a topic's log: it is declared when somebody first needs it, and tried again if that fails.
+ * Declares a topic's log on first use, and again after a failure.
  */
 
 import { outcomeOf } from '../../errors.ts'
@@ -11,7 +11,7 @@ export interface OpenedLog {
   readonly node: HoldfastNode
   readonly name: string
   open(): Promise<LogStore>
-  /** For `node.start()`: says what can never work. A store that is only busy is left to those who need it. */
+  /** For `node.start()`. It throws on permanent errors, and leaves a failed declaration to be retried on use. */
   start(): Promise<void>
 }
 
@@ -23,7 +23,7 @@ export function openedLog(
   async function openNow(): Promise<LogStore> {
     const store = await node.port('logs')
     await node.nameClaims?.claim('topic', name)
-    // Who names nothing leaves the settings of others as they are.
+    // Omitted settings keep their stored values.
     const shape = await store.declare(name, {
       ...(retainMs === undefined ? {} : { retainMs }),
       ...(partitions === undefined ? {} : { partitions }),

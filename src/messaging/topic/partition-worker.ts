@@ -1,6 +1,6 @@
 /**
- * Works on one partition: one message after the other, each until it is done or given up, and the checkpoint behind
- * them. Partitions run in parallel, as far as `concurrency` allows.
+ * Processes each partition's messages sequentially, and commits the checkpoint behind them. Partitions run concurrently, up to
+ * `concurrency`.
  */
 
 import type { LogPage, LogStore, Partition, StoredEntry } from '../../ports/log-store.ts'
@@ -19,7 +19,7 @@ import { slots } from './slots.ts'
 
 export interface PartitionWorker {
   work(part: Partition): Promise<void>
-  /** Numbers of those that it works on now. */
+  /** Returns the partitions that are currently assigned. */
   partitions(): readonly number[]
 }
 
@@ -97,7 +97,7 @@ export function partitionWorker<Payload>(
       )
       return handled !== undefined
     }
-    /** @returns `false`: the partition is to be given back. */
+    /** @returns `false` if the partition must be released. */
     async function take(entry: StoredEntry, isFirst: boolean): Promise<boolean> {
       if (handled?.isRepeat(entry) === 'unsure' && !(await begin(entry, 2))) return false
       if (handled?.isRepeat(entry)) observer.count('topicRepeated', { group: label })
@@ -123,7 +123,7 @@ export function partitionWorker<Payload>(
         for (const entry of page?.entries ?? []) {
           if (revoked.aborted || (isFirst && !(await resume(entry)))) break
           if (!(await take(entry, isFirst))) return
-          // Should the next one kill the process, this one must not be taken for it.
+          // Commit now, so that this message is not blamed if the next one crashes the process.
           if (isFirst) await commits.flushed()
           isFirst = false
         }

@@ -1,8 +1,7 @@
 /**
- * Slots (a counting semaphore within the process): so many handlers run at the same time, and who waits comes in turn.
+ * An in-process FIFO semaphore that limits the number of concurrent handlers.
  */
 export interface Slots {
-  /** Resolves when there is one. */
   take(): Promise<void>
   give(): void
 }

@@ -1,6 +1,5 @@
 /**
- * The sending side of a topic: messages reach the log in the order of the calls, those of one turn of the event loop
- * together.
+ * The sending side of a topic. It preserves call order, and the store batches the messages of one tick.
  */
 
 import { errorMessage } from '../../errors/describe-error.ts'
@@ -65,10 +64,10 @@ export function topicSender<Payload>(
   const labels = { topic: name }
   const sendSubject = `send() of topic "${name}"`
   const listedSubject = `a message in sendAll() of topic "${name}"`
-  /** Resolves when all who called before have reached the log. */
+  /** Resolves when all earlier messages have been passed to the store. */
   let line: Promise<void> = Promise.resolve()
 
-  /** Some wait for their schema or for the store, and are not overtaken. */
+  /** Appends in call order, even if a message has to wait for its schema or for the store to open. */
   async function append(body: Body | Promise<Body>, id: string, given: EntryOptions, span: Span) {
     const options = copyOf(given)
     const before = line
@@ -81,7 +80,7 @@ export function topicSender<Payload>(
       const [checked, store] = await Promise.all([body, log.open(), before])
       stored = store.append(name, entryOf(checked, id, options, span))
     } finally {
-      // Not before those in front, also if this one failed early.
+      // Even after an early failure, the next message must wait for the previous ones.
       void before.then(pass)
     }
     await stored

@@ -1,12 +1,10 @@
 /**
- * A topic (publish/subscribe over a log) gives each message to every group, and within a group to one process at a
- * time. It forgets a message when its time is over, not when somebody is done with it: a group can begin late, or
- * read again.
+ * Publish/subscribe over a log. Every group gets each message, and one process of the group handles it. Messages are kept
+ * until their retention ends, so a group can start late or replay.
  *
- * Promised: once `send` resolves, each group handles the message at least once, in the order sent for each `key`;
- * the place where a group goes on moves only after a handler has returned.
- * Not promised: exactly one call. A process can die between its effect and the checkpoint, so make the effect
- * idempotent by the delivery's `id`.
+ * Guaranteed: once `send` resolves, each group handles the message at least once, in send order for each `key`. The checkpoint
+ * advances only after the handler has returned. Not guaranteed: exactly-once delivery. A process can crash between its effect
+ * and the checkpoint, so make the effect idempotent by the delivery's `id`.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'

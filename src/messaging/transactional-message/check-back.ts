@@ -1,6 +1,6 @@
 /**
- * The check-back of half messages: once a sender has had its time, any process finds out what became of its work, and
- * sends the message or drops it. The evidence is a commit marker in SQL, or the answer of the user's function.
+ * The check-back of half messages. After the sender's timeout, any process determines the outcome of its work, and sends or
+ * drops the message. The evidence is a commit marker in SQL, or the result of the user's function.
  */
 import { errorFields, errorText } from '../../errors/describe-error.ts'
 import { isHoldfastError, isRefusal, outcomeOf, UnavailableError } from '../../errors.ts'
@@ -13,9 +13,9 @@ import type { Destination } from '../outbox/destination.ts'
 import { sendStored } from '../outbox/stored-message.ts'
 import type { LocalOutcome } from './evidence.ts'
 
-/** As it is stored. */
+/** The stored state of a half message. */
 export interface HalfState {
-  /** The message's own; one id may have several half messages, one for each attempt to send. */
+  /** The message id. Each call of `send` with this id stores another half message. */
   readonly id: string
   /** Payload and options, as in an outbox. */
   readonly message: string
@@ -35,7 +35,7 @@ export interface HalfState {
 export interface SenderContext {
   readonly node: HoldfastNode
   readonly name: string
-  /** Of the keys of the half messages that this sender stores. */
+  /** The key prefix of this sender's half messages. */
   readonly prefix: string
   readonly to: Destination<unknown>
   readonly timeoutMs: number
@@ -64,7 +64,7 @@ export interface HalfSender<Message = unknown> extends Evidence {
   send(state: HalfState, work: (message: Message) => unknown): Promise<void>
 }
 
-/** Each may wait for a transaction that is about to commit, on a connection that the user's own work needs, too. */
+/** Kept low, because each check may block on an open transaction while it holds one of the user's connections. */
 const inFlightMax = 4
 const pauseAfterFailure = { baseMs: 1_000, capMs: 600_000, jitter: 'equal' } as const
 /** How long a due message is left to a process that has its evidence, during a rolling deploy. */
@@ -205,7 +205,7 @@ function unclaimedTracker({ runtime }: HoldfastNode): (state: HalfState, epoch: 
   }
 }
 
-/** Its destination will not take it later either. One that is not defined here may be known to others. */
+/** A `configuration` error is not permanent, because another process may define the destination. */
 function isFinal(error: unknown): boolean {
   if (isHoldfastError(error) && error.code === 'configuration') return false
   return isRefusal(error) || outcomeOf(error) === 'invalid'

@@ -1,6 +1,6 @@
 /**
- * Evidence of the local transaction: a row beside the user's data that says whether it has committed. The check-back
- * reads it, and where there is none it writes the contrary: then a transaction that is late cannot commit any more.
+ * A commit marker is a row that the user's transaction writes, so it exists only if that commits. If the check-back finds
+ * none, it writes a tombstone in its place, which prevents a late commit.
  */
 
 import { OutcomeUnknownError } from '../../errors.ts'
@@ -72,9 +72,9 @@ export interface HalfId {
 }
 
 /**
- * For the user's transaction.
- * @param identity of the database that the check-back reads: in any other one nothing is written.
- * @returns `elsewhere`: this is another database. `rolled-back`: the check-back was faster.
+ * Writes the marker in the user's transaction.
+ * @param identity the id of the database that the check-back reads. In any other, nothing is written.
+ * @returns `elsewhere` in another database, and `rolled-back` if the check-back came first.
  */
 export function* committing(
   dialect: SqlDialect,
@@ -88,8 +88,8 @@ export function* committing(
 }
 
 /**
- * What has become of the local transaction. Nothing else can become of it from now on.
- * @throws as `DatabaseStore.run`: it is not known yet. A transaction that is about to commit is waited for.
+ * Returns the outcome of the local transaction, and makes it final. It waits for a transaction that is about to commit.
+ * @throws the errors of `DatabaseStore.run`, after which the outcome is still undecided.
  */
 export async function localOutcome(
   database: DatabaseStore,
@@ -102,7 +102,7 @@ export async function localOutcome(
   const values = [id.sender, id.half, 'rolled-back', at]
   const tombstone = insertOnce(dialect, 'VALUES (?, ?, ?, ?)', values)
   if (isInserted(dialect, await database.run(tombstone))) {
-    // Each new one takes the oldest along, so that the table does not grow.
+    // Each new tombstone deletes the expired ones, so that the table does not grow.
     await database.run(forgetLate(id.sender, at - lateMs))
     return 'rolled-back'
   }
@@ -113,7 +113,7 @@ export async function localOutcome(
   )
 }
 
-/** Once the message is sent and its decision is settled. */
+/** Run it only after the message is sent and its decision is settled. */
 export function forget({ sender, half }: HalfId): PartStatement {
   return {
     text: 'DELETE FROM holdfast_half_message WHERE sender = ? AND half = ?',

@@ -57,7 +57,7 @@ export interface CheckBackSettings {
 }
 
 const checkTimeoutMaxMs = 30_000
-/** Work that takes this many times `timeoutMs` is taken for hung, and no longer postpones the check. */
+/** Work that takes this many times `timeoutMs` counts as hung, and no longer postpones the check. */
 const timeoutsMax = 10
 
 export function functionSender(

@@ -49,17 +49,17 @@ export async function markerSender(
   const identity = await databaseIdentity(node, database, stopping)
   const nowMs = (): number => Math.round(runtime.clock.wallMs())
 
-  /** @throws what the database says: it is not known yet. */
+  /** @throws the database's error, after which the outcome is still undecided. */
   const outcomeOfLocal = (half: string): Promise<LocalOutcome> =>
     localOutcome(database, { sender, half }, nowMs())
 
-  /** Only once the decision is settled: until then others may have to read it. */
+  /** Call it only after the decision is settled, because other processes may need the marker until then. */
   async function forgetEvidence(half: string): Promise<void> {
-    // A row that stays takes room, and nothing else.
+    // A leftover row only takes up space.
     await database.run(forget({ sender, half })).catch(() => {})
   }
 
-  /** What the check-back would do later. Never rejects: what is left undone is left to it. */
+  /** Sends or drops the message without waiting for the check-back. It never rejects, because the check-back finishes the rest. */
   async function conclude(
     half: string,
     state: HalfState,

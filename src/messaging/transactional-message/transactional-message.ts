@@ -1,10 +1,10 @@
 /**
- * Transactional messages: half messages with check-back. The message is stored unseen before your local work begins, and
- * sent if and only if that commits, though the process dies in between. The evidence is a commit marker in your SQL
- * transaction, or the answer of your `checkBack` function.
+ * Transactional messages, also known as half messages with a check-back. The message is stored invisibly before the local work
+ * begins, and is sent if and only if that commits, even across a crash. The evidence is a commit marker in the SQL
+ * transaction, or the result of a `checkBack` function.
  *
- * Not promised: only one delivery. Let handlers take effect once by `id`, as with every queue. And no order: that is what
- * an outbox is for, which also needs fewer writes. Take this one if your database should not hold the messages.
+ * Delivery is at least once and unordered. An outbox preserves order and needs fewer writes, but keeps the payloads in the
+ * user's database.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
@@ -208,7 +208,7 @@ function checkBackSettings(
   return { checkBack, checksMax, checkIntervalMs }
 }
 
-/** What sees it to its end needs no longer memory: each half message has a key of its own. */
+/** A short retention is enough, because the key of a half message is never reused. */
 const retainMs = 60_000
 const noMarker =
   'its commit marker is in the table holdfast_half_message of a database that no running process checks'

@@ -1,5 +1,6 @@
 /**
- * One delivery attempt of a webhook: resolve, check the address, sign, ask. Only the status of the answer counts.
+ * One delivery attempt of a webhook: resolves the host, checks the address, signs the request and sends it. The response body
+ * is ignored.
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import { outcomeOf } from '../../errors.ts'
@@ -8,10 +9,10 @@ import { reachableAddresses } from './public-address.ts'
 import type { Attempted } from './schedule.ts'
 import { signedHeaders } from './signature.ts'
 
-/** For name servers, and for each connection with its answer. Standard Webhooks recommends 15 to 30 seconds. */
+/** The response timeout applies to each address. Standard Webhooks recommends 15 to 30 seconds. */
 const resolveMs = 5_000
 const answerMs = 15_000
-/** Of the addresses that a name has, so many are tried in one attempt. */
+/** The maximum number of a host's addresses that one attempt tries. */
 const addressesMax = 3
 
 export interface DeliveryOptions {
@@ -23,7 +24,7 @@ export interface Delivery {
   readonly id: string
   readonly to: string
   readonly body: string
-  /** The receiver is a stranger, so it gets no `tracestate`. */
+  /** The receiver is a third party, so it gets no `tracestate`. */
   readonly traceparent: string | undefined
   readonly signal: AbortSignal
 }
@@ -50,7 +51,7 @@ export async function deliver(
         return await network.request({ ...request, timeoutMs: answerMs, signal })
       } catch (error) {
         failure = error
-        // It may have been heard: then not a second time at once.
+        // If the request may have arrived, do not repeat it on the next address.
         if (outcomeOf(error) !== 'not-applied' || signal.aborted) break
       }
     }

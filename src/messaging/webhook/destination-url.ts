@@ -1,5 +1,5 @@
 /**
- * Arguments of a webhook that strangers may have chosen: its URL, its id, and the private addresses it may reach.
+ * Validates the arguments of a webhook, which may be untrusted: its URL, its id, and the allow list of private addresses.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireList, requireText, shownValue } from '../../ports/arguments.ts'
@@ -8,7 +8,10 @@ import { literalAddress, mayReach } from './public-address.ts'
 const urlLengthMax = 2_048
 const addressForm = /^(\d{1,3}(\.\d{1,3}){3}|\[[\da-f:]+\]):\d{1,5}$/
 
-/** What can be known without a name server. @throws {InvalidArgumentError} */
+/**
+ * Makes the checks that need no DNS lookup.
+ * @throws {InvalidArgumentError}
+ */
 export function requireUrl(to: string, allow: readonly string[]): void {
   requireText('to', to, urlLengthMax)
   const url = URL.canParse(to) ? new URL(to) : undefined
@@ -29,7 +32,10 @@ export function requireUrl(to: string, allow: readonly string[]): void {
   )
 }
 
-/** It travels in a header, and full stops part what is signed. @throws {InvalidArgumentError} */
+/**
+ * The id is sent in a header, and full stops separate the signed fields.
+ * @throws {InvalidArgumentError}
+ */
 export function requireWebhookId(id: string): void {
   requireText('id', id, 200)
   if (/^[!-~]+$/.test(id) && !id.includes('.')) return
@@ -38,7 +44,10 @@ export function requireWebhookId(id: string): void {
   )
 }
 
-/** It begins the keys of records, where a slash ends it. @throws {InvalidArgumentError} */
+/**
+ * The name is a prefix of record keys, in which a slash is the separator.
+ * @throws {InvalidArgumentError}
+ */
 export function requireKeyName(subject: string, name: string): void {
   requireText(subject, name, 100)
   if (!name.includes('/')) return

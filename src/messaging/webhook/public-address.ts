@@ -1,9 +1,9 @@
 /**
- * Guard against server-side request forgery: which addresses a webhook may reach. Users name its URL, so it must not
- * lead into the sender's own network, whatever name servers say, and say the next time.
+ * Guards against server-side request forgery. Users supply webhook URLs, so a request must not reach the sender's own network,
+ * even through DNS rebinding.
  *
- * After the registries of special-purpose addresses (IANA, RFC 6890). IPv6 is allowed by what is global, not refused by
- * what is private: so no address that has an IPv4 one inside it gets through.
+ * The ranges follow IANA's special-purpose address registries (RFC 6890). IPv6 uses an allow list of global ranges, so that no
+ * address with an embedded IPv4 address passes.
  */
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
 import type { ConnectOptions, Network } from '../../runtime/network.ts'
@@ -12,9 +12,9 @@ import type { ConnectOptions, Network } from '../../runtime/network.ts'
 const specialNetworks: readonly (readonly [string, number])[] = [
   ['0.0.0.0', 8],
   ['10.0.0.0', 8],
-  ['100.64.0.0', 10], // behind a provider's address translation
+  ['100.64.0.0', 10], // carrier-grade NAT
   ['127.0.0.0', 8],
-  ['169.254.0.0', 16], // link-local: here clouds give out credentials
+  ['169.254.0.0', 16], // link-local, including cloud metadata services
   ['172.16.0.0', 12],
   ['192.0.0.0', 24],
   ['192.0.2.0', 24],
@@ -48,7 +48,7 @@ function bitsOf(address: string): number | undefined {
 }
 
 function isGlobalIpv6(address: string): boolean {
-  // The zones of link-local addresses, and what is no address.
+  // Rejects zone ids of link-local addresses, and malformed input.
   if (!/^[\da-f:.]+$/i.test(address)) return false
   const [first = 0, second = 0] = address
     .split(':')
@@ -61,7 +61,7 @@ function isGlobalIpv6(address: string): boolean {
   return isUnicast && !isSpecial
 }
 
-/** IPv6 without its brackets; `undefined`: it is a name. `URL` has brought all ways to write IPv4 to one. */
+/** Returns the URL's IP address without brackets, or `undefined` for a host name. `URL` has already normalized IPv4 notations. */
 export function literalAddress({ hostname }: URL): string | undefined {
   if (hostname.startsWith('[')) return hostname.slice(1, -1)
   return /^[\d.]+$/.test(hostname) ? hostname : undefined
@@ -75,15 +75,14 @@ export function portOf({ port, protocol }: URL): string {
 export function mayReach(url: URL, address: string, allow: readonly string[]): boolean {
   const host = address.includes(':') ? `[${address}]` : address
   if (allow.includes(`${host}:${portOf(url)}`)) return true
-  // In plain text only where the operator has said so.
+  // Plain HTTP is permitted only for addresses in `allow`.
   return url.protocol === 'https:' && isPublic(address)
 }
 
 /**
- * Where the URL leads now, as far as a webhook may follow. Connect to these very addresses: a second answer of the name
- * server may be another.
- * @throws {InvalidArgumentError} only to private addresses.
- * @throws {UnavailableError} there is no such name, or no name server could say.
+ * Resolves the URL to the addresses that a webhook may reach. Connect to exactly these, because a second lookup may differ.
+ * @throws {InvalidArgumentError} all its addresses are private.
+ * @throws {UnavailableError} the name does not exist, or the lookup failed.
  */
 export async function reachableAddresses(
   network: Pick<Network, 'resolve'>,

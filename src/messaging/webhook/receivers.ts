@@ -1,16 +1,16 @@
 /**
- * Bulkhead and circuit breaker for each receiver: one that is slow or silent takes few places, so the others do not wait
- * for it. What finds no place is given a later turn, and these turns lie apart.
+ * A bulkhead and a circuit breaker for each receiver. A slow or unresponsive receiver gets few slots, so that it cannot delay
+ * the others. Webhooks that find no slot are rescheduled at staggered times.
  */
 import type { Clock } from '../../runtime/clock.ts'
 
-/** At a time in this process: all webhooks of one name, and those of them to one receiver. */
+/** The concurrency limit in this process for all webhooks of one name. The next two apply to each receiver. */
 export const inFlightMax = 64
 const quickMax = 48
 const slowMax = 4
 /** A receiver that takes longer is slow. */
 const quickMs = 1_000
-/** Without an answer, in a row: then only one attempt at a time goes out, after a pause. */
+/** After this many consecutive attempts without a response the circuit opens, and one attempt goes out after each pause. */
 const silentMax = 5
 const pauseMinMs = 10_000
 const pauseMaxMs = 600_000
@@ -23,12 +23,12 @@ interface Receiver {
   pausedUntilMs: number
   /** How long the last attempt took. */
   tookMs: number
-  /** The last turn that was given away. */
+  /** The latest time to which a webhook was rescheduled. */
   turnAtMs: number
 }
 
 export interface Receivers {
-  /** 0: go ahead, and call `left` after it. Else how long to wait for a turn. */
+  /** Returns 0 if a slot was acquired, which must then be released. Otherwise it returns how long to wait. */
   enter(host: string): number
   left(host: string, attempt: { readonly hasAnswered: boolean; readonly tookMs: number }): void
 }
@@ -41,7 +41,7 @@ function placesOf({ silent, tookMs }: Receiver): number {
 export function receivers(clock: Pick<Clock, 'monotonicMs'>): Receivers {
   const all = new Map<string, Receiver>()
 
-  /** The oldest without an attempt in flight. What is forgotten is only that it was silent. */
+  /** Evicts the oldest receiver with no attempt in flight, which only resets its circuit breaker. */
   function forgetOne(): void {
     for (const [host, { inFlight }] of all) {
       if (inFlight > 0) continue
@@ -68,11 +68,11 @@ export function receivers(clock: Pick<Clock, 'monotonicMs'>): Receivers {
         receiver.inFlight += 1
         return 0
       }
-      // As far apart as places become free.
+      // Space the retries at the rate at which slots become free.
       const turnMs = Math.max(10, receiver.tookMs / places)
       const fromMs = Math.max(receiver.pausedUntilMs, nowMs)
       const nextMs = Math.max(receiver.turnAtMs, fromMs) + turnMs
-      // However many wait, none waits for long: the receiver may be back.
+      // Cap the wait whatever the backlog, because the receiver may recover.
       receiver.turnAtMs = nextMs <= nowMs + pauseMaxMs ? nextMs : fromMs + turnMs
       return Math.ceil(receiver.turnAtMs - nowMs)
     },

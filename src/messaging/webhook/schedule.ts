@@ -1,22 +1,22 @@
 /**
- * The retry schedule of webhooks: seconds, then hours, then days, since most receivers are back soon and some only
- * after a weekend. What an attempt leads to is decided here, without time or chance of its own.
+ * The retry schedule of webhooks, as a pure function. Delays grow from seconds to days, because most receivers recover soon
+ * and some only after a weekend.
  */
 import type { TraceHeaders } from '../../observability/tracing/propagation.ts'
 import type { HttpAnswer } from '../../runtime/network.ts'
 
-/** As it is stored. Moments are wall clocks: a schedule spans processes. */
+/** The stored state of a webhook. Its times are wall-clock times, because a schedule spans processes. */
 export interface WebhookState extends TraceHeaders {
   readonly to: string
   /** The very text that is signed and sent. */
   readonly body: string
   /** When it was sent or last redriven: its time limit counts from here. */
   readonly sinceMs: number
-  /** Since then. */
+  /** The failures since `sinceMs`. */
   readonly failures: number
-  /** All together. */
+  /** The total number of attempts. */
   readonly attempts: number
-  /** Status of the last answer. */
+  /** The HTTP status of the last response. */
   readonly answer?: number
   /** Why it was given up. It waits for an operator. */
   readonly reason?: string
@@ -51,7 +51,7 @@ const pausesMs = [
 ]
 const pauseMaxMs = 24 * hourMs
 
-/** @param spread from 0 to 1: those that failed together do not come back together. */
+/** @param spread jitter from 0 to 1, so that webhooks that failed together are not retried together. */
 export function verdictOf(
   before: WebhookState,
   attempted: Attempted,
@@ -70,7 +70,7 @@ export function verdictOf(
   function failed(state: WebhookState, reason: string, afterS = 0): Verdict {
     const planned = pausesMs[state.failures] ?? pauseMaxMs
     const asked = Math.min(Math.max(planned, afterS * secondMs), pauseMaxMs)
-    // Only ever later than planned: who is sick gets air.
+    // Jitter only lengthens the delay, to give a failing receiver time to recover.
     const pauseMs = Math.round(asked * (1 + 0.1 * spread))
     if (nowMs + pauseMs > state.sinceMs + timeoutMs) return givenUp(state, reason)
     return { kind: 'again', state: { ...state, failures: state.failures + 1 }, pauseMs, reason }
@@ -83,7 +83,7 @@ const givenUp = (state: WebhookState, reason: string): Verdict => ({
   reason,
 })
 
-/** As new, but for what was counted. */
+/** Restarts the schedule, and keeps the attempt count and the history. */
 export function redriven({ reason: _, ...state }: WebhookState, nowMs: number): WebhookState {
   return { ...state, sinceMs: nowMs, failures: 0 }
 }

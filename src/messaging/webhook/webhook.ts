@@ -1,11 +1,9 @@
 /**
- * Webhooks: notifications over HTTP to receivers that you do not run, signed after Standard Webhooks, and tried again for
- * days.
+ * Outgoing webhooks: HTTP notifications to third parties, signed according to Standard Webhooks and retried for days.
  *
- * Promised: what `send` has stored is tried until the receiver answers 2xx or its time is over, whoever dies; it never
- * goes to a private address, and never follows a redirect.
- * Not promised: order, and only one delivery. An answer can be lost, so receivers let each `id` take effect once. And a
- * receiver may never come back: then the webhook is given up, and waits 30 days for `redrive`.
+ * Guaranteed: a stored webhook is retried, across crashes, until the receiver responds with 2xx or `timeoutMs` passes. It
+ * never goes to a private address outside `allow`, and never follows a redirect. Not guaranteed: order, or exactly-once
+ * delivery, so receivers must deduplicate by `id`. A webhook that is given up waits 30 days for `redrive`.
  */
 
 import { KeyReusedError } from '../../errors.ts'

@@ -1,6 +1,6 @@
 /**
- * The worker behind webhooks: a kind of decision that is tried when it is due, put off after a failure, and settled once
- * the receiver has it. See `schedule.ts` for what an attempt leads to.
+ * The webhook worker. Each webhook is a decision that is attempted when due, rescheduled after a failure, and settled on
+ * delivery. `schedule.ts` has the retry policy.
  */
 import { childSpanOptions } from '../../observability/tracing/propagation.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -16,9 +16,9 @@ export type WebhookEnd = 'delivered' | 'given-up'
 export type WebhookKind = DecisionKind<WebhookState, WebhookEnd>
 type Own = Ownership<WebhookState, WebhookEnd>
 
-/** After the death of a process another one goes on. */
+/** How long after a crash another process takes over. */
 const ttlMs = 10_000
-/** So long a webhook that was given up waits for an operator. */
+/** How long a webhook that was given up can be redriven. */
 const givenUpMs = 30 * 86_400_000
 
 const historyMax = 12
@@ -78,7 +78,7 @@ export function webhookKind(node: HoldfastNode, plan: WebhookPlan): WebhookKind 
     }
   }
 
-  /** It found no place. Whose time is over while the receiver is silent will find none later either. */
+  /** Reschedules a webhook that found no free slot, or gives it up if its time limit has passed. */
   async function putOff(own: Own, state: WebhookState, waitMs: number): Promise<void> {
     const reason = 'the receiver has not answered for too long'
     if (clock.wallMs() > state.sinceMs + timeoutMs) return giveUp(own, { ...state, reason }, reason)
@@ -129,7 +129,7 @@ export function webhookKind(node: HoldfastNode, plan: WebhookPlan): WebhookKind 
     async work(own) {
       const isRedriven = own.requests.some(({ id }) => id === redriveRequest)
       const state = isRedriven ? redriven(own.state, clock.wallMs()) : own.state
-      // Nobody has asked for it in all the time.
+      // It was given up, and its retention has ended without a redrive.
       if (state.reason !== undefined) return void (await own.settle('given-up', state))
       const { host } = new URL(state.to)
       const waitMs = places.enter(host)
@@ -138,7 +138,7 @@ export function webhookKind(node: HoldfastNode, plan: WebhookPlan): WebhookKind 
       const attempted = await attempt(own, state)
       const tookMs = clock.monotonicMs() - sentAtMs
       places.left(host, { hasAnswered: 'status' in attempted, tookMs })
-      // Cut short by a process that stops, or lost: it is tried again from its record.
+      // After a shutdown or a lost ownership, the next owner repeats the attempt.
       if (own.stopped === undefined) await conclude(own, state, attempted)
     },
   }

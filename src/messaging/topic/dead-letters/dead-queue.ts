@@ -1,7 +1,7 @@
 /**
- * The dead letters of a group, in the queue `TOPIC.GROUP.dead`. A message that comes there for the first time is refused
- * with the reason for which the group gave it up, which makes it a dead letter of that queue. Only one that an operator
- * has put back goes to the handler: a record says so.
+ * The dead letters of a consumer group, kept in the queue `TOPIC.GROUP.dead`. On its first delivery from that queue, a message
+ * is refused with the group's failure reason, which dead-letters it there. It reaches the handler only after a redrive, which
+ * a record marks.
  */
 
 import { FormatTooNewError, isRefusal } from '../../../errors.ts'
@@ -22,14 +22,14 @@ const attemptsHeader = 'group-attempts'
 /** The key, on engines whose queues refuse one. */
 const keyCopy = 'group-key'
 const versionCopy = 'group-version'
-/** What else the message had: see `originals.ts`. */
+/** Holds the rest of the original message. See `originals.ts`. */
 const originalHeader = 'group-original'
-/** As the version of a letter that has only the beginning of its body, so that release 0.2 leaves it alone. */
+/** The version of a dead letter whose body is truncated, so that release 0.2 does not handle it. */
 const shortened = 'shortened'
 const letterHeaders = new Set([reasonHeader, attemptsHeader, keyCopy, versionCopy, originalHeader])
 const bodyLengthMax = 262_144
 const traceLengthMax = 600
-/** Records of those that were put back. Kept for as long as a handler may still fail on them. */
+/** The markers of redriven messages. They are kept for as long as a handler may still be retrying. */
 const space = 'topic-redriven'
 const releasedMs = 30 * 86_400_000
 
@@ -40,7 +40,7 @@ type Restored = Omit<Letter, 'payload'> & { readonly body: string }
 export async function releaseLetter(node: HoldfastNode, label: string, id: string): Promise<void> {
   const records = await node.port('records')
   const write = { space, key: `${label}/${id}`, value: '1', expiresInMs: releasedMs }
-  // On conflict it is released already.
+  // A conflict means that it is already marked.
   await records.put({ ...write, expected: 'absent' })
 }
 

@@ -21,7 +21,7 @@ export interface Originals {
   store(id: string, position: string, original: Original): Promise<string>
   /** @throws {CorruptDataError} its records are gone. */
   load(id: string, header: string): Promise<Original>
-  /** Once the letter is handled. The records stay for a while, because it may be delivered again. */
+  /** Call it once the message is handled. The records stay for a while, because it may be redelivered. */
   expire(id: string, header: string): Promise<void>
 }
 
@@ -39,7 +39,7 @@ export function originals(node: HoldfastNode, label: string): Originals {
   async function write(key: string, value: string): Promise<void> {
     const records = await node.port('records')
     while ((await records.put({ space, key, value, expected: 'absent' })) === undefined) {
-      // It was buried before, and that copy may be about to expire.
+      // The message was dead-lettered before, and that record may be about to expire.
       const found = await records.get(space, key)
       if (found) await records.put({ space, key, expected: found.version, expiresInMs: 0 })
     }
