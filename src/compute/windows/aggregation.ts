@@ -9,7 +9,7 @@
 import { crashGuard } from '../../data/event-sourcing/crash-guard.ts'
 import { type ClosedError, InvalidArgumentError, outcomeOf } from '../../errors.ts'
 import type { Group } from '../../messaging/topic/group.ts'
-import { internalsOf, type Topic, topic } from '../../messaging/topic/topic.ts'
+import { getTopicInternals, type Topic, topic } from '../../messaging/topic/topic.ts'
 import {
   requireInteger,
   requireNode,
@@ -164,7 +164,7 @@ export function aggregation<Event, Value, Result>(
     windowsMax = 1_000_000,
     ttlMs = 10_000,
   } = options
-  const source = internalsOf(`from of ${subject}`, options.from)
+  const source = getTopicInternals(`from of ${subject}`, options.from)
   if ([name, `${name}.late`, `${name}.rejected`].includes(source.log.name)) {
     throw new InvalidArgumentError(
       `from of ${subject} is the topic "${source.log.name}"; expected one that it does not write`,
@@ -183,7 +183,7 @@ export function aggregation<Event, Value, Result>(
     const results = topic(node, name, { schema: resultSchema as Schema<WindowResult<Result>> })
     const late = topic(node, `${name}.late`, { ...source.options, partitions: 1 })
     const rejected = topic<RejectedEvent>(node, `${name}.rejected`, { partitions: 1 })
-    const logOf = (of: Topic<unknown, never>) => internalsOf(subject, of).log
+    const logOf = (of: Topic<unknown, never>) => getTopicInternals(subject, of).log
     const logs = { results: logOf(results), late: logOf(late), rejected: logOf(rejected) }
     const limits = { lateMaxMs, quietMs, windowsMax, ttlMs }
     return {

@@ -11,7 +11,7 @@ import { tool } from '../../coordination/ids/tool.ts'
 import { CancelledError, InvalidArgumentError } from '../../errors.ts'
 import {
   type DatabaseIdentity,
-  databaseIdentity,
+  loadDatabaseIdentity,
 } from '../../messaging/outbox/database-identity.ts'
 import {
   requireInteger,
@@ -99,7 +99,7 @@ export function auditLog(node: HoldfastNode, name: string): AuditLog {
     // In MariaDB, writers that wait for a first insertion deadlock when it rolls back.
     const { head } = await readEnds(database, path)
     if (head.number === 0) await database.run(upsertHead(database.dialect, path))
-    identity = await databaseIdentity(node, database, node.signal, storedIdentity)
+    identity = await loadDatabaseIdentity(node, database, node.signal, storedIdentity)
   }
   return node.part('audit-log', name, {}, () =>
     tool(

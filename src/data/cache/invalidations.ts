@@ -7,14 +7,14 @@ import { ConfigurationError, outcomeOf } from '../../errors.ts'
 import { commitWakes } from '../../messaging/outbox/commit-wakes.ts'
 import {
   type DatabaseIdentity,
-  databaseIdentity,
+  loadDatabaseIdentity,
 } from '../../messaging/outbox/database-identity.ts'
 import {
   deleteRows,
   insertRow,
-  oldestRows,
   outboxSchema,
-  rowOf,
+  parseRow,
+  selectOldest,
 } from '../../messaging/outbox/outbox-table.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
@@ -60,7 +60,9 @@ export function invalidations(
   })
 
   async function relayBatch(database: DatabaseStore): Promise<number> {
-    const rows = (await database.run(oldestRows(path, [], { limit: batchMax }))).rows.map(rowOf)
+    const rows = (await database.run(selectOldest(path, [], { limit: batchMax }))).rows.map(
+      parseRow,
+    )
     if (rows.length === 0) return 0
     await Promise.all(rows.map(({ message, at, id }) => discard?.(message, [at, Number(id)])))
     await drop(rows.map(({ message }) => message))
@@ -92,7 +94,7 @@ export function invalidations(
       try {
         const database = await node.port('database')
         await ensureSchema(node, database, outboxSchema)
-        opened = { database, identity: await databaseIdentity(node, database, over) }
+        opened = { database, identity: await loadDatabaseIdentity(node, database, over) }
         void relayAlways(database)
       } catch (error) {
         if (outcomeOf(error) !== 'invalid') throw error
@@ -118,7 +120,7 @@ export function invalidations(
             throw opened.identity.mismatch(`so ${subject} would have no effect`)
           }
           hasWritten = true
-          commits.written()
+          commits.onWrite()
         },
         node.databaseSchema,
       ),

@@ -85,7 +85,7 @@ export function createTransactionalProducer(core: JobClient): TransactionalProdu
         function* (): TransactionPart<BegunInTransaction> {
           const begun = core.handleAddResult(job, yield* addIn(name, job, waitFor))
           core.expectCommit(begun.id)
-          wakes.written()
+          wakes.onWrite()
           return begun
         },
         node.databaseSchema,

@@ -8,58 +8,63 @@ import type { Delivery, QueueMessage, Receiver, Settlement } from '../../ports/q
 import { backoffMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/index.ts'
 import { sleep } from '../../runtime/index.ts'
-import type { IdNotes } from './id-notes.ts'
-import { attemptsHeader, noteHeader, type OwnHeaders, withoutOwnHeaders } from './own-headers.ts'
+import type { DedupRecords } from './id-notes.ts'
+import {
+  attemptsHeader,
+  copyHeader,
+  type InternalHeaders,
+  splitInternalHeaders,
+} from './own-headers.ts'
 
-export interface ArrivalOptions {
+export interface DeliveryFilterOptions {
   readonly runtime: Runtime
-  readonly notes: IdNotes
+  readonly dedup: DedupRecords
   readonly receiver: Receiver
   readonly outage?: OutageReports | undefined
   keyOf(id: string): string
   publish(message: QueueMessage): Promise<unknown>
-  settle(receipt: string, how: Settlement): Promise<'settled' | 'lost'>
+  settle(receipt: string, settlement: Settlement): Promise<'settled' | 'lost'>
   readonly retryMaxMs: number
 }
 
-export interface Arrival {
+export interface DeliveryFilter {
   /** The receiver to pass to the broker. */
   readonly receiver: Receiver
-  settle(receipt: string, how: Settlement): Promise<'settled' | 'lost'>
+  settle(receipt: string, settlement: Settlement): Promise<'settled' | 'lost'>
   /** Releases the deliveries that are still being checked. */
   stop(): void
 }
 
-interface Noted {
+interface CopyRef {
   readonly key: string
   readonly copy: string
 }
 /** A delivery as the consumer got it. */
-interface Held {
+interface HeldDelivery {
   readonly delivery: Delivery
-  readonly noted: Noted | undefined
+  readonly copyRef: CopyRef | undefined
 }
 
 const done: Settlement = { outcome: 'done' }
-const giveBack = { outcome: 'retry', delayMs: 0, counts: false } as const
+const release = { outcome: 'retry', delayMs: 0, counts: false } as const
 const backoff = { baseMs: 20, capMs: 2_000, jitter: 'equal' } as const
 
-export function arrivals(options: ArrivalOptions): Arrival {
-  const { runtime, notes, receiver, keyOf, publish, retryMaxMs, outage } = options
+export function createDeliveryFilter(options: DeliveryFilterOptions): DeliveryFilter {
+  const { runtime, dedup, receiver, keyOf, publish, retryMaxMs, outage } = options
   const { clock, timers, random } = runtime
   /** The receipts of deliveries that are being checked. */
-  const looking = new Set<string>()
-  const held = new Map<string, Held>()
+  const checking = new Set<string>()
+  const held = new Map<string, HeldDelivery>()
   let isStopped = false
 
   /** Retries a store call until it succeeds, the delivery is lost, or the filter stops. */
-  async function untilKnown<Value>(
+  async function retryWhileHeld<Value>(
     receipt: string,
-    ask: () => Promise<Value>,
+    call: () => Promise<Value>,
   ): Promise<Value | undefined> {
-    for (let failures = 1; looking.has(receipt) && !isStopped; failures++) {
+    for (let failures = 1; checking.has(receipt) && !isStopped; failures++) {
       try {
-        return await (outage?.track(ask()) ?? ask())
+        return await (outage?.track(call()) ?? call())
       } catch {
         // `track` has reported it.
         await sleep(timers, backoffMs(backoff, random, 'queue-note', failures))
@@ -69,78 +74,79 @@ export function arrivals(options: ArrivalOptions): Arrival {
   }
 
   /** @returns how to settle the delivery, or `undefined` to pass it to the consumer. */
-  async function look(
+  async function check(
     delivery: Delivery,
-    noted: Noted | undefined,
+    copyRef: CopyRef | undefined,
     dueMs: number | undefined,
   ): Promise<Settlement | undefined> {
     const { receipt, message } = delivery
-    const leftMs = dueMs === undefined ? 0 : dueMs - clock.wallMs()
-    if (leftMs > 0) {
-      const again = { ...message, delayMs: Math.ceil(leftMs) }
-      const published = await untilKnown(receipt, () => publish(again))
+    const remainingMs = dueMs === undefined ? 0 : dueMs - clock.wallMs()
+    if (remainingMs > 0) {
+      const delayed = { ...message, delayMs: Math.ceil(remainingMs) }
+      const published = await retryWhileHeld(receipt, () => publish(delayed))
       // The queue may be full: it is tried again, but not at once.
-      return published === 'stored' ? done : { ...giveBack, delayMs: Math.min(1_000, retryMaxMs) }
+      return published === 'stored' ? done : { ...release, delayMs: Math.min(1_000, retryMaxMs) }
     }
-    if (noted === undefined) return undefined
-    const isWanted = await untilKnown(receipt, () => notes.admit(noted.key, noted.copy))
-    if (isWanted === false) return done
-    return isWanted ? undefined : giveBack
+    if (copyRef === undefined) return undefined
+    const isAdmitted = await retryWhileHeld(receipt, () => dedup.admit(copyRef.key, copyRef.copy))
+    if (isAdmitted === false) return done
+    return isAdmitted ? undefined : release
   }
 
-  async function arrive(delivery: Delivery, own: OwnHeaders): Promise<void> {
+  async function filterDelivery(delivery: Delivery, internal: InternalHeaders): Promise<void> {
     const { receipt } = delivery
-    const { copy, dueMs, attempts, message } = own
-    const noted = copy === undefined ? undefined : { key: keyOf(message.id), copy }
-    const end = await look(delivery, noted, dueMs)
-    const isHere = looking.delete(receipt) && !isStopped
-    const seen = { ...delivery, message, attempt: delivery.attempt + attempts }
-    held.set(receipt, { delivery: seen, noted })
-    if (end === undefined && isHere) receiver.delivered(seen)
-    else await settle(receipt, end ?? giveBack)
+    const { copy, dueMs, attempts, message } = internal
+    const copyRef = copy === undefined ? undefined : { key: keyOf(message.id), copy }
+    const settlement = await check(delivery, copyRef, dueMs)
+    const isStillHeld = checking.delete(receipt) && !isStopped
+    const visible = { ...delivery, message, attempt: delivery.attempt + attempts }
+    held.set(receipt, { delivery: visible, copyRef })
+    if (settlement === undefined && isStillHeld) receiver.delivered(visible)
+    else await settle(receipt, settlement ?? release)
   }
 
   /** Publishes a new copy for a retry delay that exceeds the broker's limit. The caller then acknowledges the old one. */
-  async function retryLate({ delivery, noted }: Held, delayMs: number, counts: boolean) {
+  async function republish({ delivery, copyRef }: HeldDelivery, delayMs: number, counts: boolean) {
     const { message, attempt } = delivery
     const headers = {
       ...message.headers,
       [attemptsHeader]: String(counts ? attempt : attempt - 1),
-      ...(noted === undefined ? {} : { [noteHeader]: noted.copy }),
+      ...(copyRef === undefined ? {} : { [copyHeader]: copyRef.copy }),
     }
     // If it fails, the message is retried after the longest delay that the broker has.
     const published = await publish({ ...message, headers, delayMs }).catch(() => undefined)
     return published === 'stored'
   }
 
-  async function settle(receipt: string, how: Settlement): Promise<'settled' | 'lost'> {
-    const own = held.get(receipt)
+  async function settle(receipt: string, settlement: Settlement): Promise<'settled' | 'lost'> {
+    const entry = held.get(receipt)
     held.delete(receipt)
-    if (own === undefined || how.outcome !== 'retry') return options.settle(receipt, how)
-    const { noted } = own
+    if (entry === undefined || settlement.outcome !== 'retry')
+      return options.settle(receipt, settlement)
+    const { copyRef } = entry
     // Update the record first, because a requeued message can be delivered at once. If that fails, `cancel` returns `false`
     // for it.
-    if (noted !== undefined) await notes.returned(noted.key, noted.copy).catch(() => {})
-    if (how.delayMs <= retryMaxMs) return options.settle(receipt, how)
-    const isStored = await retryLate(own, how.delayMs, how.counts !== false)
-    return options.settle(receipt, isStored ? done : { ...how, delayMs: retryMaxMs })
+    if (copyRef !== undefined) await dedup.markRequeued(copyRef.key, copyRef.copy).catch(() => {})
+    if (settlement.delayMs <= retryMaxMs) return options.settle(receipt, settlement)
+    const isStored = await republish(entry, settlement.delayMs, settlement.counts !== false)
+    return options.settle(receipt, isStored ? done : { ...settlement, delayMs: retryMaxMs })
   }
 
   return {
     receiver: {
       delivered(delivery) {
-        const own = withoutOwnHeaders(delivery.message)
-        if (own.copy === undefined && own.dueMs === undefined) {
-          held.set(delivery.receipt, { delivery, noted: undefined })
+        const internal = splitInternalHeaders(delivery.message)
+        if (internal.copy === undefined && internal.dueMs === undefined) {
+          held.set(delivery.receipt, { delivery, copyRef: undefined })
           receiver.delivered(delivery)
           return
         }
-        looking.add(delivery.receipt)
-        runtime.tasks.spawn('look at a message', () => arrive(delivery, own))
+        checking.add(delivery.receipt)
+        runtime.tasks.spawn('look at a message', () => filterDelivery(delivery, internal))
       },
       lost(receipt) {
         // The consumer has not seen a delivery that is being checked. It is settled when the check ends.
-        if (!looking.delete(receipt)) receiver.lost(receipt)
+        if (!checking.delete(receipt)) receiver.lost(receipt)
       },
     },
     settle,

@@ -10,27 +10,27 @@ import type { QueueMessage } from '../../ports/queue-store.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import type { Runtime } from '../../runtime/index.ts'
 import { sleep } from '../../runtime/index.ts'
-import { tombstones } from './tombstones.ts'
+import { createTombstones } from './tombstones.ts'
 
-export type Once = NonNullable<QueueMessage['once']>
+export type DedupMode = NonNullable<QueueMessage['once']>
 
-export interface IdNotes {
+export interface DedupRecords {
   /**
    * Registers a copy before it is published.
    * @returns `false` if the message is a duplicate.
    */
-  claim(key: string, copy: string, once: Once, expiresInMs: number): Promise<boolean>
+  claim(key: string, copy: string, once: DedupMode, expiresInMs: number): Promise<boolean>
   /** These two record the result of the publish. They are best effort: without them, the next sender of the id waits. */
-  stored(key: string, copy: string): Promise<void>
-  notStored(key: string, copy: string): Promise<void>
+  markStored(key: string, copy: string): Promise<void>
+  markNotStored(key: string, copy: string): Promise<void>
   /** Records that the publish had an unknown outcome, so that the next sender of the id need not wait. */
-  unknown(key: string, copy: string): Promise<void>
+  markUnknown(key: string, copy: string): Promise<void>
   /**
    * Decides whether to deliver a copy that has arrived.
    * @returns `false` if it was cancelled, or another copy won.
    */
   admit(key: string, copy: string): Promise<boolean>
-  returned(key: string, copy: string): Promise<void>
+  markRequeued(key: string, copy: string): Promise<void>
   /** @returns `false` if the message is not waiting. */
   cancel(key: string): Promise<boolean>
   cancelledAgoMs(key: string): Promise<number | undefined>
@@ -40,7 +40,7 @@ export interface IdNotes {
  * The stored entry of an id. In the state `storing` a publish is in flight, and in `unknown` its outcome is unknown. In `free`
  * no live copy exists, but cancelled ones may still arrive.
  */
-interface Note {
+interface DedupEntry {
   readonly state: 'storing' | 'unknown' | 'waiting' | 'taken' | 'cancelled' | 'free'
   /** The copies that the broker may have. After a delivery, only the delivered one remains. */
   readonly copies: readonly string[]
@@ -54,116 +54,116 @@ interface Note {
 const space = 'queue-ids'
 /** A sender that has not finished in this time is presumed dead. If it is alive, its copy competes with the next one. */
 const storingMsMax = 2_000
-const lookEveryMs = 20
+const pollMs = 20
 const droppedMax = 50
 
-export function idNotes(records: RecordStore, { clock, timers }: Runtime): IdNotes {
-  const cancelled = tombstones(records)
+export function createDedupRecords(records: RecordStore, { clock, timers }: Runtime): DedupRecords {
+  const cancelled = createTombstones(records)
   /** A compare-and-set loop. If `change` returns `undefined`, nothing is written. */
   async function update(
     key: string,
-    change: (note: Note) => Note | 'gone' | undefined,
+    change: (entry: DedupEntry) => DedupEntry | 'gone' | undefined,
   ): Promise<boolean> {
     for (;;) {
-      const found = await records.get(space, key)
-      const next = found && change(JSON.parse(found.value) as Note)
-      if (found === undefined || next === undefined) return false
-      const how = next === 'gone' ? { expiresInMs: 0 } : { value: JSON.stringify(next) }
-      const version = await records.put({ space, key, expected: found.version, ...how })
+      const record = await records.get(space, key)
+      const updated = record && change(JSON.parse(record.value) as DedupEntry)
+      if (record === undefined || updated === undefined) return false
+      const fields = updated === 'gone' ? { expiresInMs: 0 } : { value: JSON.stringify(updated) }
+      const version = await records.put({ space, key, expected: record.version, ...fields })
       if (version !== undefined) return true
     }
   }
   /** Changes the state if it is one of `from` and this copy is a candidate. */
-  const move = (
+  const transition = (
     key: string,
     copy: string,
-    from: readonly Note['state'][],
-    state: Note['state'],
+    from: readonly DedupEntry['state'][],
+    state: DedupEntry['state'],
   ): Promise<boolean> =>
-    update(key, (note) =>
-      note.copies.includes(copy) && from.includes(note.state) ? { ...note, state } : undefined,
+    update(key, (entry) =>
+      entry.copies.includes(copy) && from.includes(entry.state) ? { ...entry, state } : undefined,
     )
 
   /** Verifies that the entry still exists afterwards, so that an arriving copy always finds the entry or its tombstone. */
-  async function bury(key: string, { copies, keptMs = 0 }: Note): Promise<void> {
+  async function writeTombstones(key: string, { copies, keptMs = 0 }: DedupEntry): Promise<void> {
     await Promise.all(copies.map((copy) => cancelled.add(`${key}:${copy}`, keptMs)))
-    const found = await records.get(space, key)
-    const note = found && (JSON.parse(found.value) as Note)
-    const known = note ? [...note.copies, ...note.dropped] : []
-    if (!copies.every((copy) => known.includes(copy)))
+    const record = await records.get(space, key)
+    const entry = record && (JSON.parse(record.value) as DedupEntry)
+    const trackedCopies = entry ? [...entry.copies, ...entry.dropped] : []
+    if (!copies.every((copy) => trackedCopies.includes(copy)))
       throw new Error('the deduplication record of the message expired while it was being sent')
   }
 
   return {
     async claim(key, copy, once, expiresInMs) {
       const write = { space, key, expiresInMs }
-      const first = JSON.stringify({ ...next(undefined, copy), keptMs: expiresInMs })
+      const first = JSON.stringify({ ...withNewCopy(undefined, copy), keptMs: expiresInMs })
       if (await records.put({ ...write, expected: 'absent', value: first })) return true
-      let seen: bigint | undefined
+      let lastVersion: bigint | undefined
       let sinceMs = clock.monotonicMs()
       for (;;) {
-        const found = await records.get(space, key)
-        if (found?.version !== seen) sinceMs = clock.monotonicMs()
-        seen = found?.version
-        const note = found && (JSON.parse(found.value) as Note)
-        if (note?.state === 'storing' && clock.monotonicMs() - sinceMs < storingMsMax) {
-          await sleep(timers, lookEveryMs)
+        const record = await records.get(space, key)
+        if (record?.version !== lastVersion) sinceMs = clock.monotonicMs()
+        lastVersion = record?.version
+        const entry = record && (JSON.parse(record.value) as DedupEntry)
+        if (entry?.state === 'storing' && clock.monotonicMs() - sinceMs < storingMsMax) {
+          await sleep(timers, pollMs)
           continue
         }
-        if (note !== undefined && isTaken(note, once)) return false
-        const keptMs = Math.max(expiresInMs, note?.keptMs ?? 0)
-        const value = JSON.stringify({ ...next(note, copy), keptMs })
-        if (await records.put({ ...write, expected: found?.version ?? 'absent', value }))
+        if (entry !== undefined && isDuplicate(entry, once)) return false
+        const keptMs = Math.max(expiresInMs, entry?.keptMs ?? 0)
+        const value = JSON.stringify({ ...withNewCopy(entry, copy), keptMs })
+        if (await records.put({ ...write, expected: record?.version ?? 'absent', value }))
           return true
       }
     },
-    async stored(key, copy) {
-      await move(key, copy, ['storing', 'unknown'], 'waiting')
+    async markStored(key, copy) {
+      await transition(key, copy, ['storing', 'unknown'], 'waiting')
     },
-    async unknown(key, copy) {
-      await move(key, copy, ['storing'], 'unknown')
+    async markUnknown(key, copy) {
+      await transition(key, copy, ['storing'], 'unknown')
     },
-    async notStored(key, copy) {
-      await update(key, (note) => {
-        if (!note.copies.includes(copy)) return undefined
-        const copies = note.copies.filter((other) => other !== copy)
-        if (copies.length === 0 && note.dropped.length === 0) return 'gone'
+    async markNotStored(key, copy) {
+      await update(key, (entry) => {
+        if (!entry.copies.includes(copy)) return undefined
+        const copies = entry.copies.filter((other) => other !== copy)
+        if (copies.length === 0 && entry.dropped.length === 0) return 'gone'
         const state = copies.length === 0 ? 'free' : 'unknown'
-        return { ...note, copies, state: note.state === 'storing' ? state : note.state }
+        return { ...entry, copies, state: entry.state === 'storing' ? state : entry.state }
       })
     },
     async admit(key, copy) {
-      let isWanted = true
-      const isFirst = await update(key, (note) => {
-        const { copies, dropped, state } = note
-        const counts = copies.includes(copy)
-        isWanted = !dropped.includes(copy) && !(counts && state === 'cancelled')
+      let isAdmitted = true
+      const isFirst = await update(key, (entry) => {
+        const { copies, dropped, state } = entry
+        const isCandidate = copies.includes(copy)
+        isAdmitted = !dropped.includes(copy) && !(isCandidate && state === 'cancelled')
         // An unlisted copy is the redelivery of an earlier message with the same id.
-        if (!isWanted || !counts || state === 'taken') return undefined
+        if (!isAdmitted || !isCandidate || state === 'taken') return undefined
         const others = copies.filter((other) => other !== copy)
         return {
-          ...note,
+          ...entry,
           state: 'taken',
           copies: [copy],
-          dropped: bounded([...dropped, ...others]),
+          dropped: keepNewest([...dropped, ...others]),
         }
       })
-      return isFirst || (!(await cancelled.arrived(`${key}:${copy}`)) && isWanted)
+      return isFirst || (!(await cancelled.checkOnArrival(`${key}:${copy}`)) && isAdmitted)
     },
-    async returned(key, copy) {
-      await move(key, copy, ['taken'], 'waiting')
+    async markRequeued(key, copy) {
+      await transition(key, copy, ['taken'], 'waiting')
     },
     async cancel(key) {
-      let last: Note | undefined
-      const isCancelled = await update(key, (note) => {
-        last = note
-        const waits = ['waiting', 'storing', 'unknown'].includes(note.state)
-        return waits
-          ? { ...note, state: 'cancelled', cancelledAtMs: Math.floor(clock.wallMs()) }
+      let last: DedupEntry | undefined
+      const isCancelled = await update(key, (entry) => {
+        last = entry
+        const isWaiting = ['waiting', 'storing', 'unknown'].includes(entry.state)
+        return isWaiting
+          ? { ...entry, state: 'cancelled', cancelledAtMs: Math.floor(clock.wallMs()) }
           : undefined
       })
       if (!isCancelled || last === undefined) return false
-      await bury(key, last).catch((cause: unknown) => {
+      await writeTombstones(key, last).catch((cause: unknown) => {
         throw new OutcomeUnknownError(
           `the message may not have been cancelled: ${errorMessage(cause)}`,
           { cause },
@@ -172,25 +172,25 @@ export function idNotes(records: RecordStore, { clock, timers }: Runtime): IdNot
       return true
     },
     async cancelledAgoMs(key) {
-      const found = await records.get(space, key)
-      const atMs = found && (JSON.parse(found.value) as Note).cancelledAtMs
+      const record = await records.get(space, key)
+      const atMs = record && (JSON.parse(record.value) as DedupEntry).cancelledAtMs
       return atMs === undefined ? undefined : Math.max(0, clock.wallMs() - atMs)
     },
   }
 }
 
-const bounded = (copies: readonly string[]): readonly string[] => copies.slice(-droppedMax)
+const keepNewest = (copies: readonly string[]): readonly string[] => copies.slice(-droppedMax)
 
-function isTaken({ state }: Note, once: Once): boolean {
+function isDuplicate({ state }: DedupEntry, once: DedupMode): boolean {
   if (state === 'waiting') return true
   return once === 'remembered' && state === 'taken'
 }
 
-function next(note: Note | undefined, copy: string): Note {
-  const { state = 'free', copies = [], dropped = [] } = note ?? {}
+function withNewCopy(entry: DedupEntry | undefined, copy: string): DedupEntry {
+  const { state = 'free', copies = [], dropped = [] } = entry ?? {}
   if (state === 'storing' || state === 'unknown') {
-    return { state: 'storing', copies: bounded([...copies, copy]), dropped }
+    return { state: 'storing', copies: keepNewest([...copies, copy]), dropped }
   }
   const cancelled = state === 'cancelled' ? copies : []
-  return { state: 'storing', copies: [copy], dropped: bounded([...dropped, ...cancelled]) }
+  return { state: 'storing', copies: [copy], dropped: keepNewest([...dropped, ...cancelled]) }
 }

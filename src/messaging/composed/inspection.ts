@@ -17,23 +17,26 @@ import {
 } from '../../ports/queue-store.ts'
 import type { Runtime } from '../../runtime/index.ts'
 import { notifier } from '../../runtime/notifier.ts'
-import { withoutOwnHeaders } from './own-headers.ts'
+import { splitInternalHeaders } from './own-headers.ts'
 
-const seenMax = 1_000
+const visibleMax = 1_000
 const ttlMs = 30_000
 /** If nothing arrives for this long, another client is assumed to hold the rest. */
 const quietMs = 2_000
 const done: Settlement = { outcome: 'done' }
-const back: Settlement = { outcome: 'retry', delayMs: 0 }
+const release: Settlement = { outcome: 'retry', delayMs: 0 }
 
 /** The broker's own inspection where it has one, without the headers that the composed store has added. */
-export function inspectionOf(inner: QueueStore, runtime: Runtime): QueueInspection {
+export function createInspection(inner: QueueStore, runtime: Runtime): QueueInspection {
   const { inspection } = inner
   if (inspection === undefined) return composedInspection(inner, runtime)
   return {
     async deadLetters(queue, page) {
       const letters = await inspection.deadLetters(queue, page)
-      return letters.map((one) => ({ ...one, message: withoutOwnHeaders(one.message).message }))
+      return letters.map((letter) => ({
+        ...letter,
+        message: splitInternalHeaders(letter.message).message,
+      }))
     },
     redrive: (queue, ids) => inspection.redrive(queue, ids),
   }
@@ -47,46 +50,46 @@ function composedInspection(inner: QueueStore, runtime: Runtime): QueueInspectio
   async function receive(
     queue: string,
     count: number,
-    answer: (letter: Delivery) => Promise<Settlement | undefined>,
+    decide: (letter: Delivery) => Promise<Settlement | undefined>,
   ): Promise<void> {
     const changed = notifier(runtime.timers)
     const held: Delivery[] = []
-    let begun = 0
-    let ended = 0
+    let received = 0
+    let handled = 0
     let failure: { readonly error: unknown } | undefined
-    async function look(letter: Delivery): Promise<void> {
+    async function handle(letter: Delivery): Promise<void> {
       try {
-        const how = begun > count || failure ? back : await answer(letter)
-        if (how === undefined) held.push(letter)
-        else await inflow.settle(letter.receipt, how)
+        const settlement = received > count || failure ? release : await decide(letter)
+        if (settlement === undefined) held.push(letter)
+        else await inflow.settle(letter.receipt, settlement)
       } catch (error) {
         failure ??= { error }
         held.push(letter)
       }
-      ended += 1
+      handled += 1
       changed.notify()
     }
-    const options = { inFlightMax: Math.min(count, seenMax), ttlMs }
+    const options = { inFlightMax: Math.min(count, visibleMax), ttlMs }
     const inflow: Inflow = inner.receive(`${queue}.dead`, options, {
       delivered(letter) {
-        begun += 1
-        void look(letter)
+        received += 1
+        void handle(letter)
       },
       lost() {},
     })
-    for (let before = -1; ended < count && failure === undefined && before !== ended; ) {
-      before = ended
+    for (let before = -1; handled < count && failure === undefined && before !== handled; ) {
+      before = handled
       changed.clear()
       await changed.wait({ timeoutMs: quietMs })
     }
     const stopped = inflow.stop()
     // Release them one by one to preserve their order.
-    for (const { receipt } of held) await inflow.settle(receipt, back)
+    for (const { receipt } of held) await inflow.settle(receipt, release)
     await stopped
     if (failure !== undefined) throw failure.error
   }
 
-  async function lying(queue: string): Promise<number> {
+  async function countDead(queue: string): Promise<number> {
     return (await inner.stats(queue)).dead
   }
 
@@ -94,24 +97,24 @@ function composedInspection(inner: QueueStore, runtime: Runtime): QueueInspectio
     async deadLetters(queue, { after = '', limit }) {
       requireInteger('limit', limit, 1, 1_000)
       const letters: DeadLetter[] = []
-      const count = Math.min(await lying(queue), seenMax)
+      const count = Math.min(await countDead(queue), visibleMax)
       if (count === 0) return []
-      await receive(queue, count, async (letter) => void letters.push(letterOf(letter)))
+      await receive(queue, count, async (letter) => void letters.push(toDeadLetter(letter)))
       return letters
         .filter(({ position }) => position > after)
-        .sort((one, other) => (one.position < other.position ? -1 : 1))
+        .sort((a, b) => (a.position < b.position ? -1 : 1))
         .slice(0, limit)
     },
     async redrive(queue, ids) {
-      const wanted = ids === 'all' ? undefined : new Set(ids)
-      const all = await lying(queue)
-      const count = wanted === undefined ? all : Math.min(all, seenMax)
+      const selected = ids === 'all' ? undefined : new Set(ids)
+      const all = await countDead(queue)
+      const count = selected === undefined ? all : Math.min(all, visibleMax)
       let moved = 0
       if (count === 0) return 0
       await receive(queue, count, async ({ message }) => {
-        if (wanted?.has(message.id) === false) return undefined
-        const published = await inner.publish(queue, aliveAgain(message))
-        if (published === 'full') return back
+        if (selected?.has(message.id) === false) return undefined
+        const published = await inner.publish(queue, withoutDeadLetterHeaders(message))
+        if (published === 'full') return release
         moved += 1
         return done
       })
@@ -120,18 +123,18 @@ function composedInspection(inner: QueueStore, runtime: Runtime): QueueInspectio
   }
 }
 
-function aliveAgain({ headers = {}, ...message }: QueueMessage): QueueMessage {
+function withoutDeadLetterHeaders({ headers = {}, ...message }: QueueMessage): QueueMessage {
   const names: readonly string[] = Object.values(deadLetterHeaders)
-  const own = Object.entries(headers).filter(([name]) => !names.includes(name))
-  return own.length === 0 ? message : { ...message, headers: Object.fromEntries(own) }
+  const remaining = Object.entries(headers).filter(([name]) => !names.includes(name))
+  return remaining.length === 0 ? message : { ...message, headers: Object.fromEntries(remaining) }
 }
 
-function letterOf({ message, publishedAtMs }: Delivery): DeadLetter {
+function toDeadLetter({ message, publishedAtMs }: Delivery): DeadLetter {
   const { headers = {} } = message
   const position = headers[deadLetterHeaders.position] ?? `${publishedAtMs}`.padStart(14, '0')
   return {
     position,
-    message: withoutOwnHeaders(aliveAgain(message)).message,
+    message: splitInternalHeaders(withoutDeadLetterHeaders(message)).message,
     reason: headers[deadLetterHeaders.reason] ?? '',
     attempts: Number(headers[deadLetterHeaders.attempts] ?? 1),
     diedAtMs: Number(position.slice(0, 14)),

@@ -7,28 +7,28 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import type { QueueStore } from '../../ports/queue-store.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
-import { composedOver, composedQueues } from './queue-store.ts'
+import { composedQueues, missingCapabilities } from './queue-store.ts'
 
 /** All queues of a node share one composed store, so `queuesComposed` is reported once. */
-const opened = processWide('open.opened', () => new WeakMap<QueueStore, QueueStore>())
+const composedStores = processWide('open.opened', () => new WeakMap<QueueStore, QueueStore>())
 
 export async function openComposedQueues(node: HoldfastNode): Promise<QueueStore> {
   const inner = await node.port('queues')
-  const added = composedOver(inner.capabilities)
+  const added = missingCapabilities(inner.capabilities)
   if (added.length === 0) return inner
-  const known = opened.get(inner)
-  if (known !== undefined) return known
-  const records = await recordsOf(node)
+  const existing = composedStores.get(inner)
+  if (existing !== undefined) return existing
+  const records = await tryOpenRecords(node)
   const composed = records ? composedQueues(inner, records, node.runtime) : inner
-  const first = opened.get(inner)
+  const first = composedStores.get(inner)
   if (first !== undefined) return first // a concurrent call has opened it
-  opened.set(inner, composed)
+  composedStores.set(inner, composed)
   if (records) node.observer.event('queuesComposed', { added: added.join(', '), writes: 3 })
   return composed
 }
 
 /** Without a record store, only queues that need a missing capability fail. */
-async function recordsOf(node: HoldfastNode): Promise<RecordStore | undefined> {
+async function tryOpenRecords(node: HoldfastNode): Promise<RecordStore | undefined> {
   try {
     return await node.port('records')
   } catch (error) {

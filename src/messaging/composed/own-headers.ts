@@ -4,14 +4,14 @@
 import type { QueueMessage } from '../../ports/queue-store.ts'
 
 /** The token of this publish attempt. */
-export const noteHeader = 'holdfast-copy'
+export const copyHeader = 'holdfast-copy'
 /** Wall time in milliseconds before which it must not be delivered. */
 export const dueHeader = 'holdfast-due'
 
 /** Attempts before this copy was made. */
 export const attemptsHeader = 'holdfast-attempts'
 
-export interface OwnHeaders {
+export interface InternalHeaders {
   readonly copy: string | undefined
   readonly dueMs: number | undefined
   readonly attempts: number
@@ -20,19 +20,19 @@ export interface OwnHeaders {
 }
 
 /** Tolerates invalid values, because another program may have written the header. */
-const number = (text: string | undefined): number | undefined =>
+const parseNumber = (text: string | undefined): number | undefined =>
   text !== undefined && Number.isFinite(Number(text)) ? Number(text) : undefined
 
-export function withoutOwnHeaders(message: QueueMessage): OwnHeaders {
+export function splitInternalHeaders(message: QueueMessage): InternalHeaders {
   const { headers, ...rest } = message
   const {
-    [noteHeader]: copy,
+    [copyHeader]: copy,
     [dueHeader]: due,
     [attemptsHeader]: before,
     ...others
   } = headers ?? {}
-  const own = { copy, dueMs: number(due), attempts: number(before) ?? 0 }
-  if (copy === undefined && due === undefined) return { ...own, message }
+  const internal = { copy, dueMs: parseNumber(due), attempts: parseNumber(before) ?? 0 }
+  if (copy === undefined && due === undefined) return { ...internal, message }
   const isEmpty = Object.keys(others).length === 0
-  return { ...own, message: isEmpty ? rest : { ...rest, headers: others } }
+  return { ...internal, message: isEmpty ? rest : { ...rest, headers: others } }
 }

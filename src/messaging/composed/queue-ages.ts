@@ -8,8 +8,8 @@ import type { Runtime } from '../../runtime/index.ts'
 
 export interface QueueAges {
   /** Checks whether the queue is empty, before a message is sent. */
-  sent(queue: string): void
-  delivered(queue: string, publishedAtMs: number): void
+  onSend(queue: string): void
+  onDelivery(queue: string, publishedAtMs: number): void
   stats(queue: string): Promise<QueueStats>
 }
 
@@ -17,19 +17,23 @@ interface Age {
   /** Wall time. */
   sinceMs: number
   sharedMs: number
-  lookedMs: number
+  checkedMs: number
 }
 
 const space = 'queue-ages'
 /** The minimum interval between checks, and between writes, for each queue. */
 const stepMs = 1_000
 
-export function queueAges(inner: QueueStore, records: RecordStore, runtime: Runtime): QueueAges {
+export function trackQueueAges(
+  inner: QueueStore,
+  records: RecordStore,
+  runtime: Runtime,
+): QueueAges {
   const { clock } = runtime
   const ages = new Map<string, Age>()
 
-  function ageOf(queue: string): Age {
-    const age = ages.get(queue) ?? { sinceMs: 0, sharedMs: 0, lookedMs: 0 }
+  function getAge(queue: string): Age {
+    const age = ages.get(queue) ?? { sinceMs: 0, sharedMs: 0, checkedMs: 0 }
     ages.set(queue, age)
     return age
   }
@@ -39,52 +43,52 @@ export function queueAges(inner: QueueStore, records: RecordStore, runtime: Runt
    * @returns the shared bound.
    */
   async function share(queue: string): Promise<number> {
-    const age = ageOf(queue)
-    const found = await records.get(space, queue)
-    const known = Number(found?.value ?? 0)
-    age.sharedMs = known
-    if (age.sinceMs < known + stepMs) return known
+    const age = getAge(queue)
+    const record = await records.get(space, queue)
+    const storedMs = Number(record?.value ?? 0)
+    age.sharedMs = storedMs
+    if (age.sinceMs < storedMs + stepMs) return storedMs
     const value = String(age.sinceMs)
     // A conflict is harmless, because the other writer has stored about the same time.
-    await records.put({ space, key: queue, expected: found?.version ?? 'absent', value })
+    await records.put({ space, key: queue, expected: record?.version ?? 'absent', value })
     age.sharedMs = age.sinceMs
     return age.sinceMs
   }
 
   function shareSoon(queue: string): void {
-    const age = ageOf(queue)
+    const age = getAge(queue)
     if (age.sinceMs < age.sharedMs + stepMs) return
     age.sharedMs = age.sinceMs
     share(queue).catch(() => {}) // a later call tries again
   }
 
-  async function look(queue: string): Promise<QueueStats> {
-    const age = ageOf(queue)
-    const askedMs = clock.wallMs()
+  async function readStats(queue: string): Promise<QueueStats> {
+    const age = getAge(queue)
+    const requestedAtMs = clock.wallMs()
     const stats = await inner.stats(queue)
-    if (stats.ready === 0) age.sinceMs = Math.max(age.sinceMs, askedMs)
+    if (stats.ready === 0) age.sinceMs = Math.max(age.sinceMs, requestedAtMs)
     return stats
   }
 
   return {
-    sent(queue) {
-      const age = ageOf(queue)
+    onSend(queue) {
+      const age = getAge(queue)
       const nowMs = clock.monotonicMs()
-      if (age.lookedMs === 0 || nowMs - age.lookedMs >= stepMs) {
-        age.lookedMs = nowMs
-        look(queue).then(
+      if (age.checkedMs === 0 || nowMs - age.checkedMs >= stepMs) {
+        age.checkedMs = nowMs
+        readStats(queue).then(
           () => shareSoon(queue),
           () => {}, // a later call tries again
         )
       }
     },
-    delivered(queue, publishedAtMs) {
-      const age = ageOf(queue)
+    onDelivery(queue, publishedAtMs) {
+      const age = getAge(queue)
       age.sinceMs = Math.max(age.sinceMs, Math.min(publishedAtMs, clock.wallMs()))
       shareSoon(queue)
     },
     async stats(queue) {
-      const stats = await look(queue)
+      const stats = await readStats(queue)
       const sinceMs = await share(queue)
       if (stats.ready === 0 || sinceMs === 0) return stats
       return { ...stats, oldestMs: Math.max(0, clock.wallMs() - sinceMs) }

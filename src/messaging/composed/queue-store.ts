@@ -16,11 +16,11 @@ import type {
 } from '../../ports/queue-store.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import type { Runtime } from '../../runtime/index.ts'
-import { type Arrival, arrivals } from './arrivals.ts'
-import { idNotes } from './id-notes.ts'
-import { inspectionOf } from './inspection.ts'
-import { dueHeader, noteHeader } from './own-headers.ts'
-import { queueAges } from './queue-ages.ts'
+import { createDeliveryFilter, type DeliveryFilter } from './arrivals.ts'
+import { createDedupRecords } from './id-notes.ts'
+import { createInspection } from './inspection.ts'
+import { copyHeader, dueHeader } from './own-headers.ts'
+import { trackQueueAges } from './queue-ages.ts'
 
 /** 100 years. */
 const delayMaxMs = 3_155_760_000_000
@@ -28,11 +28,13 @@ const retainMsDefault = 600_000
 /** How long an undelivered message coalesces later ones with its id. */
 const coalesceMs = 604_800_000
 
-const added = ['onceRemembered', 'onceWhileWaiting', 'cancel'] as const
+const composable = ['onceRemembered', 'onceWhileWaiting', 'cancel'] as const
 
 /** Lists the capabilities that the broker lacks and that records can provide. */
-export const composedOver = (capabilities: QueueCapabilities): readonly (typeof added)[number][] =>
-  added.filter((name) => capabilities[name] === 'refused')
+export const missingCapabilities = (
+  capabilities: QueueCapabilities,
+): readonly (typeof composable)[number][] =>
+  composable.filter((name) => capabilities[name] === 'refused')
 
 export function composedQueues(
   inner: QueueStore,
@@ -40,10 +42,10 @@ export function composedQueues(
   runtime: Runtime,
 ): QueueStore {
   const { clock, random } = runtime
-  const notes = idNotes(records, runtime)
-  const lacks = new Set<string>(composedOver(inner.capabilities))
-  const support = (name: (typeof added)[number]): Support =>
-    lacks.has(name) ? 'composed' : inner.capabilities[name]
+  const dedup = createDedupRecords(records, runtime)
+  const missing = new Set<string>(missingCapabilities(inner.capabilities))
+  const support = (name: (typeof composable)[number]): Support =>
+    missing.has(name) ? 'composed' : inner.capabilities[name]
   const hasDelay = inner.capabilities.delay !== 'refused'
   const { age: _, ...others } = inner.capabilities
   const capabilities: QueueCapabilities = {
@@ -54,12 +56,13 @@ export function composedQueues(
     cancel: support('cancel'),
   }
   const inspection =
-    inner.capabilities.deadLetters === 'refused' ? undefined : inspectionOf(inner, runtime)
-  const retained = new Map<string, number>()
-  const ages = inner.capabilities.age === 'seen' ? queueAges(inner, records, runtime) : undefined
+    inner.capabilities.deadLetters === 'refused' ? undefined : createInspection(inner, runtime)
+  const retentions = new Map<string, number>()
+  const ages =
+    inner.capabilities.age === 'seen' ? trackQueueAges(inner, records, runtime) : undefined
 
   /** Publishes with at most the broker's longest delay. A header has the due time, from which the receiver computes the rest. */
-  function publishPart(queue: string, message: QueueMessage): Promise<Published> {
+  function publishWithLongDelay(queue: string, message: QueueMessage): Promise<Published> {
     const { delayMs = 0, headers } = message
     const partMs = inner.capabilities.delayMaxMs
     // The consumers of an existing queue may be other programs, which would take the first part for the whole.
@@ -74,76 +77,78 @@ export function composedQueues(
     queue: string,
     { once = 'remembered', ...message }: QueueMessage,
   ): Promise<Published> {
-    const key = noteKey(queue, message.id)
-    const retainMs = retained.get(queue) ?? retainMsDefault
+    const key = dedupKey(queue, message.id)
+    const retainMs = retentions.get(queue) ?? retainMsDefault
     const keptMs = (message.delayMs ?? 0) + (once === 'remembered' ? retainMs : coalesceMs)
-    if (keptMs === 0) return publishPart(queue, message)
+    if (keptMs === 0) return publishWithLongDelay(queue, message)
     const copy = random.id('queue-copy').slice(0, 12)
-    if (!(await notes.claim(key, copy, once, keptMs))) return 'duplicate'
-    const headers = { ...message.headers, [noteHeader]: copy }
+    if (!(await dedup.claim(key, copy, once, keptMs))) return 'duplicate'
+    const headers = { ...message.headers, [copyHeader]: copy }
     try {
-      const published = await publishPart(queue, { ...message, headers })
-      const told = published === 'stored' ? notes.stored(key, copy) : notes.notStored(key, copy)
-      await told.catch(() => {}) // best effort: if it fails, the next sender of this id waits
+      const published = await publishWithLongDelay(queue, { ...message, headers })
+      const marking =
+        published === 'stored' ? dedup.markStored(key, copy) : dedup.markNotStored(key, copy)
+      await marking.catch(() => {}) // best effort: if it fails, the next sender of this id waits
       return published
     } catch (error) {
       const isUnknown = outcomeOf(error) === 'unknown'
-      const told = isUnknown ? notes.unknown(key, copy) : notes.notStored(key, copy)
-      await told.catch(() => {})
+      const marking = isUnknown ? dedup.markUnknown(key, copy) : dedup.markNotStored(key, copy)
+      await marking.catch(() => {})
       throw error
     }
   }
 
   return {
     capabilities,
-    async declare(queue, wanted) {
-      const settings = await inner.declare(queue, wanted)
-      retained.set(queue, settings.retainMs)
+    async declare(queue, requested) {
+      const settings = await inner.declare(queue, requested)
+      retentions.set(queue, settings.retainMs)
       return settings
     },
     publish(queue, message) {
       const { once } = message
       // The sender to an existing queue may have no permission to ask about it.
-      if (!inner.isExisting?.(queue)) ages?.sent(queue)
-      const isOurs =
-        (once === 'remembered' && lacks.has('onceRemembered')) ||
-        (once === 'while-waiting' && lacks.has('onceWhileWaiting'))
-      return isOurs ? publishOnce(queue, message) : publishPart(queue, message)
+      if (!inner.isExisting?.(queue)) ages?.onSend(queue)
+      const isComposed =
+        (once === 'remembered' && missing.has('onceRemembered')) ||
+        (once === 'while-waiting' && missing.has('onceWhileWaiting'))
+      return isComposed ? publishOnce(queue, message) : publishWithLongDelay(queue, message)
     },
     receive(queue, options, receiver) {
       let inflow: Inflow | undefined
-      const arriving = arrivals({
+      const filter = createDeliveryFilter({
         runtime,
-        notes,
+        dedup,
         receiver,
         outage: options.outage,
-        keyOf: (id) => noteKey(queue, id),
-        publish: (message) => publishPart(queue, message),
-        settle: async (receipt, how) => (await inflow?.settle(receipt, how)) ?? 'lost',
+        keyOf: (id) => dedupKey(queue, id),
+        publish: (message) => publishWithLongDelay(queue, message),
+        settle: async (receipt, settlement) =>
+          (await inflow?.settle(receipt, settlement)) ?? 'lost',
         retryMaxMs: inner.capabilities.delayMaxMs,
       })
       inflow = inner.receive(queue, options, {
-        lost: arriving.receiver.lost,
+        lost: filter.receiver.lost,
         delivered(delivery) {
-          ages?.delivered(queue, delivery.publishedAtMs)
-          arriving.receiver.delivered(delivery)
+          ages?.onDelivery(queue, delivery.publishedAtMs)
+          filter.receiver.delivered(delivery)
         },
       })
-      return inflowOf(inflow, arriving)
+      return withFilter(inflow, filter)
     },
     isExisting: (queue) => inner.isExisting?.(queue) ?? false,
     stats: (queue) => (ages ?? inner).stats(queue),
     cancel: (queue, id) =>
-      lacks.has('cancel') ? notes.cancel(noteKey(queue, id)) : inner.cancel(queue, id),
+      missing.has('cancel') ? dedup.cancel(dedupKey(queue, id)) : inner.cancel(queue, id),
     cancelledAgoMs: async (queue, id) =>
-      lacks.has('cancel')
-        ? notes.cancelledAgoMs(noteKey(queue, id))
+      missing.has('cancel')
+        ? dedup.cancelledAgoMs(dedupKey(queue, id))
         : inner.cancelledAgoMs?.(queue, id),
     ...(inspection === undefined ? {} : { inspection }),
   }
 }
 
-const inflowOf = (inner: Inflow, { settle, stop }: Arrival): Inflow => ({
+const withFilter = (inner: Inflow, { settle, stop }: DeliveryFilter): Inflow => ({
   settle,
   stop() {
     stop()
@@ -152,4 +157,4 @@ const inflowOf = (inner: Inflow, { settle, stop }: Arrival): Inflow => ({
 })
 
 /** The length prefix makes the key unambiguous. */
-const noteKey = (queue: string, id: string): string => `${queue.length}:${queue}:${id}`
+const dedupKey = (queue: string, id: string): string => `${queue.length}:${queue}:${id}`

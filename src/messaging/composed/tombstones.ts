@@ -9,7 +9,7 @@ export interface Tombstones {
   /** @param dueWithinMs the delay of the copy is over by then. */
   add(copy: string, dueWithinMs: number): Promise<void>
   /** Returns whether an arriving copy has a tombstone, and shortens its retention if so. */
-  arrived(copy: string): Promise<boolean>
+  checkOnArrival(copy: string): Promise<boolean>
 }
 
 const space = 'queue-cancelled'
@@ -19,16 +19,16 @@ const awaitedMs = 365 * 86_400_000
 const droppedMs = 30 * 86_400_000
 const expiresMsMax = 100 * awaitedMs
 
-export function tombstones(records: RecordStore): Tombstones {
+export function createTombstones(records: RecordStore): Tombstones {
   return {
     async add(key, dueWithinMs) {
       const expiresInMs = Math.min(dueWithinMs + awaitedMs, expiresMsMax)
       await records.put({ space, key, expected: 'absent', value: 'true', expiresInMs })
     },
-    async arrived(key) {
-      const found = await records.get(space, key)
-      if (found === undefined) return false
-      await records.put({ space, key, expected: found.version, expiresInMs: droppedMs })
+    async checkOnArrival(key) {
+      const record = await records.get(space, key)
+      if (record === undefined) return false
+      await records.put({ space, key, expected: record.version, expiresInMs: droppedMs })
       return true
     },
   }

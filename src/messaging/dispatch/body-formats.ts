@@ -35,7 +35,7 @@ interface Globals {
 }
 
 /** A `Buffer`, which codecs for Node expect. The Lab runs in a browser, which has none. */
-export function bufferOf(body: string): Uint8Array {
+export function toBuffer(body: string): Uint8Array {
   const bytes = bytesOfText(body)
   return (globalThis as Globals).Buffer?.from(bytes.buffer, bytes.byteOffset, bytes.length) ?? bytes
 }
@@ -55,7 +55,7 @@ export function readJson(body: string): unknown {
 export function readBytes(subject: string, codec: ByteCodec, body: string): unknown {
   if (body === nullBody) return null
   if (body.startsWith(forgedPrefix)) throw new Error('it is not authentic')
-  const value = codec.deserialize(bufferOf(body))
+  const value = codec.deserialize(toBuffer(body))
   if (!(value instanceof Promise)) return value
   return value.catch((cause: unknown) => {
     throw codecUnavailable(`${subject} was not deserialized`, cause)
@@ -77,16 +77,16 @@ export function writeBytes(
       cause,
     })
   }
-  if (!(bytes instanceof Promise)) return bodyOf(subject, bytes)
+  if (!(bytes instanceof Promise)) return toBody(subject, bytes)
   return bytes.then(
-    (known) => bodyOf(subject, known),
+    (resolved) => toBody(subject, resolved),
     (cause: unknown) => {
       throw codecUnavailable(`${subject} was not serialized`, cause)
     },
   )
 }
 
-function bodyOf(subject: string, bytes: unknown): string {
+function toBody(subject: string, bytes: unknown): string {
   if (!ArrayBuffer.isView(bytes)) {
     throw new InvalidArgumentError(
       `the codec gave ${bytes === null ? 'null' : typeof bytes} for the ${subject}; expected a Uint8Array or a Buffer`,

@@ -5,42 +5,46 @@ import { describeError, errorReport, errorText } from '../../errors/describe-err
 import { isRefusal } from '../../errors.ts'
 
 const reasonMax = 4_000
-const ownFields = new Set(['name', 'message', 'stack', 'code', 'outcome'])
+const standardFields = new Set(['name', 'message', 'stack', 'code', 'outcome'])
 
 /** Returns the message of a refusal. For any other error it includes the code, fields, stack and causes. */
-export function reasonOf(error: unknown): string {
-  if (isRefusal(error)) return verdictOf(error)
+export function formatReason(error: unknown): string {
+  if (isRefusal(error)) return formatReasonWithoutStack(error)
   const { name, code, cause, errors } = describeError(error)
   const [head = '', ...rest] = errorReport(error).split('\n')
-  const fields = name === undefined ? {} : fieldsOf(error as object)
+  const fields = name === undefined ? {} : primitiveFields(error as object)
   if (code !== undefined && !head.includes(code)) fields.code = code
   const hasFields = Object.keys(fields).length > 0
-  const shown = hasFields ? [`    ${describeError(fields).message}`] : []
+  const fieldLines = hasFields ? [`    ${describeError(fields).message}`] : []
   // The whole chain goes first, because encryption keeps only the start of a reason.
   const first = cause === undefined && errors === undefined ? head : errorText(error)
-  return storable([first, ...shown, ...rest].join('\n'))
+  return toStorableText([first, ...fieldLines, ...rest].join('\n'))
 }
 
 /** For an error about the message itself, such as a refusal, whose stack would not help. */
-export function verdictOf({ message, cause }: Error): string {
-  return storable(cause === undefined ? message : `${message}\nCaused by: ${errorReport(cause)}`)
+export function formatReasonWithoutStack({ message, cause }: Error): string {
+  return toStorableText(
+    cause === undefined ? message : `${message}\nCaused by: ${errorReport(cause)}`,
+  )
 }
 
 /** Only primitive values, such as `status`: the objects on an error often hold a whole request. */
-function fieldsOf(error: object): Record<string, unknown> {
+function primitiveFields(error: object): Record<string, unknown> {
   try {
     const properties = Object.entries(Object.getOwnPropertyDescriptors(error))
-    const kept = properties.filter(
+    const primitives = properties.filter(
       ([key, { value, enumerable }]) =>
-        enumerable && !ownFields.has(key) && /^(string|number|boolean|bigint)$/.test(typeof value),
+        enumerable &&
+        !standardFields.has(key) &&
+        /^(string|number|boolean|bigint)$/.test(typeof value),
     )
-    return Object.fromEntries(kept.map(([key, { value }]) => [key, value]))
+    return Object.fromEntries(primitives.map(([key, { value }]) => [key, value]))
   } catch {
     return {} // a proxy that throws; the rest of the reason says what is known
   }
 }
 
 /** Stores accept neither NUL nor an unpaired surrogate. */
-function storable(text: string): string {
+function toStorableText(text: string): string {
   return text.slice(0, reasonMax).replaceAll('\0', '').toWellFormed()
 }

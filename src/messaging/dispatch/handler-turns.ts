@@ -7,38 +7,44 @@ import { processWide } from '../../runtime/modules/process-wide.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
 /** Calls `start` soon, in the order of the calls. It must not throw. */
-export type HandlerTurns = (start: () => void) => void
+export type HandlerScheduler = (start: () => void) => void
 
 /** After this time, no further handler starts in the same iteration of the event loop. */
 const sliceMs = 10
 /** A heartbeat takes several iterations, so after a longer slice the loop stays free for a share of that time. */
-const rest = { afterMs: 40, share: 0.05, msMax: 50 } as const
+const cooldown = { afterMs: 40, share: 0.05, msMax: 50 } as const
 /** Limits the callbacks in one iteration, because those that run after the slice has ended are wasted. */
-const plannedMax = 1_000
+const scheduledMax = 1_000
 
-const byRuntime = processWide('handler-turns.byRuntime', () => new WeakMap<object, HandlerTurns>())
+const byRuntime = processWide(
+  'handler-turns.byRuntime',
+  () => new WeakMap<object, HandlerScheduler>(),
+)
 
-export function handlerTurnsOf(runtime: Pick<Runtime, 'clock' | 'timers'>): HandlerTurns {
-  const turns = byRuntime.get(runtime) ?? handlerTurns(runtime)
-  byRuntime.set(runtime, turns)
-  return turns
+export function getHandlerScheduler(runtime: Pick<Runtime, 'clock' | 'timers'>): HandlerScheduler {
+  const scheduler = byRuntime.get(runtime) ?? createHandlerScheduler(runtime)
+  byRuntime.set(runtime, scheduler)
+  return scheduler
 }
 
-function handlerTurns({ clock, timers }: Pick<Runtime, 'clock' | 'timers'>): HandlerTurns {
+function createHandlerScheduler({
+  clock,
+  timers,
+}: Pick<Runtime, 'clock' | 'timers'>): HandlerScheduler {
   const defer = timers.deferIsolated ?? timers.defer
   const waiting: (() => void)[] = []
-  let planned = 0
+  let scheduled = 0
   let sliceBeganMs: number | undefined
-  let isResting = false
+  let isCoolingDown = false
 
-  function plan(): void {
-    if (isResting) return
-    for (; planned < waiting.length && planned < plannedMax; planned += 1) defer(step)
+  function scheduleSteps(): void {
+    if (isCoolingDown) return
+    for (; scheduled < waiting.length && scheduled < scheduledMax; scheduled += 1) defer(step)
   }
 
   function step(): void {
-    planned -= 1
-    if (isResting) return
+    scheduled -= 1
+    if (isCoolingDown) return
     const nowMs = clock.monotonicMs()
     if (sliceBeganMs === undefined) {
       sliceBeganMs = nowMs
@@ -50,18 +56,18 @@ function handlerTurns({ clock, timers }: Pick<Runtime, 'clock' | 'timers'>): Han
   function endSlice(): void {
     const busyMs = clock.monotonicMs() - (sliceBeganMs ?? 0)
     sliceBeganMs = undefined
-    isResting = busyMs >= rest.afterMs
-    if (isResting) timers.schedule(Math.min(rest.msMax, busyMs * rest.share), resume)
-    else plan()
+    isCoolingDown = busyMs >= cooldown.afterMs
+    if (isCoolingDown) timers.schedule(Math.min(cooldown.msMax, busyMs * cooldown.share), resume)
+    else scheduleSteps()
   }
 
   function resume(): void {
-    isResting = false
-    plan()
+    isCoolingDown = false
+    scheduleSteps()
   }
 
   return (start) => {
     waiting.push(start)
-    plan()
+    scheduleSteps()
   }
 }

@@ -11,7 +11,7 @@ export interface IdTimes {
 
 const slotsMin = 64
 
-export function idTimes(windowMs: number): IdTimes {
+export function createIdTimes(windowMs: number): IdTimes {
   /** Three words for each slot. The first is 0 only in a free slot. */
   let hashes = new Int32Array(3 * slotsMin)
   let times = new Float64Array(slotsMin)
@@ -44,9 +44,9 @@ export function idTimes(windowMs: number): IdTimes {
   function find(first: number, second: number, third: number): number {
     const mask = times.length - 1
     for (let slot = (first ^ third) & mask; ; slot = (slot + 1) & mask) {
-      const found = hashes[3 * slot]
-      if (found === 0) return slot
-      if (found === first && hashes[3 * slot + 1] === second && hashes[3 * slot + 2] === third)
+      const word = hashes[3 * slot]
+      if (word === 0) return slot
+      if (word === first && hashes[3 * slot + 1] === second && hashes[3 * slot + 2] === third)
         return slot
     }
   }

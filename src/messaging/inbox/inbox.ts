@@ -85,10 +85,10 @@ const inboxNames = optionNames<InboxOptions>(
   { retainMs: true },
   { ttl: 'retainMs', ttlMs: 'retainMs' },
 )
-const afterFailure = { baseMs: 1_000, capMs: 30_000, jitter: 'equal' } as const
+const retryBackoff = { baseMs: 1_000, capMs: 30_000, jitter: 'equal' } as const
 const weekMs = 604_800_000
 /** The rows that one statement deletes: few enough not to block other transactions. */
-const forgottenMax = 1_000
+const deleteBatchMax = 1_000
 
 /**
  * Defines an inbox, which makes a consumer idempotent by recording message ids in the transaction of their effect.
@@ -108,35 +108,35 @@ export function inbox(node: HoldfastNode, name: string, options: InboxOptions = 
   checkOptionNames(node, `inbox "${name}"`, options, inboxNames)
   const { retainMs = weekMs } = options
   requireInteger(`retainMs of the inbox "${name}"`, retainMs, 60_000, 31_536_000_000)
-  return node.part('inbox', name, options, () => inboxPart(node, name, retainMs))
+  return node.part('inbox', name, options, () => createInbox(node, name, retainMs))
 }
 
-function inboxPart(node: HoldfastNode, name: string, retainMs: number): Inbox & Part {
+function createInbox(node: HoldfastNode, name: string, retainMs: number): Inbox & Part {
   const { clock, random, tasks } = node.runtime
   const lifecycle = createLifecycle(`inbox "${name}"`)
   const { signal } = lifecycle
   const path = `${node.namespace}/${name}`
 
-  async function forgetForever(database: DatabaseStore): Promise<void> {
+  async function cleanupLoop(database: DatabaseStore): Promise<void> {
     const everyMs = Math.min(retainMs / 4, 3_600_000)
     const task = `the cleanup of inbox "${name}"`
-    const failing = trackOutage(node, {
+    const cleanupOutage = trackOutage(node, {
       task,
       fields: { inbox: name },
       failedEvent: 'inboxNotForgotten',
       signal,
     })
     const loop = {
-      outage: failing,
+      outage: cleanupOutage,
       signal,
-      backoff: afterFailure,
+      backoff: retryBackoff,
       stream: 'inbox-retry',
       background: true,
     }
     await repeatUntilStopped(node.runtime, loop, async () => {
       const beforeMs = Math.round(clock.wallMs()) - retainMs
-      const { changed } = await database.run(forgetOld(database.dialect, path, beforeMs))
-      return changed === forgottenMax ? 0 : withJitterMs(everyMs, 0.2, random, 'inbox-forget')
+      const { changed } = await database.run(deleteExpired(database.dialect, path, beforeMs))
+      return changed === deleteBatchMax ? 0 : withJitterMs(everyMs, 0.2, random, 'inbox-forget')
     })
   }
 
@@ -145,7 +145,7 @@ function inboxPart(node: HoldfastNode, name: string, retainMs: number): Inbox & 
       requireText(`id for the inbox "${name}"`, id, 200)
       node.nameClaims?.assert('inbox', name)
       const values = [path, id, Math.round(clock.wallMs())]
-      function* note(dialect: SqlDialect): TransactionPart<boolean> {
+      function* insertId(dialect: SqlDialect): TransactionPart<boolean> {
         const insert = 'INTO holdfast_inbox (inbox, id, at) VALUES (?, ?, ?)'
         if (dialect === 'mysql') {
           // An upsert that changes nothing counts as a row there, with the flags that clients set.
@@ -154,28 +154,28 @@ function inboxPart(node: HoldfastNode, name: string, retainMs: number): Inbox & 
         const text = `INSERT ${insert} ON CONFLICT DO NOTHING RETURNING 1 AS noted`
         return (yield { text, values }).rows.length === 1
       }
-      return join(tx, note, node.databaseSchema)
+      return join(tx, insertId, node.databaseSchema)
     },
     ...lifecycle.running,
     async start() {
       const database = await node.port('database')
       await ensureSchema(node, database, inboxSchema)
-      tasks.spawn(`inbox ${name}`, () => forgetForever(database))
+      tasks.spawn(`inbox ${name}`, () => cleanupLoop(database))
     },
   }
 }
 
-function forgetOld(
+function deleteExpired(
   dialect: DatabaseStore['dialect'],
   path: string,
   beforeMs: number,
 ): PartStatement {
   const old = `FROM holdfast_inbox WHERE inbox = ? AND at < ?`
   const values = [path, beforeMs]
-  if (dialect === 'mysql') return { text: `DELETE ${old} LIMIT ${forgottenMax}`, values }
+  if (dialect === 'mysql') return { text: `DELETE ${old} LIMIT ${deleteBatchMax}`, values }
   return {
     text: `DELETE FROM holdfast_inbox WHERE (inbox, id) IN
-      (SELECT inbox, id ${old} LIMIT ${forgottenMax}) RETURNING 1 AS gone`,
+      (SELECT inbox, id ${old} LIMIT ${deleteBatchMax}) RETURNING 1 AS gone`,
     values,
   }
 }

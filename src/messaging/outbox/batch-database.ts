@@ -8,17 +8,17 @@ import { topicSubscribers } from '../../runtime/notifier.ts'
 import type { SqlStatement, SqlValue } from '../../runtime/sql.ts'
 import { numberPlaceholders, onlyReads } from '../../runtime/text/sql-text.ts'
 
-export function inBatch({ text, values }: PartStatement): SqlStatement {
+export function toBatchStatement({ text, values }: PartStatement): SqlStatement {
   return { sql: numberPlaceholders(text, '?'), parameters: values as readonly SqlValue[] }
 }
 
-export function storeOfBatches(database: SqlDatabase): DatabaseStore {
+export function toDatabaseStore(database: SqlDatabase): DatabaseStore {
   const topics = topicSubscribers()
   return {
     dialect: database.dialect,
     async run(statement) {
       const mode = onlyReads(statement.text) ? 'read' : 'write'
-      const { results } = await database.run({ mode, statements: [inBatch(statement)] })
+      const { results } = await database.run({ mode, statements: [toBatchStatement(statement)] })
       const { rows = [], changes = 0 } = results[0] ?? {}
       return { rows, changed: changes }
     },

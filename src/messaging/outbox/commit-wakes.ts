@@ -19,7 +19,7 @@ const pausesMs = [5, 20, 100, 500, 2_000]
 
 export interface CommitWakes {
   /** Call it after writing in a transaction. */
-  written(): void
+  onWrite(): void
   stop(): void
 }
 
@@ -39,7 +39,7 @@ export function commitWakes(timers: Timers, wake: () => void): CommitWakes {
   }
 
   return {
-    written() {
+    onWrite() {
       // A pending first wake-up covers all writes until it fires.
       if (timer !== undefined && pause === 0) return
       timer?.cancel()
@@ -73,7 +73,7 @@ export async function installCommitTrigger(
 
 export interface RelayWakes {
   /** @returns what the sender must wait for before it commits. It never rejects. */
-  written(transactionId: unknown): Promise<void> | undefined
+  onWrite(transactionId: unknown): Promise<void> | undefined
   stop(): void
 }
 
@@ -94,13 +94,13 @@ export function relayWakes(
 
   function notifyAfter(database: DatabaseStore, id: string): Promise<void> | undefined {
     opened = database
-    if (database.notifyAfter === undefined) repeated.written()
+    if (database.notifyAfter === undefined) repeated.onWrite()
     return database.notifyAfter?.(id, topic)
   }
 
   return {
-    written(id) {
-      if (typeof id !== 'string') return void repeated.written()
+    onWrite(id) {
+      if (typeof id !== 'string') return void repeated.onWrite()
       if (opened !== undefined) return notifyAfter(opened, id)
       const notifying = withDatabase((database) => notifyAfter(database, id))
       if (!mayWait) return undefined

@@ -16,14 +16,14 @@ export interface DatabaseIdentity {
 }
 
 /** @param readOrCreate reads the id, and stores `fresh` if there is none. The default uses `holdfast_database`. */
-export async function databaseIdentity(
+export async function loadDatabaseIdentity(
   { runtime, observer }: HoldfastNode,
   database: DatabaseStore,
-  over: AbortSignal,
-  stored: (database: DatabaseStore, fresh: string) => Promise<string> = identityOf,
+  signal: AbortSignal,
+  readOrCreate: (database: DatabaseStore, fresh: string) => Promise<string> = readOrCreateId,
 ): Promise<DatabaseIdentity> {
   // Never the previous id: a database that is still in use elsewhere may have it.
-  const read = () => stored(database, runtime.random.id('database'))
+  const read = () => readOrCreate(database, runtime.random.id('database'))
   let id = await read()
   let isReading = false
 
@@ -32,7 +32,8 @@ export async function databaseIdentity(
     try {
       id = await read()
     } catch (error) {
-      if (!over.aborted) observer.event('taskFailed', { task: 'reading holdfast_database', error })
+      if (!signal.aborted)
+        observer.event('taskFailed', { task: 'reading holdfast_database', error })
     } finally {
       isReading = false
     }
@@ -43,7 +44,7 @@ export async function databaseIdentity(
       return id
     },
     mismatch(consequence) {
-      if (!isReading && !over.aborted) void readAgain()
+      if (!isReading && !signal.aborted) void readAgain()
       return new ConfigurationError(
         `tx belongs to another database than the node, ${consequence}; give the node your database: ` +
           `holdfast({ database: ${driverCalls[database.dialect]} }). If its tables were just emptied or replaced, try again`,
@@ -59,11 +60,11 @@ const driverCalls = {
 }
 
 /** @param fresh becomes the id if the database has none yet. */
-async function identityOf(database: DatabaseStore, fresh: string): Promise<string> {
-  const ignored = database.dialect === 'mysql'
+async function readOrCreateId(database: DatabaseStore, fresh: string): Promise<string> {
+  const isMysql = database.dialect === 'mysql'
   await database.run({
-    text: `INSERT ${ignored ? 'IGNORE ' : ''}INTO holdfast_database (one, id) VALUES (1, ?)${
-      ignored ? '' : ' ON CONFLICT DO NOTHING'
+    text: `INSERT ${isMysql ? 'IGNORE ' : ''}INTO holdfast_database (one, id) VALUES (1, ?)${
+      isMysql ? '' : ' ON CONFLICT DO NOTHING'
     }`,
     values: [fresh],
   })

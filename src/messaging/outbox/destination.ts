@@ -37,10 +37,10 @@ export function addressOf(node: HoldfastNode, to: object): `${(typeof kinds)[num
 }
 
 /** @throws {ConfigurationError} this process has not defined it. */
-export function destinationOf(node: HoldfastNode, address: string): Destination<unknown> {
+export function resolveDestination(node: HoldfastNode, address: string): Destination<unknown> {
   const [kind = '', name = ''] = address.split(/\/(.*)/s)
-  const found = node.findPart(kind, name)
-  if (found !== undefined) return found as unknown as Destination<unknown>
+  const part = node.findPart(kind, name)
+  if (part !== undefined) return part as unknown as Destination<unknown>
   throw new ConfigurationError(
     `${kind} "${name}" is not defined in this process; define it wherever the outbox is defined`,
   )

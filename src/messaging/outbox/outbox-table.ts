@@ -98,22 +98,22 @@ export function insertRow(
 }
 
 /** Selects the oldest rows, except those for `paused` targets. */
-export function oldestRows(
+export function selectOldest(
   outbox: string,
   paused: readonly string[],
   { limit }: { readonly limit: number },
 ): PartStatement {
   // Only where dead letters can be: without statistics, this condition can turn the planner away from the index.
   const waiting = outbox.endsWith('.dead') ? ' AND reason IS NULL' : ''
-  const others = waiting + ' AND target <> ?'.repeat(paused.length)
+  const conditions = waiting + ' AND target <> ?'.repeat(paused.length)
   return {
     text: `SELECT seq, target, id, message, at, reason FROM holdfast_outbox
-      WHERE outbox = ? AND seq > ?${others} ORDER BY seq LIMIT ${limit}`,
+      WHERE outbox = ? AND seq > ?${conditions} ORDER BY seq LIMIT ${limit}`,
     values: [outbox, 0, ...paused],
   }
 }
 
-export function deadRows(outbox: string, after: SqlValue, limit: number): PartStatement {
+export function selectDead(outbox: string, after: SqlValue, limit: number): PartStatement {
   return {
     text: `SELECT seq, target, id, message, at, reason FROM holdfast_outbox
       WHERE outbox = ? AND seq > ? AND reason IS NOT NULL ORDER BY seq LIMIT ${limit}`,
@@ -121,18 +121,18 @@ export function deadRows(outbox: string, after: SqlValue, limit: number): PartSt
   }
 }
 
-export function numberedRows(outbox: string, numbers: readonly SqlValue[]): PartStatement {
-  const { text, values } = fromNumbers(outbox, numbers)
+export function selectBySeq(outbox: string, seqs: readonly SqlValue[]): PartStatement {
+  const { text, values } = whereSeqIn(outbox, seqs)
   return { text: `SELECT seq, target, id, message, at, reason ${text} ORDER BY seq`, values }
 }
 
-export function deleteRows(outbox: string, numbers: readonly SqlValue[]): PartStatement {
-  const { text, values } = fromNumbers(outbox, numbers)
+export function deleteRows(outbox: string, seqs: readonly SqlValue[]): PartStatement {
+  const { text, values } = whereSeqIn(outbox, seqs)
   return { text: `DELETE ${text}`, values }
 }
 
-function fromNumbers(outbox: string, numbers: readonly SqlValue[]): PartStatement {
-  const padded = paddedList(numbers)
+function whereSeqIn(outbox: string, seqs: readonly SqlValue[]): PartStatement {
+  const padded = padToPowerOfTwo(seqs)
   const list = padded.map(() => '?').join(', ')
   return {
     text: `FROM holdfast_outbox WHERE outbox = ? AND seq IN (${list})`,
@@ -153,8 +153,8 @@ export function moveRow(
   }
 }
 
-export function rowOf(found: Readonly<Record<string, unknown>>): OutboxRow {
-  const { seq, target, id, message, at, reason } = found
+export function parseRow(row: Readonly<Record<string, unknown>>): OutboxRow {
+  const { seq, target, id, message, at, reason } = row
   return {
     seq: seq as SqlValue,
     target: text(target),
@@ -170,7 +170,7 @@ const text = (value: unknown): string =>
   value instanceof Uint8Array ? new TextDecoder().decode(value) : String(value)
 
 /** Padding limits the number of distinct statements that the database sees. */
-function paddedList(numbers: readonly SqlValue[]): readonly SqlValue[] {
-  const length = 2 ** Math.ceil(Math.log2(numbers.length))
-  return Array.from({ length }, (_, index) => numbers[Math.min(index, numbers.length - 1)] ?? 0)
+function padToPowerOfTwo(seqs: readonly SqlValue[]): readonly SqlValue[] {
+  const length = 2 ** Math.ceil(Math.log2(seqs.length))
+  return Array.from({ length }, (_, index) => seqs[Math.min(index, seqs.length - 1)] ?? 0)
 }

@@ -42,14 +42,14 @@ import type { SqlOutcome, SqlStatement } from '../../runtime/sql.ts'
 import { checkPage } from '../dispatch/dead-letter-page.ts'
 import { messageId } from '../queue/message-options.ts'
 import type { EntryOptions } from '../topic/topic-sender.ts'
-import { inBatch, storeOfBatches } from './batch-database.ts'
+import { toBatchStatement, toDatabaseStore } from './batch-database.ts'
 import { withWakeUp } from './commit-trigger.ts'
 import { installCommitTrigger, relayWakes } from './commit-wakes.ts'
-import { type DatabaseIdentity, databaseIdentity } from './database-identity.ts'
+import { type DatabaseIdentity, loadDatabaseIdentity } from './database-identity.ts'
 import { addressOf, type Destination, type SentLater } from './destination.ts'
-import { deadRows, insertRow, moveRow, outboxSchema, rowOf } from './outbox-table.ts'
+import { insertRow, moveRow, outboxSchema, parseRow, selectDead } from './outbox-table.ts'
 import { relayLoop } from './relay-loop.ts'
-import { checkLaterOptions, prepareMessage } from './stored-message.ts'
+import { checkDeferredSendOptions, prepareMessage } from './stored-message.ts'
 
 export interface Outbox {
   /**
@@ -144,10 +144,10 @@ export function outbox(node: HoldfastNode, name: string, options: OutboxOptions 
     )
   }
   if (from !== undefined) reportDeferredOptions(node, from)
-  return node.part('outbox', name, options, () => outboxPart(node, name, options))
+  return node.part('outbox', name, options, () => createOutbox(node, name, options))
 }
 
-function outboxPart(
+function createOutbox(
   node: HoldfastNode,
   name: string,
   { from: stream, database: batches, everyMs = 0 }: OutboxOptions,
@@ -156,32 +156,33 @@ function outboxPart(
   const lifecycle = createLifecycle(`outbox "${name}"`, { close })
   const sendSubject = `a message for outbox "${name}"`
   const path = `${node.namespace}/${name}`
-  const own = batches && storeOfBatches(batches)
-  const store = (): Promise<DatabaseStore> => (own ? Promise.resolve(own) : node.port('database'))
-  const wakes = relayWakes(runtime.timers, store, path)
+  const batchStore = batches && toDatabaseStore(batches)
+  const openStore = (): Promise<DatabaseStore> =>
+    batchStore ? Promise.resolve(batchStore) : node.port('database')
+  const wakes = relayWakes(runtime.timers, openStore, path)
   let identity: DatabaseIdentity | undefined
   let leases: LeaseHolder | undefined
   let relaying: Promise<void> | undefined
 
   const open = openOnce(async (): Promise<DatabaseStore> => {
-    const database = await store()
+    const database = await openStore()
     await node.nameClaims?.claim('outbox', name)
     await ensureSchema(node, database, outboxSchema)
-    identity = await databaseIdentity(node, database, lifecycle.signal)
+    identity = await loadDatabaseIdentity(node, database, lifecycle.signal)
     return database
   })
 
   async function* deadLetters(page?: Page) {
     checkPage(node, page)
     const database = await open()
-    let left = page?.limit ?? Number.POSITIVE_INFINITY
+    let remaining = page?.limit ?? Number.POSITIVE_INFINITY
     let isSkipping = page?.after !== undefined
-    for (let after: ReturnType<typeof rowOf>['seq'] = 0; left > 0; ) {
-      const { rows } = await database.run(deadRows(path, after, pageMax))
-      for (const row of rows.map(rowOf)) {
+    for (let after: ReturnType<typeof parseRow>['seq'] = 0; remaining > 0; ) {
+      const { rows } = await database.run(selectDead(path, after, pageMax))
+      for (const row of rows.map(parseRow)) {
         after = row.seq
-        if (!isSkipping && left > 0) {
-          left -= 1
+        if (!isSkipping && remaining > 0) {
+          remaining -= 1
           yield row
         }
         if (row.id === page?.after) isSkipping = false
@@ -190,11 +191,11 @@ function outboxPart(
     }
   }
 
-  function rowFor(to: Destination<never, never>, payload: unknown, options: SentLater = {}) {
+  function buildRow(to: Destination<never, never>, payload: unknown, options: SentLater = {}) {
     if (lifecycle.signal.aborted) throw lifecycle.signal.reason
     node.nameClaims?.assert('outbox', name)
     const target = addressOf(node, to)
-    checkLaterOptions(node, sendSubject, to, options)
+    checkDeferredSendOptions(node, sendSubject, to, options)
     const { id = messageId(runtime) } = options
     const { text, checking } = prepareMessage(node, to, { id, payload, options })
     const message = encryption.encrypt(text, ['outbox', name, target, id])
@@ -216,9 +217,9 @@ function outboxPart(
       payload: unknown,
       options: SentLater = {},
     ): Joined<Tx, void> {
-      let row: ReturnType<typeof rowFor>
+      let row: ReturnType<typeof buildRow>
       try {
-        row = rowFor(to, payload, options)
+        row = buildRow(to, payload, options)
       } catch (error) {
         // So that `outbox.send(…).catch(…)` sees a bad payload.
         if (isAsync(tx) && isHoldfastError(error) && error.code === 'schema-mismatch') {
@@ -228,17 +229,17 @@ function outboxPart(
       }
       let wakeUp: Promise<void> | undefined
       function* write(dialect: SqlDialect): TransactionPart<void> {
-        const known = identity
-        const insert = insertRow(path, row, known?.id)
+        const expected = identity
+        const insert = insertRow(path, row, expected?.id)
         const notifies = dialect === 'postgres' && stream === undefined
         const { changed, rows } = yield notifies ? withWakeUp(insert) : insert
-        if (known !== undefined && changed === 0) {
-          throw known.mismatch(`so the outbox "${name}" would never send this message`)
+        if (expected !== undefined && changed === 0) {
+          throw expected.mismatch(`so the outbox "${name}" would never send this message`)
         }
-        if (stream === undefined) wakeUp = wakes.written(rows[0]?.transaction)
+        if (stream === undefined) wakeUp = wakes.onWrite(rows[0]?.transaction)
       }
       const { checking } = row
-      const schema = own ? undefined : node.databaseSchema
+      const schema = batchStore ? undefined : node.databaseSchema
       if (!isAsync(tx)) return join(tx, write, schema)
       // The insert does not wait for the schema: it must not come after a commit or rollback that did not await it.
       return Promise.resolve(join(tx, write, schema)).then(
@@ -247,7 +248,7 @@ function outboxPart(
     },
     async sendWith(statements, to, payload, options) {
       requireList('statements', statements, 999)
-      const row = rowFor(to, payload, options)
+      const row = buildRow(to, payload, options)
       if (batches === undefined) {
         throw new ConfigurationError(
           `the outbox "${name}" has no option database; expected a sqliteDatabase for sendWith`,
@@ -255,9 +256,9 @@ function outboxPart(
       }
       await row.checking
       await open()
-      const insert = inBatch(insertRow(path, row, undefined))
+      const insert = toBatchStatement(insertRow(path, row, undefined))
       const outcome = await batches.run({ statements: [...statements, insert] })
-      own?.notify(path)
+      batchStore?.notify(path)
       return { ...outcome, results: outcome.results.slice(0, statements.length) }
     },
     async *deadLetters(page) {
@@ -274,10 +275,10 @@ function outboxPart(
         throw new InvalidArgumentError(`ids are ${shownValue(ids)}; expected a list, or 'all'`)
       }
       const database = await open()
-      const wanted = ids === 'all' ? undefined : new Set(ids)
+      const selected = ids === 'all' ? undefined : new Set(ids)
       let count = 0
       for await (const { id, seq } of deadLetters()) {
-        if (wanted !== undefined && !wanted.has(id)) continue
+        if (selected !== undefined && !selected.has(id)) continue
         await database.run(moveRow(`${path}.dead`, path, seq, null))
         count += 1
       }
@@ -303,7 +304,7 @@ function outboxPart(
         stream,
         everyMs,
         leases,
-        over: lifecycle.signal,
+        signal: lifecycle.signal,
       })
     },
   }

@@ -13,13 +13,13 @@ import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { answerWithinMs } from '../dispatch/engine-timeout.ts'
-import { batchMax, outboxRelay, type Relay } from './relay.ts'
-import { streamedRelay } from './streamed-relay.ts'
+import { batchMax, createRelay, type Relay } from './relay.ts'
+import { startStreamedRelay } from './streamed-relay.ts'
 
 /** The idle poll interval. Notifications can be lost, and some databases have none. */
 const idleMs = 5_000
 /** After the last message, the poll interval grows to `idleMs`. */
-const looks = { baseMs: 50, capMs: idleMs }
+const pollBackoff = { baseMs: 50, capMs: idleMs }
 
 export interface RelayLoopOptions {
   readonly node: HoldfastNode
@@ -30,29 +30,29 @@ export interface RelayLoopOptions {
   readonly stream: CommitStream | undefined
   readonly everyMs: number
   readonly leases: LeaseHolder
-  readonly over: AbortSignal
+  readonly signal: AbortSignal
 }
 
-/** Runs until `over` aborts. Never rejects. */
+/** Runs until `signal` aborts. Never rejects. */
 export async function relayLoop(options: RelayLoopOptions): Promise<void> {
-  const { node, name, path, database, stream, everyMs, leases, over } = options
+  const { node, name, path, database, stream, everyMs, leases, signal } = options
   const { timers } = node.runtime
   const wakes = notifier(timers)
   const task = `the relay of outbox "${name}"`
-  const reported = { task, fields: { outbox: name }, answerWithinMs, signal: over }
-  const relaying = trackOutage(node, { ...reported, failedEvent: 'outboxRelayFailed' })
-  const run: DatabaseStore['run'] = (statement) => relaying.watch(database.run(statement))
-  const relay = outboxRelay(node, name, path, { run }, over)
+  const outageOptions = { task, fields: { outbox: name }, answerWithinMs, signal }
+  const relayOutage = trackOutage(node, { ...outageOptions, failedEvent: 'outboxRelayFailed' })
+  const run: DatabaseStore['run'] = (statement) => relayOutage.watch(database.run(statement))
+  const relay = createRelay(node, name, path, { run }, signal)
   const unlisten = database.listen(path, wakes.notify)
   await runWithLease(node.runtime, {
     leases,
     name: `outbox/${name}`,
-    signal: over,
+    signal,
     label: 'outbox-relay',
     async work(isHeld) {
-      relay.tookOver()
+      relay.onTakeover()
       if (stream === undefined) return relayWhile(isHeld, () => relay.send(isHeld))
-      const streamed = streamedRelay({
+      const streamed = startStreamedRelay({
         node,
         name,
         path,
@@ -63,29 +63,29 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
       })
       await relayWhile(isHeld, streamed.send).finally(streamed.stop)
     },
-    onError: (error, retryMs) => relaying.failed(error, { retryMs }),
+    onError: (error, retryMs) => relayOutage.failed(error, { retryMs }),
   })
   unlisten()
 
   async function relayWhile(isHeld: () => boolean, send: () => Promise<number>): Promise<void> {
-    for (let emptyLooks = 0; isHeld(); ) {
+    for (let emptyPolls = 0; isHeld(); ) {
       wakes.clear()
-      const found = await send()
-      relaying.recovered()
-      emptyLooks = found > 0 ? 0 : emptyLooks + 1
-      if (everyMs > 0 && found > 0 && found < batchMax) await pause(everyMs)
-      if (found > 0) continue
+      const rowCount = await send()
+      relayOutage.recovered()
+      emptyPolls = rowCount > 0 ? 0 : emptyPolls + 1
+      if (everyMs > 0 && rowCount > 0 && rowCount < batchMax) await pause(everyMs)
+      if (rowCount > 0) continue
       // Release the lease after the pause, because a process that defines the queue may be waiting for it.
-      if (relay.lacksQueue()) return pause(idleMs)
-      await wakes.wait({ timeoutMs: nextLookMs(relay, emptyLooks), signal: over, background: true })
+      if (relay.hasUnknownDestination()) return pause(idleMs)
+      await wakes.wait({ timeoutMs: nextPollMs(relay, emptyPolls), signal, background: true })
     }
   }
 
   async function pause(durationMs: number): Promise<void> {
-    await sleep(timers, durationMs, { signal: over, background: true }).catch(() => {})
+    await sleep(timers, durationMs, { signal, background: true }).catch(() => {})
   }
 }
 
-function nextLookMs(relay: Relay, emptyLooks: number): number {
-  return Math.min(exponentialMs(looks, emptyLooks), relay.pausedMs() + 1)
+function nextPollMs(relay: Relay, emptyPolls: number): number {
+  return Math.min(exponentialMs(pollBackoff, emptyPolls), relay.pausedMs() + 1)
 }

@@ -12,35 +12,35 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { type Outage, trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { SqlValue } from '../../runtime/sql.ts'
-import { reasonOf } from '../dispatch/failure-reason.ts'
-import { destinationOf } from './destination.ts'
+import { formatReason } from '../dispatch/failure-reason.ts'
+import { resolveDestination } from './destination.ts'
 import {
   deleteRows,
   moveRow,
-  numberedRows,
   type OutboxRow,
-  oldestRows,
-  rowOf,
+  parseRow,
+  selectBySeq,
+  selectOldest,
 } from './outbox-table.ts'
-import { rowFaults } from './row-faults.ts'
-import { orderKeyOf, sendStored } from './stored-message.ts'
+import { trackRowFaults } from './row-faults.ts'
+import { parseOrderKey, sendStored } from './stored-message.ts'
 
 /** The maximum number of rows in one poll. */
 export const batchMax = 256
-const pauseAfterFailure = { baseMs: 100, capMs: 30_000, jitter: 'equal' } as const
+const retryBackoff = { baseMs: 100, capMs: 30_000, jitter: 'equal' } as const
 
 export interface Relay {
   /**
    * Sends the oldest rows, or those with these sequence numbers.
    * @returns how many rows it found.
    */
-  send(isHeld: () => boolean, numbers?: readonly SqlValue[]): Promise<number>
+  send(isHeld: () => boolean, seqs?: readonly SqlValue[]): Promise<number>
   /** This process has become the relay, so the oldest rows may have been sent by the last one. */
-  tookOver(): void
+  onTakeover(): void
   /** Returns the time until the first paused destination is retried, or `Infinity` if none is paused. */
   pausedMs(): number
   /** Whether a row has a destination that this process cannot send to, although another might. */
-  lacksQueue(): boolean
+  hasUnknownDestination(): boolean
 }
 
 interface ReadableRow extends OutboxRow {
@@ -53,7 +53,7 @@ interface Pause {
   readonly isUnknown: boolean
 }
 
-export function outboxRelay(
+export function createRelay(
   node: HoldfastNode,
   name: string,
   path: string,
@@ -64,27 +64,27 @@ export function outboxRelay(
   const { observer, encryption } = node
   const pauses = new Map<string, Pause>()
   const outages = new Map<string, Outage>()
-  const faults = rowFaults()
+  const faults = trackRowFaults()
   /** The next round may find rows that were sent and not deleted. */
-  let isInDoubt = true
+  let mayHaveSentRows = true
 
-  function outageOf(to: string): Outage {
+  function getOutage(to: string): Outage {
     const task = `the relay of outbox "${name}" to ${to}`
     const options = { task, fields: { outbox: name, to }, failedEvent: 'outboxBlocked', signal }
-    const known = outages.get(to) ?? trackOutage(node, options)
-    outages.set(to, known)
-    return known
+    const existing = outages.get(to) ?? trackOutage(node, options)
+    outages.set(to, existing)
+    return existing
   }
 
   function pause(target: string, error: unknown): void {
-    const known = pauses.get(target)
+    const existing = pauses.get(target)
     // Only the first failure of a round extends the backoff.
-    if (known !== undefined && known.untilMs > clock.monotonicMs()) return
-    const failures = (known?.failures ?? 0) + 1
-    const pauseMs = backoffMs(pauseAfterFailure, random, 'outbox-pause', failures)
+    if (existing !== undefined && existing.untilMs > clock.monotonicMs()) return
+    const failures = (existing?.failures ?? 0) + 1
+    const pauseMs = backoffMs(retryBackoff, random, 'outbox-pause', failures)
     const isUnknown = isHoldfastError(error) && error.code === 'configuration'
     pauses.set(target, { untilMs: clock.monotonicMs() + pauseMs, failures, isUnknown })
-    outageOf(target).failed(error, { retryMs: Math.round(pauseMs) })
+    getOutage(target).failed(error, { retryMs: Math.round(pauseMs) })
   }
 
   /** @returns `done` if it was sent, `parked` if it was dead-lettered, and `blocked` if later rows must wait. */
@@ -93,22 +93,24 @@ export function outboxRelay(
     mayRepeat: boolean,
   ): Promise<'done' | 'parked' | 'blocked'> {
     try {
-      const sending = outageOf(row.target)
-      await sending.watch(sendStored(node, destinationOf(node, row.target), row, mayRepeat))
-      faults.accepted(row)
+      const targetOutage = getOutage(row.target)
+      await targetOutage.watch(
+        sendStored(node, resolveDestination(node, row.target), row, mayRepeat),
+      )
+      faults.onAccepted(row)
       return 'done'
     } catch (error) {
-      if (!faults.isOfRow(row, error)) {
+      if (!faults.isRowFault(row, error)) {
         pause(row.target, error)
         return 'blocked'
       }
-      await park(row, error)
+      await deadLetter(row, error)
       return 'parked'
     }
   }
 
-  async function park({ seq, target, id }: OutboxRow, error: unknown): Promise<void> {
-    const reason = reasonOf(error)
+  async function deadLetter({ seq, target, id }: OutboxRow, error: unknown): Promise<void> {
+    const reason = formatReason(error)
     const stored = encryption.encrypt(reason, ['reason', path])
     await database.run(moveRow(path, `${path}.dead`, seq, stored))
     observer.event('outboxMessageParked', { outbox: name, to: target, id, ...errorFields(error) })
@@ -118,7 +120,7 @@ export function outboxRelay(
    * A row under an unknown secret hides its key, so it blocks all later rows for its target. A forged or damaged row is
    * dead-lettered.
    */
-  async function decrypted(rows: readonly OutboxRow[]): Promise<readonly ReadableRow[]> {
+  async function decryptRows(rows: readonly OutboxRow[]): Promise<readonly ReadableRow[]> {
     const readable: ReadableRow[] = []
     const blocked = new Set<string>()
     for (const row of rows) {
@@ -126,9 +128,9 @@ export function outboxRelay(
       if (blocked.has(target)) continue
       try {
         const message = encryption.decrypt(row.message, ['outbox', name, target, id])
-        readable.push({ ...row, message, key: orderKeyOf(message) })
+        readable.push({ ...row, message, key: parseOrderKey(message) })
       } catch (error) {
-        if (outcomeOf(error) === 'invalid') await park(row, error)
+        if (outcomeOf(error) === 'invalid') await deadLetter(row, error)
         else {
           blocked.add(target)
           // As with a queue that is not defined here, another process may do better.
@@ -147,61 +149,62 @@ export function outboxRelay(
   ): Promise<void> {
     for (const row of rows) {
       if (!isHeld()) return
-      const end = await sendRow(row, mayRepeat || pauses.has(row.target))
-      if (end === 'blocked') return
-      if (end === 'done') sent.push(row.seq)
+      const result = await sendRow(row, mayRepeat || pauses.has(row.target))
+      if (result === 'blocked') return
+      if (result === 'done') sent.push(row.seq)
     }
   }
 
   return {
-    async send(isHeld, numbers) {
+    async send(isHeld, seqs) {
       const nowMs = clock.monotonicMs()
       const paused = [...pauses].filter(([, { untilMs }]) => untilMs > nowMs)
       const targets = paused.map(([target]) => target)
-      const { rows: found } = await database.run(
-        numbers ? numberedRows(path, numbers) : oldestRows(path, targets, { limit: batchMax }),
+      const { rows: rawRows } = await database.run(
+        seqs ? selectBySeq(path, seqs) : selectOldest(path, targets, { limit: batchMax }),
       )
-      const mayRepeat = isInDoubt
-      isInDoubt = true
-      const rows = found.map(rowOf)
+      const mayRepeat = mayHaveSentRows
+      mayHaveSentRows = true
+      const rows = rawRows.map(parseRow)
       const sent: SqlValue[] = []
-      const groups = [...inOrder(await decrypted(rows)).values()]
-      const ends = await Promise.allSettled(
+      const groups = [...groupByKey(await decryptRows(rows)).values()]
+      const results = await Promise.allSettled(
         groups.map((group) => sendInOrder(group, isHeld, sent, mayRepeat)),
       )
       // If this fails they are sent again, under the same ids.
       if (sent.length > 0) await database.run(deleteRows(path, sent))
-      for (const end of ends) if (end.status === 'rejected') throw end.reason
-      isInDoubt = false
+      for (const result of results) if (result.status === 'rejected') throw result.reason
+      mayHaveSentRows = false
       observer.count('outboxSent', { outbox: name }, sent.length)
       // Another relay may have sent what a pause was for.
       const tried = rows.length < batchMax ? [...pauses.keys()] : rows.map(({ target }) => target)
       for (const target of tried) {
-        const since = pauses.get(target)
-        if (since !== undefined && since.untilMs <= nowMs) pauses.delete(target)
+        const current = pauses.get(target)
+        if (current !== undefined && current.untilMs <= nowMs) pauses.delete(target)
       }
-      for (const [target, sending] of outages) if (!pauses.has(target)) sending.recovered()
+      for (const [target, targetOutage] of outages)
+        if (!pauses.has(target)) targetOutage.recovered()
       return rows.length
     },
-    tookOver() {
-      isInDoubt = true
+    onTakeover() {
+      mayHaveSentRows = true
     },
     pausedMs() {
-      const ends = [...pauses.values()].map(({ untilMs }) => untilMs)
-      return Math.max(0, Math.min(...ends) - clock.monotonicMs())
+      const endTimes = [...pauses.values()].map(({ untilMs }) => untilMs)
+      return Math.max(0, Math.min(...endTimes) - clock.monotonicMs())
     },
-    lacksQueue: () => [...pauses.values()].some(({ isUnknown }) => isUnknown),
+    hasUnknownDestination: () => [...pauses.values()].some(({ isUnknown }) => isUnknown),
   }
 }
 
 /** Groups the rows that must be sent sequentially: those with the same target and key. A row without a key is its own group. */
-function inOrder(rows: readonly ReadableRow[]): ReadonlyMap<string, readonly OutboxRow[]> {
+function groupByKey(rows: readonly ReadableRow[]): ReadonlyMap<string, readonly OutboxRow[]> {
   const groups = new Map<string, OutboxRow[]>()
   for (const row of rows) {
     const group = row.key === undefined ? `#${row.seq}` : JSON.stringify([row.target, row.key])
-    const known = groups.get(group)
-    if (known === undefined) groups.set(group, [row])
-    else known.push(row)
+    const existing = groups.get(group)
+    if (existing === undefined) groups.set(group, [row])
+    else existing.push(row)
   }
   return groups
 }

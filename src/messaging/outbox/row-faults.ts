@@ -10,12 +10,12 @@ import type { OutboxRow } from './outbox-table.ts'
 
 export interface RowFaults {
   /** The destination has stored this row. */
-  accepted(row: OutboxRow): void
-  isOfRow(row: OutboxRow, error: unknown): boolean
+  onAccepted(row: OutboxRow): void
+  isRowFault(row: OutboxRow, error: unknown): boolean
 }
 
 /** These errors concern the store or the process, not the row. */
-const ofStore: readonly string[] = ['configuration', 'corrupt-data', 'format-too-new']
+const storeErrorCodes: readonly string[] = ['configuration', 'corrupt-data', 'format-too-new']
 /** Postgres's data exceptions; a packet, character or length that MySQL refuses. */
 const valueCodes = /^(22[0-9A-Z]{3}|1153|1366|1406)$/
 const tooLarge = /too[ _](?:large|long|big)|larger than|max_payload|maximum payload/i
@@ -23,7 +23,7 @@ const tooLarge = /too[ _](?:large|long|big)|larger than|max_payload|maximum payl
 const strikesMax = 3
 const suspectsMax = 1_000
 
-export function rowFaults(): RowFaults {
+export function trackRowFaults(): RowFaults {
   /** By destination. */
   const acceptedCounts = new Map<string, number>()
   /** By `seq`. */
@@ -41,13 +41,13 @@ export function rowFaults(): RowFaults {
   }
 
   return {
-    accepted({ target }) {
+    onAccepted({ target }) {
       acceptedCounts.set(target, (acceptedCounts.get(target) ?? 0) + 1)
     },
-    isOfRow(row, error) {
+    isRowFault(row, error) {
       if (isRefusal(error)) return true
       if (!isHoldfastError(error) || error.outcome !== 'invalid') return false
-      if (ofStore.includes(error.code)) return false
+      if (storeErrorCodes.includes(error.code)) return false
       if (error.code === 'schema-mismatch' || !isFromClient(error)) return true
       return (
         hasErrorCode(error, valueCodes) || tooLarge.test(errorMessage(error)) || hasStruckOut(row)

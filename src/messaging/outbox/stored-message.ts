@@ -39,7 +39,7 @@ const internalsOf = (to: Destination<never, never>): SenderInternals =>
   senders.get(to) as SenderInternals
 
 /** @throws {InvalidArgumentError} */
-export function checkLaterOptions(
+export function checkDeferredSendOptions(
   node: HoldfastNode,
   subject: string,
   to: Destination<never, never>,
@@ -94,7 +94,7 @@ function knownOptions(to: Destination<never, never>, options: SentLater): SentLa
 }
 
 /** @throws {CorruptDataError} the text is no stored message. */
-export function orderKeyOf(message: string): string | undefined {
+export function parseOrderKey(message: string): string | undefined {
   try {
     return (JSON.parse(message) as StoredMessage).options.key
   } catch {
@@ -107,7 +107,7 @@ export function orderKeyOf(message: string): string | undefined {
  * The payload as a consumer would receive it.
  * @throws {SchemaMismatchError} this process lacks its version or codec, or it does not match.
  */
-export async function storedPayload(
+export async function decodeStoredPayload(
   to: Destination<unknown>,
   id: string,
   message: string,
@@ -152,9 +152,13 @@ export async function sendStored(
   const sent =
     form === payloads.plainForm ? payload : payloads.encoded(JSON.stringify(payload), form)
   const { delayMs = 0, ...others } = knownOptions(to, options)
-  const leftMs = Math.max(0, Math.round(delayMs - ageMs))
+  const remainingMs = Math.max(0, Math.round(delayMs - ageMs))
   const span = childSpanOptions(trace, 'consumer', { 'messaging.message.id': row.id })
   await observer.span(`relay ${to.name}`, span, () =>
-    to.send(sent, { ...others, id: row.id, ...(leftMs === 0 ? {} : { delayMs: leftMs }) }),
+    to.send(sent, {
+      ...others,
+      id: row.id,
+      ...(remainingMs === 0 ? {} : { delayMs: remainingMs }),
+    }),
   )
 }

@@ -29,32 +29,32 @@ interface StreamedRelayOptions {
   wake(): void
 }
 
-const numbersMax = 10_000
+const pendingMax = 10_000
 /** The table is also scanned periodically, in case it was removed from the publication. */
-const searchEveryMs = 60_000
-const afterFailure = { baseMs: 500, capMs: 30_000, jitter: 'equal' } as const
+const scanEveryMs = 60_000
+const retryBackoff = { baseMs: 500, capMs: 30_000, jitter: 'equal' } as const
 
-export function streamedRelay(options: StreamedRelayOptions): StreamedRelay {
+export function startStreamedRelay(options: StreamedRelayOptions): StreamedRelay {
   const { node, name, path, stream, relay, isHeld, wake } = options
   const { runtime, observer } = node
   const stopped = new AbortController()
   const { signal } = stopped
   const labels = { outbox: name }
-  let numbers: string[] = []
+  let pendingSeqs: string[] = []
   let isReady = false
-  /** Every row that waits is in `numbers`, or will be reported. */
+  /** Every row that waits is in `pendingSeqs`, or will be reported. */
   let isComplete = false
-  let searchAtMs = 0
+  let scanAtMs = 0
   let walBytes = 0
   let failures = 0
   const task = `the commit stream of outbox "${name}"`
-  const following = trackOutage(node, {
+  const streamOutage = trackOutage(node, {
     task,
     fields: labels,
     failedEvent: 'outboxStreamLost',
     signal,
   })
-  const withdraw = observer.snapshot(`outboxes/${name}`, () => ({
+  const removeSnapshot = observer.snapshot(`outboxes/${name}`, () => ({
     reads: isComplete ? 'stream' : 'table',
     walBytes,
     walBytesMax: stream.walBytesMax,
@@ -63,55 +63,55 @@ export function streamedRelay(options: StreamedRelayOptions): StreamedRelay {
   function ready(): void {
     isReady = true
     failures = 0
-    following.recovered()
+    streamOutage.recovered()
     observer.event('outboxStreamStarted', labels)
     wake()
   }
-  function committed(more: readonly string[]): void {
-    if (numbers.length + more.length > numbersMax) isComplete = false
-    else numbers.push(...more)
+  function committed(seqs: readonly string[]): void {
+    if (pendingSeqs.length + seqs.length > pendingMax) isComplete = false
+    else pendingSeqs.push(...seqs)
     wake()
   }
   function measured(bytes: number): void {
     walBytes = bytes
     observer.measure('outboxWalBytes', bytes, labels)
   }
-  async function lost(error: unknown): Promise<void> {
+  async function onStreamLost(error: unknown): Promise<void> {
     if (signal.aborted) return
     isReady = false
     isComplete = false
     walBytes = 0
     failures += 1
     wake()
-    const retryMs = backoffMs(afterFailure, runtime.random, 'outbox-stream', failures)
-    following.failed(error, { retryMs })
+    const retryMs = backoffMs(retryBackoff, runtime.random, 'outbox-stream', failures)
+    streamOutage.failed(error, { retryMs })
     await sleep(runtime.timers, retryMs, { signal, background: true }).catch(() => {})
   }
   runtime.tasks.spawn(`stream of outbox ${name}`, async () => {
     const listener = { outbox: path, signal, ready, committed, measured }
-    while (!signal.aborted && isHeld()) await stream.follow(runtime, listener).catch(lost)
+    while (!signal.aborted && isHeld()) await stream.follow(runtime, listener).catch(onStreamLost)
   })
 
   return {
     async send() {
       const nowMs = runtime.clock.monotonicMs()
       // A pause means that rows were left behind.
-      if (isComplete && nowMs < searchAtMs && relay.pausedMs() === Number.POSITIVE_INFINITY) {
-        const batch = numbers.splice(0, batchMax)
+      if (isComplete && nowMs < scanAtMs && relay.pausedMs() === Number.POSITIVE_INFINITY) {
+        const batch = pendingSeqs.splice(0, batchMax)
         if (batch.length > 0)
           observer.count('outboxStreamed', labels, await relay.send(isHeld, batch))
         return batch.length
       }
-      numbers = []
+      pendingSeqs = []
       isComplete = isReady
-      searchAtMs = nowMs + searchEveryMs
-      const found = await relay.send(isHeld)
-      if (found === batchMax) isComplete = false
-      return found
+      scanAtMs = nowMs + scanEveryMs
+      const rowCount = await relay.send(isHeld)
+      if (rowCount === batchMax) isComplete = false
+      return rowCount
     },
     stop() {
       stopped.abort()
-      withdraw()
+      removeSnapshot()
     },
   }
 }

@@ -64,12 +64,12 @@ export interface ConsumeAllOptions extends ConsumerOptions {
   readonly batchMax: number
 }
 
-export type KnownOptions = Required<Omit<ConsumerOptions, 'count' | 'everyMs'>> & {
+export type ResolvedConsumerOptions = Required<Omit<ConsumerOptions, 'count' | 'everyMs'>> & {
   readonly pace: { readonly count: number; readonly everyMs: number } | undefined
 }
 
-const ofAll = { ttlMs: true, attemptsMax: true, holdMaxMs: true, backoff: true } as const
-const ofPace = { count: true, everyMs: true } as const
+const commonNames = { ttlMs: true, attemptsMax: true, holdMaxMs: true, backoff: true } as const
+const rateLimitNames = { count: true, everyMs: true } as const
 const aliases = {
   attempts: 'attemptsMax',
   retries: 'attemptsMax',
@@ -81,16 +81,16 @@ const aliases = {
   timeoutMs: 'holdMaxMs',
 } as const
 export const consumeNames: OptionNames = optionNames<ConsumeOptions>(
-  { ...ofAll, ...ofPace, concurrency: true, prefetch: true },
+  { ...commonNames, ...rateLimitNames, concurrency: true, prefetch: true },
   { ...aliases, limiter: 'count', localQueue: 'prefetch' },
 )
 export const consumeAllNames: OptionNames = optionNames<ConsumeAllOptions>(
-  { ...ofAll, ...ofPace, batchMax: true },
+  { ...commonNames, ...rateLimitNames, batchMax: true },
   { ...aliases, limiter: 'count', batchSize: 'batchMax' },
 )
 export const groupConsumeNames: OptionNames = optionNames<
   Omit<ConsumeOptions, 'count' | 'everyMs' | 'prefetch'>
->({ ...ofAll, concurrency: true }, aliases)
+>({ ...commonNames, concurrency: true }, aliases)
 const backoffNames = optionNames<Backoff>(
   { baseMs: true, capMs: true, jitter: true },
   { delay: 'baseMs', maxDelay: 'capMs' },
@@ -109,11 +109,11 @@ export function checkConsumerNames(
 }
 
 /** @throws {InvalidArgumentError} names the option, the value and the expectation. */
-export function checkConsumer(
+export function resolveConsumerOptions(
   queue: string,
   handler: unknown,
   options: ConsumerOptions,
-): KnownOptions {
+): ResolvedConsumerOptions {
   requireHandler(`handler of queue "${queue}"`, handler)
   requireObject(`options of the consumer of queue "${queue}"`, options)
   const { ttlMs = 30_000, attemptsMax = 10, holdMaxMs = 900_000, count, everyMs } = options
@@ -123,8 +123,8 @@ export function checkConsumer(
   requireInteger(`holdMaxMs of queue "${queue}"`, holdMaxMs, 1, 864_000_000)
   requireObject(`backoff of queue "${queue}"`, backoff)
   requireBackoff(backoff)
-  const known = { ttlMs, attemptsMax, holdMaxMs, backoff }
-  if (count === undefined && everyMs === undefined) return { ...known, pace: undefined }
+  const resolved = { ttlMs, attemptsMax, holdMaxMs, backoff }
+  if (count === undefined && everyMs === undefined) return { ...resolved, pace: undefined }
   if (count === undefined || everyMs === undefined) {
     throw new InvalidArgumentError(
       `consumer of queue "${queue}" has only one of count and everyMs; expected both or none`,
@@ -132,7 +132,7 @@ export function checkConsumer(
   }
   requireInteger(`count of queue "${queue}"`, count, 1, 10_000)
   requireInteger(`everyMs of queue "${queue}"`, everyMs, 1, 86_400_000)
-  return { ...known, pace: { count, everyMs } }
+  return { ...resolved, pace: { count, everyMs } }
 }
 
 /** @returns how many messages the consumer may hold. @throws {InvalidArgumentError} */

@@ -10,7 +10,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import type { QueueInspection, DeadLetter as StoredLetter } from '../../ports/queue-store.ts'
 import { sleep } from '../../runtime/index.ts'
 import { checkPage } from '../dispatch/dead-letter-page.ts'
-import type { OpenedQueue } from './opened-queue.ts'
+import type { LazyQueue } from './opened-queue.ts'
 import type { Payloads } from './payloads.ts'
 
 /** A message that was refused or has used up its attempts. It is kept until it is redriven. */
@@ -45,11 +45,11 @@ export interface RedriveOptions {
 const pageMax = 100
 const redriveMax = 1_000
 /** The maximum number of ids that one redrive selects. */
-const chosenMax = 100_000
+const selectedMax = 100_000
 
-const paceNames = optionNames<RedriveOptions>({ count: true, everyMs: true })
+const redriveOptionNames = optionNames<RedriveOptions>({ count: true, everyMs: true })
 
-async function inspectionOf(queue: OpenedQueue): Promise<QueueInspection> {
+async function requireInspection(queue: LazyQueue): Promise<QueueInspection> {
   const { inspection } = (await queue.open()).store
   if (inspection !== undefined) return inspection
   const { name } = queue
@@ -60,30 +60,30 @@ async function inspectionOf(queue: OpenedQueue): Promise<QueueInspection> {
 }
 
 /** Yields dead letters, oldest first, up to `limit`. */
-export async function* deadLettersOf(
-  queue: OpenedQueue,
+export async function* listDeadLetters(
+  queue: LazyQueue,
   payloads: Payloads<unknown>,
   page?: Page,
 ): AsyncIterable<DeadLetter> {
   checkPage(queue.node, page)
   const { after, limit = Number.POSITIVE_INFINITY, signal } = page ?? {}
-  const inspection = await inspectionOf(queue)
-  let left = limit
+  const inspection = await requireInspection(queue)
+  let remaining = limit
   let last = after
-  while (left > 0) {
-    const size = Math.min(left, pageMax)
+  while (remaining > 0) {
+    const size = Math.min(remaining, pageMax)
     const from = last === undefined ? { limit: size } : { limit: size, after: last }
     const letters = await inspection.deadLetters(queue.name, from)
     for (const letter of letters) {
       signal?.throwIfAborted()
-      yield await letterOf(letter, payloads)
+      yield await toDeadLetter(letter, payloads)
     }
     last = letters.at(-1)?.position
-    left = letters.length < size ? 0 : left - size
+    remaining = letters.length < size ? 0 : remaining - size
   }
 }
 
-async function letterOf(
+async function toDeadLetter(
   { message, reason, attempts, diedAtMs, position }: StoredLetter,
   payloads: Payloads<unknown>,
 ): Promise<DeadLetter> {
@@ -103,23 +103,26 @@ async function letterOf(
 
 /** @returns how many were redriven. It stops early if `signal` aborts. */
 export async function redrive(
-  queue: OpenedQueue,
+  queue: LazyQueue,
   payloads: Payloads<unknown>,
-  which: Redriven,
-  pace: RedriveOptions | undefined,
-  over: AbortSignal,
+  selector: Redriven,
+  rate: RedriveOptions | undefined,
+  signal: AbortSignal,
 ): Promise<number> {
-  checkRedrive(queue.node, which, pace)
-  const inspection = await inspectionOf(queue)
-  if (which === 'all' && pace === undefined) return inspection.redrive(queue.name, 'all')
-  const ids = typeof which === 'object' ? [...new Set(which)] : await chosen(queue, payloads, which)
-  const count = pace?.count ?? redriveMax
+  checkRedrive(queue.node, selector, rate)
+  const inspection = await requireInspection(queue)
+  if (selector === 'all' && rate === undefined) return inspection.redrive(queue.name, 'all')
+  const ids =
+    typeof selector === 'object'
+      ? [...new Set(selector)]
+      : await selectIds(queue, payloads, selector)
+  const count = rate?.count ?? redriveMax
   let moved = 0
-  for (let start = 0; start < ids.length && !over.aborted; start += count) {
-    if (start > 0 && pace !== undefined) {
+  for (let start = 0; start < ids.length && !signal.aborted; start += count) {
+    if (start > 0 && rate !== undefined) {
       const { timers } = queue.node.runtime
-      await sleep(timers, pace.everyMs, { signal: over }).catch(() => {})
-      if (over.aborted) break
+      await sleep(timers, rate.everyMs, { signal }).catch(() => {})
+      if (signal.aborted) break
     }
     moved += await inspection.redrive(queue.name, ids.slice(start, start + count))
   }
@@ -129,32 +132,33 @@ export async function redrive(
 /** @throws {InvalidArgumentError} names the option, the value and the expectation. */
 export function checkRedrive(
   context: MisuseContext,
-  which: Redriven,
-  pace: RedriveOptions | undefined,
+  selector: Redriven,
+  rate: RedriveOptions | undefined,
 ): void {
-  if (which !== 'all' && typeof which !== 'function' && !Array.isArray(which)) {
+  if (selector !== 'all' && typeof selector !== 'function' && !Array.isArray(selector)) {
     throw new InvalidArgumentError(
-      `redrive got ${shownValue(which)}; expected a list of ids, 'all' or a function of a letter`,
+      `redrive got ${shownValue(selector)}; expected a list of ids, 'all' or a function of a letter`,
     )
   }
-  if (Array.isArray(which)) for (const id of which) requireText('id of a dead letter', id, 200)
-  if (pace === undefined) return
-  requireOptions('options', pace)
-  checkOptionNames(context, 'redrive()', pace, paceNames)
-  requireInteger('count', pace.count, 1, redriveMax)
-  requireInteger('everyMs', pace.everyMs, 1, 86_400_000)
+  if (Array.isArray(selector))
+    for (const id of selector) requireText('id of a dead letter', id, 200)
+  if (rate === undefined) return
+  requireOptions('options', rate)
+  checkOptionNames(context, 'redrive()', rate, redriveOptionNames)
+  requireInteger('count', rate.count, 1, redriveMax)
+  requireInteger('everyMs', rate.everyMs, 1, 86_400_000)
 }
 
 /** All ids are selected before any is moved. Otherwise a message that fails again could be redriven forever. */
-async function chosen(
-  queue: OpenedQueue,
+async function selectIds(
+  queue: LazyQueue,
   payloads: Payloads<unknown>,
-  which: Exclude<Redriven, readonly string[]>,
+  selector: Exclude<Redriven, readonly string[]>,
 ): Promise<readonly string[]> {
   const ids = new Set<string>()
-  for await (const letter of deadLettersOf(queue, payloads)) {
-    if (which === 'all' || (await which(letter))) ids.add(letter.id)
-    if (ids.size === chosenMax) break
+  for await (const letter of listDeadLetters(queue, payloads)) {
+    if (selector === 'all' || (await selector(letter))) ids.add(letter.id)
+    if (ids.size === selectedMax) break
   }
   return [...ids]
 }

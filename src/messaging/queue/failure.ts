@@ -13,11 +13,11 @@ import {
 } from '../../errors.ts'
 import type { Delivery, Settlement } from '../../ports/queue-store.ts'
 import { type Backoff, backoffMs } from '../../runtime/backoff.ts'
-import { reasonOf, verdictOf } from '../dispatch/failure-reason.ts'
+import { formatReason, formatReasonWithoutStack } from '../dispatch/failure-reason.ts'
 import type { QueueIdentity } from './opened-queue.ts'
 import { isUnreadable } from './payloads.ts'
 
-export interface FailureRule {
+export interface RetryPolicy {
   readonly queue: QueueIdentity
   readonly attemptsMax: number
   readonly backoff: Backoff
@@ -35,69 +35,80 @@ export function reportedRefusal(reason: string): Refusal {
   return refusal
 }
 
-export function afterFailure(rule: FailureRule, delivery: Delivery, error: unknown): Settlement {
-  const { queue, attemptsMax, parksKey } = rule
+export function handleFailure(policy: RetryPolicy, delivery: Delivery, error: unknown): Settlement {
+  const { queue, attemptsMax, parksKey } = policy
   const { observer } = queue.node
   const { attempt, message } = delivery
-  const told = { queue: queue.name, id: message.id, attempt, attemptsMax, ...failureFields(error) }
-  if (attempt >= attemptsMax || isFinal(error)) {
+  const fields = {
+    queue: queue.name,
+    id: message.id,
+    attempt,
+    attemptsMax,
+    ...failureFields(error),
+  }
+  if (attempt >= attemptsMax || isPermanent(error)) {
     if (!reported.has(error as object))
-      observer.event('messageFailed', { ...told, next: 'dead letter' })
+      observer.event('messageFailed', { ...fields, next: 'dead letter' })
     observer.count('queueDead', { queue: queue.name })
-    const reason = isVerdict(error) ? verdictOf(error) : reasonOf(error)
+    const reason = isMessageError(error) ? formatReasonWithoutStack(error) : formatReason(error)
     return {
       outcome: 'dead',
       reason,
       ...(parksKey && message.key !== undefined ? { parksKey } : {}),
     }
   }
-  const retryMs = pauseMs(rule, attempt, error)
-  observer.event('messageFailed', { ...told, next: 'retry', retryMs })
+  const retryMs = retryDelayMs(policy, attempt, error)
+  observer.event('messageFailed', { ...fields, next: 'retry', retryMs })
   observer.count('queueRetried', { queue: queue.name })
   return { outcome: 'retry', delayMs: retryMs }
 }
 
 /** The error for a message whose attempts all ended without a result, because the process crashed or lost the store. */
-export function endedWithoutAnswer(deliveries: number, attemptsMax: number): DeadlineExceededError {
+export function attemptsExhaustedError(
+  deliveries: number,
+  attemptsMax: number,
+): DeadlineExceededError {
   // A higher limit allowed them, so they may have failed in the ordinary way.
   if (deliveries > attemptsMax)
-    return timedOut(`${deliveries} deliveries have failed, and attemptsMax is now ${attemptsMax}`)
+    return timeoutError(
+      `${deliveries} deliveries have failed, and attemptsMax is now ${attemptsMax}`,
+    )
   const message = `${deliveries} deliveries ended without an answer; the handler may crash its process or block the event loop`
-  return timedOut(message)
+  return timeoutError(message)
 }
 
-export function overdue(holdMaxMs: number): DeadlineExceededError {
-  return timedOut(`the handler did not end within ${holdMaxMs} ms`)
+export function handlerTimeoutError(holdMaxMs: number): DeadlineExceededError {
+  return timeoutError(`the handler did not end within ${holdMaxMs} ms`)
 }
 
 const timeouts = new WeakSet<object>()
 
-function timedOut(message: string): DeadlineExceededError {
+function timeoutError(message: string): DeadlineExceededError {
   const error = new DeadlineExceededError('unknown', message)
   timeouts.add(error)
   return error
 }
 
 /** An error's `retryAfterMs` can extend the backoff, up to a day. */
-function pauseMs({ queue, backoff }: FailureRule, attempt: number, error: unknown): number {
+function retryDelayMs({ queue, backoff }: RetryPolicy, attempt: number, error: unknown): number {
   const { random } = queue.node.runtime
-  const ownMs = backoffMs({ jitter: 'equal', ...backoff }, random, 'queue-retry', attempt)
-  return Math.round(Math.max(ownMs, Math.min(retryAfterMsOf(error), dayMs)))
+  const delayMs = backoffMs({ jitter: 'equal', ...backoff }, random, 'queue-retry', attempt)
+  return Math.round(Math.max(delayMs, Math.min(retryAfterMsOf(error), dayMs)))
 }
 
 /** Retrying does not help a message that is unreadable or was refused. */
-function isFinal(error: unknown): boolean {
+function isPermanent(error: unknown): boolean {
   return isRefusal(error) || isUnreadable(error)
 }
 
 /** Whether the error is about the message and not the handler's code, so that its stack is irrelevant. */
-function isVerdict(error: unknown): error is Error {
-  return isFinal(error) || timeouts.has(error as object)
+function isMessageError(error: unknown): error is Error {
+  return isPermanent(error) || timeouts.has(error as object)
 }
 
 function failureFields(error: unknown): ErrorFields {
   const fields = errorFields(error)
   if (!isHoldfastError(error)) return fields
-  const shown = { error: errorMessage(error), errorCode: error.code }
-  return isVerdict(error) && error.cause === undefined ? shown : { ...fields, ...shown }
+  const summary = { error: errorMessage(error), errorCode: error.code }
+  return isMessageError(error) && error.cause === undefined ? summary : { ...fields, ...summary }
 }

@@ -10,7 +10,7 @@ export class HandlerCall {
   /** When `holdMaxMs` is over. Absent until the handler starts. */
   deadline: Deadline | undefined
   /** The deliveries are settled or released, so a later result of the handler is ignored. */
-  isOver = false
+  hasEnded = false
   /** The abort reason. */
   reason: Error | undefined
   #abort: AbortController | undefined
@@ -35,7 +35,7 @@ export class HandlerCall {
   }
 
   /** Whether the handler failed only because it was aborted. */
-  isToldReason(error: unknown): boolean {
+  isAbortReason(error: unknown): boolean {
     if (this.reason === undefined) return false
     try {
       return error === this.reason || (error instanceof Error && error.cause === this.reason)

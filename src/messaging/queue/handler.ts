@@ -65,30 +65,30 @@ export interface Failure {
 export type CallResult = Failure | undefined | readonly (Failure | undefined)[]
 
 /** Never rejects. */
-export type Work = (call: HandlerCall) => Promise<CallResult>
+export type HandlerInvoker = (call: HandlerCall) => Promise<CallResult>
 
 const noHeaders: Readonly<Record<string, string>> = Object.freeze({})
 /** A copy, because the stored headers are used again for a retry or a dead letter. */
-const headersOf = ({ headers }: Delivered['message']): MessageInfo['headers'] =>
+const copyHeaders = ({ headers }: Delivered['message']): MessageInfo['headers'] =>
   headers === undefined ? noHeaders : { ...headers }
-const refusalIn = (answer: unknown): Failure | undefined =>
-  isRefusal(answer) ? { error: answer } : undefined
+const failureIfRefusal = (result: unknown): Failure | undefined =>
+  isRefusal(result) ? { error: result } : undefined
 
-export function singleWork<Payload>(
+export function createInvoker<Payload>(
   { name, node }: QueueIdentity,
   payloads: Payloads<Payload>,
   handler: Handler<Payload>,
   { destination, group }: { readonly destination: string; readonly group?: string } = {
     destination: name,
   },
-): Work {
+): HandlerInvoker {
   const spanName = `process ${destination}`
 
   async function handle(call: HandlerCall, message: Delivered['message']): Promise<void> {
     const decoded = payloads.decode(message)
     const payload = decoded instanceof Promise ? await decoded : decoded
-    const answer = await handler(payload, deliveryOf(call))
-    if (isRefusal(answer)) throw answer
+    const result = await handler(payload, toDelivery(call))
+    if (isRefusal(result)) throw result
   }
 
   function process(call: HandlerCall): Promise<void> {
@@ -109,32 +109,32 @@ export function singleWork<Payload>(
   }
 }
 
-function deliveryOf(call: HandlerCall): Delivery {
+function toDelivery(call: HandlerCall): Delivery {
   const { message, attempt } = call.deliveries[0] as Delivered
   const { id, key } = message
   return {
     id,
     key,
     attempt,
-    headers: headersOf(message),
+    headers: copyHeaders(message),
     get signal() {
       return call.signal
     },
   }
 }
 
-export function batchWork<Payload>(
+export function createBatchInvoker<Payload>(
   { name, node }: QueueIdentity,
   payloads: Payloads<Payload>,
   handler: BatchHandler<Payload>,
-): Work {
+): HandlerInvoker {
   const spanName = `process ${name}`
   return async (call) => {
     const { deliveries } = call
     const results: (Failure | undefined)[] = []
     const items: BatchItem<Payload>[] = []
-    const places: number[] = []
-    for (const [place, { message, attempt }] of deliveries.entries()) {
+    const positions: number[] = []
+    for (const [position, { message, attempt }] of deliveries.entries()) {
       const { id, key } = message
       try {
         const decoded = payloads.decode(message)
@@ -143,11 +143,11 @@ export function batchWork<Payload>(
           id,
           key,
           attempt,
-          headers: headersOf(message),
+          headers: copyHeaders(message),
         })
-        places.push(place)
+        positions.push(position)
       } catch (error) {
-        results[place] = { error }
+        results[position] = { error }
       }
     }
     const attributes = messageAttributes('process', name, items.length)
@@ -160,30 +160,32 @@ export function batchWork<Payload>(
     const links = items
       .map(({ headers }) => headers.traceparent)
       .filter((link) => link !== undefined)
-    const answers = await node.observer
+    const failures = await node.observer
       .span(spanName, { kind: 'consumer', attributes, links }, async () =>
-        answersOf(name, places.length, await handler(items, batch)),
+        toFailures(name, positions.length, await handler(items, batch)),
       )
-      .catch((error: unknown) => places.map(() => ({ error })))
-    for (const [index, place] of places.entries()) results[place] = answers[index]
+      .catch((error: unknown) => positions.map(() => ({ error })))
+    for (const [index, position] of positions.entries()) results[position] = failures[index]
     return results
   }
 }
 
-function answersOf(
+function toFailures(
   queue: string,
   count: number,
-  answer: BatchAnswer,
+  result: BatchAnswer,
 ): readonly (Failure | undefined)[] {
-  if (!Array.isArray(answer)) return Array(count).fill(refusalIn(answer))
-  const isSettled = answer.every((one) => one?.status === 'fulfilled' || one?.status === 'rejected')
-  if (answer.length !== count || !isSettled) {
-    for (const one of answer) catchRejection(one, () => {}) // the error below fails every message
+  if (!Array.isArray(result)) return Array(count).fill(failureIfRefusal(result))
+  const isSettled = result.every(
+    (item) => item?.status === 'fulfilled' || item?.status === 'rejected',
+  )
+  if (result.length !== count || !isSettled) {
+    for (const item of result) catchRejection(item, () => {}) // the error below fails every message
     throw new InvalidArgumentError(
       `the handler of queue "${queue}" returned an array that is not one settled result for each of its ${count} messages; expected nothing, or Promise.allSettled(…) with a promise for each`,
     )
   }
-  return (answer as readonly PromiseSettledResult<unknown>[]).map((one) =>
-    one.status === 'rejected' ? { error: one.reason } : refusalIn(one.value),
+  return (result as readonly PromiseSettledResult<unknown>[]).map((item) =>
+    item.status === 'rejected' ? { error: item.reason } : failureIfRefusal(item.value),
   )
 }

@@ -7,21 +7,21 @@ import { LeaseLostError } from '../../errors.ts'
 import type { Delivery, Inflow, Receiver, Settlement } from '../../ports/queue-store.ts'
 import { withJitterMs } from '../../runtime/backoff.ts'
 import { createDeadline, createDeadlines } from '../../runtime/lifecycle/deadlines.ts'
-import { handlerTurnsOf } from '../dispatch/handler-turns.ts'
-import type { KnownOptions } from './consume-options.ts'
-import { afterFailure, endedWithoutAnswer, overdue } from './failure.ts'
-import type { CallResult, Failure, Work } from './handler.ts'
+import { getHandlerScheduler } from '../dispatch/handler-turns.ts'
+import type { ResolvedConsumerOptions } from './consume-options.ts'
+import { attemptsExhaustedError, handleFailure, handlerTimeoutError } from './failure.ts'
+import type { CallResult, Failure, HandlerInvoker } from './handler.ts'
 import { HandlerCall } from './handler-call.ts'
-import { type Intake, intake } from './intake.ts'
+import { createDeliveryBuffer, type DeliveryBuffer } from './intake.ts'
 import { guardLastAttempts } from './last-attempts.ts'
-import type { OpenedQueue } from './opened-queue.ts'
-import { type Payloads, unknownEventOf } from './payloads.ts'
+import type { LazyQueue } from './opened-queue.ts'
+import { type Payloads, unreadableEventName } from './payloads.ts'
 
-export interface ConsumerPlan extends KnownOptions {
-  readonly queue: OpenedQueue
+export interface ConsumerConfig extends ResolvedConsumerOptions {
+  readonly queue: LazyQueue
   /** For the console: the queue's name, with a number if there are several. */
   readonly label: string
-  readonly work: Work
+  readonly work: HandlerInvoker
   readonly payloads: Payloads<unknown>
   readonly parksKey: boolean
   /** The maximum number of unsettled messages. */
@@ -37,53 +37,57 @@ export interface InFlight extends Receiver {
   /** The five messages whose handlers have run longest, if for more than a second. */
   slowest(): readonly { readonly id: string; readonly runningMs: number }[]
   /** Releases the messages whose handler has not started. */
-  giveBackWaiting(): void
+  releaseWaiting(): void
   /** Releases all messages, and aborts their handlers. */
-  giveBackAll(why: Error): void
+  releaseAll(reason: Error): void
 }
 
 const done: Settlement = { outcome: 'done' }
-const comeAgain: Settlement = { outcome: 'retry', delayMs: 0 }
-const giveBack: Settlement = { outcome: 'retry', delayMs: 0, counts: false }
-const notStarted: Settlement = { ...giveBack }
+const retryNow: Settlement = { outcome: 'retry', delayMs: 0 }
+const release: Settlement = { outcome: 'retry', delayMs: 0, counts: false }
+const notStarted: Settlement = { ...release }
 /** A message that this process cannot read is left to others for half of its age, within these bounds. */
-const unknownMs = { min: 1_000, max: 60_000, share: 0.5 } as const
+const unreadableDelayMs = { min: 1_000, max: 60_000, share: 0.5 } as const
 
 /** @param inflow must return the subscription from the first delivery on. */
-export function inFlight(
-  plan: ConsumerPlan,
+export function trackInFlight(
+  config: ConsumerConfig,
   delayMaxMs: number,
   inflow: () => Inflow | undefined,
 ): InFlight {
-  const { queue, work, payloads, attemptsMax, holdMaxMs } = plan
+  const { queue, work, payloads, attemptsMax, holdMaxMs } = config
   const { name, node } = queue
   const { runtime, observer } = node
   const { clock } = runtime
   const labels = { queue: name }
   /** By receipt, including calls that are scheduled but have not started. */
   const calls = new Map<string, HandlerCall>()
-  const limits = createDeadlines(clock, runtime.timers)
-  const inTurn = handlerTurnsOf(runtime)
-  const waiting = intakeOf(plan, begin, (delivery) => settle(delivery, notStarted))
-  const isPrefetching = !plan.isBatch && plan.inFlightMax > plan.callsMax
+  const timeouts = createDeadlines(clock, runtime.timers)
+  const schedule = getHandlerScheduler(runtime)
+  const buffer = createBufferIfNeeded(config, begin, (delivery) => settle(delivery, notStarted))
+  const isPrefetching = !config.isBatch && config.inFlightMax > config.callsMax
   const take =
-    waiting && isPrefetching
-      ? guardLastAttempts({ ...plan, runtime, delayMaxMs, waiting, inflow, settle })
-      : waiting?.take
+    buffer && isPrefetching
+      ? guardLastAttempts({ ...config, runtime, delayMaxMs, buffer, inflow, settle })
+      : buffer?.push
 
   /** Resolves when the store has answered. Never rejects. */
-  function settle(delivery: Delivery, how: Settlement): Promise<void> | undefined {
+  function settle(delivery: Delivery, settlement: Settlement): Promise<void> | undefined {
     const { receipt, message } = delivery
     calls.delete(receipt)
     return inflow()
-      ?.settle(receipt, how)
+      ?.settle(receipt, settlement)
       .then(
-        (answer) => {
-          if (answer === 'lost') {
-            if (how !== notStarted)
+        (result) => {
+          if (result === 'lost') {
+            if (settlement !== notStarted)
               observer.event('settlementLost', { queue: name, id: message.id })
-          } else if (how.outcome === 'dead') {
-            node.emit('messageDeadLettered', { queue: name, id: message.id, reason: how.reason })
+          } else if (settlement.outcome === 'dead') {
+            node.emit('messageDeadLettered', {
+              queue: name,
+              id: message.id,
+              reason: settlement.reason,
+            })
           }
         },
         (error: unknown) => {
@@ -93,18 +97,21 @@ export function inFlight(
   }
 
   function fail(delivery: Delivery, error: unknown): void {
-    const how = afterFailure(plan, delivery, error)
-    const isTooLong = how.outcome === 'retry' && how.delayMs > delayMaxMs
-    settle(delivery, isTooLong ? { ...how, delayMs: delayMaxMs } : how)
+    const settlement = handleFailure(config, delivery, error)
+    const isTooLong = settlement.outcome === 'retry' && settlement.delayMs > delayMaxMs
+    settle(delivery, isTooLong ? { ...settlement, delayMs: delayMaxMs } : settlement)
   }
 
   /** The delay grows with the message's age, because these attempts are not counted. */
-  function returnUnknown(delivery: Delivery): void {
+  function releaseUnreadable(delivery: Delivery): void {
     const ageMs = clock.wallMs() - delivery.publishedAtMs
-    const aimMs = Math.min(unknownMs.max, Math.max(unknownMs.min, ageMs * unknownMs.share))
-    const retryMs = Math.round(withJitterMs(aimMs, 0.2, runtime.random, 'queue-unknown'))
+    const targetMs = Math.min(
+      unreadableDelayMs.max,
+      Math.max(unreadableDelayMs.min, ageMs * unreadableDelayMs.share),
+    )
+    const retryMs = Math.round(withJitterMs(targetMs, 0.2, runtime.random, 'queue-unknown'))
     const { id } = delivery.message
-    observer.event(unknownEventOf(payloads, delivery.message), { queue: name, id, retryMs })
+    observer.event(unreadableEventName(payloads, delivery.message), { queue: name, id, retryMs })
     const delayMs = Math.min(delayMaxMs, retryMs)
     settle(delivery, { outcome: 'retry', delayMs, counts: false, isForOthers: true })
   }
@@ -112,56 +119,57 @@ export function inFlight(
   function begin(deliveries: readonly Delivery[]): void {
     const call = new HandlerCall(deliveries)
     for (const { receipt } of deliveries) calls.set(receipt, call)
-    inTurn(() => {
-      if (!call.isOver) start(call)
+    schedule(() => {
+      if (!call.hasEnded) start(call)
     })
   }
 
   function start(call: HandlerCall): void {
     call.deadline = createDeadline(clock.monotonicMs() + holdMaxMs, () => {
-      const error = overdue(holdMaxMs)
+      const error = handlerTimeoutError(holdMaxMs)
       finish(call, { error })
       call.abort(error)
     })
-    limits.add(call.deadline)
+    timeouts.add(call.deadline)
     void work(call).then((result) => {
-      if (!call.isOver) finish(call, result)
+      if (!call.hasEnded) finish(call, result)
     })
   }
 
   function end(call: HandlerCall): void {
-    call.isOver = true
-    if (call.deadline !== undefined) limits.remove(call.deadline)
+    call.hasEnded = true
+    if (call.deadline !== undefined) timeouts.remove(call.deadline)
   }
 
   /** The attempt does not count. */
-  function withdraw(call: HandlerCall): void {
+  function releaseUnstarted(call: HandlerCall): void {
     end(call)
     for (const delivery of call.deliveries) settle(delivery, notStarted)
-    waiting?.ended()
+    buffer?.onCallEnded()
   }
 
   function finish(call: HandlerCall, result: CallResult): void {
     end(call)
-    let place = 0
+    let index = 0
     for (const delivery of call.deliveries) {
-      const failure = isList(result) ? result[place++] : result
+      const failure = isList(result) ? result[index++] : result
       if (failure === undefined) {
         observer.count('queueHandled', labels)
         settle(delivery, done)
-      } else if (call.isToldReason(failure.error)) settle(delivery, comeAgain)
+      } else if (call.isAbortReason(failure.error)) settle(delivery, retryNow)
       else fail(delivery, failure.error)
     }
-    waiting?.ended()
+    buffer?.onCallEnded()
   }
 
   return {
     size: () => calls.size,
-    slowest: () => slowestOf(calls.values(), clock.monotonicMs() + holdMaxMs),
+    slowest: () => findSlowest(calls.values(), clock.monotonicMs() + holdMaxMs),
     delivered(delivery) {
       const { message, attempt, publishedAtMs } = delivery
-      if (!payloads.knows(message)) returnUnknown(delivery)
-      else if (attempt > attemptsMax) fail(delivery, endedWithoutAnswer(attempt - 1, attemptsMax))
+      if (!payloads.knows(message)) releaseUnreadable(delivery)
+      else if (attempt > attemptsMax)
+        fail(delivery, attemptsExhaustedError(attempt - 1, attemptsMax))
       else {
         if (attempt === 1) {
           observer.measure('queueWaitedMs', Math.max(0, clock.wallMs() - publishedAtMs), labels)
@@ -172,52 +180,53 @@ export function inFlight(
     },
     /** A lost message stays in flight until its handler ends. The store then decides whether the settlement counts. */
     lost(receipt) {
-      const left = waiting?.remove(receipt)
+      const buffered = buffer?.remove(receipt)
       const call = calls.get(receipt)
-      const delivery = left ?? call?.deliveries.find((one) => one.receipt === receipt)
+      const delivery = buffered ?? call?.deliveries.find((other) => other.receipt === receipt)
       const id = delivery?.message.id
-      const why = new LeaseLostError(
+      const reason = new LeaseLostError(
         `lost the lease on message "${id}" of queue "${name}": the consumer missed its heartbeat or lost its connection`,
       )
       if (delivery === undefined) return // its whole batch was released after an earlier loss
-      observer.event('deliveryLost', { queue: name, id, error: why.message })
-      if (left !== undefined) settle(left, notStarted)
-      else if (call?.deadline !== undefined) call.abort(why)
-      else if (call !== undefined) withdraw(call)
+      observer.event('deliveryLost', { queue: name, id, error: reason.message })
+      if (buffered !== undefined) settle(buffered, notStarted)
+      else if (call?.deadline !== undefined) call.abort(reason)
+      else if (call !== undefined) releaseUnstarted(call)
     },
-    giveBackWaiting() {
-      for (const delivery of waiting?.close() ?? []) settle(delivery, notStarted)
-      for (const call of new Set(calls.values())) if (call.deadline === undefined) withdraw(call)
+    releaseWaiting() {
+      for (const delivery of buffer?.close() ?? []) settle(delivery, notStarted)
+      for (const call of new Set(calls.values()))
+        if (call.deadline === undefined) releaseUnstarted(call)
     },
-    giveBackAll(why) {
+    releaseAll(reason) {
       for (const call of new Set(calls.values())) {
         end(call)
-        for (const delivery of call.deliveries) settle(delivery, giveBack)
-        call.abort(why)
+        for (const delivery of call.deliveries) settle(delivery, release)
+        call.abort(reason)
       }
     },
   }
 }
 
 /** Only batches, rate limits and prefetching need a buffer. */
-function intakeOf(
-  { queue, pace, isBatch, inFlightMax, callsMax }: ConsumerPlan,
+function createBufferIfNeeded(
+  { queue, pace, isBatch, inFlightMax, callsMax }: ConsumerConfig,
   begin: (deliveries: readonly Delivery[]) => void,
-  giveBack: (delivery: Delivery) => void,
-): Intake | undefined {
+  release: (delivery: Delivery) => void,
+): DeliveryBuffer | undefined {
   if (!isBatch && pace === undefined && inFlightMax === callsMax) return undefined
   const sizeMax = isBatch ? inFlightMax : 1
   const { runtime } = queue.node
   const admin = queue.current()?.store.admin
   const isQueuePaused = admin && (() => admin.isPaused(queue.name))
-  return intake({ runtime, sizeMax, callsMax, pace, begin, isQueuePaused, giveBack })
+  return createDeliveryBuffer({ runtime, sizeMax, callsMax, pace, begin, isQueuePaused, release })
 }
 
 const isList = (result: CallResult): result is readonly (Failure | undefined)[] =>
   Array.isArray(result)
 
 /** @param deadlineMs the deadline of a call that starts now. */
-function slowestOf(
+function findSlowest(
   calls: Iterable<HandlerCall>,
   deadlineMs: number,
 ): ReturnType<InFlight['slowest']> {
@@ -228,6 +237,6 @@ function slowestOf(
         ? deliveries.map(({ message }) => ({ id: message.id, runningMs }))
         : []
     })
-    .sort((one, other) => other.runningMs - one.runningMs)
+    .sort((a, b) => b.runningMs - a.runningMs)
     .slice(0, 5)
 }

@@ -5,7 +5,7 @@
 import type { Delivery } from '../../ports/queue-store.ts'
 import type { Runtime, Timer } from '../../runtime/index.ts'
 
-export interface IntakeOptions {
+export interface DeliveryBufferOptions {
   readonly runtime: Runtime
   /** The maximum number of messages in one call. */
   readonly sizeMax: number
@@ -16,25 +16,25 @@ export interface IntakeOptions {
   /** Whether an operator has paused the queue. Absent where the engine stores no pause. */
   readonly isQueuePaused: (() => Promise<boolean>) | undefined
   /** Called for each buffered message when the queue is paused. */
-  giveBack(delivery: Delivery): void
+  release(delivery: Delivery): void
 }
 
 /** How often the buffer checks for a pause while it holds messages. */
 const pauseCheckMs = 1_000
 
-export interface Intake {
-  take(delivery: Delivery): void
+export interface DeliveryBuffer {
+  push(delivery: Delivery): void
   /**
    * Adds a delivery ahead of the ordinary ones.
    * @returns `false` if `countMax` such deliveries are already buffered.
    */
-  takeFirst(delivery: Delivery, countMax: number): boolean
+  pushFront(delivery: Delivery, countMax: number): boolean
   /** How many calls could begin without waiting for another to end. */
   freeCalls(): number
   /** Begins no call until this has resolved. */
   pauseUntil(resumed: Promise<void> | undefined): void
   /** Frees the slot of a call that has ended or timed out. */
-  ended(): void
+  onCallEnded(): void
   /** @returns the delivery, if it was still waiting. */
   remove(receipt: string): Delivery | undefined
   /**
@@ -44,15 +44,15 @@ export interface Intake {
   close(): readonly Delivery[]
 }
 
-export function intake(options: IntakeOptions): Intake {
-  const { runtime, sizeMax, callsMax, pace, begin, isQueuePaused, giveBack } = options
+export function createDeliveryBuffer(options: DeliveryBufferOptions): DeliveryBuffer {
+  const { runtime, sizeMax, callsMax, pace, begin, isQueuePaused, release } = options
   const { clock, timers } = runtime
   /** A ring buffer with the start times of the last `count` messages. */
-  const begun: number[] = []
+  const startTimes: number[] = []
   let oldest = 0
   let waiting: Delivery[] = []
-  /** How many at the front of `waiting` came by `takeFirst`. */
-  let first = 0
+  /** How many at the front of `waiting` came by `pushFront`. */
+  let frontCount = 0
   let calls = 0
   let pauses = 0
   let isDeferred = false
@@ -60,54 +60,58 @@ export function intake(options: IntakeOptions): Intake {
   let pauseCheck: Timer | undefined
 
   /** Returns how many messages the rate limit allows now. If none, it sets a timer to try again. */
-  function allowed(): number {
+  function allowedStarts(): number {
     if (pace === undefined) return sizeMax
     const nowMs = clock.monotonicMs()
-    let free = pace.count - begun.length
-    for (let at = oldest; free < sizeMax && free < pace.count; at = (at + 1) % pace.count) {
-      if (nowMs < (begun[at] ?? 0) + pace.everyMs) break
+    let free = pace.count - startTimes.length
+    for (
+      let index = oldest;
+      free < sizeMax && free < pace.count;
+      index = (index + 1) % pace.count
+    ) {
+      if (nowMs < (startTimes[index] ?? 0) + pace.everyMs) break
       free += 1
     }
     if (free === 0) {
-      timer ??= timers.schedule((begun[oldest] ?? 0) + pace.everyMs - nowMs, () => {
+      timer ??= timers.schedule((startTimes[oldest] ?? 0) + pace.everyMs - nowMs, () => {
         timer = undefined
-        next()
+        dispatch()
       })
     }
     return free
   }
 
-  function note(count: number): void {
+  function recordStarts(count: number): void {
     if (pace === undefined) return
     const nowMs = clock.monotonicMs()
     for (let left = count; left > 0; left--) {
-      if (begun.length < pace.count) begun.push(nowMs)
+      if (startTimes.length < pace.count) startTimes.push(nowMs)
       else {
-        begun[oldest] = nowMs
+        startTimes[oldest] = nowMs
         oldest = (oldest + 1) % pace.count
       }
     }
   }
 
-  function next(): void {
+  function dispatch(): void {
     while (waiting.length > 0 && calls < callsMax && pauses === 0) {
-      const size = Math.min(sizeMax, allowed())
+      const size = Math.min(sizeMax, allowedStarts())
       if (size === 0) return
       const batch = waiting.splice(0, size)
-      first = Math.max(0, first - batch.length)
-      note(batch.length)
+      frontCount = Math.max(0, frontCount - batch.length)
+      recordStarts(batch.length)
       calls += 1
       begin(batch)
     }
   }
 
   /** Deferred, so that the deliveries of one response form one batch. */
-  function nextSoon(): void {
+  function dispatchSoon(): void {
     if (isDeferred) return
     isDeferred = true
     timers.defer(() => {
       isDeferred = false
-      next()
+      dispatch()
       watchPause()
     })
   }
@@ -119,46 +123,46 @@ export function intake(options: IntakeOptions): Intake {
       // The consumer's own requests report an engine that fails.
       const isPaused = waiting.length > 0 && (await isQueuePaused().catch(() => false))
       pauseCheck = undefined
-      if (isPaused) for (const delivery of removeAll()) giveBack(delivery)
+      if (isPaused) for (const delivery of removeAll()) release(delivery)
       watchPause()
     }
     pauseCheck = timers.schedule(pauseCheckMs, () => void check(), { background: true })
   }
 
   function removeAll(): readonly Delivery[] {
-    const left = waiting
+    const removed = waiting
     waiting = []
-    first = 0
-    return left
+    frontCount = 0
+    return removed
   }
 
   return {
-    take(delivery) {
+    push(delivery) {
       waiting.push(delivery)
-      nextSoon()
+      dispatchSoon()
     },
     freeCalls: () => callsMax - calls,
-    takeFirst(delivery, countMax) {
-      if (first >= countMax) return false
-      waiting.splice(first++, 0, delivery)
-      nextSoon()
+    pushFront(delivery, countMax) {
+      if (frontCount >= countMax) return false
+      waiting.splice(frontCount++, 0, delivery)
+      dispatchSoon()
       return true
     },
     pauseUntil(resumed) {
       pauses += 1
       void Promise.resolve(resumed).then(() => {
         pauses -= 1
-        next()
+        dispatch()
       })
     },
-    ended() {
+    onCallEnded() {
       calls -= 1
-      next()
+      dispatch()
     },
     remove(receipt) {
-      const at = waiting.findIndex((delivery) => delivery.receipt === receipt)
-      if (at >= 0 && at < first) first -= 1
-      return at < 0 ? undefined : waiting.splice(at, 1)[0]
+      const index = waiting.findIndex((delivery) => delivery.receipt === receipt)
+      if (index >= 0 && index < frontCount) frontCount -= 1
+      return index < 0 ? undefined : waiting.splice(index, 1)[0]
     },
     close() {
       timer?.cancel()

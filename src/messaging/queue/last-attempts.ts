@@ -5,62 +5,64 @@
 import type { Delivery, Inflow, Settlement } from '../../ports/queue-store.ts'
 import { withJitterMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/index.ts'
-import type { Intake } from './intake.ts'
+import type { DeliveryBuffer } from './intake.ts'
 
-export interface LastAttemptsPlan {
+export interface LastAttemptOptions {
   readonly runtime: Runtime
   readonly attemptsMax: number
   readonly callsMax: number
   readonly inFlightMax: number
   readonly delayMaxMs: number
-  readonly waiting: Intake
+  readonly buffer: DeliveryBuffer
   inflow(): Inflow | undefined
   /** Resolves when the store has answered. Never rejects. */
-  settle(delivery: Delivery, how: Settlement): Promise<void> | undefined
+  settle(delivery: Delivery, settlement: Settlement): Promise<void> | undefined
 }
 
 /** The redelivery delay of a last attempt if the consumer cannot stop prefetching. */
-const awayMs = 1_000
+const releaseDelayMs = 1_000
 
 /** @returns a function that buffers or releases each delivery. */
-export function guardLastAttempts(plan: LastAttemptsPlan): (delivery: Delivery) => void {
-  const { runtime, attemptsMax, callsMax, inFlightMax, delayMaxMs, waiting } = plan
+export function guardLastAttempts(options: LastAttemptOptions): (delivery: Delivery) => void {
+  const { runtime, attemptsMax, callsMax, inFlightMax, delayMaxMs, buffer } = options
   let isLimited = false
-  let returning = 0
+  let releasing = 0
 
   /** No handler starts before the store has the message again, because that handler could kill the process. */
-  function giveBack(delivery: Delivery, delayMs: number): void {
-    returning += 1
-    const settled = plan.settle(delivery, { outcome: 'retry', delayMs, counts: false })
-    waiting.pauseUntil(
+  function release(delivery: Delivery, delayMs: number): void {
+    releasing += 1
+    const settled = options.settle(delivery, { outcome: 'retry', delayMs, counts: false })
+    buffer.pauseUntil(
       Promise.resolve(settled).then(() => {
-        returning -= 1
+        releasing -= 1
       }),
     )
   }
 
-  function takeLast(delivery: Delivery): void {
-    const inflow = plan.inflow()
+  function onLastAttempt(delivery: Delivery): void {
+    const inflow = options.inflow()
     if (inflow?.limit === undefined) {
       // A broker keeps this consumer full, so no handler is ever free during a backlog: one waits for each handler.
-      if (waiting.takeFirst(delivery, callsMax)) return
-      const delayMs = Math.round(withJitterMs(awayMs, 0.5, runtime.random, 'queue-prefetch'))
-      giveBack(delivery, Math.min(delayMaxMs, delayMs))
-    } else if (!waiting.takeFirst(delivery, waiting.freeCalls())) {
+      if (buffer.pushFront(delivery, callsMax)) return
+      const delayMs = Math.round(
+        withJitterMs(releaseDelayMs, 0.5, runtime.random, 'queue-prefetch'),
+      )
+      release(delivery, Math.min(delayMaxMs, delayMs))
+    } else if (!buffer.pushFront(delivery, buffer.freeCalls())) {
       // It keeps its place at the front of the queue, and is delivered again when a handler is free.
       isLimited = true
       inflow.limit(callsMax)
-      giveBack(delivery, 0)
+      release(delivery, 0)
     }
   }
 
   return (delivery) => {
-    if (delivery.attempt === attemptsMax) return takeLast(delivery)
-    if (isLimited && returning === 0) {
+    if (delivery.attempt === attemptsMax) return onLastAttempt(delivery)
+    if (isLimited && releasing === 0) {
       // The last attempts that were ahead of this message have left the queue.
       isLimited = false
-      plan.inflow()?.limit?.(inFlightMax)
+      options.inflow()?.limit?.(inFlightMax)
     }
-    waiting.take(delivery)
+    buffer.push(delivery)
   }
 }

@@ -55,7 +55,7 @@ export interface RoomOptions extends Waiting {
   readonly waitMs?: number
 }
 
-const ofMessage = {
+const messageFields = {
   key: true,
   id: true,
   delayMs: true,
@@ -63,7 +63,7 @@ const ofMessage = {
   coalesce: true,
   headers: true,
 } as const
-const ofRoom = { waitMs: true, signal: true } as const
+const capacityFields = { waitMs: true, signal: true } as const
 const aliases = {
   jobId: 'id',
   jobKey: 'id',
@@ -77,14 +77,14 @@ const aliases = {
   groupId: 'key',
   orderingKey: 'key',
 } as const
-export const messageOptionNames: OptionNames = optionNames<MessageOptions>(ofMessage, aliases)
-export const roomOptionNames: OptionNames = optionNames<RoomOptions>(ofRoom)
+export const messageOptionNames: OptionNames = optionNames<MessageOptions>(messageFields, aliases)
+export const capacityOptionNames: OptionNames = optionNames<RoomOptions>(capacityFields)
 export const sendOptionNames: OptionNames = optionNames<MessageOptions & RoomOptions>(
-  { ...ofMessage, ...ofRoom },
+  { ...messageFields, ...capacityFields },
   aliases,
 )
 export const listedMessageNames: OptionNames = optionNames<MessageOptions & { payload: unknown }>(
-  { ...ofMessage, payload: true },
+  { ...messageFields, payload: true },
   { ...aliases, data: 'payload' },
 )
 
@@ -134,40 +134,45 @@ export function checkHeaders(to: string, headers: Readonly<Record<string, string
 }
 
 /** The headers that are stored: the sender's, those of its span, and what a reader must know about the body. */
-export function headersOf(
-  given: MessageOptions['headers'],
+export function buildHeaders(
+  userHeaders: MessageOptions['headers'],
   { traceparent, tracestate }: Span,
   form: string,
   contentType: string | undefined,
 ): QueueMessage['headers'] {
   const isPlain = form === '1' && contentType === undefined
-  if (isPlain && given === undefined && traceparent === undefined) return undefined
-  const own = { ...(contentType !== undefined && { 'content-type': contentType }), ...given }
+  if (isPlain && userHeaders === undefined && traceparent === undefined) return undefined
+  const headers = {
+    ...(contentType !== undefined && { 'content-type': contentType }),
+    ...userHeaders,
+  }
   return {
-    ...own,
+    ...headers,
     // The consumer's span continues this trace, however much later it starts.
     ...(traceparent === undefined ? {} : { traceparent }),
-    ...(tracestate !== undefined && fits({ ...own, tracestate }) ? { tracestate } : {}),
+    ...(tracestate !== undefined && fitsHeaderLimits({ ...headers, tracestate })
+      ? { tracestate }
+      : {}),
     ...(form === '1' ? {} : { [versionHeader]: form }),
   }
 }
 
-function fits(headers: Readonly<Record<string, string>>): boolean {
+function fitsHeaderLimits(headers: Readonly<Record<string, string>>): boolean {
   const pairs = Object.entries(headers)
   return pairs.length <= headersMax && pairs.flat().join('').length <= headersLengthMax
 }
 
 /** For options that are read after an `await`, when the caller may have changed them. */
-export function copyOf<Options extends MessageOptions>(options: Options): Options {
+export function copyOptions<Options extends MessageOptions>(options: Options): Options {
   const { headers } = options
   return { ...options, ...(headers !== undefined && { headers: { ...headers } }) }
 }
 
-type Stored = { -readonly [Name in keyof QueueMessage]: QueueMessage[Name] }
+type MutableMessage = { -readonly [Name in keyof QueueMessage]: QueueMessage[Name] }
 
 /** Only a message with a caller's id is deduplicated, because that costs a stored marker. */
-export function storedAs(id: string, body: string, options: MessageOptions): Stored {
-  const stored: Stored = { id, body }
+export function toQueueMessage(id: string, body: string, options: MessageOptions): MutableMessage {
+  const stored: MutableMessage = { id, body }
   if (options.id !== undefined) stored.once = options.coalesce ? 'while-waiting' : 'remembered'
   if (options.key !== undefined) stored.key = options.key
   if (options.delayMs) stored.delayMs = options.delayMs

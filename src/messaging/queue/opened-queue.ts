@@ -20,7 +20,7 @@ export interface OpenedStore {
   /** As they were when it was opened. */
   readonly settings: QueueSettings
   /** The engine has every capability, so messages need no check. */
-  readonly refusesNothing: boolean
+  readonly supportsAll: boolean
 }
 
 /** Identifies the source of a message: a queue, or a topic's consumer group. */
@@ -29,7 +29,7 @@ export interface QueueIdentity {
   readonly name: string
 }
 
-export interface OpenedQueue extends QueueIdentity {
+export interface LazyQueue extends QueueIdentity {
   open(): Promise<OpenedStore>
   /** Returns the store if it is already open. */
   current(): OpenedStore | undefined
@@ -43,13 +43,13 @@ export interface QueueDefinition extends Partial<QueueSettings> {
   readonly followers?: 'continue' | 'park'
 }
 
-export function openedQueue(
+export function createLazyQueue(
   node: HoldfastNode,
   name: string,
   definition: QueueDefinition,
-): OpenedQueue {
+): LazyQueue {
   let opened: OpenedStore | undefined
-  let withdraw = (): void => {}
+  let removeSnapshot = (): void => {}
   let isClosed = false
 
   function checkSupport({ capabilities }: QueueStore): void {
@@ -68,10 +68,10 @@ export function openedQueue(
       ...(lengthMax === undefined ? {} : { lengthMax }),
       ...(retainMs === undefined ? {} : { retainMs }),
     })
-    const refusesNothing = !Object.values(store.capabilities).includes('refused')
-    opened = { store, settings, refusesNothing }
+    const supportsAll = !Object.values(store.capabilities).includes('refused')
+    opened = { store, settings, supportsAll }
     if (isClosed) return opened
-    withdraw = node.observer.snapshot(`queues/${name}`, async () => {
+    removeSnapshot = node.observer.snapshot(`queues/${name}`, async () => {
       return { name, ...(await store.stats(name)) }
     })
     return opened
@@ -94,7 +94,7 @@ export function openedQueue(
     },
     close() {
       isClosed = true
-      withdraw()
+      removeSnapshot()
     },
   }
 }

@@ -17,10 +17,10 @@ import { resolveUpgrades } from '../../ports/values/upgrades.ts'
 import type { VersionedOptions } from '../../ports/versioned.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import {
-  bufferOf,
   type PayloadOptions,
   readBytes,
   readJson,
+  toBuffer,
   writeBytes,
 } from '../dispatch/body-formats.ts'
 
@@ -47,7 +47,7 @@ export type NameIfChanged<Payload> = unknown extends Payload
   ? never
   : IfJsonChanges<Payload, string>
 
-type Readable = Pick<QueueMessage, 'id' | 'body' | 'headers'>
+type EncodedMessage = Pick<QueueMessage, 'id' | 'body' | 'headers'>
 
 export interface Payloads<Payload> {
   /** The form of what this process sends as plain JSON. */
@@ -70,46 +70,49 @@ export interface Payloads<Payload> {
   /** Rebuilds a body from the output of `encodeNow`, which `send` then stores unchanged. */
   encoded(text: string, form: string): Body
   /** Whether this process has the version, codec and secret to read it. */
-  knows(message: Readable): boolean
-  lacksCodec(message: Readable): boolean
+  knows(message: EncodedMessage): boolean
+  lacksCodec(message: EncodedMessage): boolean
   /** @throws {SchemaMismatchError} it does not match now, and will not later: see `isUnreadable`. */
-  decode(message: Readable): Payload | Promise<Payload>
+  decode(message: EncodedMessage): Payload | Promise<Payload>
   /** For a dead letter: neither validated nor upgraded, and text or bytes if it cannot be read. Never rejects. */
-  shown(message: Readable): Promise<unknown>
+  shown(message: EncodedMessage): Promise<unknown>
 }
 
-const unreadables = new WeakSet<object>()
+const unreadableErrors = new WeakSet<object>()
 
 /** Whether `decode` threw it. A handler can fail with the same code, from any call that it makes. */
 export function isUnreadable(error: unknown): error is Error {
-  return unreadables.has(error as object)
+  return unreadableErrors.has(error as object)
 }
 
-const formOf = ({ headers }: Readable): string => headers?.[versionHeader] ?? '1'
-const needsCodec = (message: Readable): boolean => formOf(message).endsWith(codecMark)
-const versionOf = (message: Readable): string =>
+const formOf = ({ headers }: EncodedMessage): string => headers?.[versionHeader] ?? '1'
+const needsCodec = (message: EncodedMessage): boolean => formOf(message).endsWith(codecMark)
+const versionOf = (message: EncodedMessage): string =>
   needsCodec(message) ? formOf(message).slice(0, -codecMark.length) : formOf(message)
 
 /** @param owner for messages, such as `queue "orders"`. */
-export function payloadsOf<Payload>(
+export function createPayloads<Payload>(
   context: MisuseContext,
-  of: string,
+  owner: string,
   options: PayloadOptions<Payload>,
 ): Payloads<Payload> {
   const { codec } = options
-  const subject = `payload of ${of}`
+  const subject = `payload of ${owner}`
   if (isByteCodec(codec)) {
     const json = jsonEncoders(context, subject, { ...options, codec: undefined })
     return {
       ...byteEncoders(subject, json, codec, options),
-      ...decoders(context, of, { ...options, codec: undefined }, (body) =>
+      ...decoders(context, owner, { ...options, codec: undefined }, (body) =>
         readBytes(subject, codec, body),
       ),
     }
   }
-  const own = { ...options, codec }
+  const jsonOptions = { ...options, codec }
   const parse = codec === undefined ? readJson : (body: string) => codec.decode(readJson(body))
-  return { ...jsonEncoders(context, subject, own), ...decoders(context, of, own, parse) }
+  return {
+    ...jsonEncoders(context, subject, jsonOptions),
+    ...decoders(context, owner, jsonOptions, parse),
+  }
 }
 
 type Decoders<Payload> = Pick<Payloads<Payload>, 'knows' | 'lacksCodec' | 'decode' | 'shown'>
@@ -121,24 +124,24 @@ function jsonEncoders(
   options: VersionedOptions<unknown>,
 ): Encoders {
   const { schema, codec, version = 1 } = options
-  const present = String(version)
-  const checked = checkedEncoder(context, subject, options)
-  const unchecked = checkedEncoder(context, subject, { codec })
-  const bodyOf = ({ text, needsCodec }: EncodedValue): Body =>
-    new Body(text, needsCodec ? present + codecMark : present)
+  const currentVersion = String(version)
+  const encodeChecked = checkedEncoder(context, subject, options)
+  const encodeUnchecked = checkedEncoder(context, subject, { codec })
+  const toBody = ({ text, needsCodec }: EncodedValue): Body =>
+    new Body(text, needsCodec ? currentVersion + codecMark : currentVersion)
 
   return {
-    plainForm: present,
+    plainForm: currentVersion,
     contentType: undefined,
     encode(payload) {
       if (payload instanceof Body) return payload
       requireAwaited(subject, payload)
-      const encoded = checked(payload)
-      return encoded instanceof Promise ? encoded.then(bodyOf) : bodyOf(encoded)
+      const encoded = encodeChecked(payload)
+      return encoded instanceof Promise ? encoded.then(toBody) : toBody(encoded)
     },
     encodeNow(payload) {
       requireAwaited(subject, payload)
-      const body = bodyOf(unchecked(payload) as EncodedValue)
+      const body = toBody(encodeUnchecked(payload) as EncodedValue)
       if (schema === undefined) return { body, checking: undefined }
       try {
         const json: unknown = JSON.parse(body.text)
@@ -146,7 +149,7 @@ function jsonEncoders(
         return { body, checking: parsed instanceof Promise ? parsed : undefined }
       } catch (error) {
         // If JSON is to blame, this throws the same with advice.
-        catchRejection(checked(payload), () => {})
+        catchRejection(encodeChecked(payload), () => {})
         throw error
       }
     },
@@ -166,7 +169,7 @@ function byteEncoders(
   const { plainForm } = json
 
   /** The schema comes first, because it names the faulty field. */
-  function written(payload: unknown) {
+  function serialize(payload: unknown) {
     requireAwaited(subject, payload)
     const parsed = parseMaybeAsync(schema, payload, subject)
     const checking = parsed instanceof Promise ? parsed : undefined
@@ -179,12 +182,12 @@ function byteEncoders(
     contentType: codec.contentType,
     encode(payload) {
       if (payload instanceof Body) return payload
-      const { checking, text } = written(payload)
+      const { checking, text } = serialize(payload)
       if (checking === undefined && typeof text === 'string') return new Body(text, plainForm)
-      return Promise.all([text, checking]).then(([known]) => new Body(known, plainForm))
+      return Promise.all([text, checking]).then(([resolved]) => new Body(resolved, plainForm))
     },
     encodeNow(payload) {
-      const { checking, text } = written(payload)
+      const { checking, text } = serialize(payload)
       if (typeof text === 'string')
         return { body: new Body(JSON.stringify(text), plainForm + bytesMark), checking }
       // A transaction must not depend on a schema registry: the row holds JSON, and the relay serializes it.
@@ -197,27 +200,31 @@ function byteEncoders(
 /** @param parse returns a promise only for an asynchronous byte codec. */
 function decoders<Payload>(
   context: MisuseContext,
-  of: string,
+  owner: string,
   options: VersionedOptions<Payload>,
   parse: (body: string) => unknown,
 ): Decoders<Payload> {
   const { schema, codec, version = 1 } = options
-  const present = String(version)
-  const subject = `payload of ${of}`
+  const currentVersion = String(version)
+  const subject = `payload of ${owner}`
   const upgrades = resolveUpgrades(context, subject, options)
-  const lacksCodec = (message: Readable): boolean => codec === undefined && needsCodec(message)
+  const lacksCodec = (message: EncodedMessage): boolean =>
+    codec === undefined && needsCodec(message)
 
-  function failure({ id }: Readable, cause: unknown): unknown {
+  function toDecodeError({ id }: EncodedMessage, cause: unknown): unknown {
     const code = isHoldfastError(cause) ? cause.code : undefined
     // An asynchronous schema or codec may have called something that is unavailable for now.
     if (isHoldfastError(cause) && cause.outcome !== 'invalid') return cause
-    const message = `message ${id} of ${of} cannot be read: ${errorMessage(cause)}`
+    const message = `message ${id} of ${owner} cannot be read: ${errorMessage(cause)}`
     const error = code === 'schema-mismatch' ? cause : new SchemaMismatchError(message, { cause })
-    unreadables.add(error as object)
+    unreadableErrors.add(error as object)
     return error
   }
 
-  function validated(message: Readable, stored: unknown): Payload | Promise<Payload> {
+  function upgradeAndValidate(
+    message: EncodedMessage,
+    stored: unknown,
+  ): Payload | Promise<Payload> {
     const read = upgrades.size === 0 ? undefined : upgrades.get(Number(versionOf(message)))
     return parseMaybeAsync(schema, read === undefined ? stored : read(stored), subject)
   }
@@ -226,7 +233,7 @@ function decoders<Payload>(
     knows(message) {
       if (isEncrypted(message.body) || lacksCodec(message)) return false
       const stored = versionOf(message)
-      return stored === present || upgrades.has(Number(stored))
+      return stored === currentVersion || upgrades.has(Number(stored))
     },
     lacksCodec,
     decode(message) {
@@ -234,21 +241,21 @@ function decoders<Payload>(
         const stored = parse(message.body)
         const parsed =
           stored instanceof Promise
-            ? stored.then((known) => validated(message, known))
-            : validated(message, stored)
+            ? stored.then((resolved) => upgradeAndValidate(message, resolved))
+            : upgradeAndValidate(message, stored)
         if (!(parsed instanceof Promise)) return parsed
         return parsed.catch((error: unknown) => {
-          throw failure(message, error)
+          throw toDecodeError(message, error)
         })
       } catch (error) {
-        throw failure(message, error)
+        throw toDecodeError(message, error)
       }
     },
     async shown({ body }) {
       try {
         return await parse(body)
       } catch {
-        return isBinary(body) ? bufferOf(body) : body // the letter's reason says why it cannot be read
+        return isBinary(body) ? toBuffer(body) : body // the letter's reason says why it cannot be read
       }
     },
   }
@@ -265,18 +272,18 @@ export function encodeAll(
   payloads: Payloads<unknown>,
   messages: readonly { readonly payload: unknown }[],
 ): readonly Body[] | Promise<readonly Body[]> {
-  let isWaiting = false
+  let hasAsync = false
   const bodies = messages.map(({ payload }) => {
     const body = payloads.encode(payload)
     if (!(body instanceof Promise)) return body
-    isWaiting = true
+    hasAsync = true
     body.catch(() => {}) // the caller gets the first failure, also if a later payload throws at once
     return body
   })
-  return isWaiting ? Promise.all(bodies) : (bodies as readonly Body[])
+  return hasAsync ? Promise.all(bodies) : (bodies as readonly Body[])
 }
 
 /** The event for a message that this process leaves to others. */
-export function unknownEventOf(payloads: Payloads<unknown>, message: Readable): string {
+export function unreadableEventName(payloads: Payloads<unknown>, message: EncodedMessage): string {
   return payloads.lacksCodec(message) ? 'messageNeedsCodec' : 'messageVersionUnknown'
 }

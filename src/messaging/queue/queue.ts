@@ -26,26 +26,26 @@ import {
   type ConsumeAllOptions,
   type ConsumeOptions,
   type ConsumerOptions,
-  checkConsumer,
   checkConsumerNames,
   checkPrefetch,
   consumeAllNames,
   consumeNames,
+  resolveConsumerOptions,
 } from './consume-options.ts'
-import { consumer } from './consumer.ts'
+import { createConsumer } from './consumer.ts'
 import {
   type DeadLetter,
-  deadLettersOf,
+  listDeadLetters,
   type Redriven,
   type RedriveOptions,
   redrive,
 } from './dead-letters.ts'
-import { type BatchHandler, batchWork, type Handler, singleWork } from './handler.ts'
-import type { ConsumerPlan } from './in-flight.ts'
+import { type BatchHandler, createBatchInvoker, createInvoker, type Handler } from './handler.ts'
+import type { ConsumerConfig } from './in-flight.ts'
 import { type MessageOptions, messageOptionNames, type RoomOptions } from './message-options.ts'
-import { openedQueue } from './opened-queue.ts'
-import { type NameIfChanged, payloadsOf } from './payloads.ts'
-import { type MessageToSend, sender } from './sender.ts'
+import { createLazyQueue } from './opened-queue.ts'
+import { createPayloads, type NameIfChanged } from './payloads.ts'
+import { createSender, type MessageToSend } from './sender.ts'
 import { requireSupport } from './support.ts'
 
 export interface QueueOptions<Payload, Input = unknown> extends Versioned<Payload, Input> {
@@ -119,7 +119,7 @@ export interface Queue<Payload, Input = Payload> {
    * their order, and one letter of a parked key restores the whole key.
    * @returns how many were moved; fewer if the node stops. With a rate or a predicate, one call selects at most 100_000.
    */
-  redrive(which: Redriven, options?: RedriveOptions): Promise<number>
+  redrive(selector: Redriven, options?: RedriveOptions): Promise<number>
   /** Counts the messages of the queue. The figures may be a second old. */
   stats(): Promise<QueueStats>
 }
@@ -186,33 +186,33 @@ export function queue(
   requireInteger(`retainMs of the queue "${name}"`, retainMs, 0, 604_800_000)
   requireOneOf(`followers of the queue "${name}"`, followers, ['continue', 'park'])
   requirePayloadOptions(`the queue "${name}"`, options)
-  return node.part('queue', name, options, () => queuePart(node, name, options))
+  return node.part('queue', name, options, () => createQueue(node, name, options))
 }
 
-function queuePart<Payload>(
+function createQueue<Payload>(
   node: HoldfastNode,
   name: string,
   options: QueueOptions<Payload>,
 ): Queue<Payload> & Part {
-  const opened = openedQueue(node, name, options)
-  const lifecycle = createLifecycle(`queue "${name}"`, { close: opened.close })
-  const payloads = payloadsOf(node, `queue "${name}"`, options)
-  const { send, sendAll } = sender<Payload>(opened, payloads, lifecycle.signal)
+  const lazy = createLazyQueue(node, name, options)
+  const lifecycle = createLifecycle(`queue "${name}"`, { close: lazy.close })
+  const payloads = createPayloads(node, `queue "${name}"`, options)
+  const { send, sendAll } = createSender<Payload>(lazy, payloads, lifecycle.signal)
   let consumers = 0
 
   function consume(
     handler: unknown,
     consumerOptions: ConsumerOptions,
-    own: Pick<ConsumerPlan, 'work' | 'inFlightMax' | 'callsMax' | 'isBatch'>,
+    mode: Pick<ConsumerConfig, 'work' | 'inFlightMax' | 'callsMax' | 'isBatch'>,
   ): Running {
-    const known = checkConsumer(name, handler, consumerOptions)
+    const resolved = resolveConsumerOptions(name, handler, consumerOptions)
     let label: string
     // The second consumer of "mail" and the first of "mail 2" are not the same.
     do label = ++consumers === 1 ? name : `${name} ${consumers}`
     while (node.findPart('consumer', label) !== undefined)
     const parksKey = options.followers === 'park'
     return node.part('consumer', label, {}, () =>
-      consumer({ ...known, ...own, queue: opened, label, payloads, parksKey }),
+      createConsumer({ ...resolved, ...mode, queue: lazy, label, payloads, parksKey }),
     )
   }
 
@@ -225,38 +225,38 @@ function queuePart<Payload>(
       const callsMax = consumeOptions?.concurrency
       requireInteger(`concurrency of queue "${name}"`, callsMax, 1, 10_000)
       const inFlightMax = checkPrefetch(name, consumeOptions)
-      const work = singleWork(opened, payloads, handler)
+      const work = createInvoker(lazy, payloads, handler)
       return consume(handler, consumeOptions, { work, inFlightMax, callsMax, isBatch: false })
     },
     consumeAll(handler, consumeOptions) {
       checkConsumerNames(node, `consumeAll() of queue "${name}"`, consumeOptions, consumeAllNames)
       const inFlightMax = consumeOptions?.batchMax
       requireInteger(`batchMax of queue "${name}"`, inFlightMax, 1, 10_000)
-      const work = batchWork(opened, payloads, handler)
+      const work = createBatchInvoker(lazy, payloads, handler)
       return consume(handler, consumeOptions, { work, inFlightMax, callsMax: 1, isBatch: true })
     },
     async cancel(id) {
       requireText(`id of a message of queue "${name}"`, id, 200)
-      const { store } = await opened.open()
+      const { store } = await lazy.open()
       requireSupport(name, store.capabilities, 'cancel', 'cancel()')
       return store.cancel(name, id)
     },
-    deadLetters: (page) => deadLettersOf(opened, payloads, page),
-    redrive: (which, pace) => redrive(opened, payloads, which, pace, lifecycle.signal),
+    deadLetters: (page) => listDeadLetters(lazy, payloads, page),
+    redrive: (selector, rate) => redrive(lazy, payloads, selector, rate, lifecycle.signal),
     async stats() {
-      const { store } = await opened.open()
+      const { store } = await lazy.open()
       const { ready, delayed, blocked, inFlight, dead, oldestMs } = await store.stats(name)
       return { waiting: ready + delayed + blocked, delayed, inFlight, dead, oldestMs }
     },
     ...lifecycle.running,
     async start() {
-      await opened.start()
+      await lazy.start()
     },
   }
   senders.set(part, {
     payloads,
     optionNames: messageOptionNames,
-    cancelledAgoMs: async (id) => (await opened.open()).store.cancelledAgoMs?.(name, id),
+    cancelledAgoMs: async (id) => (await lazy.open()).store.cancelledAgoMs?.(name, id),
   })
   return part
 }

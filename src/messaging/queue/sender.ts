@@ -20,18 +20,18 @@ import type { Published, QueueMessage } from '../../ports/queue-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/index.ts'
 import {
+  buildHeaders,
+  capacityOptionNames,
   checkMessage,
-  copyOf,
-  headersOf,
+  copyOptions,
   listedMessageNames,
   type MessageOptions,
   messageId,
   type RoomOptions,
-  roomOptionNames,
   sendOptionNames,
-  storedAs,
+  toQueueMessage,
 } from './message-options.ts'
-import type { OpenedQueue } from './opened-queue.ts'
+import type { LazyQueue } from './opened-queue.ts'
 import { Body, encodeAll, type Payloads } from './payloads.ts'
 import { requireMessageSupport } from './support.ts'
 
@@ -42,73 +42,76 @@ export interface Sender<Payload> {
   sendAll(messages: readonly MessageToSend<Payload>[], options?: RoomOptions): Promise<void>
 }
 
-type Soon<Value> = Value | Promise<Value>
+type MaybePromise<Value> = Value | Promise<Value>
 
-const roomPause = { baseMs: 50, capMs: 1_000, jitter: 'equal' } as const
+const capacityBackoff = { baseMs: 50, capMs: 1_000, jitter: 'equal' } as const
 
 /** @param closeSignal ends all waits for capacity. */
-export function sender<Payload>(
-  queue: OpenedQueue,
+export function createSender<Payload>(
+  queue: LazyQueue,
   payloads: Payloads<unknown>,
-  over: AbortSignal,
+  closeSignal: AbortSignal,
 ): Sender<Payload> {
   const { name, node } = queue
   const { runtime, observer } = node
   const labels = { queue: name }
   const spanName = `send ${name}`
-  const publish = publisher(queue)
+  const publish = createPublisher(queue)
   const sendSubject = `send() of queue "${name}"`
   const sendAllSubject = `sendAll() of queue "${name}"`
   const listedSubject = `a message in ${sendAllSubject}`
 
-  function message(
+  function buildMessage(
     id: string,
     { text, form }: Body,
     options: MessageOptions,
     span: Span,
   ): QueueMessage {
-    const stored = storedAs(id, text, options)
-    const headers = headersOf(options.headers, span, form, payloads.contentType)
+    const stored = toQueueMessage(id, text, options)
+    const headers = buildHeaders(options.headers, span, form, payloads.contentType)
     if (headers !== undefined) stored.headers = headers
     return stored
   }
 
   /** Resolves when the message is stored, or is found to be a duplicate. */
-  function store(toSend: Soon<QueueMessage>, options: RoomOptions): Promise<void> {
+  function store(toSend: MaybePromise<QueueMessage>, options: RoomOptions): Promise<void> {
     return publish(toSend).then((published) =>
       published === 'full' ? storeWhenFree(toSend, options) : undefined,
     )
   }
 
   async function storeWhenFree(
-    toSend: Soon<QueueMessage>,
+    toSend: MaybePromise<QueueMessage>,
     { waitMs = 0, signal }: RoomOptions,
   ): Promise<void> {
     let published: Published = 'full'
     const endMs = runtime.clock.monotonicMs() + waitMs
     for (let tries = 1; published === 'full'; tries++) {
-      const leftMs = endMs - runtime.clock.monotonicMs()
-      if (leftMs <= 0) throw full(queue)
-      const pauseMs = Math.min(leftMs, backoffMs(roomPause, runtime.random, 'queue-room', tries))
-      const ends = signal === undefined ? over : AbortSignal.any([signal, over])
-      await sleep(runtime.timers, pauseMs, { signal: ends }).catch((error: unknown) => {
-        throw over.aborted ? over.reason : error
+      const remainingMs = endMs - runtime.clock.monotonicMs()
+      if (remainingMs <= 0) throw queueFullError(queue)
+      const pauseMs = Math.min(
+        remainingMs,
+        backoffMs(capacityBackoff, runtime.random, 'queue-room', tries),
+      )
+      const stopSignal = signal === undefined ? closeSignal : AbortSignal.any([signal, closeSignal])
+      await sleep(runtime.timers, pauseMs, { signal: stopSignal }).catch((error: unknown) => {
+        throw closeSignal.aborted ? closeSignal.reason : error
       })
       published = await publish(toSend)
     }
   }
 
-  function checkRoom(options: RoomOptions | undefined): void {
+  function checkCanSend(options: RoomOptions | undefined): void {
     requireOptions('options', options)
     const { waitMs = 0, signal } = options ?? {}
     requireInteger('waitMs', waitMs, 0, 86_400_000)
-    if (over.aborted) throw over.reason
+    if (closeSignal.aborted) throw closeSignal.reason
     if (signal?.aborted) throw new CancelledError('aborted before it was sent')
   }
 
-  function sendOne(id: string, payload: Payload, given: MessageOptions & RoomOptions) {
+  function sendOne(id: string, payload: Payload, original: MessageOptions & RoomOptions) {
     const body = payloads.encode(payload)
-    const options = body instanceof Body ? given : copyOf(given)
+    const options = body instanceof Body ? original : copyOptions(original)
     const attributes = messageAttributes('send', name, id)
     return observer.span(
       spanName,
@@ -116,8 +119,8 @@ export function sender<Payload>(
       (span) => {
         const toSend =
           body instanceof Body
-            ? message(id, body, options, span)
-            : body.then((checked) => message(id, checked, options, span))
+            ? buildMessage(id, body, options, span)
+            : body.then((checked) => buildMessage(id, checked, options, span))
         return store(toSend, options)
       },
     )
@@ -125,14 +128,14 @@ export function sender<Payload>(
 
   return {
     async send(payload, options = {}) {
-      checkRoom(options)
+      checkCanSend(options)
       checkOptionNames(node, sendSubject, options, sendOptionNames)
       checkMessage(name, options)
       const { id = messageId(runtime) } = options
       try {
         await sendOne(id, payload, options)
       } catch (error) {
-        throw outcomeOf(error) === 'unknown' ? perhapsSent(name, [[0, id]], error) : error
+        throw outcomeOf(error) === 'unknown' ? unknownOutcomeError(name, [[0, id]], error) : error
       }
       observer.count('queueSent', labels)
       return { id }
@@ -140,29 +143,29 @@ export function sender<Payload>(
 
     async sendAll(list, options = {}) {
       requireList(`messages for queue "${name}"`, list, 1_000)
-      checkRoom(options)
-      checkOptionNames(node, sendAllSubject, options, roomOptionNames)
+      checkCanSend(options)
+      checkOptionNames(node, sendAllSubject, options, capacityOptionNames)
       // All are checked before the first is stored.
-      for (const one of list) requireOptions(`a message for queue "${name}"`, one ?? null)
-      for (const one of list) {
-        checkOptionNames(node, listedSubject, one, listedMessageNames)
-        checkMessage(name, one)
+      for (const item of list) requireOptions(`a message for queue "${name}"`, item ?? null)
+      for (const item of list) {
+        checkOptionNames(node, listedSubject, item, listedMessageNames)
+        checkMessage(name, item)
       }
       const ids = list.map(({ id }) => id ?? messageId(runtime))
       const checked = encodeAll(payloads, list)
-      const listed = checked instanceof Promise ? list.map(copyOf) : list
+      const listed = checked instanceof Promise ? list.map(copyOptions) : list
       const attributes = messageAttributes('send', name, list.length)
       await observer.span(spanName, { kind: 'producer', attributes }, async (span) => {
-        const stored = listed.map((one, index) => {
-          const made = (bodies: readonly Body[]): QueueMessage =>
-            message(ids[index] ?? '', bodies[index] as Body, one, span)
-          return store(checked instanceof Promise ? checked.then(made) : made(checked), options)
+        const stored = listed.map((item, index) => {
+          const build = (bodies: readonly Body[]): QueueMessage =>
+            buildMessage(ids[index] ?? '', bodies[index] as Body, item, span)
+          return store(checked instanceof Promise ? checked.then(build) : build(checked), options)
         })
         const results = await Promise.allSettled(stored)
         const failed = results.flatMap((result, index) =>
           result.status === 'rejected' ? [{ index, error: result.reason as unknown }] : [],
         )
-        if (failed.length > 0) throw ofAll(name, ids, failed)
+        if (failed.length > 0) throw batchError(name, ids, failed)
       })
       observer.count('queueSent', labels, ids.length)
     },
@@ -170,33 +173,35 @@ export function sender<Payload>(
 }
 
 /** Hands messages to the store in the order of the calls, though some wait for their schema or for the store. */
-function publisher(queue: OpenedQueue): (message: Soon<QueueMessage>) => Promise<Published> {
+function createPublisher(
+  queue: LazyQueue,
+): (message: MaybePromise<QueueMessage>) => Promise<Published> {
   const { name } = queue
   /** Resolves when all earlier messages have been passed to the store. */
-  let line: Promise<unknown> | undefined
+  let tail: Promise<unknown> | undefined
 
-  async function publishInLine(message: Soon<QueueMessage>): Promise<Published> {
-    const ready = Promise.all([message, queue.open(), line])
+  async function publishInOrder(message: MaybePromise<QueueMessage>): Promise<Published> {
+    const ready = Promise.all([message, queue.open(), tail])
     // The promise is wrapped, so that the next message waits for this call and not for its response.
-    const called = ready.then(([known, { store }]) => {
-      requireMessageSupport(name, store.capabilities, known)
-      return { published: store.publish(name, known) }
+    const called = ready.then(([resolved, { store }]) => {
+      requireMessageSupport(name, store.capabilities, resolved)
+      return { published: store.publish(name, resolved) }
     })
-    const passed: Promise<unknown> = Promise.allSettled([line, called]).then(() => {
-      if (line === passed) line = undefined
+    const newTail: Promise<unknown> = Promise.allSettled([tail, called]).then(() => {
+      if (tail === newTail) tail = undefined
     })
-    line = passed
+    tail = newTail
     return (await called).published
   }
 
   return (message) => {
     const opened = queue.current()
-    const isReady = opened?.refusesNothing && line === undefined && !(message instanceof Promise)
-    return isReady ? opened.store.publish(name, message) : publishInLine(message)
+    const isReady = opened?.supportsAll && tail === undefined && !(message instanceof Promise)
+    return isReady ? opened.store.publish(name, message) : publishInOrder(message)
   }
 }
 
-function full(queue: OpenedQueue): LimitExceededError {
+function queueFullError(queue: LazyQueue): LimitExceededError {
   const { node, name } = queue
   const lengthMax = queue.current()?.settings.lengthMax
   node.observer.count('queueRefused', { queue: name })
@@ -206,33 +211,41 @@ function full(queue: OpenedQueue): LimitExceededError {
   )
 }
 
-interface Failed {
+interface SendFailure {
   readonly index: number
   readonly error: unknown
 }
 
 /** If none was stored, the first error says so. Otherwise the caller must know which to send again. */
-function ofAll(queue: string, ids: readonly string[], failed: readonly Failed[]): unknown {
-  const isSure = failed.every(({ error }) => outcomeOf(error) !== 'unknown')
-  if (isSure && failed.length === ids.length) return failed[0]?.error
-  const which = failed.map(({ index }) => [index, ids[index] ?? ''] as const)
-  return perhapsSent(queue, which, failed[0]?.error, isSure)
+function batchError(
+  queue: string,
+  ids: readonly string[],
+  failed: readonly SendFailure[],
+): unknown {
+  const isDefinite = failed.every(({ error }) => outcomeOf(error) !== 'unknown')
+  if (isDefinite && failed.length === ids.length) return failed[0]?.error
+  const affected = failed.map(({ index }) => [index, ids[index] ?? ''] as const)
+  return unknownOutcomeError(queue, affected, failed[0]?.error, isDefinite)
 }
 
-function perhapsSent(
+function unknownOutcomeError(
   queue: string,
-  which: readonly (readonly [index: number, id: string])[],
+  affected: readonly (readonly [index: number, id: string])[],
   cause: unknown,
-  isSure = false,
+  isDefinite = false,
 ): HoldfastError {
-  const fate = isSure
+  const outcome = isDefinite
     ? 'were not stored, and the others were; details.indexes lists them'
     : 'may not have been stored; send again with the same id'
   return new OutcomeUnknownError(
-    `${which.length} of the messages for queue "${queue}" ${fate}: ${errorMessage(cause)}`,
+    `${affected.length} of the messages for queue "${queue}" ${outcome}: ${errorMessage(cause)}`,
     {
       cause,
-      details: { queue, ids: which.map(([, id]) => id), indexes: which.map(([index]) => index) },
+      details: {
+        queue,
+        ids: affected.map(([, id]) => id),
+        indexes: affected.map(([index]) => index),
+      },
     },
   )
 }

@@ -5,7 +5,7 @@
 
 import type { Timer } from '../../runtime/clock.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { overdue } from '../queue/failure.ts'
+import { handlerTimeoutError } from '../queue/failure.ts'
 import type { CallResult } from '../queue/handler.ts'
 import type { HandlerCall } from '../queue/handler-call.ts'
 
@@ -18,50 +18,50 @@ export interface AttemptGuard {
   end(): void
 }
 
-interface Waiting {
+interface RunningAttempt {
   readonly call: HandlerCall
   readonly endMs: number
   resolve(result: CallResult): void
 }
 
-export function attemptGuard(
+export function createAttemptGuard(
   { clock, timers }: Pick<Runtime, 'clock' | 'timers'>,
   holdMaxMs: number,
   lost: AbortSignal,
 ): AttemptGuard {
-  let current: Waiting | undefined
+  let current: RunningAttempt | undefined
   let timer: Timer | undefined
 
-  function give(error: Error): void {
+  function abandon(error: Error): void {
     current?.call.abort(error)
     current?.resolve({ error })
     current = undefined
   }
-  function watch(): void {
+  function checkTimeout(): void {
     timer = undefined
     if (current === undefined) return
-    const leftMs = current.endMs - clock.monotonicMs()
-    if (leftMs > 0) timer = timers.schedule(leftMs, watch, { background: true })
-    else give(overdue(holdMaxMs))
+    const remainingMs = current.endMs - clock.monotonicMs()
+    if (remainingMs > 0) timer = timers.schedule(remainingMs, checkTimeout, { background: true })
+    else abandon(handlerTimeoutError(holdMaxMs))
   }
-  const lose = (): void => give(lost.reason)
-  lost.addEventListener('abort', lose, { once: true })
+  const onLost = (): void => abandon(lost.reason)
+  lost.addEventListener('abort', onLost, { once: true })
 
   return {
     wait: (call, work) =>
       new Promise((resolve) => {
-        const mine = { call, endMs: clock.monotonicMs() + holdMaxMs, resolve }
-        current = mine
-        timer ??= timers.schedule(holdMaxMs, watch, { background: true })
+        const attempt = { call, endMs: clock.monotonicMs() + holdMaxMs, resolve }
+        current = attempt
+        timer ??= timers.schedule(holdMaxMs, checkTimeout, { background: true })
         void work.then((result) => {
-          if (current === mine) current = undefined
+          if (current === attempt) current = undefined
           resolve(result)
         })
-        if (lost.aborted) lose()
+        if (lost.aborted) onLost()
       }),
     end() {
       timer?.cancel()
-      lost.removeEventListener('abort', lose)
+      lost.removeEventListener('abort', onLost)
     },
   }
 }

@@ -6,44 +6,49 @@
 import type { StoredEntry } from '../../ports/log-store.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 
-export interface AttemptNotes {
+export interface AttemptCounter {
   /** Returns how many attempts earlier owners have started. */
-  before(entry: StoredEntry): Promise<number>
+  previousAttempts(entry: StoredEntry): Promise<number>
   /** Records an attempt. Call it before the handler. */
   write(entry: StoredEntry, attempt: number): Promise<void>
 }
 
 /** The format of what is stored. */
-interface Note {
+interface AttemptRecord {
   readonly v: 1
   readonly position: string
   readonly attempts: number
 }
 
 const space = 'topic-attempts'
-const keptMs = 30 * 86_400_000
+const retainMs = 30 * 86_400_000
 
-export function attemptNotes(
+export function createAttemptCounter(
   records: () => Promise<RecordStore>,
   group: string,
   partition: number,
-): AttemptNotes {
+): AttemptCounter {
   const key = `${group}/${partition}`
-  async function read(): Promise<{ expected: bigint | 'absent'; note: Note | undefined }> {
-    const found = await (await records()).get(space, key)
-    if (found === undefined) return { expected: 'absent', note: undefined }
-    return { expected: found.version, note: JSON.parse(found.value) as Note }
+  async function read(): Promise<{
+    expected: bigint | 'absent'
+    stored: AttemptRecord | undefined
+  }> {
+    const record = await (await records()).get(space, key)
+    if (record === undefined) return { expected: 'absent', stored: undefined }
+    return { expected: record.version, stored: JSON.parse(record.value) as AttemptRecord }
   }
   return {
-    async before({ position, formerPositions = [] }) {
-      const { note } = await read()
-      return note && [position, ...formerPositions].includes(note.position) ? note.attempts : 0
+    async previousAttempts({ position, formerPositions = [] }) {
+      const { stored } = await read()
+      return stored && [position, ...formerPositions].includes(stored.position)
+        ? stored.attempts
+        : 0
     },
     async write({ position }, attempts) {
-      const value = JSON.stringify({ v: 1, position, attempts } satisfies Note)
+      const value = JSON.stringify({ v: 1, position, attempts } satisfies AttemptRecord)
       for (let isWritten = false; !isWritten; ) {
         const { expected } = await read()
-        const write = { space, key, value, expected, expiresInMs: keptMs, evenIfFull: true }
+        const write = { space, key, value, expected, expiresInMs: retainMs, evenIfFull: true }
         isWritten = (await (await records()).put(write)) !== undefined
       }
     },

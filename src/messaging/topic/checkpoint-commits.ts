@@ -9,80 +9,85 @@ import type { Timers } from '../../runtime/clock.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 
-export interface CheckpointCommits {
+export interface CheckpointCommitter {
   /** Records that all entries up to this position are handled. */
-  done(position: Position): void
+  markDone(position: Position): void
   /** Commits at once. Resolves when the last one is stored, or the partition is lost. Never rejects. */
-  flushed(): Promise<void>
+  flush(): Promise<void>
 }
 
 /**
  * Runs the callback at the next shared tick.
  * @returns a function that cancels it.
  */
-export type CommitPace = (callback: () => void) => () => void
+export type CommitTicker = (callback: () => void) => () => void
 
 const everyMs = 25
-const retryPause = { baseMs: 50, capMs: 2_000, jitter: 'equal' } as const
+const retryBackoff = { baseMs: 50, capMs: 2_000, jitter: 'equal' } as const
 
-export function commitPace(timers: Timers): CommitPace {
+export function createCommitTicker(timers: Timers): CommitTicker {
   let next: Set<() => void> | undefined
-  function planned(): Set<() => void> {
-    const those = new Set<() => void>()
+  function scheduleTick(): Set<() => void> {
+    const callbacks = new Set<() => void>()
     const callAll = (): void => {
       next = undefined
-      for (const one of those) one()
+      for (const callback of callbacks) callback()
     }
     timers.schedule(everyMs, callAll, { background: true })
-    return those
+    return callbacks
   }
   return (callback) => {
-    next ??= planned()
-    const those = next
-    those.add(callback)
-    return () => void those.delete(callback)
+    next ??= scheduleTick()
+    const callbacks = next
+    callbacks.add(callback)
+    return () => void callbacks.delete(callback)
   }
 }
 
-export function checkpointCommits(
+export function createCheckpointCommitter(
   node: HoldfastNode,
   group: string,
-  part: Partition,
-  pace: CommitPace,
-): CheckpointCommits {
-  const { lost: signal, number: partition } = part
+  assignment: Partition,
+  onNextTick: CommitTicker,
+): CheckpointCommitter {
+  const { lost: signal, number: partition } = assignment
   const task = `the checkpoint of partition ${partition} of group "${group}"`
   const fields = { name: group, partition }
-  const failing = trackOutage(node, { task, fields, failedEvent: 'positionFlushFailed', signal })
-  const retry = { outage: failing, signal, backoff: retryPause, stream: 'topic-commit' }
-  let wanted: Position | undefined
+  const commitOutage = trackOutage(node, {
+    task,
+    fields,
+    failedEvent: 'positionFlushFailed',
+    signal,
+  })
+  const retry = { outage: commitOutage, signal, backoff: retryBackoff, stream: 'topic-commit' }
+  let pending: Position | undefined
   let committing: Promise<void> | undefined
   let cancel: (() => void) | undefined
 
   async function commit(position: Position): Promise<void> {
     // It rejects only when the partition is lost. Its next owner repeats what was not committed.
-    await retryUntilDone(node.runtime, retry, () => part.commit(position)).catch(() => {})
+    await retryUntilDone(node.runtime, retry, () => assignment.commit(position)).catch(() => {})
   }
-  function begin(): void {
+  function startCommit(): void {
     cancel = undefined
-    if (wanted === undefined) return
-    const position = wanted
-    wanted = undefined
+    if (pending === undefined) return
+    const position = pending
+    pending = undefined
     committing = commit(position).then(() => {
       committing = undefined
-      if (wanted !== undefined) cancel = pace(begin)
+      if (pending !== undefined) cancel = onNextTick(startCommit)
     })
   }
   return {
-    done(position) {
-      wanted = position
-      if (committing === undefined) cancel ??= pace(begin)
+    markDone(position) {
+      pending = position
+      if (committing === undefined) cancel ??= onNextTick(startCommit)
     },
-    async flushed() {
-      while (committing !== undefined || wanted !== undefined) {
+    async flush() {
+      while (committing !== undefined || pending !== undefined) {
         if (committing === undefined) {
           cancel?.()
-          begin()
+          startCommit()
         }
         await committing
       }

@@ -4,11 +4,11 @@
 
 import type { StoredEntry } from '../../ports/log-store.ts'
 import type { Page, Running } from '../../ports/node.ts'
-import type { ConsumeOptions, KnownOptions } from '../queue/consume-options.ts'
+import type { ConsumeOptions, ResolvedConsumerOptions } from '../queue/consume-options.ts'
 import type { DeadLetter, Redriven, RedriveOptions } from '../queue/dead-letters.ts'
 import type { Handler } from '../queue/handler.ts'
 import type { Payloads } from '../queue/payloads.ts'
-import type { OpenedLog } from './opened-log.ts'
+import type { LazyLog } from './opened-log.ts'
 
 export interface GroupOptions {
   /**
@@ -19,7 +19,7 @@ export interface GroupOptions {
 }
 
 export interface GroupDefinition<Payload> extends GroupOptions {
-  readonly log: OpenedLog
+  readonly log: LazyLog
   readonly payloads: Payloads<Payload>
   readonly name: string
   /** `TOPIC.GROUP`: for events and for what is stored. */
@@ -28,22 +28,24 @@ export interface GroupDefinition<Payload> extends GroupOptions {
 
 export interface DeadQueue<Payload> {
   /** Dead-letters an entry. A repeat within ten minutes is stored once. */
-  bury(entry: StoredEntry, reason: string, attempts: number): Promise<void>
+  add(entry: StoredEntry, reason: string, attempts: number): Promise<void>
   consume(handler: Handler<Payload>, options: ConsumeOptions): Running
-  letters(page?: Page): AsyncIterable<DeadLetter>
-  redrive(which: Redriven, pace?: RedriveOptions): Promise<number>
+  list(page?: Page): AsyncIterable<DeadLetter>
+  redrive(selector: Redriven, rate?: RedriveOptions): Promise<number>
   count(): Promise<number>
 }
 
 /** What a consumer has once the label of its group is settled. */
-export interface GroupPlace<Payload> {
+export interface GroupResources<Payload> {
   readonly label: string
   readonly dead: DeadQueue<Payload>
   /** The consumer of dead letters that were redriven. */
   readonly letters: Running
 }
 
-export interface GroupPlan<Payload> extends GroupDefinition<Payload>, KnownOptions {
+export interface GroupConsumerConfig<Payload>
+  extends GroupDefinition<Payload>,
+    ResolvedConsumerOptions {
   readonly concurrency: number
   readonly handler: Handler<Payload>
   readonly dead: DeadQueue<Payload>

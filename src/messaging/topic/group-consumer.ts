@@ -10,42 +10,42 @@ import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import { answerWithinMs } from '../dispatch/engine-timeout.ts'
-import type { GroupPlace, GroupPlan } from './contract.ts'
-import { partitionWorker } from './partition-worker.ts'
+import type { GroupConsumerConfig, GroupResources } from './contract.ts'
+import { createPartitionWorker } from './partition-worker.ts'
 
-const openPause = { baseMs: 200, capMs: 60_000, jitter: 'equal' } as const
+const openBackoff = { baseMs: 200, capMs: 60_000, jitter: 'equal' } as const
 /** How long the last checkpoints may take when the consumer stops. What they miss is handled again elsewhere. */
 const lastCommitsMs = 2_000
 /** How long `node.start()` waits for a consumer with `start: 'newest'` to join its group. */
-const joinedMs = 5_000
+const joinTimeoutMs = 5_000
 /** How long a consumer that cannot read a message stays out of its group, and how often it checks that others remain. */
 const absence = { durationMs: 60_000, checkEveryMs: 5_000 } as const
 
-export function groupConsumer<Payload>(
-  plan: Omit<GroupPlan<Payload>, 'dead'>,
-  placed: GroupPlace<Payload> | (() => Promise<GroupPlace<Payload>>),
+export function createGroupConsumer<Payload>(
+  config: Omit<GroupConsumerConfig<Payload>, 'dead'>,
+  resourceSource: GroupResources<Payload> | (() => Promise<GroupResources<Payload>>),
 ): Running & Part {
-  const { log, name, label, ttlMs, start: begin = 'oldest' } = plan
+  const { log, name, label, ttlMs, start: begin = 'oldest' } = config
   const { runtime, observer } = log.node
   const { timers } = runtime
   const task = `the consumer of group "${label}"`
   const lifecycle = createLifecycle(task, { drain })
   const { stopping } = lifecycle
-  const reported = { task, fields: { queue: label }, answerWithinMs, signal: stopping }
-  const attending = trackOutage(log.node, reported)
-  const opening = trackOutage(log.node, { ...reported, failedEvent: 'consumerDelayed' })
+  const outageOptions = { task, fields: { queue: label }, answerWithinMs, signal: stopping }
+  const groupOutage = trackOutage(log.node, outageOptions)
+  const openOutage = trackOutage(log.node, { ...outageOptions, failedEvent: 'consumerDelayed' })
   const halted = new AbortController()
   let membership: Membership | undefined
   let isHandingOver = false
-  let letters = typeof placed === 'function' ? undefined : placed.letters
-  let withdraw = (): void => {}
+  let redriveConsumer = typeof resourceSource === 'function' ? undefined : resourceSource.letters
+  let removeSnapshot = (): void => {}
 
   async function join(): Promise<void> {
     const store = await log.open()
-    const place = typeof placed === 'function' ? await placed() : placed
-    letters = place.letters
-    if (stopping.aborted) return letters.stop()
-    const worker = partitionWorker({ ...plan, ...place }, store, halted.signal, () => {
+    const resources = typeof resourceSource === 'function' ? await resourceSource() : resourceSource
+    redriveConsumer = resources.letters
+    if (stopping.aborted) return redriveConsumer.stop()
+    const worker = createPartitionWorker({ ...config, ...resources }, store, halted.signal, () => {
       if (isHandingOver || stopping.aborted) return
       isHandingOver = true
       runtime.tasks.spawn(`hand over group ${label}`, async () => {
@@ -54,30 +54,30 @@ export function groupConsumer<Payload>(
       })
     })
     const enter = (): Membership =>
-      store.join(log.name, name, { ttlMs, begin, outage: attending }, worker.work)
+      store.join(log.name, name, { ttlMs, begin, outage: groupOutage }, worker.work)
     membership = enter()
-    withdraw = observer.snapshot(`groups/${place.label}`, async () => {
+    removeSnapshot = observer.snapshot(`groups/${resources.label}`, async () => {
       return {
-        group: place.label,
+        group: resources.label,
         partitions: worker.partitions(),
         ...(await store.stats(log.name, name)),
       }
     })
-    if (begin === 'newest') await settledWithin(timers, joinedMs, membership.joined)
+    if (begin === 'newest') await settledWithin(timers, joinTimeoutMs, membership.joined)
   }
 
   /** Members take no more than their share, so a partition reaches another one only if this one leaves the group. */
   async function handOver(store: LogStore, enter: () => Membership): Promise<void> {
     // `track` reports a failure. Without an answer, this consumer may be the only one.
-    const members = (): Promise<number> =>
-      attending.track(store.stats(log.name, name)).then(
+    const countMembers = (): Promise<number> =>
+      groupOutage.track(store.stats(log.name, name)).then(
         (stats) => stats.members,
         () => 0,
       )
-    if ((await members()) < 2 || stopping.aborted) return
-    await membership?.leave().catch((error: unknown) => attending.failed(error))
+    if ((await countMembers()) < 2 || stopping.aborted) return
+    await membership?.leave().catch((error: unknown) => groupOutage.failed(error))
     for (let awayMs = 0; awayMs < absence.durationMs; awayMs += absence.checkEveryMs) {
-      if (stopping.aborted || (await members()) === 0) break
+      if (stopping.aborted || (await countMembers()) === 0) break
       await sleep(timers, absence.checkEveryMs, { signal: stopping }).catch(() => {})
     }
     if (!stopping.aborted) membership = enter()
@@ -85,16 +85,16 @@ export function groupConsumer<Payload>(
 
   /** For a store that was busy when the node started. */
   async function joinWhenOpen(): Promise<void> {
-    const retry = { signal: stopping, backoff: openPause, stream: 'topic-open', background: true }
+    const retry = { signal: stopping, backoff: openBackoff, stream: 'topic-open', background: true }
     // It rejects only when the consumer stops.
-    await retryUntilDone(runtime, { ...retry, outage: opening }, join).catch(() => {})
+    await retryUntilDone(runtime, { ...retry, outage: openOutage }, join).catch(() => {})
   }
 
-  async function drain(drainMs: number, why: Error): Promise<void> {
-    withdraw()
+  async function drain(drainMs: number, reason: Error): Promise<void> {
+    removeSnapshot()
     const left = membership?.leave() ?? Promise.resolve()
-    await Promise.all([settledWithin(timers, drainMs, left), letters?.stop({ drainMs })])
-    halted.abort(why)
+    await Promise.all([settledWithin(timers, drainMs, left), redriveConsumer?.stop({ drainMs })])
+    halted.abort(reason)
     await settledWithin(timers, lastCommitsMs, left)
   }
 
@@ -107,7 +107,7 @@ export function groupConsumer<Payload>(
       await log.node.port('records')
       await log.start()
       await join().catch((error: unknown) => {
-        opening.failed(error)
+        openOutage.failed(error)
         runtime.tasks.spawn(`join group ${label}`, joinWhenOpen)
       })
     },

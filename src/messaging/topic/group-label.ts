@@ -20,9 +20,9 @@ export async function claimLabel(
   const value = JSON.stringify({ topic, group })
   for (let number = 1; ; ) {
     const key = number === 1 ? label : `${[...label].slice(0, stemMax).join('')}~${number}`
-    const found = await records.get(space, key)
-    if (found?.value === value) return key
-    if (found !== undefined) number += 1
+    const record = await records.get(space, key)
+    if (record?.value === value) return key
+    if (record !== undefined) number += 1
     else if ((await records.put({ space, key, value, expected: 'absent' })) !== undefined)
       return key
   }

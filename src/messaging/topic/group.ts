@@ -12,15 +12,15 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import {
   type ConsumeOptions,
-  checkConsumer,
   checkConsumerNames,
   groupConsumeNames,
+  resolveConsumerOptions,
 } from '../queue/consume-options.ts'
 import type { DeadLetter, Redriven, RedriveOptions } from '../queue/dead-letters.ts'
 import type { Handler } from '../queue/handler.ts'
-import type { GroupDefinition, GroupOptions, GroupPlace } from './contract.ts'
-import { deadQueue } from './dead-letters/dead-queue.ts'
-import { groupConsumer } from './group-consumer.ts'
+import type { GroupDefinition, GroupOptions, GroupResources } from './contract.ts'
+import { createDeadQueue } from './dead-letters/dead-queue.ts'
+import { createGroupConsumer } from './group-consumer.ts'
 import { claimLabel, isAmbiguous } from './group-label.ts'
 
 export interface GroupStats {
@@ -49,7 +49,7 @@ export interface Group<Payload> {
    * Passes dead letters to the handler again, outside the order of their partition.
    * @returns how many were moved.
    */
-  redrive(which: Redriven, options?: RedriveOptions): Promise<number>
+  redrive(selector: Redriven, options?: RedriveOptions): Promise<number>
   stats(): Promise<GroupStats>
 }
 
@@ -89,46 +89,53 @@ export function checkGroup(
   )
 }
 
-export function groupPart<Payload>(definition: GroupDefinition<Payload>): Group<Payload> & Part {
+export function createGroup<Payload>(definition: GroupDefinition<Payload>): Group<Payload> & Part {
   const { log, name, label } = definition
   const { node } = log
   const lifecycle = createLifecycle(`group "${label}"`)
-  const placeAt = (own: string) => ({ label: own, dead: deadQueue({ ...definition, label: own }) })
-  const plain = isAmbiguous(label) ? undefined : placeAt(label)
-  const place = openOnce(async () => {
-    if (plain !== undefined) return plain
-    const own = await claimLabel(await node.port('records'), log.name, name)
+  const resourcesFor = (claimed: string) => ({
+    label: claimed,
+    dead: createDeadQueue({ ...definition, label: claimed }),
+  })
+  const unambiguous = isAmbiguous(label) ? undefined : resourcesFor(label)
+  const openResources = openOnce(async () => {
+    if (unambiguous !== undefined) return unambiguous
+    const claimed = await claimLabel(await node.port('records'), log.name, name)
     // Operators name a group by its label.
-    node.part('group', own, {}, () => part)
-    return placeAt(own)
+    node.part('group', claimed, {}, () => part)
+    return resourcesFor(claimed)
   })
   let consumers = 0
   const part: Group<Payload> & Part = {
     consume(handler, options) {
       checkConsumerNames(node, `consume() of group "${label}"`, options, groupConsumeNames)
-      const known = checkConsumer(label, handler, options)
+      const resolved = resolveConsumerOptions(label, handler, options)
       const { concurrency } = options
       requireInteger(`concurrency of group "${label}"`, concurrency, 1, 10_000)
       let key: string
       do key = ++consumers === 1 ? label : `${label} ${consumers}`
       while (node.findPart('group-consumer', key) !== undefined)
-      const { pace, ...own } = known
-      const consumeAt = (at: Omit<GroupPlace<Payload>, 'letters'>): GroupPlace<Payload> => ({
-        ...at,
-        letters: at.dead.consume(handler, { ...own, ...pace, concurrency }),
+      const { pace, ...queueOptions } = resolved
+      const consumeRedriven = (
+        resources: Omit<GroupResources<Payload>, 'letters'>,
+      ): GroupResources<Payload> => ({
+        ...resources,
+        letters: resources.dead.consume(handler, { ...queueOptions, ...pace, concurrency }),
       })
-      const placed =
-        plain === undefined ? openOnce(() => place().then(consumeAt)) : consumeAt(plain)
+      const resourceSource =
+        unambiguous === undefined
+          ? openOnce(() => openResources().then(consumeRedriven))
+          : consumeRedriven(unambiguous)
       return node.part('group-consumer', key, {}, () =>
-        groupConsumer({ ...definition, ...known, concurrency, handler }, placed),
+        createGroupConsumer({ ...definition, ...resolved, concurrency, handler }, resourceSource),
       )
     },
     async *deadLetters(page) {
-      yield* (await place()).dead.letters(page)
+      yield* (await openResources()).dead.list(page)
     },
-    redrive: async (which, pace) => (await place()).dead.redrive(which, pace),
+    redrive: async (selector, rate) => (await openResources()).dead.redrive(selector, rate),
     async stats() {
-      const [store, { dead }] = await Promise.all([log.open(), place()])
+      const [store, { dead }] = await Promise.all([log.open(), openResources()])
       const [{ waiting, oldestMs, members }, letters] = await Promise.all([
         store.stats(log.name, name),
         dead.count(),

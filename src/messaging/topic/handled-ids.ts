@@ -6,7 +6,7 @@
  * the volume nor the time of reading changes the result.
  */
 import type { LogStore, StoredEntry } from '../../ports/log-store.ts'
-import { idTimes } from '../dispatch/id-times.ts'
+import { createIdTimes } from '../dispatch/id-times.ts'
 
 export interface HandledIds {
   /**
@@ -18,7 +18,7 @@ export interface HandledIds {
   add(entry: StoredEntry): void
 }
 
-export interface ReadBack {
+export interface ReadBackOptions {
   readonly log: string
   readonly partition: number
   /** The first entry that is not read back. */
@@ -30,11 +30,11 @@ export interface ReadBack {
 const windowMs = 600_000
 const pageMax = 500
 
-export async function handledIds(
+export async function loadHandledIds(
   store: LogStore,
-  { log, partition, first, windows, signal }: ReadBack,
+  { log, partition, first, windows, signal }: ReadBackOptions,
 ): Promise<HandledIds> {
-  const times = idTimes(windowMs)
+  const times = createIdTimes(windowMs)
   let unsureUntilMs = Number.NEGATIVE_INFINITY
   const fromMs = Math.max(0, first.appendedAtMs - windows * windowMs)
   for (let after = await store.at(log, partition, new Date(fromMs)); ; ) {

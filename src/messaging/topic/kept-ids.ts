@@ -6,37 +6,41 @@ import type { Position } from '../../ports/log-store.ts'
 import type { Timer, Timers } from '../../runtime/clock.ts'
 import type { HandledIds } from './handled-ids.ts'
 
-export interface KnownIds {
+export interface CachedIds {
   readonly ids: HandledIds
   /** The position of the last entry that the ids cover. */
   readonly position: Position
 }
 
-export interface KeptIds {
-  keep(partition: number, known: KnownIds): void
+export interface HandledIdCache {
+  put(partition: number, cached: CachedIds): void
   /** Removes and returns the ids of a partition. */
-  take(partition: number): KnownIds | undefined
+  take(partition: number): CachedIds | undefined
 }
 
 /** @param stopped clears the cache when it aborts. */
-export function keptIds(timers: Timers, keptMs: number, stopped: AbortSignal): KeptIds {
-  const kept = new Map<number, { readonly known: KnownIds; readonly timer: Timer }>()
-  function take(partition: number): KnownIds | undefined {
-    const found = kept.get(partition)
-    kept.delete(partition)
-    found?.timer.cancel()
-    return found?.known
+export function createHandledIdCache(
+  timers: Timers,
+  ttlMs: number,
+  stopped: AbortSignal,
+): HandledIdCache {
+  const entries = new Map<number, { readonly cached: CachedIds; readonly timer: Timer }>()
+  function take(partition: number): CachedIds | undefined {
+    const entry = entries.get(partition)
+    entries.delete(partition)
+    entry?.timer.cancel()
+    return entry?.cached
   }
   stopped.addEventListener('abort', () => {
-    for (const partition of kept.keys()) take(partition)
+    for (const partition of entries.keys()) take(partition)
   })
   return {
     take,
-    keep(partition, known) {
+    put(partition, cached) {
       take(partition)
       if (stopped.aborted) return
-      const timer = timers.schedule(keptMs, () => void take(partition), { background: true })
-      kept.set(partition, { known, timer })
+      const timer = timers.schedule(ttlMs, () => void take(partition), { background: true })
+      entries.set(partition, { cached, timer })
     },
   }
 }

@@ -7,7 +7,7 @@ import type { LogShape, LogStore } from '../../ports/log-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 
-export interface OpenedLog {
+export interface LazyLog {
   readonly node: HoldfastNode
   readonly name: string
   open(): Promise<LogStore>
@@ -15,11 +15,11 @@ export interface OpenedLog {
   start(): Promise<void>
 }
 
-export function openedLog(
+export function createLazyLog(
   node: HoldfastNode,
   name: string,
   { retainMs, partitions }: Partial<LogShape>,
-): OpenedLog {
+): LazyLog {
   async function openNow(): Promise<LogStore> {
     const store = await node.port('logs')
     await node.nameClaims?.claim('topic', name)

@@ -7,25 +7,25 @@ import type { LogPage, LogStore, Partition, StoredEntry } from '../../ports/log-
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { unknownEventOf } from '../queue/payloads.ts'
-import { attemptGuard } from './attempt-guard.ts'
-import { attemptNotes } from './attempt-notes.ts'
-import { checkpointCommits, commitPace } from './checkpoint-commits.ts'
-import type { GroupPlan } from './contract.ts'
-import { entryHandler } from './entry-handler.ts'
-import { type HandledIds, handledIds } from './handled-ids.ts'
-import { keptIds } from './kept-ids.ts'
-import { slots } from './slots.ts'
+import { unreadableEventName } from '../queue/payloads.ts'
+import { createAttemptGuard } from './attempt-guard.ts'
+import { createAttemptCounter } from './attempt-notes.ts'
+import { createCheckpointCommitter, createCommitTicker } from './checkpoint-commits.ts'
+import type { GroupConsumerConfig } from './contract.ts'
+import { createEntryHandler } from './entry-handler.ts'
+import { type HandledIds, loadHandledIds } from './handled-ids.ts'
+import { createHandledIdCache } from './kept-ids.ts'
+import { createLocalSemaphore } from './slots.ts'
 
 export interface PartitionWorker {
-  work(part: Partition): Promise<void>
+  work(partition: Partition): Promise<void>
   /** Returns the partitions that are currently assigned. */
   partitions(): readonly number[]
 }
 
 const pageMax = 100
 const waitMs = 30_000
-const storePause = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
+const storeBackoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
 /** A message of an unknown version waits for a process that knows it. */
 const unknownVersionMs = 5_000
 /** How long a rebalance may take beyond `ttlMs`. */
@@ -35,115 +35,123 @@ const rebalanceMs = 60_000
  * @param halted aborts handlers that did not end in time when the consumer stops.
  * @param onUnreadable is called when a partition is given back at a message of an unknown version or codec.
  */
-export function partitionWorker<Payload>(
-  plan: GroupPlan<Payload>,
+export function createPartitionWorker<Payload>(
+  config: GroupConsumerConfig<Payload>,
   store: LogStore,
   halted: AbortSignal,
   onUnreadable: () => void,
 ): PartitionWorker {
-  const { log, label, payloads, concurrency } = plan
+  const { log, label, payloads, concurrency } = config
   const { node, name } = log
   const { runtime, observer } = node
   const { timers } = runtime
-  const free = slots(concurrency)
-  const pace = commitPace(timers)
-  const current = new Set<number>()
-  const kept = keptIds(timers, plan.ttlMs + rebalanceMs, halted)
+  const semaphore = createLocalSemaphore(concurrency)
+  const ticker = createCommitTicker(timers)
+  const assigned = new Set<number>()
+  const idCache = createHandledIdCache(timers, config.ttlMs + rebalanceMs, halted)
 
-  async function workOn(part: Partition): Promise<void> {
-    const { number, revoked } = part
-    const lost = AbortSignal.any([part.lost, halted])
-    const notes = attemptNotes(() => node.port('records'), label, number)
+  async function workOn(partition: Partition): Promise<void> {
+    const { number, revoked } = partition
+    const lost = AbortSignal.any([partition.lost, halted])
+    const counter = createAttemptCounter(() => node.port('records'), label, number)
     const task = `partition ${number} of group "${label}"`
     const fields = { group: label, partition: number }
-    const delayed = trackOutage(node, {
+    const storeOutage = trackOutage(node, {
       task,
       fields,
       failedEvent: 'partitionDelayed',
       signal: revoked,
     })
     const retry = {
-      outage: delayed,
+      outage: storeOutage,
       signal: revoked,
-      backoff: storePause,
+      backoff: storeBackoff,
       stream: 'topic-store',
       background: true,
     }
     // Both reject only when the partition is revoked.
-    const persist = <Answer>(ask: () => Promise<Answer>): Promise<Answer | undefined> =>
-      retryUntilDone(runtime, retry, ask).catch(() => undefined)
+    const withRetries = <Result>(call: () => Promise<Result>): Promise<Result | undefined> =>
+      retryUntilDone(runtime, retry, call).catch(() => undefined)
     const read = (): Promise<LogPage | undefined> =>
       retryUntilDone(runtime, { ...retry, isLongRunning: true }, () =>
-        part.read({ limit: pageMax, waitMs: delayed.isFailing ? 0 : waitMs }),
+        partition.read({ limit: pageMax, waitMs: storeOutage.isFailing ? 0 : waitMs }),
       ).catch(() => undefined)
-    const guard = attemptGuard(runtime, plan.holdMaxMs, lost)
-    const handle = entryHandler({ plan, free, guard, notes, persist, revoked, lost })
-    const commits = checkpointCommits(node, label, part, pace)
-    const earlier = kept.take(number)
+    const guard = createAttemptGuard(runtime, config.holdMaxMs, lost)
+    const handle = createEntryHandler({
+      config,
+      semaphore,
+      guard,
+      counter,
+      withRetries,
+      revoked,
+      lost,
+    })
+    const committer = createCheckpointCommitter(node, label, partition, ticker)
+    const earlier = idCache.take(number)
     let handled: HandledIds | undefined = earlier?.ids
     let position = earlier?.position
 
     /** The ids from an earlier assignment hold if no other consumer has been in between. */
     async function resume(first: StoredEntry): Promise<boolean> {
       const after = position
-      const page = after && (await persist(() => store.read(name, number, after, { limit: 1 })))
+      const page = after && (await withRetries(() => store.read(name, number, after, { limit: 1 })))
       if (page && !page.missed && page.entries[0]?.position === first.position) return true
       position = undefined
-      return begin(first)
+      return loadIds(first)
     }
-    async function begin(first: StoredEntry, windows: 1 | 2 = 1): Promise<boolean> {
-      handled = await persist(() =>
-        handledIds(store, { log: name, partition: number, first, windows, signal: revoked }),
+    async function loadIds(first: StoredEntry, windows: 1 | 2 = 1): Promise<boolean> {
+      handled = await withRetries(() =>
+        loadHandledIds(store, { log: name, partition: number, first, windows, signal: revoked }),
       )
       return handled !== undefined
     }
     /** @returns `false` if the partition must be released. */
-    async function take(entry: StoredEntry, isFirst: boolean): Promise<boolean> {
-      if (handled?.isRepeat(entry) === 'unsure' && !(await begin(entry, 2))) return false
+    async function processEntry(entry: StoredEntry, isFirst: boolean): Promise<boolean> {
+      if (handled?.isRepeat(entry) === 'unsure' && !(await loadIds(entry, 2))) return false
       if (handled?.isRepeat(entry)) observer.count('topicRepeated', { group: label })
       else if (payloads.knows(entry)) {
         if (!(await handle(entry, isFirst))) return false
         handled?.add(entry)
       } else {
-        const told = { queue: label, id: entry.id, retryMs: unknownVersionMs }
-        observer.event(unknownEventOf(payloads, entry), told)
+        const event = { queue: label, id: entry.id, retryMs: unknownVersionMs }
+        observer.event(unreadableEventName(payloads, entry), event)
         await sleep(timers, unknownVersionMs, { signal: revoked }).catch(() => {})
         if (!revoked.aborted) onUnreadable()
         return false
       }
-      commits.done(entry.position)
+      committer.markDone(entry.position)
       position = entry.position
       return true
     }
 
-    async function takeAll(): Promise<void> {
+    async function processAll(): Promise<void> {
       for (let isFirst = true; !revoked.aborted; ) {
         const page = await read()
         if (page?.missed) observer.event('entriesMissed', { group: label, partition: number })
         for (const entry of page?.entries ?? []) {
           if (revoked.aborted || (isFirst && !(await resume(entry)))) break
-          if (!(await take(entry, isFirst))) return
+          if (!(await processEntry(entry, isFirst))) return
           // Commit now, so that this message is not blamed if the next one crashes the process.
-          if (isFirst) await commits.flushed()
+          if (isFirst) await committer.flush()
           isFirst = false
         }
       }
     }
-    await takeAll()
-    if (handled && position) kept.keep(number, { ids: handled, position })
-    await commits.flushed()
+    await processAll()
+    if (handled && position) idCache.put(number, { ids: handled, position })
+    await committer.flush()
     guard.end()
   }
 
   return {
-    async work(part) {
-      current.add(part.number)
+    async work(partition) {
+      assigned.add(partition.number)
       try {
-        await workOn(part)
+        await workOn(partition)
       } finally {
-        current.delete(part.number)
+        assigned.delete(partition.number)
       }
     },
-    partitions: () => [...current].sort((one, other) => one - other),
+    partitions: () => [...assigned].sort((a, b) => a - b),
   }
 }

@@ -1,21 +1,21 @@
 /**
  * An in-process FIFO semaphore that limits the number of concurrent handlers.
  */
-export interface Slots {
-  take(): Promise<void>
-  give(): void
+export interface LocalSemaphore {
+  acquire(): Promise<void>
+  release(): void
 }
 
-export function slots(count: number): Slots {
+export function createLocalSemaphore(count: number): LocalSemaphore {
   let free = count
-  const line: (() => void)[] = []
+  const waiters: (() => void)[] = []
   return {
-    async take() {
+    async acquire() {
       if (free > 0) free -= 1
-      else await new Promise<void>((resolve) => line.push(resolve))
+      else await new Promise<void>((resolve) => waiters.push(resolve))
     },
-    give() {
-      const next = line.shift()
+    release() {
+      const next = waiters.shift()
       if (next === undefined) free += 1
       else next()
     },

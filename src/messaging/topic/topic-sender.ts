@@ -14,9 +14,9 @@ import {
   type OptionNames,
   optionNames,
 } from '../../ports/options/option-names.ts'
-import { checkHeaders, copyOf, headersOf, messageId } from '../queue/message-options.ts'
+import { buildHeaders, checkHeaders, copyOptions, messageId } from '../queue/message-options.ts'
 import { type Body, encodeAll, type Payloads } from '../queue/payloads.ts'
-import type { OpenedLog } from './opened-log.ts'
+import type { LazyLog } from './opened-log.ts'
 
 export interface EntryOptions {
   /**
@@ -54,10 +54,10 @@ const listedEntryNames = optionNames<EntryToSend<unknown>>(
   { ...aliases, value: 'payload', data: 'payload' },
 )
 
-export function topicSender<Payload>(
-  log: OpenedLog,
+export function createTopicSender<Payload>(
+  log: LazyLog,
   payloads: Payloads<unknown>,
-  over: AbortSignal,
+  closeSignal: AbortSignal,
 ): TopicSender<Payload> {
   const { name, node } = log
   const { runtime, observer } = node
@@ -65,23 +65,28 @@ export function topicSender<Payload>(
   const sendSubject = `send() of topic "${name}"`
   const listedSubject = `a message in sendAll() of topic "${name}"`
   /** Resolves when all earlier messages have been passed to the store. */
-  let line: Promise<void> = Promise.resolve()
+  let tail: Promise<void> = Promise.resolve()
 
   /** Appends in call order, even if a message has to wait for its schema or for the store to open. */
-  async function append(body: Body | Promise<Body>, id: string, given: EntryOptions, span: Span) {
-    const options = copyOf(given)
-    const before = line
-    let pass = (): void => {}
-    line = new Promise((resolve) => {
-      pass = resolve
+  async function append(
+    body: Body | Promise<Body>,
+    id: string,
+    original: EntryOptions,
+    span: Span,
+  ) {
+    const options = copyOptions(original)
+    const previous = tail
+    let releaseNext = (): void => {}
+    tail = new Promise((resolve) => {
+      releaseNext = resolve
     })
     let stored: Promise<unknown>
     try {
-      const [checked, store] = await Promise.all([body, log.open(), before])
-      stored = store.append(name, entryOf(checked, id, options, span))
+      const [checked, store] = await Promise.all([body, log.open(), previous])
+      stored = store.append(name, toEntry(checked, id, options, span))
     } finally {
       // Even after an early failure, the next message must wait for the previous ones.
-      void before.then(pass)
+      void previous.then(releaseNext)
     }
     await stored
   }
@@ -92,13 +97,13 @@ export function topicSender<Payload>(
     if (id !== undefined) requireText(`id of a message for topic "${name}"`, id, 200)
     if (key !== undefined) requireText(`key of a message for topic "${name}"`, key, 200)
   }
-  function entryOf(
+  function toEntry(
     { text, form }: Body,
     id: string,
-    { key, headers: given }: EntryOptions,
+    { key, headers: userHeaders }: EntryOptions,
     span: Span,
   ): LogEntry {
-    const headers = headersOf(given, span, form, payloads.contentType)
+    const headers = buildHeaders(userHeaders, span, form, payloads.contentType)
     return {
       id,
       body: text,
@@ -112,7 +117,7 @@ export function topicSender<Payload>(
       requireOptions('options', options)
       checkOptionNames(node, sendSubject, options, entryOptionNames)
       check(options ?? {})
-      if (over.aborted) throw over.reason
+      if (closeSignal.aborted) throw closeSignal.reason
       const { headers, id = messageId(runtime) } = options ?? {}
       const body = payloads.encode(payload)
       const attributes = messageAttributes('send', name, id)
@@ -121,7 +126,7 @@ export function topicSender<Payload>(
           append(body, id, options ?? {}, span),
         )
         .catch((error: unknown) => {
-          throw outcomeOf(error) === 'unknown' ? perhapsSent(name, [[0, id]], error) : error
+          throw outcomeOf(error) === 'unknown' ? unknownOutcomeError(name, [[0, id]], error) : error
         })
       observer.count('topicSent', labels)
       return { id }
@@ -130,12 +135,13 @@ export function topicSender<Payload>(
     async sendAll(messages) {
       requireList(`messages for topic "${name}"`, messages, 1_000)
       // All are checked before the first is stored.
-      for (const one of messages) requireOptions(`a message for topic "${name}"`, one ?? null)
-      for (const one of messages) {
-        checkOptionNames(node, listedSubject, one, listedEntryNames)
-        check(one)
+      for (const message of messages)
+        requireOptions(`a message for topic "${name}"`, message ?? null)
+      for (const message of messages) {
+        checkOptionNames(node, listedSubject, message, listedEntryNames)
+        check(message)
       }
-      if (over.aborted) throw over.reason
+      if (closeSignal.aborted) throw closeSignal.reason
       const bodies = encodeAll(payloads, messages)
       const bodyAt = (index: number): Body | Promise<Body> =>
         bodies instanceof Promise
@@ -144,40 +150,40 @@ export function topicSender<Payload>(
       const ids = messages.map(({ id }) => id ?? messageId(runtime))
       const attributes = messageAttributes('send', name, messages.length)
       await observer.span(`send ${name}`, { kind: 'producer', attributes }, async (span) => {
-        const stored = messages.map((one, index) =>
-          append(bodyAt(index), ids[index] ?? '', one, span),
+        const stored = messages.map((message, index) =>
+          append(bodyAt(index), ids[index] ?? '', message, span),
         )
         const failed = (await Promise.allSettled(stored)).flatMap((result, index) =>
           result.status === 'rejected' ? [{ index, error: result.reason as unknown }] : [],
         )
         const [first] = failed
         if (first === undefined) return
-        const isSure = failed.every(({ error }) => outcomeOf(error) !== 'unknown')
-        if (isSure && failed.length === ids.length) throw first.error
-        const which = failed.map(({ index }) => [index, ids[index] ?? ''] as const)
-        throw perhapsSent(name, which, first.error, isSure)
+        const isDefinite = failed.every(({ error }) => outcomeOf(error) !== 'unknown')
+        if (isDefinite && failed.length === ids.length) throw first.error
+        const affected = failed.map(({ index }) => [index, ids[index] ?? ''] as const)
+        throw unknownOutcomeError(name, affected, first.error, isDefinite)
       })
       observer.count('topicSent', labels, ids.length)
     },
   }
 }
 
-function perhapsSent(
+function unknownOutcomeError(
   topic: string,
-  which: readonly (readonly [index: number, id: string])[],
+  affected: readonly (readonly [index: number, id: string])[],
   cause: unknown,
-  isSure = false,
+  isDefinite = false,
 ): HoldfastError {
-  const fate = isSure
+  const outcome = isDefinite
     ? 'were not stored, and the others were; details.indexes lists them'
     : 'may not have been stored; send again with the same id'
   const details = {
     topic,
-    ids: which.map(([, id]) => id),
-    indexes: which.map(([index]) => index),
+    ids: affected.map(([, id]) => id),
+    indexes: affected.map(([index]) => index),
   }
   return new OutcomeUnknownError(
-    `${which.length} of the messages for topic "${topic}" ${fate}: ${errorMessage(cause)}`,
+    `${affected.length} of the messages for topic "${topic}" ${outcome}: ${errorMessage(cause)}`,
     { cause, details },
   )
 }

@@ -24,16 +24,16 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { requirePayloadOptions } from '../dispatch/body-formats.ts'
 import { senders } from '../dispatch/senders.ts'
-import { type NameIfChanged, type Payloads, payloadsOf } from '../queue/payloads.ts'
+import { createPayloads, type NameIfChanged, type Payloads } from '../queue/payloads.ts'
 import type { GroupOptions } from './contract.ts'
-import { checkGroup, type Group, groupPart } from './group.ts'
+import { checkGroup, createGroup, type Group } from './group.ts'
 import { isAmbiguous } from './group-label.ts'
-import { type OpenedLog, openedLog } from './opened-log.ts'
+import { createLazyLog, type LazyLog } from './opened-log.ts'
 import {
+  createTopicSender,
   type EntryOptions,
   type EntryToSend,
   entryOptionNames,
-  topicSender,
 } from './topic-sender.ts'
 
 export interface TopicOptions<Payload, Input = unknown> extends Versioned<Payload, Input> {
@@ -74,7 +74,7 @@ export interface Topic<Payload, Input = Payload> {
 
 /** For features that read a topic's log themselves. */
 export interface TopicInternals<Payload> {
-  readonly log: OpenedLog
+  readonly log: LazyLog
   readonly payloads: Payloads<Payload>
   readonly options: TopicOptions<Payload>
 }
@@ -86,13 +86,13 @@ const internals = processWide(
 )
 
 /** @throws {InvalidArgumentError} */
-export function internalsOf<Payload>(
+export function getTopicInternals<Payload>(
   subject: string,
-  of: Topic<Payload, never>,
+  value: Topic<Payload, never>,
 ): TopicInternals<Payload> {
-  const found = internals.get(of?.send)
-  if (found !== undefined) return found as TopicInternals<Payload>
-  throw new InvalidArgumentError(`${subject} is ${shownValue(of)}; expected a topic`)
+  const entry = internals.get(value?.send)
+  if (entry !== undefined) return entry as TopicInternals<Payload>
+  throw new InvalidArgumentError(`${subject} is ${shownValue(value)}; expected a topic`)
 }
 
 const topicNames = optionNames<TopicOptions<unknown>>(
@@ -153,18 +153,18 @@ export function topic(
   requireInteger(`retainMs of the topic "${name}"`, retainMs, 1_000, 315_576_000_000)
   requireInteger(`partitions of the topic "${name}"`, partitions, 1, 1_000)
   requirePayloadOptions(`the topic "${name}"`, options)
-  return node.part('topic', name, options, () => topicPart(node, name, options))
+  return node.part('topic', name, options, () => createTopic(node, name, options))
 }
 
-function topicPart<Payload>(
+function createTopic<Payload>(
   node: HoldfastNode,
   name: string,
   options: TopicOptions<Payload>,
 ): Topic<Payload> & Part {
   const lifecycle = createLifecycle(`topic "${name}"`)
-  const log = openedLog(node, name, options)
-  const payloads = payloadsOf(node, `topic "${name}"`, options)
-  const sender = topicSender<Payload>(log, payloads, lifecycle.signal)
+  const log = createLazyLog(node, name, options)
+  const payloads = createPayloads(node, `topic "${name}"`, options)
+  const sender = createTopicSender<Payload>(log, payloads, lifecycle.signal)
   internals.set(sender.send, { log, payloads, options })
   const part: Topic<Payload> & Part = {
     name,
@@ -176,7 +176,7 @@ function topicPart<Payload>(
         ? ['topic-group', `${name.length}:${label}`]
         : ['group', label]
       return node.part(kind, key, groupOptions, () =>
-        groupPart({ ...groupOptions, log, payloads, name: groupName, label }),
+        createGroup({ ...groupOptions, log, payloads, name: groupName, label }),
       )
     },
     ...lifecycle.running,

@@ -26,7 +26,7 @@ export interface HalfState {
   readonly isCommitted?: true
   /** Why it is parked. It waits for an operator. */
   readonly reason?: string
-  /** Calls of the user's `checkBack` since it was stored or redriven. */
+  /** Calls of the user's `checkBackKind` since it was stored or redriven. */
   readonly checks?: number
   /** The identity of the database that holds its commit marker. Absent up to 0.3. */
   readonly database?: string
@@ -44,19 +44,19 @@ export interface SenderContext {
 }
 
 export type HalfKind = DecisionKind<HalfState, LocalOutcome>
-export type OwnedHalf = Ownership<HalfState, LocalOutcome>
+export type HalfOwnership = Ownership<HalfState, LocalOutcome>
 
-/** What differs between commit markers and a `checkBack` function. */
+/** What differs between commit markers and a `checkBackKind` function. */
 export interface Evidence {
   /** `false`: this process has no evidence for the message, which another definition has stored. */
   covers(state: HalfState): boolean
   /**
-   * @returns `undefined`: still undecided, and `own` was released.
+   * @returns `undefined`: still undecided, and `ownership` was released.
    * @throws the evidence is unavailable; the check is repeated with a backoff.
    */
-  check(own: OwnedHalf, state: HalfState): Promise<LocalOutcome | undefined>
+  check(ownership: HalfOwnership, state: HalfState): Promise<LocalOutcome | undefined>
   /** Called once the message is sent and its decision is settled. Never rejects. */
-  forget?(half: string): Promise<void>
+  forget?(halfKey: string): Promise<void>
 }
 
 export interface HalfSender<Message = unknown> extends Evidence {
@@ -66,7 +66,7 @@ export interface HalfSender<Message = unknown> extends Evidence {
 
 /** Kept low, because each check may block on an open transaction while it holds one of the user's connections. */
 const inFlightMax = 4
-const pauseAfterFailure = { baseMs: 1_000, capMs: 600_000, jitter: 'equal' } as const
+const retryBackoff = { baseMs: 1_000, capMs: 600_000, jitter: 'equal' } as const
 /** How long a due message is left to a process that has its evidence, during a rolling deploy. */
 const unclaimedMs = 120_000
 const unclaimedMax = 1_000
@@ -81,20 +81,20 @@ export async function publish(
 }
 
 /** @returns the half message's key, without the prefix. */
-export async function storeHalf(
+export async function storeHalfMessage(
   { node, runner, prefix }: SenderContext,
   state: HalfState,
   dueInMs: number,
 ): Promise<string> {
-  const half = `${state.id}/${node.runtime.random.id('half-message')}`
+  const halfKey = `${state.id}/${node.runtime.random.id('half-message')}`
   await runner
-    .open({ prefix }, half, () => state, dueInMs)
+    .open({ prefix }, halfKey, () => state, dueInMs)
     .catch((cause: unknown) => {
       if (outcomeOf(cause) !== 'unknown') throw cause
       // If it is there, the check-back finds no evidence and drops it.
       throw new UnavailableError(`message "${state.id}" could not be stored`, { cause })
     })
-  return half
+  return halfKey
 }
 
 /** A message that was parked undecided and then committed by hand keeps its reason until a process takes it. */
@@ -102,16 +102,17 @@ export function isParked(state: HalfState, outcome: unknown): boolean {
   return state.reason !== undefined && (outcome === undefined || state.isCommitted === true)
 }
 
-export const requestIds = (own: OwnedHalf): string[] => own.requests.map(({ id }) => id)
+export const requestIds = (ownership: HalfOwnership): string[] =>
+  ownership.requests.map(({ id }) => id)
 
 export async function parkUndecided(
   { node, name }: SenderContext,
-  own: OwnedHalf,
+  ownership: HalfOwnership,
   state: HalfState,
   reason: string,
 ): Promise<undefined> {
   const { id } = state
-  await own.giveUp({ state: { ...state, reason }, answered: requestIds(own) })
+  await ownership.giveUp({ state: { ...state, reason }, answered: requestIds(ownership) })
   node.observer.event('halfMessageParked', { name, id, reason })
   node.emit('transactionParked', { name, id, step: 'check-back' })
   return undefined
@@ -120,13 +121,13 @@ export async function parkUndecided(
 /**
  * Handles the half messages under `prefix`. One that `evidence` does not cover is never decided here: it is sent if it is
  * known to be committed, and parked if no other process takes it.
- * @param uncovered the reason with which such a message is parked.
+ * @param uncoveredReason the reason with which such a message is parked.
  */
-export function checkBack(
+export function checkBackKind(
   context: SenderContext,
   prefix: string,
   evidence: Evidence | undefined,
-  uncovered: string,
+  uncoveredReason: string,
 ): HalfKind {
   const { node, name, timeoutMs } = context
   const isUnclaimed = unclaimedTracker(node)
@@ -141,27 +142,30 @@ export function checkBack(
       state.isCommitted === true ||
       evidence?.covers(state) === true ||
       isUnclaimed(state, epoch),
-    async work(own) {
-      const { reason, checks, ...rest } = own.state
-      let state: HalfState = reason === undefined ? own.state : rest
-      if (isParked(own.state, own.outcome) && !requestIds(own).includes(redriveRequest)) {
-        return own.giveUp({ state: own.state, answered: requestIds(own) })
+    async work(ownership) {
+      const { reason, checks, ...rest } = ownership.state
+      let state: HalfState = reason === undefined ? ownership.state : rest
+      if (
+        isParked(ownership.state, ownership.outcome) &&
+        !requestIds(ownership).includes(redriveRequest)
+      ) {
+        return ownership.giveUp({ state: ownership.state, answered: requestIds(ownership) })
       }
-      let outcome = state.isCommitted ? 'committed' : own.outcome
+      let outcome = state.isCommitted ? 'committed' : ownership.outcome
       try {
         outcome ??= evidence?.covers(state)
-          ? await evidence.check(own, state)
-          : await parkUndecided(context, own, state, uncovered)
+          ? await evidence.check(ownership, state)
+          : await parkUndecided(context, ownership, state, uncoveredReason)
         if (outcome === undefined) return
         if (outcome === 'committed') {
           state = { ...state, isCommitted: true }
           await publish(context, state, true)
         }
       } catch (error) {
-        return retryOrPark(context, own, state, error)
+        return retryOrPark(context, ownership, state, error)
       }
-      const { won } = await own.settle(outcome, state)
-      if (outcome === 'committed') await evidence?.forget?.(own.key.slice(prefix.length))
+      const { won } = await ownership.settle(outcome, state)
+      if (outcome === 'committed') await evidence?.forget?.(ownership.key.slice(prefix.length))
       else if (won) node.observer.event('halfMessageRolledBack', { name, id: state.id })
     },
   }
@@ -169,24 +173,24 @@ export function checkBack(
 
 async function retryOrPark(
   { node, name, to }: SenderContext,
-  own: OwnedHalf,
+  ownership: HalfOwnership,
   before: HalfState,
   error: unknown,
 ): Promise<void> {
   const { observer, runtime } = node
-  const answered = requestIds(own)
+  const answered = requestIds(ownership)
   const { id } = before
-  if (before.isCommitted && isFinal(error)) {
-    await own.giveUp({ state: { ...before, reason: errorText(error) }, answered })
+  if (before.isCommitted && isPermanent(error)) {
+    await ownership.giveUp({ state: { ...before, reason: errorText(error) }, answered })
     const reason = `${to.name} permanently rejected it`
     observer.event('halfMessageParked', { name, id, to: to.name, reason, ...errorFields(error) })
     node.emit('transactionParked', { name, id, step: 'send' })
     return
   }
   const failures = before.failures + 1
-  const pauseMs = backoffMs(pauseAfterFailure, runtime.random, 'half-message-pause', failures)
+  const pauseMs = backoffMs(retryBackoff, runtime.random, 'half-message-pause', failures)
   const dueInMs = Math.ceil(pauseMs)
-  await own.giveUp({ state: { ...before, failures }, answered, dueInMs })
+  await ownership.giveUp({ state: { ...before, failures }, answered, dueInMs })
   observer.event('halfMessageDelayed', { name, id, ...errorFields(error), retryMs: dueInMs })
 }
 
@@ -206,7 +210,7 @@ function unclaimedTracker({ runtime }: HoldfastNode): (state: HalfState, epoch: 
 }
 
 /** A `configuration` error is not permanent, because another process may define the destination. */
-function isFinal(error: unknown): boolean {
+function isPermanent(error: unknown): boolean {
   if (isHoldfastError(error) && error.code === 'configuration') return false
   return isRefusal(error) || outcomeOf(error) === 'invalid'
 }

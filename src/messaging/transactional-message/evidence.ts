@@ -63,7 +63,7 @@ export const halfMessageSchema: SqlSchema = {
 }
 
 /** Longer than a process can be paused and still go on with its transaction. */
-const lateMs = 604_800_000
+const tombstoneRetainMs = 604_800_000
 
 export interface HalfId {
   /** Namespace and name. */
@@ -76,7 +76,7 @@ export interface HalfId {
  * @param identity the id of the database that the check-back reads. In any other, nothing is written.
  * @returns `elsewhere` in another database, and `rolled-back` if the check-back came first.
  */
-export function* committing(
+export function* writeCommitMarker(
   dialect: SqlDialect,
   id: HalfId,
   { identity, at }: { readonly identity: string; readonly at: number },
@@ -84,29 +84,29 @@ export function* committing(
   const from = 'SELECT ?, ?, ?, ? FROM holdfast_database WHERE one = 1 AND id = ?'
   const values = [id.sender, id.half, 'committed', at, identity]
   if (isInserted(dialect, yield insertOnce(dialect, from, values))) return 'committed'
-  return outcomeIn(yield find(dialect, id)) ?? 'elsewhere'
+  return parseOutcome(yield selectMarker(dialect, id)) ?? 'elsewhere'
 }
 
 /**
  * Returns the outcome of the local transaction, and makes it final. It waits for a transaction that is about to commit.
  * @throws the errors of `DatabaseStore.run`, after which the outcome is still undecided.
  */
-export async function localOutcome(
+export async function resolveLocalOutcome(
   database: DatabaseStore,
   id: HalfId,
   at: number,
 ): Promise<LocalOutcome> {
   const { dialect } = database
-  const known = outcomeIn(await database.run(find(dialect, id)))
-  if (known !== undefined) return known
+  const existing = parseOutcome(await database.run(selectMarker(dialect, id)))
+  if (existing !== undefined) return existing
   const values = [id.sender, id.half, 'rolled-back', at]
   const tombstone = insertOnce(dialect, 'VALUES (?, ?, ?, ?)', values)
   if (isInserted(dialect, await database.run(tombstone))) {
     // Each new tombstone deletes the expired ones, so that the table does not grow.
-    await database.run(forgetLate(id.sender, at - lateMs))
+    await database.run(deleteOldTombstones(id.sender, at - tombstoneRetainMs))
     return 'rolled-back'
   }
-  const decided = outcomeIn(await database.run(find(dialect, id)))
+  const decided = parseOutcome(await database.run(selectMarker(dialect, id)))
   if (decided !== undefined) return decided
   throw new OutcomeUnknownError(
     `the commit marker of message "${id.half}" was deleted while it was being read`,
@@ -114,14 +114,14 @@ export async function localOutcome(
 }
 
 /** Run it only after the message is sent and its decision is settled. */
-export function forget({ sender, half }: HalfId): PartStatement {
+export function deleteMarker({ sender, half }: HalfId): PartStatement {
   return {
     text: 'DELETE FROM holdfast_half_message WHERE sender = ? AND half = ?',
     values: [sender, half],
   }
 }
 
-function forgetLate(sender: string, beforeMs: number): PartStatement {
+function deleteOldTombstones(sender: string, beforeMs: number): PartStatement {
   return {
     text: `DELETE FROM holdfast_half_message WHERE sender = ? AND outcome = 'rolled-back' AND at < ?`,
     values: [sender, beforeMs],
@@ -144,7 +144,7 @@ function isInserted(dialect: SqlDialect, { rows, changed }: PartAnswer): boolean
 }
 
 /** MySQL shows what was there when the transaction began, unless it is asked to lock the row. */
-function find(dialect: SqlDialect, { sender, half }: HalfId): PartStatement {
+function selectMarker(dialect: SqlDialect, { sender, half }: HalfId): PartStatement {
   const lock = dialect === 'mysql' ? ' FOR UPDATE' : ''
   return {
     text: `SELECT outcome FROM holdfast_half_message WHERE sender = ? AND half = ?${lock}`,
@@ -152,7 +152,7 @@ function find(dialect: SqlDialect, { sender, half }: HalfId): PartStatement {
   }
 }
 
-function outcomeIn({ rows }: PartAnswer): LocalOutcome | undefined {
+function parseOutcome({ rows }: PartAnswer): LocalOutcome | undefined {
   const outcome = rows[0]?.outcome
   return outcome === undefined ? undefined : (String(outcome) as LocalOutcome)
 }

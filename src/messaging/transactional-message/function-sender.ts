@@ -16,16 +16,16 @@ import { shownValue } from '../../ports/arguments.ts'
 import { decisionSpace } from '../../primitives/decision/conditional-write.ts'
 import { decodeDocument } from '../../primitives/decision/decision-document.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { storedPayload } from '../outbox/stored-message.ts'
+import { decodeStoredPayload } from '../outbox/stored-message.ts'
 import {
+  type HalfOwnership,
   type HalfSender,
   type HalfState,
-  type OwnedHalf,
   parkUndecided,
   publish,
   requestIds,
   type SenderContext,
-  storeHalf,
+  storeHalfMessage,
 } from './check-back.ts'
 import type { LocalOutcome } from './evidence.ts'
 
@@ -60,14 +60,14 @@ const checkTimeoutMaxMs = 30_000
 /** Work that takes this many times `timeoutMs` counts as hung, and no longer postpones the check. */
 const timeoutsMax = 10
 
-export function functionSender(
+export function createFunctionSender(
   context: SenderContext,
   settings: CheckBackSettings,
 ): HalfSender<CheckedWork> {
   return {
     send: (state, work) => send(context, state, work),
     covers: () => true,
-    check: (own, state) => check(context, settings, own, state),
+    check: (ownership, state) => check(context, settings, ownership, state),
   }
 }
 
@@ -80,7 +80,7 @@ async function send(
   const { observer, runtime } = node
   const { id } = state
   const startedMs = runtime.clock.monotonicMs()
-  const key = prefix + (await storeHalf(context, state, timeoutMs))
+  const key = prefix + (await storeHalfMessage(context, state, timeoutMs))
   const overdue = new AbortController()
   const finished = new AbortController()
   const timer = runtime.timers.schedule(timeoutMs, () => {
@@ -119,11 +119,11 @@ async function postponeChecks(
     try {
       await sleep(node.runtime.timers, Math.floor(timeoutMs / 3), { signal: finished })
       const records = await node.port('records')
-      const found = await records.get(decisionSpace, key)
-      if (found === undefined) return
-      const { status, epoch } = decodeDocument(key, found.value)
+      const record = await records.get(decisionSpace, key)
+      if (record === undefined) return
+      const { status, epoch } = decodeDocument(key, record.value)
       if (status !== 'open' || epoch > 0) return
-      await records.put({ space: decisionSpace, key, expected: found.version, dueInMs: timeoutMs })
+      await records.put({ space: decisionSpace, key, expected: record.version, dueInMs: timeoutMs })
     } catch (error) {
       if (finished.aborted) return
       node.observer.event('halfMessageDelayed', { name, id, ...errorFields(error) })
@@ -159,7 +159,7 @@ async function commit(
     if (!isDropped) return
     const fields = { name, id, decided: 'rollback', work: 'succeeded' }
     node.observer.event('halfMessageContradicted', fields)
-    if (!isSent) await storeHalf(context, { ...state, isCommitted: true }, 0)
+    if (!isSent) await storeHalfMessage(context, { ...state, isCommitted: true }, 0)
   } catch (cause) {
     report(cause)
     // Otherwise every check comes after the work, and finds its effect.
@@ -174,7 +174,7 @@ async function commit(
 async function check(
   context: SenderContext,
   settings: CheckBackSettings,
-  own: OwnedHalf,
+  ownership: HalfOwnership,
   before: HalfState,
 ): Promise<LocalOutcome | undefined> {
   const { node, name } = context
@@ -184,23 +184,25 @@ async function check(
   const state = { ...before, checks: attempt }
   // One more than the limit: a crash may have interrupted the last check, or a deploy may have lowered the limit.
   if (checks > checksMax) {
-    return parkUndecided(context, own, before, `no decision after ${checks} checks`)
+    return parkUndecided(context, ownership, before, `no decision after ${checks} checks`)
   }
   // Counted first, so that a check that crashes its process is not repeated for ever.
-  await own.save(state, requestIds(own))
+  await ownership.save(state, requestIds(ownership))
   let failure: { readonly error: unknown } | undefined
-  const answer = await ask(context, settings, own, state).catch((error: unknown) => {
-    failure = { error }
-    return 'unknown'
-  })
+  const answer = await callCheckBack(context, settings, ownership, state).catch(
+    (error: unknown) => {
+      failure = { error }
+      return 'unknown'
+    },
+  )
   if (answer === 'rollback') return 'rolled-back'
   if (answer === 'commit') {
     // Stored before the message is sent, so that only one of two conflicting decisions takes effect.
-    const { won } = await own.resolve('committed', { ...state, isCommitted: true })
+    const { won } = await ownership.resolve('committed', { ...state, isCommitted: true })
     return won ? 'committed' : undefined
   }
-  if (own.stopped !== undefined) {
-    await own.giveUp({ state: before, dueInMs: 0 })
+  if (ownership.stopped !== undefined) {
+    await ownership.giveUp({ state: before, dueInMs: 0 })
     return undefined
   }
   const isLast = attempt >= checksMax
@@ -210,20 +212,20 @@ async function check(
   if (isLast) {
     const last = failure ? `failed: ${errorText(failure.error)}` : 'answered "unknown"'
     const reason = `no decision after ${attempt} check${attempt === 1 ? '' : 's'}; the last ${last}`
-    return parkUndecided(context, own, state, reason)
+    return parkUndecided(context, ownership, state, reason)
   }
-  await own.giveUp({ state, answered: requestIds(own), dueInMs: checkIntervalMs })
+  await ownership.giveUp({ state, answered: requestIds(ownership), dueInMs: checkIntervalMs })
   return undefined
 }
 
 /** @throws the function threw, took too long or returned no answer, or the ownership has ended. */
-async function ask(
+async function callCheckBack(
   { node, name, to, timeoutMs }: SenderContext,
   { checkBack }: CheckBackSettings,
-  own: OwnedHalf,
+  ownership: HalfOwnership,
   { id, message, checks: attempt }: HalfState & { readonly checks: number },
 ): Promise<CheckBackAnswer> {
-  if (own.stopped !== undefined) throw own.stopped
+  if (ownership.stopped !== undefined) throw ownership.stopped
   const controller = new AbortController()
   const { signal } = controller
   const aborted = new Promise<never>((_, reject) => {
@@ -234,11 +236,11 @@ async function ask(
     const text = `checkBack of "${name}" did not answer within ${limitMs} ms`
     controller.abort(new DeadlineExceededError('unknown', text))
   })
-  own.heed(() => {
-    if (own.stopped !== undefined) controller.abort(own.stopped)
+  ownership.heed(() => {
+    if (ownership.stopped !== undefined) controller.abort(ownership.stopped)
   })
   try {
-    const call = storedPayload(to, id, message).then((payload) =>
+    const call = decodeStoredPayload(to, id, message).then((payload) =>
       checkBack({ id, payload, attempt, signal }),
     )
     const answer = await Promise.race([call, aborted])
@@ -248,6 +250,6 @@ async function ask(
     )
   } finally {
     timer.cancel()
-    own.heed(undefined)
+    ownership.heed(undefined)
   }
 }

@@ -8,20 +8,20 @@ import type { Joined, Transaction, TransactionPart } from '../../ports/transacti
 import { join } from '../../primitives/join/join.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { databaseIdentity } from '../outbox/database-identity.ts'
+import { loadDatabaseIdentity } from '../outbox/database-identity.ts'
 import {
   type HalfSender,
   type HalfState,
   publish,
   type SenderContext,
-  storeHalf,
+  storeHalfMessage,
 } from './check-back.ts'
 import {
-  committing,
-  forget,
+  deleteMarker,
   halfMessageSchema,
   type LocalOutcome,
-  localOutcome,
+  resolveLocalOutcome,
+  writeCommitMarker,
 } from './evidence.ts'
 
 export interface HalfMessage {
@@ -35,7 +35,7 @@ export interface HalfMessage {
 const outcomeWithinMs = 1_000
 
 /** @param running takes work that outlasts its `send`, so that a stop can wait for it. */
-export async function markerSender(
+export async function createMarkerSender(
   context: SenderContext,
   stopping: AbortSignal,
   running: Set<Promise<void>>,
@@ -46,31 +46,31 @@ export async function markerSender(
   const database = await node.port('database')
   await node.nameClaims?.claim('transactional-message', name)
   await ensureSchema(node, database, halfMessageSchema)
-  const identity = await databaseIdentity(node, database, stopping)
+  const identity = await loadDatabaseIdentity(node, database, stopping)
   const nowMs = (): number => Math.round(runtime.clock.wallMs())
 
   /** @throws the database's error, after which the outcome is still undecided. */
-  const outcomeOfLocal = (half: string): Promise<LocalOutcome> =>
-    localOutcome(database, { sender, half }, nowMs())
+  const resolveOutcome = (half: string): Promise<LocalOutcome> =>
+    resolveLocalOutcome(database, { sender, half }, nowMs())
 
   /** Call it only after the decision is settled, because other processes may need the marker until then. */
-  async function forgetEvidence(half: string): Promise<void> {
+  async function removeMarker(half: string): Promise<void> {
     // A leftover row only takes up space.
-    await database.run(forget({ sender, half })).catch(() => {})
+    await database.run(deleteMarker({ sender, half })).catch(() => {})
   }
 
   /** Sends or drops the message without waiting for the check-back. It never rejects, because the check-back finishes the rest. */
   async function conclude(
     half: string,
     state: HalfState,
-    asked: Promise<LocalOutcome>,
+    pendingOutcome: Promise<LocalOutcome>,
   ): Promise<LocalOutcome | undefined> {
     const key = prefix + half
     try {
-      const outcome = await asked
+      const outcome = await pendingOutcome
       if (outcome === 'committed') await publish(context, state, false)
       await stored.decide(key, outcome)
-      if (outcome === 'committed') await forgetEvidence(half)
+      if (outcome === 'committed') await removeMarker(half)
       return outcome
     } catch (error) {
       const { id } = state
@@ -86,30 +86,30 @@ export async function markerSender(
     half: string,
     state: HalfState,
   ): Promise<LocalOutcome | 'open' | undefined> {
-    let isAnswered = false
-    const asked = outcomeOfLocal(half).finally(() => {
-      isAnswered = true
+    let isResolved = false
+    const pendingOutcome = resolveOutcome(half).finally(() => {
+      isResolved = true
     })
-    const concluding = conclude(half, state, asked)
-    await settledWithin(runtime.timers, outcomeWithinMs, asked)
-    if (isAnswered) return concluding
-    const left: Promise<void> = concluding.then(() => void running.delete(left))
-    running.add(left)
+    const concluding = conclude(half, state, pendingOutcome)
+    await settledWithin(runtime.timers, outcomeWithinMs, pendingOutcome)
+    if (isResolved) return concluding
+    const background: Promise<void> = concluding.then(() => void running.delete(background))
+    running.add(background)
     return 'open'
   }
 
   async function send(unstored: HalfState, work: (message: HalfMessage) => unknown): Promise<void> {
     const state = { ...unstored, database: identity.id }
-    const half = await storeHalf(context, state, timeoutMs)
+    const half = await storeHalfMessage(context, state, timeoutMs)
     let mayCommit = false
-    let isOver = false
+    let hasEnded = false
     const message: HalfMessage = {
       commit: (tx) =>
         join(
           tx,
           function* (dialect): TransactionPart<void> {
-            if (isOver) throw tooLate(name, state.id)
-            const outcome = yield* committing(
+            if (hasEnded) throw tooLateError(name, state.id)
+            const outcome = yield* writeCommitMarker(
               dialect,
               { sender, half },
               { identity: state.database, at: nowMs() },
@@ -117,7 +117,7 @@ export async function markerSender(
             if (outcome === 'elsewhere') {
               throw identity.mismatch(`where the check-back of "${name}" would find nothing`)
             }
-            if (outcome === 'rolled-back' || isOver) throw tooLate(name, state.id)
+            if (outcome === 'rolled-back' || hasEnded) throw tooLateError(name, state.id)
             mayCommit = true
           },
           node.databaseSchema,
@@ -127,11 +127,11 @@ export async function markerSender(
       throwIfRefusal(await work(message))
     } catch (error) {
       const outcome = await concludeUnlessOpen(half, state)
-      isOver = true
+      hasEnded = true
       throw outcome === 'rolled-back' || !mayCommit ? error : afterPossibleEffect(error)
     }
     const outcome = await concludeUnlessOpen(half, state)
-    isOver = true
+    hasEnded = true
     if (outcome === 'open' && mayCommit)
       observer.event('halfMessageStillOpen', { name, id: state.id })
     if (outcome === 'committed' || (outcome !== 'rolled-back' && mayCommit)) return
@@ -144,12 +144,12 @@ export async function markerSender(
     send,
     // The absence of a marker in another database proves nothing.
     covers: (state) => (state.database ?? identity.id) === identity.id,
-    check: (own) => outcomeOfLocal(own.key.slice(prefix.length)),
-    forget: forgetEvidence,
+    check: (ownership) => resolveOutcome(ownership.key.slice(prefix.length)),
+    forget: removeMarker,
   }
 }
 
-function tooLate(name: string, id: string): DeadlineExceededError {
+function tooLateError(name: string, id: string): DeadlineExceededError {
   return new DeadlineExceededError(
     'not-applied',
     `message "${id}" of "${name}" was dropped because its transaction took longer than timeoutMs; roll back the transaction`,

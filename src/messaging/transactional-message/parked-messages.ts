@@ -28,8 +28,8 @@ function bothKinds({ name, stored }: SenderContext): ParkedDecisions<HalfState>[
     isParked,
     async find(id) {
       const page = { prefix: `${prefix}${id}/`, limit: 1_000 }
-      const found = await stored.list<HalfState | null, LocalOutcome>(page)
-      return found.filter(({ state }) => state?.id === id)
+      const decisions = await stored.list<HalfState | null, LocalOutcome>(page)
+      return decisions.filter(({ state }) => state?.id === id)
     },
     // The character after the slash.
     endOf: (id) => `${prefix}${id}0`,
@@ -37,21 +37,21 @@ function bothKinds({ name, stored }: SenderContext): ParkedDecisions<HalfState>[
 }
 
 /** Merges both kinds in the order of their keys, so that `page.after` skips none. */
-export async function* parkedMessages(
+export async function* listParkedMessages(
   context: SenderContext,
   page: Page = {},
 ): AsyncGenerator<ParkedMessage> {
   const lists = bothKinds(context).map((kind) => listParked(kind, page))
   const heads = await Promise.all(lists.map((list) => list.next()))
   const keyOf = ({ state }: Decision<HalfState, unknown>): Buffer => Buffer.from(`${state.id}/`)
-  for (let left = page.limit ?? Number.POSITIVE_INFINITY; left > 0; left -= 1) {
+  for (let remaining = page.limit ?? Number.POSITIVE_INFINITY; remaining > 0; remaining -= 1) {
     const [first, second] = heads.map((head) => (head.done ? undefined : head.value))
     const isFirst = first && (!second || Buffer.compare(keyOf(first), keyOf(second)) <= 0)
     const next = isFirst ? first : second
     if (next === undefined || page.signal?.aborted) return
     yield { id: next.state.id, reason: next.state.reason ?? '' }
     const index = isFirst ? 0 : 1
-    if (left > 1) heads[index] = await (lists[index] as (typeof lists)[number]).next()
+    if (remaining > 1) heads[index] = await (lists[index] as (typeof lists)[number]).next()
   }
 }
 
@@ -79,10 +79,10 @@ export async function resolveMessage(
     for (const { key } of await kind.find(id)) {
       const decided = await stored.decide<HalfState, LocalOutcome>(key, outcome, {
         followUp: outcome === 'committed',
-        when: (found) =>
-          found !== undefined &&
-          !found.state.isCommitted &&
-          (!mustBeParked || found.state.reason !== undefined),
+        when: (decision) =>
+          decision !== undefined &&
+          !decision.state.isCommitted &&
+          (!mustBeParked || decision.state.reason !== undefined),
       })
       isResolved ||= decided?.won === true
     }

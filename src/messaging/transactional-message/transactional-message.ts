@@ -27,24 +27,24 @@ import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { checkPage } from '../dispatch/dead-letter-page.ts'
 import { addressOf, type Destination, type SentLater } from '../outbox/destination.ts'
-import { checkLaterOptions, prepareMessage } from '../outbox/stored-message.ts'
+import { checkDeferredSendOptions, prepareMessage } from '../outbox/stored-message.ts'
 import type { SendOptions } from '../queue/queue.ts'
 import type { EntryOptions } from '../topic/topic-sender.ts'
 import { requireKeyName } from '../webhook/destination-url.ts'
-import { checkBack, type HalfSender, type SenderContext } from './check-back.ts'
+import { checkBackKind, type HalfSender, type SenderContext } from './check-back.ts'
 import {
   type CheckBackAnswer,
   type CheckBackRequest,
   type CheckBackSettings,
   type CheckedWork,
-  functionSender,
+  createFunctionSender,
 } from './function-sender.ts'
-import { type HalfMessage, markerSender } from './marker-sender.ts'
+import { createMarkerSender, type HalfMessage } from './marker-sender.ts'
 import {
   functionPrefix,
+  listParkedMessages,
   markerPrefix,
   type ParkedMessage,
-  parkedMessages,
   redriveMessages,
   resolveMessage,
 } from './parked-messages.ts'
@@ -189,7 +189,7 @@ export function transactionalMessage(
   requireInteger(`timeoutMs of "${name}"`, timeoutMs, 1_000, 86_400_000)
   const settings = checkBackSettings(name, options)
   return node.part('transactional-message', name, options, () =>
-    sender(node, name, { to, timeoutMs }, settings),
+    createSender(node, name, { to, timeoutMs }, settings),
   )
 }
 
@@ -210,11 +210,11 @@ function checkBackSettings(
 
 /** A short retention is enough, because the key of a half message is never reused. */
 const retainMs = 60_000
-const noMarker =
+const noMarkerReason =
   'its commit marker is in the table holdfast_half_message of a database that no running process checks'
-const noFunction = 'it was sent with a checkBack function, which no running process defines'
+const noFunctionReason = 'it was sent with a checkBack function, which no running process defines'
 
-function sender(
+function createSender(
   node: HoldfastNode,
   name: string,
   { to, timeoutMs }: Pick<SenderContext, 'to' | 'timeoutMs'>,
@@ -233,10 +233,14 @@ function sender(
     const prefix = settings ? functionPrefix(name) : markerPrefix(name)
     const context = { node, name, prefix, to, timeoutMs, runner, stored }
     const halves = settings
-      ? functionSender(context, settings)
-      : await markerSender(context, lifecycle.signal, running)
-    runner.add(checkBack(context, markerPrefix(name), settings ? undefined : halves, noMarker))
-    runner.add(checkBack(context, functionPrefix(name), settings ? halves : undefined, noFunction))
+      ? createFunctionSender(context, settings)
+      : await createMarkerSender(context, lifecycle.signal, running)
+    runner.add(
+      checkBackKind(context, markerPrefix(name), settings ? undefined : halves, noMarkerReason),
+    )
+    runner.add(
+      checkBackKind(context, functionPrefix(name), settings ? halves : undefined, noFunctionReason),
+    )
     return { context, halves }
   }
 
@@ -253,7 +257,7 @@ function sender(
       requireObject('options', options)
       const { id } = options
       requireText('id', id, 200)
-      checkLaterOptions(node, `send() of ${subject}`, to, options)
+      checkDeferredSendOptions(node, `send() of ${subject}`, to, options)
       const { text: message, checking } = prepareMessage(node, to, { id, payload, options })
       if (checking !== undefined) await checking
       if (lifecycle.signal.aborted) throw lifecycle.signal.reason
@@ -266,7 +270,7 @@ function sender(
     },
     async *deadLetters(page) {
       checkPage(node, page)
-      yield* parkedMessages((await open()).context, page)
+      yield* listParkedMessages((await open()).context, page)
     },
     async redrive(ids) {
       requireIds(ids)

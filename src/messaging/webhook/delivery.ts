@@ -6,12 +6,12 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { outcomeOf } from '../../errors.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { reachableAddresses } from './public-address.ts'
-import type { Attempted } from './schedule.ts'
+import type { AttemptResult } from './schedule.ts'
 import { signedHeaders } from './signature.ts'
 
 /** The response timeout applies to each address. Standard Webhooks recommends 15 to 30 seconds. */
-const resolveMs = 5_000
-const answerMs = 15_000
+const dnsTimeoutMs = 5_000
+const responseTimeoutMs = 15_000
 /** The maximum number of a host's addresses that one attempt tries. */
 const addressesMax = 3
 
@@ -34,10 +34,10 @@ export async function deliver(
   { network, clock }: Pick<Runtime, 'network' | 'clock'>,
   { secrets, allow }: DeliveryOptions,
   { id, to, body, traceparent, signal }: Delivery,
-): Promise<Attempted> {
+): Promise<AttemptResult> {
   let failure: unknown
   try {
-    const limits = { timeoutMs: resolveMs, signal }
+    const limits = { timeoutMs: dnsTimeoutMs, signal }
     const addresses = await reachableAddresses(network, new URL(to), allow, limits)
     for (const address of addresses.slice(0, addressesMax)) {
       const headers = {
@@ -48,7 +48,7 @@ export async function deliver(
       }
       const request = { method: 'POST', url: to, address, headers, body } as const
       try {
-        return await network.request({ ...request, timeoutMs: answerMs, signal })
+        return await network.request({ ...request, timeoutMs: responseTimeoutMs, signal })
       } catch (error) {
         failure = error
         // If the request may have arrived, do not repeat it on the next address.

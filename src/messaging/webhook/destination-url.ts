@@ -6,7 +6,7 @@ import { requireList, requireText, shownValue } from '../../ports/arguments.ts'
 import { literalAddress, mayReach } from './public-address.ts'
 
 const urlLengthMax = 2_048
-const addressForm = /^(\d{1,3}(\.\d{1,3}){3}|\[[\da-f:]+\]):\d{1,5}$/
+const addressPattern = /^(\d{1,3}(\.\d{1,3}){3}|\[[\da-f:]+\]):\d{1,5}$/
 
 /**
  * Makes the checks that need no DNS lookup.
@@ -58,7 +58,7 @@ export function requireKeyName(subject: string, name: string): void {
 export function requireAllowed(subject: string, allow: readonly string[]): void {
   requireList(subject, allow, 100)
   for (const address of allow) {
-    if (typeof address === 'string' && addressForm.test(address)) continue
+    if (typeof address === 'string' && addressPattern.test(address)) continue
     throw new InvalidArgumentError(
       `${subject} has ${shownValue(address)}; expected an address and port, as 10.0.0.5:8080`,
     )

@@ -32,18 +32,18 @@ export function isPublic(address: string): boolean {
 }
 
 function isPublicIpv4(address: string): boolean {
-  const bits = bitsOf(address)
+  const bits = parseIpv4(address)
   if (bits === undefined) return false
   return !specialNetworks.some(([first, length]) => {
     const size = 2 ** (32 - length)
-    return Math.floor(bits / size) === Math.floor((bitsOf(first) ?? 0) / size)
+    return Math.floor(bits / size) === Math.floor((parseIpv4(first) ?? 0) / size)
   })
 }
 
-function bitsOf(address: string): number | undefined {
+function parseIpv4(address: string): number | undefined {
   const parts = address.split('.').map(Number)
-  const isWhole = parts.every((part) => Number.isInteger(part) && part >= 0 && part <= 255)
-  if (parts.length !== 4 || !isWhole) return undefined
+  const isValid = parts.every((part) => Number.isInteger(part) && part >= 0 && part <= 255)
+  if (parts.length !== 4 || !isValid) return undefined
   return parts.reduce((bits, part) => bits * 256 + part, 0)
 }
 
@@ -91,26 +91,27 @@ export async function reachableAddresses(
   options: ConnectOptions,
 ): Promise<readonly string[]> {
   const literal = literalAddress(url)
-  const found = literal === undefined ? await resolved(network, url.hostname, options) : [literal]
-  const reachable = found.filter((address) => mayReach(url, address, allow))
+  const addresses =
+    literal === undefined ? await resolveHost(network, url.hostname, options) : [literal]
+  const reachable = addresses.filter((address) => mayReach(url, address, allow))
   if (reachable.length > 0) return reachable
   throw new InvalidArgumentError(`${url.host} leads to a private address`)
 }
 
-async function resolved(
+async function resolveHost(
   network: Pick<Network, 'resolve'>,
   name: string,
   options: ConnectOptions,
 ): Promise<readonly string[]> {
-  const answers = await Promise.allSettled([
+  const results = await Promise.allSettled([
     network.resolve(name, 'A', options),
     network.resolve(name, 'AAAA', options),
   ])
-  const found = answers.flatMap((answer) =>
-    answer.status === 'fulfilled' ? answer.value.records : [],
+  const addresses = results.flatMap((result) =>
+    result.status === 'fulfilled' ? result.value.records : [],
   )
-  if (found.length > 0) return found
-  const failed = answers.find((answer) => answer.status === 'rejected')
+  if (addresses.length > 0) return addresses
+  const failed = results.find((result) => result.status === 'rejected')
   throw new UnavailableError(
     failed === undefined ? `${name} has no DNS address record` : `the DNS lookup of ${name} failed`,
     { cause: failed?.reason },

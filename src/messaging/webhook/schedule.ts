@@ -31,9 +31,9 @@ export interface WebhookAttempt {
   readonly error?: string
 }
 
-export type Attempted = Pick<HttpAnswer, 'status' | 'headers'> | { readonly error: string }
+export type AttemptResult = Pick<HttpAnswer, 'status' | 'headers'> | { readonly error: string }
 
-export type Verdict =
+export type NextStep =
   | { readonly kind: 'delivered'; readonly state: WebhookState }
   | {
       readonly kind: 'again'
@@ -52,38 +52,45 @@ const pausesMs = [
 const pauseMaxMs = 24 * hourMs
 
 /** @param spread jitter from 0 to 1, so that webhooks that failed together are not retried together. */
-export function verdictOf(
+export function decideNextStep(
   before: WebhookState,
-  attempted: Attempted,
+  result: AttemptResult,
   { nowMs, timeoutMs, spread }: { nowMs: number; timeoutMs: number; spread: number },
-): Verdict {
+): NextStep {
   const { answer: _, ...rest } = before
   const attempts = before.attempts + 1
-  if ('error' in attempted) return failed({ ...rest, attempts }, attempted.error)
-  const { status, headers } = attempted
+  if ('error' in result) return retryOrGiveUp({ ...rest, attempts }, result.error)
+  const { status, headers } = result
   const state = { ...rest, attempts, answer: status }
   if (status >= 200 && status < 300) return { kind: 'delivered', state }
   // Gone: the receiver wants no more of them.
-  if (status === 410) return givenUp(state, 'the receiver answered 410')
-  return failed(state, `the receiver answered ${status}`, Number(headers['retry-after']) || 0)
+  if (status === 410) return giveUp(state, 'the receiver answered 410')
+  return retryOrGiveUp(
+    state,
+    `the receiver answered ${status}`,
+    Number(headers['retry-after']) || 0,
+  )
 
-  function failed(state: WebhookState, reason: string, afterS = 0): Verdict {
-    const planned = pausesMs[state.failures] ?? pauseMaxMs
-    const asked = Math.min(Math.max(planned, afterS * secondMs), pauseMaxMs)
+  function retryOrGiveUp(state: WebhookState, reason: string, retryAfterSeconds = 0): NextStep {
+    const plannedMs = pausesMs[state.failures] ?? pauseMaxMs
+    const delayMs = Math.min(Math.max(plannedMs, retryAfterSeconds * secondMs), pauseMaxMs)
     // Jitter only lengthens the delay, to give a failing receiver time to recover.
-    const pauseMs = Math.round(asked * (1 + 0.1 * spread))
-    if (nowMs + pauseMs > state.sinceMs + timeoutMs) return givenUp(state, reason)
+    const pauseMs = Math.round(delayMs * (1 + 0.1 * spread))
+    if (nowMs + pauseMs > state.sinceMs + timeoutMs) return giveUp(state, reason)
     return { kind: 'again', state: { ...state, failures: state.failures + 1 }, pauseMs, reason }
   }
 }
 
-const givenUp = (state: WebhookState, reason: string): Verdict => ({
+const giveUp = (state: WebhookState, reason: string): NextStep => ({
   kind: 'given-up',
   state: { ...state, reason },
   reason,
 })
 
 /** Restarts the schedule, and keeps the attempt count and the history. */
-export function redriven({ reason: _, ...state }: WebhookState, nowMs: number): WebhookState {
+export function resetForRedrive(
+  { reason: _, ...state }: WebhookState,
+  nowMs: number,
+): WebhookState {
   return { ...state, sinceMs: nowMs, failures: 0 }
 }

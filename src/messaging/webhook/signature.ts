@@ -26,13 +26,13 @@ export interface WebhookRequest {
 
 const secretsMax = 10
 /** 24 to 64 bytes in base64. */
-const secretForm = /^(whsec_)?[A-Za-z\d+/]{32,86}={0,2}$/
+const secretPattern = /^(whsec_)?[A-Za-z\d+/]{32,86}={0,2}$/
 
 /** Never shows a secret. @throws {InvalidArgumentError} */
 export function requireSecrets(subject: string, secrets: readonly string[]): void {
   requireList(subject, secrets, secretsMax)
   for (const [index, secret] of secrets.entries()) {
-    if (typeof secret === 'string' && secretForm.test(secret) && isBase64(secret)) continue
+    if (typeof secret === 'string' && secretPattern.test(secret) && isBase64(secret)) continue
     throw new InvalidArgumentError(
       `${subject} have no valid secret at index ${index}; expected whsec_ and 24 to 64 random bytes in base64`,
     )
@@ -96,7 +96,7 @@ export async function verifyWebhook(
     try {
       new Signer(secret).verify(text, headers, { jsonParse: false })
       const sentAt = new Date(Number(headers['webhook-timestamp']) * 1_000)
-      return { id: headers['webhook-id'] ?? '', sentAt, body: bodyOf(text) }
+      return { id: headers['webhook-id'] ?? '', sentAt, body: parseBody(text) }
     } catch (error) {
       failure = error
     }
@@ -106,7 +106,7 @@ export async function verifyWebhook(
   })
 }
 
-function bodyOf(text: string): unknown {
+function parseBody(text: string): unknown {
   if (text === '') return undefined
   try {
     return JSON.parse(text)

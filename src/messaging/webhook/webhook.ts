@@ -139,12 +139,12 @@ export function webhook<Payload = unknown, Input = Payload>(
   if (allow !== undefined) requireAllowed(`allow of the ${subject}`, allow)
   requireRetention(`of the ${subject}`, options.retainMs)
   requireVersioned(`the ${subject}`, options)
-  return node.part('webhook', name, options, () => webhookPart(node, name, options))
+  return node.part('webhook', name, options, () => createWebhook(node, name, options))
 }
 
-type Stored = Decision<WebhookState | null, WebhookEnd>
+type WebhookDecision = Decision<WebhookState | null, WebhookEnd>
 
-function webhookPart(
+function createWebhook(
   node: HoldfastNode,
   name: string,
   options: WebhookOptions<unknown>,
@@ -183,7 +183,7 @@ function webhookPart(
   }
 
   /** The receiver does not read it with our schema, so it need not match as JSON. */
-  async function jsonOf(payload: unknown): Promise<string> {
+  async function encodePayload(payload: unknown): Promise<string> {
     requireAwaited(payloadSubject, payload)
     const [, { text }] = await Promise.all([
       parseMaybeAsync(schema, payload, payloadSubject),
@@ -192,17 +192,18 @@ function webhookPart(
     return text
   }
 
-  const stored = async (): Promise<Decisions> => decisions(runtime, await node.port('records'))
+  const openDecisions = async (): Promise<Decisions> =>
+    decisions(runtime, await node.port('records'))
 
-  async function givenUp(): Promise<ParkedDecisions<WebhookState>> {
-    const all = await stored()
+  async function parkedWebhooks(): Promise<ParkedDecisions<WebhookState>> {
+    const store = await openDecisions()
     return {
-      stored: all,
+      stored: store,
       prefix,
       isParked: ({ reason }) => reason !== undefined,
       async find(id) {
-        const found = await all.find<WebhookState | null, WebhookEnd>(prefix + id)
-        return found === undefined ? [] : [found]
+        const decision = await store.find<WebhookState | null, WebhookEnd>(prefix + id)
+        return decision === undefined ? [] : [decision]
       },
       endOf: (id) => prefix + id,
     }
@@ -215,30 +216,32 @@ function webhookPart(
       const { to, id } = sendOptions
       requireUrl(to, allow)
       requireWebhookId(id)
-      const data = await jsonOf(payload)
+      const data = await encodePayload(payload)
       requireLength('payload, as JSON', data, bodyLengthMax)
       const nowMs = runtime.clock.wallMs()
       const head = { type: name, version, timestamp: new Date(nowMs).toISOString() }
       const body = `${JSON.stringify(head).slice(0, -1)},"data":${data}}`
       const trace = creationContext(node.observer, name, id)
       const state = { to, body, sinceMs: nowMs, failures: 0, attempts: 0, ...trace }
-      const begun = await (await open()).open(kind, id, () => state)
-      if (begun.status === 'found') requireSame(begun.decision, { to, data, id })
+      const result = await (await open()).open(kind, id, () => state)
+      if (result.status === 'found') requireSame(result.decision, { to, data, id })
     },
     async find(id) {
       requireText('id', id, 200)
-      const found = await (await stored()).find<WebhookState | null, WebhookEnd>(prefix + id)
-      return found && viewOf(found)
+      const decision = await (await openDecisions()).find<WebhookState | null, WebhookEnd>(
+        prefix + id,
+      )
+      return decision && toView(decision)
     },
     async *deadLetters(page) {
       checkPage(node, page)
-      for await (const { key, state } of listParked(await givenUp(), page)) {
+      for await (const { key, state } of listParked(await parkedWebhooks(), page)) {
         yield { id: key.slice(prefix.length), to: state.to, reason: state.reason ?? '' }
       }
     },
     async redrive(ids) {
       requireIds(ids)
-      return redriveParked(await givenUp(), ids)
+      return redriveParked(await parkedWebhooks(), ids)
     },
     role: 'worker',
     ...lifecycle.running,
@@ -250,7 +253,7 @@ function webhookPart(
   }
 }
 
-function viewOf({ state, outcome }: Stored): WebhookView | undefined {
+function toView({ state, outcome }: WebhookDecision): WebhookView | undefined {
   if (state === null) return undefined
   const { attempts, answer, reason } = state
   const status = outcome ?? (reason === undefined ? 'waiting' : 'given-up')
@@ -258,7 +261,10 @@ function viewOf({ state, outcome }: Stored): WebhookView | undefined {
 }
 
 /** @throws {KeyReusedError} */
-function requireSame({ state }: Stored, sent: { to: string; data: string; id: string }): void {
+function requireSame(
+  { state }: WebhookDecision,
+  sent: { to: string; data: string; id: string },
+): void {
   const before: { readonly data?: unknown } = state === null ? {} : JSON.parse(state.body)
   if (state?.to === sent.to && JSON.stringify(before.data) === sent.data) return
   throw new KeyReusedError(`webhook "${sent.id}" was sent before with another payload or receiver`)

@@ -3,7 +3,7 @@
  * letters of one key return in the order in which they were published.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
-import { reasonHeader, releaseLetter } from '../../../messaging/topic/dead-letters/dead-queue.ts'
+import { markRedriven, reasonHeader } from '../../../messaging/topic/dead-letters/dead-queue.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { QueueInspection } from '../../../ports/queue-store.ts'
 import type { WorkPage, WorkQuery } from '../contract.ts'
@@ -49,6 +49,6 @@ export async function redrive(
   const label = name.replace(/\.dead$/, '')
   const [oldest] = label === name ? [] : await inspection.deadLetters(name, { limit: 1 })
   if (oldest?.message.headers?.[reasonHeader] !== undefined)
-    await Promise.all(ids.map((id) => releaseLetter(node, label, id)))
+    await Promise.all(ids.map((id) => markRedriven(node, label, id)))
   return inspection.redrive(name, ids)
 }

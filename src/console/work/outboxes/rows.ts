@@ -2,7 +2,7 @@
  * Reads the outbox table for operators. It never creates the table: without one there are no rows.
  */
 import { errorText } from '../../../errors/describe-error.ts'
-import { type OutboxRow, rowOf } from '../../../messaging/outbox/outbox-table.ts'
+import { type OutboxRow, parseRow } from '../../../messaging/outbox/outbox-table.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { PartStatement } from '../../../ports/transaction.ts'
 import { isMissingTable } from '../../../primitives/join/join.ts'
@@ -59,7 +59,7 @@ export function outboxTable(database: DatabaseStore, namespace: string): OutboxT
           'SELECT outbox AS id, reason FROM holdfast_outbox WHERE outbox > ? ORDER BY outbox, seq LIMIT 1',
           [after],
         )
-        const row = found && rowOf(found)
+        const row = found && parseRow(found)
         if (!row?.id.startsWith(prefix)) break
         after = row.id
         names.add(after.slice(prefix.length, row.reason === null ? undefined : -'.dead'.length))
@@ -77,13 +77,13 @@ export function outboxTable(database: DatabaseStore, namespace: string): OutboxT
     async page(rows, afterSeq, limit) {
       const { text, values } = from(rows)
       const statement = `SELECT ${columns(false)} ${text} AND seq > ? ORDER BY seq LIMIT ${limit}`
-      return (await read(statement, [...values, afterSeq])).map(rowOf)
+      return (await read(statement, [...values, afterSeq])).map(parseRow)
     },
     async withIds(rows, ids, hasMessages = false) {
       const { text, values } = from(rows)
       const list = ids.map(() => '?').join(', ')
       const statement = `SELECT ${columns(hasMessages)} ${text} AND id IN (${list}) ORDER BY seq LIMIT ${hasMessages ? 1 : 1_000}`
-      return (await read(statement, [...values, ...ids])).map(rowOf)
+      return (await read(statement, [...values, ...ids])).map(parseRow)
     },
   }
 }

@@ -3,7 +3,7 @@
  */
 import { senders } from '../../../messaging/dispatch/senders.ts'
 import { messageOptionNames } from '../../../messaging/queue/message-options.ts'
-import { payloadsOf } from '../../../messaging/queue/payloads.ts'
+import { createPayloads } from '../../../messaging/queue/payloads.ts'
 import type { JobKind, NewJob } from '../../../ports/jobs/job-store.ts'
 import type { HoldfastNode, Part } from '../../../ports/node.ts'
 import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
@@ -76,7 +76,7 @@ export function getExtendedDestination(node: HoldfastNode): JobDestination {
 
 function registerDestination(node: HoldfastNode, destination: JobDestination): JobDestination {
   senders.set(destination, {
-    payloads: payloadsOf(node, 'a job in the outbox', {}),
+    payloads: createPayloads(node, 'a job in the outbox', {}),
     optionNames: messageOptionNames,
   })
   return destination

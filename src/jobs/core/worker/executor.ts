@@ -8,7 +8,7 @@
 import { isRefusedValue } from '../../../drivers/shared/batcher.ts'
 import { errorFields } from '../../../errors/describe-error.ts'
 import { outcomeOf } from '../../../errors.ts'
-import { handlerTurnsOf } from '../../../messaging/dispatch/handler-turns.ts'
+import { getHandlerScheduler } from '../../../messaging/dispatch/handler-turns.ts'
 import type { JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import type { Locked } from '../../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
@@ -94,7 +94,7 @@ export class JobExecutor implements LeaseHolder {
     this.#heartbeats.add(job, sentAtMs)
     this.startingCount += 1
     waiters.publish(job.job)
-    handlerTurnsOf(this.core.options.node.runtime)(() => void this.#run(job))
+    getHandlerScheduler(this.core.options.node.runtime)(() => void this.#run(job))
   }
 
   onWriteQueued(job: LeasedJob): void {
@@ -330,7 +330,7 @@ export class JobExecutor implements LeaseHolder {
       permit.end()
       throw error
     }
-    await new Promise<void>(handlerTurnsOf(runtime))
+    await new Promise<void>(getHandlerScheduler(runtime))
     return permit
   }
 

@@ -14,70 +14,80 @@ import { reportedRefusal } from '../../queue/failure.ts'
 import { Body, versionHeader } from '../../queue/payloads.ts'
 import { queue } from '../../queue/queue.ts'
 import type { DeadQueue, GroupDefinition } from '../contract.ts'
-import { type Original, originals } from './originals.ts'
+import { createOriginalStore, type Original } from './originals.ts'
 
 /** Only the messages of a group's queue have it. */
 export const reasonHeader = 'group-reason'
 const attemptsHeader = 'group-attempts'
 /** The key, on engines whose queues refuse one. */
-const keyCopy = 'group-key'
-const versionCopy = 'group-version'
+const keyHeader = 'group-key'
+const originalVersionHeader = 'group-version'
 /** Holds the rest of the original message. See `originals.ts`. */
 const originalHeader = 'group-original'
 /** The version of a dead letter whose body is truncated, so that release 0.2 does not handle it. */
 const shortened = 'shortened'
-const letterHeaders = new Set([reasonHeader, attemptsHeader, keyCopy, versionCopy, originalHeader])
+const letterHeaders = new Set([
+  reasonHeader,
+  attemptsHeader,
+  keyHeader,
+  originalVersionHeader,
+  originalHeader,
+])
 const bodyLengthMax = 262_144
 const traceLengthMax = 600
 /** The markers of redriven messages. They are kept for as long as a handler may still be retrying. */
 const space = 'topic-redriven'
-const releasedMs = 30 * 86_400_000
+const redrivenRetainMs = 30 * 86_400_000
 
 type Letter = Pick<DeadLetter, 'id' | 'key' | 'headers' | 'payload'>
-type Restored = Omit<Letter, 'payload'> & { readonly body: string }
+type RestoredMessage = Omit<Letter, 'payload'> & { readonly body: string }
 
 /** Lets a dead letter of the group `label` reach the handler when it is redriven. */
-export async function releaseLetter(node: HoldfastNode, label: string, id: string): Promise<void> {
+export async function markRedriven(node: HoldfastNode, label: string, id: string): Promise<void> {
   const records = await node.port('records')
-  const write = { space, key: `${label}/${id}`, value: '1', expiresInMs: releasedMs }
+  const write = { space, key: `${label}/${id}`, value: '1', expiresInMs: redrivenRetainMs }
   // A conflict means that it is already marked.
   await records.put({ ...write, expected: 'absent' })
 }
 
-export function deadQueue<Payload>({
+export function createDeadQueue<Payload>({
   log: { node },
   payloads,
   label,
 }: GroupDefinition<Payload>): DeadQueue<Payload> {
   const name = `${label}.dead`
-  const made = queue<unknown>(node, name)
-  const stored = originals(node, label)
+  const inner = queue<unknown>(node, name)
+  const originalStore = createOriginalStore(node, label)
   const keyOf = (id: string): string => `${label}/${id}`
 
-  async function isReleased(id: string): Promise<boolean> {
+  async function isRedriven(id: string): Promise<boolean> {
     return (await (await node.port('records')).get(space, keyOf(id))) !== undefined
   }
 
   /** The message as it was in the topic. Handlers pass headers on, so those of the letter, with its stack trace, are left out. */
-  async function restored({ id, key, headers, payload }: Letter): Promise<Restored> {
+  async function restore({ id, key, headers, payload }: Letter): Promise<RestoredMessage> {
     const reference = headers[originalHeader]
-    const kept = Object.fromEntries(
-      Object.entries(headers).filter(([one]) => !letterHeaders.has(one)),
+    const userHeaders = Object.fromEntries(
+      Object.entries(headers).filter(([header]) => !letterHeaders.has(header)),
     )
-    const original = reference === undefined ? {} : await stored.load(id, reference)
-    const version = headers[versionCopy]
-    const isOwn = version !== undefined && version !== shortened
+    const original = reference === undefined ? {} : await originalStore.load(id, reference)
+    const version = headers[originalVersionHeader]
+    const hasVersion = version !== undefined && version !== shortened
     return {
       id,
-      key: original.key ?? headers[keyCopy] ?? key,
+      key: original.key ?? headers[keyHeader] ?? key,
       body: original.body ?? (original.isText ? String(payload) : JSON.stringify(payload)),
-      headers: { ...kept, ...(isOwn && { [versionHeader]: version }), ...original.headers },
+      headers: {
+        ...userHeaders,
+        ...(hasVersion && { [versionHeader]: version }),
+        ...original.headers,
+      },
     }
   }
 
-  async function* letters(page?: Page): AsyncIterable<DeadLetter> {
-    for await (const letter of made.deadLetters(page)) {
-      const { key, ...message } = await restored(letter)
+  async function* list(page?: Page): AsyncIterable<DeadLetter> {
+    for await (const letter of inner.deadLetters(page)) {
+      const { key, ...message } = await restore(letter)
       // The first delivery by the queue was no attempt.
       const attempts = Number(letter.headers[attemptsHeader] ?? 1) + letter.attempts - 1
       const payload = await payloads.shown(message)
@@ -86,83 +96,86 @@ export function deadQueue<Payload>({
   }
 
   return {
-    async bury(entry, reason, attempts) {
+    async add(entry, reason, attempts) {
       const { id, position } = entry
-      const { body, key, headers, original } = letterOf(entry, node.encryption.isOn)
+      const { body, key, headers, original } = splitForQueue(entry, node.encryption.isOn)
       const hasKeys = (await node.port('queues')).capabilities.orderByKey !== 'refused'
       const isWhole = Object.keys(original).length === 0
-      const own = {
-        ...(key === undefined || hasKeys ? {} : { [keyCopy]: key }),
+      const allHeaders = {
+        ...(key === undefined || hasKeys ? {} : { [keyHeader]: key }),
         ...headers,
         [reasonHeader]: reason,
         [attemptsHeader]: String(attempts),
-        ...(isWhole ? {} : { [originalHeader]: await stored.store(id, position, original) }),
+        ...(isWhole ? {} : { [originalHeader]: await originalStore.store(id, position, original) }),
       }
       const ordered = key !== undefined && hasKeys ? { key } : {}
-      await made.send(new Body(body, '1'), { id, ...ordered, headers: own })
+      await inner.send(new Body(body, '1'), { id, ...ordered, headers: allHeaders })
     },
     consume(handler, options) {
-      return made.consume(async (payload, delivery) => {
+      return inner.consume(async (payload, delivery) => {
         const { id, headers } = delivery
-        if (!(await isReleased(id))) return reportedRefusal(headers[reasonHeader] ?? 'given up')
-        const { key, ...message } = await restored({ ...delivery, payload })
+        if (!(await isRedriven(id))) return reportedRefusal(headers[reasonHeader] ?? 'given up')
+        const { key, ...message } = await restore({ ...delivery, payload })
         if (!payloads.knows(message)) {
           throw new FormatTooNewError(
             `message ${id} needs a version or a codec that this process lacks: ${message.headers[versionHeader] ?? 1}`,
           )
         }
         const original = { ...delivery, key, headers: message.headers }
-        const answer = await handler(await payloads.decode(message), original)
+        const result = await handler(await payloads.decode(message), original)
         const reference = headers[originalHeader]
-        if (reference !== undefined && !isRefusal(answer)) await stored.expire(id, reference)
-        return answer
+        if (reference !== undefined && !isRefusal(result)) await originalStore.expire(id, reference)
+        return result
       }, options)
     },
-    letters,
-    async redrive(which, pace) {
-      checkRedrive(node, which, pace)
+    list,
+    async redrive(selector, rate) {
+      checkRedrive(node, selector, rate)
       const ids: string[] = []
-      if (Array.isArray(which)) ids.push(...which)
+      if (Array.isArray(selector)) ids.push(...selector)
       else {
-        const chosen = typeof which === 'function' ? which : () => true
-        for await (const letter of letters()) if (await chosen(letter)) ids.push(letter.id)
+        const isSelected = typeof selector === 'function' ? selector : () => true
+        for await (const letter of list()) if (await isSelected(letter)) ids.push(letter.id)
       }
-      for (const id of ids) await releaseLetter(node, label, id)
-      return ids.length === 0 ? 0 : made.redrive(ids, pace)
+      for (const id of ids) await markRedriven(node, label, id)
+      return ids.length === 0 ? 0 : inner.redrive(ids, rate)
     },
-    count: async () => (await made.stats()).dead,
+    count: async () => (await inner.stats()).dead,
   }
 }
 
 /** Divides a message into what a queue accepts, with a body of JSON, and the rest. */
-function letterOf({ key, headers = {}, body }: LogEntry, isEncrypted: boolean) {
+function splitForQueue({ key, headers = {}, body }: LogEntry, isEncrypted: boolean) {
   const { [versionHeader]: version, traceparent: _, tracestate: __, ...others } = headers
   const trace = traceHeaders(headers) ?? {}
-  const parsed = reserialized(body)
+  const parsed = reserialize(body)
   const json = parsed === undefined ? JSON.stringify(body) : body
   const fits = isEncrypted
     ? new TextEncoder().encode(json).length <= encryptedBodyBytesMax
     : json.length <= bodyLengthMax
-  const isKey = key !== undefined && key.length <= 200 && key.trim() !== ''
-  const isTrace = Object.values(trace).join('').length <= traceLengthMax
-  const hasMore = Object.keys(others).length > 0 || !isTrace || !fits
+  const keyFits = key !== undefined && key.length <= 200 && key.trim() !== ''
+  const traceFits = Object.values(trace).join('').length <= traceLengthMax
+  const hasMore = Object.keys(others).length > 0 || !traceFits || !fits
   const isExact = fits && (parsed === undefined || parsed === body)
   const original: Original = {
     ...(hasMore && { headers }),
-    ...(key !== undefined && !isKey && { key }),
+    ...(key !== undefined && !keyFits && { key }),
     ...(isExact ? parsed === undefined && { isText: true } : { body }),
   }
   const form = fits ? version : shortened
   return {
     body: fits ? json : JSON.stringify(`${body.slice(0, 1_000)}…`),
-    key: isKey ? key : undefined,
-    headers: { ...(isTrace && trace), ...(form !== undefined && { [versionCopy]: form }) },
+    key: keyFits ? key : undefined,
+    headers: {
+      ...(traceFits && trace),
+      ...(form !== undefined && { [originalVersionHeader]: form }),
+    },
     original,
   }
 }
 
 /** The body as it will be after a queue has parsed it. `undefined`: it is not JSON. */
-function reserialized(body: string): string | undefined {
+function reserialize(body: string): string | undefined {
   try {
     return JSON.stringify(JSON.parse(body))
   } catch {

@@ -16,7 +16,7 @@ export interface Original {
 /** The value of the header: the original itself, or where its parts are. */
 type Reference = Original | { readonly at: string; readonly parts: number }
 
-export interface Originals {
+export interface OriginalStore {
   /** Safe to repeat. @returns the value of the letter's header. */
   store(id: string, position: string, original: Original): Promise<string>
   /** @throws {CorruptDataError} its records are gone. */
@@ -32,7 +32,7 @@ const headerLengthMax = 2_500
 const partLength = 100_000
 const handledMs = 7 * 86_400_000
 
-export function originals(node: HoldfastNode, label: string): Originals {
+export function createOriginalStore(node: HoldfastNode, label: string): OriginalStore {
   const keysOf = (id: string, at: string, parts: number): string[] =>
     Array.from({ length: parts }, (_, part) => `${label}/${id}/${at}/${part}`)
 
@@ -40,8 +40,8 @@ export function originals(node: HoldfastNode, label: string): Originals {
     const records = await node.port('records')
     while ((await records.put({ space, key, value, expected: 'absent' })) === undefined) {
       // The message was dead-lettered before, and that record may be about to expire.
-      const found = await records.get(space, key)
-      if (found) await records.put({ space, key, expected: found.version, expiresInMs: 0 })
+      const record = await records.get(space, key)
+      if (record) await records.put({ space, key, expected: record.version, expiresInMs: 0 })
     }
   }
 
@@ -60,12 +60,12 @@ export function originals(node: HoldfastNode, label: string): Originals {
       const records = await node.port('records')
       let text = ''
       for (const key of keysOf(id, reference.at, reference.parts)) {
-        const found = await records.get(space, key)
-        if (found === undefined)
+        const record = await records.get(space, key)
+        if (record === undefined)
           throw new CorruptDataError(
             `the record "${key}" of a dead letter of "${label}" is missing`,
           )
-        text += JSON.parse(found.value) as string
+        text += JSON.parse(record.value) as string
       }
       return JSON.parse(text) as Original
     },
@@ -74,9 +74,9 @@ export function originals(node: HoldfastNode, label: string): Originals {
       if (!('parts' in reference)) return
       const records = await node.port('records')
       for (const key of keysOf(id, reference.at, reference.parts)) {
-        const found = await records.get(space, key)
-        if (found)
-          await records.put({ space, key, expected: found.version, expiresInMs: handledMs })
+        const record = await records.get(space, key)
+        if (record)
+          await records.put({ space, key, expected: record.version, expiresInMs: handledMs })
       }
     },
   }
