@@ -24,12 +24,12 @@ export type {
 export type { MessageOptions, RoomOptions } from './queue/message-options.ts'
 export type { Queue, QueueOptions, QueueStats, SendOptions } from './queue/queue.ts'
 export type { MessageToSend } from './queue/sender.ts'
-export type { GroupOptions } from './topic/contract.ts'
 export type { Group, GroupConsumeOptions, GroupStats } from './topic/group.ts'
 export type { Topic, TopicOptions } from './topic/topic.ts'
 export { topic } from './topic/topic.ts'
 export type { EntryOptions, EntryToSend } from './topic/topic-sender.ts'
-export { halfMessageTables } from './transactional-message/evidence.ts'
+export type { GroupOptions } from './topic/types.ts'
+export { halfMessageTables } from './transactional-message/commit-marker.ts'
 export {
   type CheckBackAnswer,
   type CheckBackRequest,

@@ -17,7 +17,7 @@ import {
 } from '../../ports/queue-store.ts'
 import type { Runtime } from '../../runtime/index.ts'
 import { notifier } from '../../runtime/notifier.ts'
-import { splitInternalHeaders } from './own-headers.ts'
+import { splitInternalHeaders } from './internal-headers.ts'
 
 const visibleMax = 1_000
 const ttlMs = 30_000

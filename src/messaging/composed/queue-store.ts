@@ -16,10 +16,10 @@ import type {
 } from '../../ports/queue-store.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import type { Runtime } from '../../runtime/index.ts'
-import { createDeliveryFilter, type DeliveryFilter } from './arrivals.ts'
-import { createDedupRecords } from './id-notes.ts'
+import { createDedupRecords } from './dedup-records.ts'
+import { createDeliveryFilter, type DeliveryFilter } from './delivery-filter.ts'
 import { createInspection } from './inspection.ts'
-import { copyHeader, dueHeader } from './own-headers.ts'
+import { copyHeader, dueHeader } from './internal-headers.ts'
 import { trackQueueAges } from './queue-ages.ts'
 
 /** 100 years. */

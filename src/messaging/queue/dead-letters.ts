@@ -10,7 +10,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import type { QueueInspection, DeadLetter as StoredLetter } from '../../ports/queue-store.ts'
 import { sleep } from '../../runtime/index.ts'
 import { checkPage } from '../dispatch/dead-letter-page.ts'
-import type { LazyQueue } from './opened-queue.ts'
+import type { LazyQueue } from './lazy-queue.ts'
 import type { Payloads } from './payloads.ts'
 
 /** A message that was refused or has used up its attempts. It is kept until it is redriven. */

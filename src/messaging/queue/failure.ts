@@ -14,7 +14,7 @@ import {
 import type { Delivery, Settlement } from '../../ports/queue-store.ts'
 import { type Backoff, backoffMs } from '../../runtime/backoff.ts'
 import { formatReason, formatReasonWithoutStack } from '../dispatch/failure-reason.ts'
-import type { QueueIdentity } from './opened-queue.ts'
+import type { QueueIdentity } from './lazy-queue.ts'
 import { isUnreadable } from './payloads.ts'
 
 export interface RetryPolicy {

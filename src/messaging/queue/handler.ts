@@ -9,7 +9,7 @@ import type { Waiting } from '../../ports/node.ts'
 import type { Delivery as Delivered } from '../../ports/queue-store.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import type { HandlerCall } from './handler-call.ts'
-import type { QueueIdentity } from './opened-queue.ts'
+import type { QueueIdentity } from './lazy-queue.ts'
 import type { Payloads } from './payloads.ts'
 
 /** What a handler knows about a message. */

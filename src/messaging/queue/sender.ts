@@ -19,6 +19,7 @@ import { checkOptionNames } from '../../ports/options/option-names.ts'
 import type { Published, QueueMessage } from '../../ports/queue-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/index.ts'
+import type { LazyQueue } from './lazy-queue.ts'
 import {
   buildHeaders,
   capacityOptionNames,
@@ -31,7 +32,6 @@ import {
   sendOptionNames,
   toQueueMessage,
 } from './message-options.ts'
-import type { LazyQueue } from './opened-queue.ts'
 import { Body, encodeAll, type Payloads } from './payloads.ts'
 import { requireMessageSupport } from './support.ts'
 

@@ -6,14 +6,14 @@
 import type { StoredEntry } from '../../ports/log-store.ts'
 import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { getHandlerScheduler } from '../dispatch/handler-turns.ts'
+import { getHandlerScheduler } from '../dispatch/handler-scheduler.ts'
 import { attemptsExhaustedError, handleFailure } from '../queue/failure.ts'
 import { type CallResult, createInvoker, type Failure } from '../queue/handler.ts'
 import { HandlerCall } from '../queue/handler-call.ts'
+import type { AttemptCounter } from './attempt-counter.ts'
 import type { AttemptGuard } from './attempt-guard.ts'
-import type { AttemptCounter } from './attempt-notes.ts'
-import type { GroupConsumerConfig } from './contract.ts'
-import type { LocalSemaphore } from './slots.ts'
+import type { LocalSemaphore } from './local-semaphore.ts'
+import type { GroupConsumerConfig } from './types.ts'
 
 export interface EntryHandlerOptions<Payload> {
   readonly config: GroupConsumerConfig<Payload>

@@ -10,8 +10,8 @@ import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import { answerWithinMs } from '../dispatch/engine-timeout.ts'
-import type { GroupConsumerConfig, GroupResources } from './contract.ts'
 import { createPartitionWorker } from './partition-worker.ts'
+import type { GroupConsumerConfig, GroupResources } from './types.ts'
 
 const openBackoff = { baseMs: 200, capMs: 60_000, jitter: 'equal' } as const
 /** How long the last checkpoints may take when the consumer stops. What they miss is handled again elsewhere. */

@@ -18,10 +18,10 @@ import {
 } from '../queue/consume-options.ts'
 import type { DeadLetter, Redriven, RedriveOptions } from '../queue/dead-letters.ts'
 import type { Handler } from '../queue/handler.ts'
-import type { GroupDefinition, GroupOptions, GroupResources } from './contract.ts'
 import { createDeadQueue } from './dead-letters/dead-queue.ts'
 import { createGroupConsumer } from './group-consumer.ts'
 import { claimLabel, isAmbiguous } from './group-label.ts'
+import type { GroupDefinition, GroupOptions, GroupResources } from './types.ts'
 
 export interface GroupStats {
   /** Consumer lag: messages that the group has not finished. */

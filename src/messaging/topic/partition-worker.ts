@@ -8,14 +8,14 @@ import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { unreadableEventName } from '../queue/payloads.ts'
+import { createAttemptCounter } from './attempt-counter.ts'
 import { createAttemptGuard } from './attempt-guard.ts'
-import { createAttemptCounter } from './attempt-notes.ts'
 import { createCheckpointCommitter, createCommitTicker } from './checkpoint-commits.ts'
-import type { GroupConsumerConfig } from './contract.ts'
 import { createEntryHandler } from './entry-handler.ts'
+import { createHandledIdCache } from './handled-id-cache.ts'
 import { type HandledIds, loadHandledIds } from './handled-ids.ts'
-import { createHandledIdCache } from './kept-ids.ts'
-import { createLocalSemaphore } from './slots.ts'
+import { createLocalSemaphore } from './local-semaphore.ts'
+import type { GroupConsumerConfig } from './types.ts'
 
 export interface PartitionWorker {
   work(partition: Partition): Promise<void>

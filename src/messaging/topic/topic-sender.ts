@@ -16,7 +16,7 @@ import {
 } from '../../ports/options/option-names.ts'
 import { buildHeaders, checkHeaders, copyOptions, messageId } from '../queue/message-options.ts'
 import { type Body, encodeAll, type Payloads } from '../queue/payloads.ts'
-import type { LazyLog } from './opened-log.ts'
+import type { LazyLog } from './lazy-log.ts'
 
 export interface EntryOptions {
   /**

@@ -25,16 +25,16 @@ import { processWide } from '../../runtime/modules/process-wide.ts'
 import { requirePayloadOptions } from '../dispatch/body-formats.ts'
 import { senders } from '../dispatch/senders.ts'
 import { createPayloads, type NameIfChanged, type Payloads } from '../queue/payloads.ts'
-import type { GroupOptions } from './contract.ts'
 import { checkGroup, createGroup, type Group } from './group.ts'
 import { isAmbiguous } from './group-label.ts'
-import { createLazyLog, type LazyLog } from './opened-log.ts'
+import { createLazyLog, type LazyLog } from './lazy-log.ts'
 import {
   createTopicSender,
   type EntryOptions,
   type EntryToSend,
   entryOptionNames,
 } from './topic-sender.ts'
+import type { GroupOptions } from './types.ts'
 
 export interface TopicOptions<Payload, Input = unknown> extends Versioned<Payload, Input> {
   /**

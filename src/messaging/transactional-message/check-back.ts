@@ -11,7 +11,7 @@ import type { Decisions, Ownership } from '../../primitives/decision/types.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import type { Destination } from '../outbox/destination.ts'
 import { sendStored } from '../outbox/stored-message.ts'
-import type { LocalOutcome } from './evidence.ts'
+import type { LocalOutcome } from './commit-marker.ts'
 
 /** The stored state of a half message. */
 export interface HalfState {

@@ -27,7 +27,7 @@ import {
   type SenderContext,
   storeHalfMessage,
 } from './check-back.ts'
-import type { LocalOutcome } from './evidence.ts'
+import type { LocalOutcome } from './commit-marker.ts'
 
 /** What became of the work: it took effect, it never will, or that is not known yet. */
 export type CheckBackAnswer = 'commit' | 'rollback' | 'unknown'

@@ -22,7 +22,7 @@ import {
   type LocalOutcome,
   resolveLocalOutcome,
   writeCommitMarker,
-} from './evidence.ts'
+} from './commit-marker.ts'
 
 export interface HalfMessage {
   /**

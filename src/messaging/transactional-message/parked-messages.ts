@@ -10,7 +10,7 @@ import {
 } from '../../primitives/decision/parked-decisions.ts'
 import type { Decision } from '../../primitives/decision/types.ts'
 import { type HalfState, isParked, type SenderContext } from './check-back.ts'
-import type { LocalOutcome } from './evidence.ts'
+import type { LocalOutcome } from './commit-marker.ts'
 
 export interface ParkedMessage {
   readonly id: string

@@ -12,7 +12,7 @@ import { sleep } from '../../runtime/sleep.ts'
 import { type UserDatabase, userDatabase } from '../../testing/scenarios/user-database.sim.ts'
 import { type NodeFixture, withNode } from '../../testing/with-node.ts'
 import { type Queue, queue } from '../queue/queue.ts'
-import { halfMessageTables } from './evidence.ts'
+import { halfMessageTables } from './commit-marker.ts'
 import { type TransactionalMessage, transactionalMessage } from './transactional-message.ts'
 
 interface Shop extends NodeFixture {

@@ -9,7 +9,7 @@ import { redriveRequest } from '../../primitives/decision/parked-decisions.ts'
 import type { Listable, Listing } from '../../primitives/decision/status-index/format.ts'
 import type { Ownership } from '../../primitives/decision/types.ts'
 import { type DeliveryOptions, deliver } from './delivery.ts'
-import { createReceiverLimiter, inFlightMax } from './receivers.ts'
+import { createReceiverLimiter, inFlightMax } from './receiver-limiter.ts'
 import {
   type AttemptResult,
   decideNextStep,

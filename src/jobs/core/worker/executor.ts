@@ -8,7 +8,7 @@
 import { isRefusedValue } from '../../../drivers/shared/batcher.ts'
 import { errorFields } from '../../../errors/describe-error.ts'
 import { outcomeOf } from '../../../errors.ts'
-import { getHandlerScheduler } from '../../../messaging/dispatch/handler-turns.ts'
+import { getHandlerScheduler } from '../../../messaging/dispatch/handler-scheduler.ts'
 import type { JobWrite, WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import type { Locked } from '../../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'

@@ -13,7 +13,7 @@ import { checkRedrive, type DeadLetter } from '../../queue/dead-letters.ts'
 import { reportedRefusal } from '../../queue/failure.ts'
 import { Body, versionHeader } from '../../queue/payloads.ts'
 import { queue } from '../../queue/queue.ts'
-import type { DeadQueue, GroupDefinition } from '../contract.ts'
+import type { DeadQueue, GroupDefinition } from '../types.ts'
 import { createOriginalStore, type Original } from './originals.ts'
 
 /** Only the messages of a group's queue have it. */

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { createReceiverLimiter } from './receivers.ts'
+import { createReceiverLimiter } from './receiver-limiter.ts'
 
 it('BN-4: attempts that fail together pause a receiver once, and a failed probe doubles the pause', () => {
   let nowMs = 0

@@ -8,7 +8,7 @@ import type { ConsumeOptions, ResolvedConsumerOptions } from '../queue/consume-o
 import type { DeadLetter, Redriven, RedriveOptions } from '../queue/dead-letters.ts'
 import type { Handler } from '../queue/handler.ts'
 import type { Payloads } from '../queue/payloads.ts'
-import type { LazyLog } from './opened-log.ts'
+import type { LazyLog } from './lazy-log.ts'
 
 export interface GroupOptions {
   /**

@@ -8,13 +8,13 @@ import type { Delivery, QueueMessage, Receiver, Settlement } from '../../ports/q
 import { backoffMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/index.ts'
 import { sleep } from '../../runtime/index.ts'
-import type { DedupRecords } from './id-notes.ts'
+import type { DedupRecords } from './dedup-records.ts'
 import {
   attemptsHeader,
   copyHeader,
   type InternalHeaders,
   splitInternalHeaders,
-} from './own-headers.ts'
+} from './internal-headers.ts'
 
 export interface DeliveryFilterOptions {
   readonly runtime: Runtime
