@@ -6,10 +6,10 @@ import process from 'node:process'
 import { postgresServer, redisServer } from 'holdfast/testing/engines'
 import { Redis } from 'ioredis'
 import pg from 'pg'
-import { postgresConnection } from '../dist/drivers/postgres/client.js'
+import { createPostgresConnection } from '../dist/drivers/postgres/client.js'
 import { recordTables } from '../dist/drivers/postgres/record-tables.js'
 import { postgresRecords } from '../dist/drivers/postgres/records.js'
-import { createConnection } from '../dist/drivers/redis/client.js'
+import { createRedisConnection } from '../dist/drivers/redis/client.js'
 import { redisRecords } from '../dist/drivers/redis/records.js'
 import { nodeRuntime } from '../dist/runtime/nodejs/index.js'
 
@@ -57,7 +57,7 @@ async function measure(engine, contestants) {
 const redis = await redisServer()
 const client = new Redis(redis.url)
 client.on('error', () => {}) // its server was stopped
-const inRedis = redisRecords(createConnection(client, { timers }), options)
+const inRedis = redisRecords(createRedisConnection(client, { timers }), options)
 await measure('Redis', {
   floor: (caller) => client.set(`floor${caller}`, value),
   put: puts(inRedis),
@@ -69,7 +69,7 @@ await redis.stop()
 const postgres = await postgresServer()
 const pool = new pg.Pool({ connectionString: postgres.url, max: 10 })
 pool.on('error', () => {}) // its server was stopped
-const connection = postgresConnection(pool, { timers })
+const connection = createPostgresConnection(pool, { timers })
 await connection.migrate(`${recordTables}; create table plain (key text primary key, value text)`)
 const text = `insert into plain values ($1, $2) on conflict (key) do update set value = excluded.value`
 const inPostgres = postgresRecords(connection, options)

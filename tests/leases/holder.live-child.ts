@@ -10,9 +10,9 @@ import process from 'node:process'
 import { nodeRuntime } from 'holdfast/runtime/nodejs'
 import { Redis } from 'ioredis'
 import { Pool } from 'pg'
-import { postgresConnection } from '../../src/drivers/postgres/client.ts'
+import { createPostgresConnection } from '../../src/drivers/postgres/client.ts'
 import { postgresLeases } from '../../src/drivers/postgres/leases.ts'
-import { createConnection } from '../../src/drivers/redis/client.ts'
+import { createRedisConnection } from '../../src/drivers/redis/client.ts'
 import { redisLeases } from '../../src/drivers/redis/leases.ts'
 import { leaseTables } from '../../src/drivers/sqlite/leases/lease-tables.ts'
 import { sqliteLeases } from '../../src/drivers/sqlite/leases/leases.ts'
@@ -32,10 +32,10 @@ async function open(): Promise<LeaseStore> {
   }
   if (engine === 'redis') {
     const client = new Redis(url, { lazyConnect: true })
-    return redisLeases(createConnection(client, runtime), options)
+    return redisLeases(createRedisConnection(client, runtime), options)
   }
   const pool = new Pool({ connectionString: url, max: 3 })
-  return postgresLeases(postgresConnection(pool, runtime), options)
+  return postgresLeases(createPostgresConnection(pool, runtime), options)
 }
 
 async function acquired(store: LeaseStore): Promise<Lease> {

@@ -9,10 +9,10 @@ import { Redis } from 'ioredis'
 import { Pool } from 'pg'
 import { build } from 'tsdown'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { postgresConnection } from '../../src/drivers/postgres/client.ts'
+import { createPostgresConnection } from '../../src/drivers/postgres/client.ts'
 import { postgresLeases } from '../../src/drivers/postgres/leases.ts'
 import { postgresStoreSchema } from '../../src/drivers/postgres/server/schema.ts'
-import { createConnection } from '../../src/drivers/redis/client.ts'
+import { createRedisConnection } from '../../src/drivers/redis/client.ts'
 import { redisLeases } from '../../src/drivers/redis/leases.ts'
 import { leaseTables as sqliteTables } from '../../src/drivers/sqlite/leases/lease-tables.ts'
 import { sqliteLeases } from '../../src/drivers/sqlite/leases/leases.ts'
@@ -46,7 +46,7 @@ interface Opened {
 const engines = {
   async redis(): Promise<Opened> {
     const server = await redisServer()
-    const connection = createConnection(new Redis(server.url, { lazyConnect: true }), runtime)
+    const connection = createRedisConnection(new Redis(server.url, { lazyConnect: true }), runtime)
     return {
       url: server.url,
       store: redisLeases(connection, { namespace: 'test', runtime }),
@@ -72,7 +72,7 @@ const engines = {
   async postgres(): Promise<Opened> {
     const server = await postgresServer()
     const pool = new Pool({ connectionString: server.url })
-    const connection = postgresConnection(pool, runtime)
+    const connection = createPostgresConnection(pool, runtime)
     await connection.migrate(schemaStatements(postgresStoreSchema, 'postgres').join(';'))
     return {
       url: server.url,

@@ -88,7 +88,7 @@ const missingObjectCodes: readonly unknown[] = [1146, 1305]
 /** The stores read `BIGINT` columns as numbers, and cast those that may not fit. */
 const numberOptions = { supportBigNumbers: false, bigNumberStrings: false }
 
-export function mariadbConnection(
+export function createMysqlConnection(
   pool: Mysql2Pool,
   options: MysqlConnectionOptions,
 ): MysqlConnection {

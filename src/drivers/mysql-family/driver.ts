@@ -15,7 +15,7 @@ import { noClientError } from '../shared/connection/url.ts'
 import { publishPool } from '../shared/pool-snapshot.ts'
 import { attachStoredValues } from '../shared/stored-values/store-columns.ts'
 import { mysqlBranches } from './branches.ts'
-import { type Mysql2Pool, mariadbConnection } from './client.ts'
+import { createMysqlConnection, type Mysql2Pool } from './client.ts'
 import { type Mysql2Transaction, mysqlDatabase, mysqlTransactions } from './database.ts'
 import { mysqlJobs } from './jobs/jobs.ts'
 import { mysqlLeases } from './leases.ts'
@@ -90,7 +90,7 @@ export function createMysql2Driver(
       const { pool, release } = await retain(timers)
       const { outages, close: endReports } = driverOutages(context)
       let wasDown = false
-      const connection = mariadbConnection(pool, {
+      const connection = createMysqlConnection(pool, {
         ...{ runtime, product, outages, context },
         async prepare(kind) {
           if (wasDown) await requireNotMoved(database, context)

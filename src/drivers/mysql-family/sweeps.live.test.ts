@@ -3,7 +3,7 @@ import mysql from 'mysql2/promise'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { type EngineServer, engineSuiteWith, mariadbServer } from '../../testing/engines/index.ts'
-import { mariadbConnection } from './client.ts'
+import { createMysqlConnection } from './client.ts'
 import { leaseTables } from './lease-tables.ts'
 import { mysqlLeases } from './leases.ts'
 import { recordTables } from './record-tables.ts'
@@ -25,7 +25,7 @@ engineSuite('mariadb', 'the sweeps in MariaDB', () => {
   function open(options: mysql.PoolOptions = {}) {
     const pool = mysql.createPool({ uri: server.url, ...options })
     const tables = [...leaseTables, ...recordTables]
-    const connection = mariadbConnection(pool, { runtime, tables })
+    const connection = createMysqlConnection(pool, { runtime, tables })
     const column = async (statement: string): Promise<unknown[]> => {
       const [rows] = await pool.query<mysql.RowDataPacket[]>(statement)
       return rows.map((row) => Object.values(row)[0])

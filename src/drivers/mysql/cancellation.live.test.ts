@@ -3,7 +3,7 @@ import mysql2 from 'mysql2/promise'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { engineSuiteWith, mariadbServer, mysqlServer } from '../../testing/engines/index.ts'
-import { mariadbConnection } from '../mysql-family/client.ts'
+import { createMysqlConnection } from '../mysql-family/client.ts'
 import { procedure } from '../mysql-family/procedure.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
@@ -35,7 +35,7 @@ for (const [engine, start] of [
         )
       async function connect(answerWithinMs: number) {
         const pool = mysql2.createPool({ uri: server.url, connectionLimit: 2 })
-        const connection = mariadbConnection(pool as never, { runtime, tables, answerWithinMs })
+        const connection = createMysqlConnection(pool as never, { runtime, tables, answerWithinMs })
         onTestFinished(() => connection.close().then(() => pool.end().catch(() => {})))
         await connection.query('select 1')
         return connection

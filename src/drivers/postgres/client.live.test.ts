@@ -4,7 +4,7 @@ import postgres from 'postgres'
 import { describe, expect, test } from 'vitest'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { cutter, engineSuiteWith, postgresServer } from '../../testing/engines/index.ts'
-import { type PostgresClient, type PostgresConnection, postgresConnection } from './client.ts'
+import { createPostgresConnection, type PostgresClient, type PostgresConnection } from './client.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 interface Opened {
@@ -35,7 +35,7 @@ for (const [name, open] of Object.entries(clients)) {
       await using server = await postgresServer()
       await using proxy = await cutter(server.url)
       const { client, end } = open(proxy.url)
-      const connection = postgresConnection(client, { timers, answerWithinMs: 1_000 })
+      const connection = createPostgresConnection(client, { timers, answerWithinMs: 1_000 })
       try {
         await run(connection, proxy)
       } finally {

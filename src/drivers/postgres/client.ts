@@ -104,7 +104,7 @@ interface DefaultsRow {
   readonly standbys: string
 }
 
-export function postgresConnection(
+export function createPostgresConnection(
   client: PostgresClient,
   options: PostgresConnectionOptions,
 ): PostgresConnection {

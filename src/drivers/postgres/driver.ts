@@ -11,7 +11,7 @@ import type { Database } from '../../ports/transaction.ts'
 import { listSqlNamespaces } from '../shared/connection/namespaces.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { postgresBranches } from './branches/branches.ts'
-import { type PostgresClient, postgresConnection } from './client.ts'
+import { createPostgresConnection, type PostgresClient } from './client.ts'
 import { type PgTransaction, postgresTransactions } from './database.ts'
 import { type ClientSource, createClientSource } from './server/client-source.ts'
 import { toConnectError } from './server/errors.ts'
@@ -76,7 +76,7 @@ export function postgres(
     async examine(context) {
       const { release, ...clients } = await openClients(source, direct, context)
       const { timers } = context.runtime
-      const connection = postgresConnection(clients.client, { ...clients, timers, schema })
+      const connection = createPostgresConnection(clients.client, { ...clients, timers, schema })
       try {
         const { examineServer } = await import('./server/examine.ts')
         return await examineServer(connection, context, schema)

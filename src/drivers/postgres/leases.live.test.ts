@@ -15,7 +15,7 @@ import {
   engineSuiteWith,
   postgresServer,
 } from '../../testing/engines/index.ts'
-import { type PostgresClient, type PostgresConnection, postgresConnection } from './client.ts'
+import { createPostgresConnection, type PostgresClient, type PostgresConnection } from './client.ts'
 import { postgresLeases } from './leases.ts'
 import { postgresStoreSchema } from './server/schema.ts'
 
@@ -60,7 +60,7 @@ for (const [name, clientFor] of Object.entries(clients)) {
 
     function connect(url: string): PostgresConnection {
       const { client, end } = clientFor(url)
-      const connection = postgresConnection(client, { timers })
+      const connection = createPostgresConnection(client, { timers })
       opened.push({ client, end, connection })
       return connection
     }

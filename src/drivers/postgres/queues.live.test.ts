@@ -16,7 +16,7 @@ import {
   postgresServer,
 } from '../../testing/engines/index.ts'
 import type { ClosableQueueStore } from '../shared/inflow/inflows.ts'
-import { type PostgresClient, postgresConnection } from './client.ts'
+import { createPostgresConnection, type PostgresClient } from './client.ts'
 import { postgresQueues } from './queues.ts'
 import { postgresStoreSchema } from './server/schema.ts'
 
@@ -45,7 +45,7 @@ engineSuite('postgres', 'queues in Postgres', () => {
   beforeAll(async () => {
     server = await postgresServer()
     const { client, end } = (clients.pg as (url: string) => Opened)(server.url)
-    const connection = postgresConnection(client, { timers: runtime.timers })
+    const connection = createPostgresConnection(client, { timers: runtime.timers })
     await connection.migrate(schemaStatements(postgresStoreSchema, 'postgres').join(';'))
     await end()
   })
@@ -59,7 +59,7 @@ engineSuite('postgres', 'queues in Postgres', () => {
       test(titleOf(one), async ({ skip, onTestFinished }) => {
         const openStore = (url: string): ClosableQueueStore => {
           const { client, end } = open(url)
-          const connection = postgresConnection(client, { timers: runtime.timers })
+          const connection = createPostgresConnection(client, { timers: runtime.timers })
           const store = postgresQueues(connection, { runtime, namespace: 'test' })
           onTestFinished(async () => {
             await store.close()

@@ -3,7 +3,7 @@ import pg from 'pg'
 import { describe, expect, it } from 'vitest'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { engineSuiteWith, postgresServer } from '../../testing/engines/index.ts'
-import { postgresConnection } from './client.ts'
+import { createPostgresConnection } from './client.ts'
 import { sweepStatement } from './record-statements.ts'
 import { recordTables } from './record-tables.ts'
 import { postgresRecords } from './records.ts'
@@ -15,7 +15,7 @@ engineSuite('postgres', 'the sweep of records in Postgres', () => {
     const { timers } = nodeRuntime()
     await using server = await postgresServer()
     const pool = new pg.Pool({ connectionString: server.url })
-    const connection = postgresConnection(pool, { timers })
+    const connection = createPostgresConnection(pool, { timers })
     await connection.migrate(recordTables)
     const records = postgresRecords(connection, { namespace: 'test', timers })
     const creation = { space: 's', value: '1', expected: 'absent' } as const

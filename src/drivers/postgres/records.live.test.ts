@@ -2,7 +2,7 @@
 
 import { conformsLive, postgresClients } from '../../../tests/drivers/live-conformance.ts'
 import { recordStoreCases } from '../../testing/conformance/records/records.conformance.ts'
-import { postgresConnection } from './client.ts'
+import { createPostgresConnection } from './client.ts'
 import { recordTables } from './record-tables.ts'
 import { postgresRecords } from './records.ts'
 
@@ -11,9 +11,10 @@ conformsLive(
     engine: 'postgres',
     title: 'records in Postgres',
     clients: postgresClients,
-    prepare: (client, { timers }) => postgresConnection(client, { timers }).migrate(recordTables),
+    prepare: (client, { timers }) =>
+      createPostgresConnection(client, { timers }).migrate(recordTables),
     open(client, { timers }, namespace) {
-      const connection = postgresConnection(client, { timers })
+      const connection = createPostgresConnection(client, { timers })
       return { store: postgresRecords(connection, { namespace, timers }), close: connection.close }
     },
   },

@@ -3,7 +3,7 @@
 import { conformsLive, postgresClients } from '../../../tests/drivers/live-conformance.ts'
 import { networkRegistryCases } from '../../../tests/drivers/registry-on-networks.ts'
 import { registryCases } from '../../testing/conformance/registry/registry.conformance.ts'
-import { postgresConnection } from './client.ts'
+import { createPostgresConnection } from './client.ts'
 import { postgresRegistry } from './registry.ts'
 import { registryTables } from './registry-tables.ts'
 
@@ -12,9 +12,10 @@ conformsLive(
     engine: 'postgres',
     title: 'the registry in Postgres',
     clients: postgresClients,
-    prepare: (client, { timers }) => postgresConnection(client, { timers }).migrate(registryTables),
+    prepare: (client, { timers }) =>
+      createPostgresConnection(client, { timers }).migrate(registryTables),
     open(client, runtime, namespace) {
-      const connection = postgresConnection(client, runtime)
+      const connection = createPostgresConnection(client, runtime)
       return {
         store: postgresRegistry(connection, { namespace, runtime }),
         close: connection.close,

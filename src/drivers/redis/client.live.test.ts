@@ -4,7 +4,7 @@ import { createClient } from 'redis'
 import { describe, expect, test } from 'vitest'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { cutter, engineSuiteWith, redisServer } from '../../testing/engines/index.ts'
-import { createConnection, type RedisClient, type RedisConnection } from './client.ts'
+import { createRedisConnection, type RedisClient, type RedisConnection } from './client.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const clients: Readonly<Record<string, (url: string) => RedisClient>> = {
@@ -24,7 +24,7 @@ for (const [name, open] of Object.entries(clients)) {
       await using server = await redisServer()
       await using proxy = await cutter(server.url)
       const options = { timers: runtime.timers, connectWithinMs: 500, silentMsMax: 400 }
-      const connection = createConnection(open(proxy.url), options)
+      const connection = createRedisConnection(open(proxy.url), options)
       try {
         await run(connection, proxy)
       } finally {

@@ -72,7 +72,7 @@ export interface ServerConnection extends RedisConnection {
 }
 
 /** @param reconnectCallbacks shared by all connections to this address, so that all reconnect when one finds a demoted primary. */
-export function createConnection(
+export function createRedisConnection(
   client: RedisClient,
   options: RedisConnectionOptions,
   reconnectCallbacks: Set<() => void> = new Set(),
@@ -136,7 +136,7 @@ export function createConnection(
       return subscriber.subscribe(channel, listener)
     },
     duplicate: (overrides) =>
-      createConnection(client, { ...options, ...overrides }, reconnectCallbacks),
+      createRedisConnection(client, { ...options, ...overrides }, reconnectCallbacks),
     primaries: async () => [connection],
     drain: () => end(commands.drain),
     close: () => end(commands.close),

@@ -9,7 +9,7 @@ import {
   type RedisSentinelGroup,
   redisSentinel,
 } from '../../testing/engines/index.ts'
-import { createConnection, type RedisClient } from './client.ts'
+import { createRedisConnection, type RedisClient } from './client.ts'
 import { redisLeases } from './leases.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
@@ -30,7 +30,7 @@ engineSuite('redis', 'leases in a Redis with Sentinels', () => {
     async (name) => {
       const runtime = nodeRuntime()
       await using group = await redisSentinel()
-      const connection = createConnection(clients[name]?.(group) as RedisClient, runtime)
+      const connection = createRedisConnection(clients[name]?.(group) as RedisClient, runtime)
       const store = redisLeases(connection, { namespace: 'test', runtime })
       const acquire = async (name: string): Promise<Lease | undefined> => {
         const attemptId = runtime.random.id('test')
@@ -64,7 +64,7 @@ engineSuite('redis', 'leases in a Redis with Sentinels', () => {
     async (name) => {
       const runtime = nodeRuntime()
       await using group = await redisSentinel()
-      const connection = createConnection(clients[name]?.(group) as RedisClient, runtime)
+      const connection = createRedisConnection(clients[name]?.(group) as RedisClient, runtime)
       const heard: string[] = []
       try {
         const isBack = new Promise<void>((missed) => {

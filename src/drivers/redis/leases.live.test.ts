@@ -14,7 +14,7 @@ import {
   engineSuiteWith,
   redisServer,
 } from '../../testing/engines/index.ts'
-import { createConnection, type RedisClient, type RedisConnection } from './client.ts'
+import { createRedisConnection, type RedisClient, type RedisConnection } from './client.ts'
 import { redisLeases } from './leases.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
@@ -36,7 +36,7 @@ for (const [name, clientFor] of Object.entries(clients)) {
     beforeAll(async () => {
       server = await redisServer({ appendfsync: 'always' })
       network = await cutter(server.url)
-      admin = createConnection(clientFor(server.url), { timers })
+      admin = createRedisConnection(clientFor(server.url), { timers })
       connections.push(admin)
     })
     afterAll(async () => {
@@ -47,7 +47,7 @@ for (const [name, clientFor] of Object.entries(clients)) {
     })
 
     function open(url: string): LeaseStore {
-      const connection = createConnection(clientFor(url), { timers })
+      const connection = createRedisConnection(clientFor(url), { timers })
       connections.push(connection)
       return redisLeases(connection, { namespace: 'test', runtime })
     }

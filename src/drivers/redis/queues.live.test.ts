@@ -15,7 +15,7 @@ import {
   redisServer,
 } from '../../testing/engines/index.ts'
 import type { ClosableQueueStore } from '../shared/inflow/inflows.ts'
-import { createConnection, type RedisClient } from './client.ts'
+import { createRedisConnection, type RedisClient } from './client.ts'
 import { redisQueues } from './queues.ts'
 
 const engineSuite = engineSuiteWith(describe)
@@ -32,7 +32,7 @@ engineSuite('redis', 'queues in Redis', () => {
   const open = (url: string, client: string): ClosableQueueStore => {
     const made = clients[client]?.(url)
     if (made === undefined) throw new Error(`no client ${client}`)
-    const store = redisQueues(createConnection(made, runtime), { runtime, namespace: 'test' })
+    const store = redisQueues(createRedisConnection(made, runtime), { runtime, namespace: 'test' })
     opened.push(store)
     return store
   }

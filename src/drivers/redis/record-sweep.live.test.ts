@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { engineSuiteWith, redisServer } from '../../testing/engines/index.ts'
-import { createConnection } from './client.ts'
+import { createRedisConnection } from './client.ts'
 import { redisRecords } from './records.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
@@ -13,7 +13,9 @@ engineSuite('redis', 'the end of records in Redis', () => {
   it('G-11: 120 expired records are gone after three writes', async () => {
     const { timers } = nodeRuntime()
     await using server = await redisServer()
-    const connection = createConnection(new Redis(server.url, { lazyConnect: true }), { timers })
+    const connection = createRedisConnection(new Redis(server.url, { lazyConnect: true }), {
+      timers,
+    })
     const records = redisRecords(connection, { namespace: 'test', timers })
     const creation = { space: 's', value: '1', expected: 'absent', expiresInMs: 1_000 } as const
     const keys = Array.from({ length: 120 }, (_, index) => `k${index}`)

@@ -2,7 +2,7 @@
 
 import { conformsLive, redisClients } from '../../../tests/drivers/live-conformance.ts'
 import { recordStoreCases } from '../../testing/conformance/records/records.conformance.ts'
-import { createConnection } from './client.ts'
+import { createRedisConnection } from './client.ts'
 import { redisRecords } from './records.ts'
 
 conformsLive(
@@ -11,7 +11,7 @@ conformsLive(
     title: 'records in Redis',
     clients: redisClients,
     open(client, { timers }, namespace) {
-      const connection = createConnection(client, { timers })
+      const connection = createRedisConnection(client, { timers })
       return { store: redisRecords(connection, { namespace, timers }), close: connection.close }
     },
   },

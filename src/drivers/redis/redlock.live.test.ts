@@ -19,7 +19,7 @@ import {
   redisServer,
 } from '../../testing/engines/index.ts'
 import { recordedEvents } from '../../testing/scenarios/recorded-events.sim.ts'
-import { createConnection, type RedisConnection } from './client.ts'
+import { createRedisConnection, type RedisConnection } from './client.ts'
 import { redlock, redlockLeases } from './redlock.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
@@ -45,7 +45,7 @@ engineSuite('redis', 'Redlock on three masters', () => {
 
   function connect(urls: readonly { readonly url: string }[]): RedisConnection[] {
     const made = urls.map(({ url }) =>
-      createConnection(new Redis(url, { lazyConnect: true }), { timers }),
+      createRedisConnection(new Redis(url, { lazyConnect: true }), { timers }),
     )
     connections.push(...made)
     return made

@@ -38,7 +38,7 @@ import {
 } from '../shared/lease-arguments.ts'
 import { scopeOf } from '../shared/names.ts'
 import { leasePolls } from '../shared/polling/lease-polls.ts'
-import { createConnection, type RedisClient, type RedisConnection } from './client.ts'
+import { createRedisConnection, type RedisClient, type RedisConnection } from './client.ts'
 import { extendScript, readScript, releaseScript, voteScript } from './redlock-scripts.ts'
 import { isVoteDecided, quorumOf, type Tally, vote } from './redlock-votes.ts'
 import { createClientSource } from './server/client-source.ts'
@@ -108,7 +108,7 @@ export function redlock(
       const loaded = await Promise.all(sources.map(({ load }) => load()))
       const { outages, close: closeOutages } = driverOutages(context)
       const connections = loaded.map((client) =>
-        createConnection(client, { timers: runtime.timers }),
+        createRedisConnection(client, { timers: runtime.timers }),
       )
       const masters = connections.map((connection, index) =>
         withOutageReports(connection, outages(`master ${index + 1} of redlock()`)),

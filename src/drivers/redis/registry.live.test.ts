@@ -3,7 +3,7 @@
 import { conformsLive, redisClients } from '../../../tests/drivers/live-conformance.ts'
 import { networkRegistryCases } from '../../../tests/drivers/registry-on-networks.ts'
 import { registryCases } from '../../testing/conformance/registry/registry.conformance.ts'
-import { createConnection } from './client.ts'
+import { createRedisConnection } from './client.ts'
 import { redisRegistry } from './registry.ts'
 
 conformsLive(
@@ -12,7 +12,7 @@ conformsLive(
     title: 'the registry in Redis',
     clients: redisClients,
     open(client, runtime, namespace) {
-      const connection = createConnection(client, runtime)
+      const connection = createRedisConnection(client, runtime)
       return { store: redisRegistry(connection, { namespace, runtime }), close: connection.close }
     },
   },

@@ -12,8 +12,8 @@ async function open() {
   if (engine === 'redis') {
     const { Redis } = await import('ioredis')
     const { redisQueues } = await import('../../../dist/drivers/redis/queues.js')
-    const { createConnection } = await import('../../../dist/drivers/redis/client.js')
-    return redisQueues(createConnection(new Redis(url, { lazyConnect: true }), runtime), {
+    const { createRedisConnection } = await import('../../../dist/drivers/redis/client.js')
+    return redisQueues(createRedisConnection(new Redis(url, { lazyConnect: true }), runtime), {
       runtime,
       namespace: 'test',
     })
@@ -31,16 +31,16 @@ async function open() {
   }
   if (engine === 'mariadb') {
     const { default: mysql } = await import('mysql2/promise')
-    const { mariadbConnection } = await import('../../../dist/drivers/mysql-family/client.js')
+    const { createMysqlConnection } = await import('../../../dist/drivers/mysql-family/client.js')
     const { mysqlQueues } = await import('../../../dist/drivers/mysql-family/queues.js')
     // The test has made the tables.
-    const connection = mariadbConnection(mysql.createPool(url), { runtime })
+    const connection = createMysqlConnection(mysql.createPool(url), { runtime })
     return mysqlQueues(connection, { runtime, namespace: 'test' })
   }
   const { default: pg } = await import('pg')
-  const { postgresConnection } = await import('../../../dist/drivers/postgres/client.js')
+  const { createPostgresConnection } = await import('../../../dist/drivers/postgres/client.js')
   const { postgresQueues } = await import('../../../dist/drivers/postgres/queues.js')
-  const connection = postgresConnection(new pg.Pool({ connectionString: url }), { timers })
+  const connection = createPostgresConnection(new pg.Pool({ connectionString: url }), { timers })
   return postgresQueues(connection, { runtime, namespace: 'test' })
 }
 

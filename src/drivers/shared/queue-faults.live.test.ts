@@ -23,15 +23,15 @@ import {
   postgresServer,
   redisServer,
 } from '../../testing/engines/index.ts'
-import { mariadbConnection } from '../mysql-family/client.ts'
+import { createMysqlConnection } from '../mysql-family/client.ts'
 import { adminProcedures } from '../mysql-family/queue/admin.ts'
 import { queueTables as mariadbQueueTables } from '../mysql-family/queue/procedures.ts'
 import { verifiedQueueProcedures } from '../mysql-family/queue/verified.ts'
 import { mysqlQueues } from '../mysql-family/queues.ts'
-import { postgresConnection } from '../postgres/client.ts'
+import { createPostgresConnection } from '../postgres/client.ts'
 import { postgresQueues } from '../postgres/queues.ts'
 import { postgresStoreSchema } from '../postgres/server/schema.ts'
-import { createConnection } from '../redis/client.ts'
+import { createRedisConnection } from '../redis/client.ts'
 import { redisQueues } from '../redis/queues.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
@@ -50,7 +50,10 @@ const engines: Readonly<Record<'redis' | 'postgres' | 'mariadb', Engine>> = {
     start: () => redisServer({ appendfsync: 'always' }),
     async open(url) {
       const client = new Redis(url, { lazyConnect: true })
-      const store = redisQueues(createConnection(client, runtime), { runtime, namespace: 'test' })
+      const store = redisQueues(createRedisConnection(client, runtime), {
+        runtime,
+        namespace: 'test',
+      })
       onTestFinished(() => store.close())
       return store
     },
@@ -60,7 +63,7 @@ const engines: Readonly<Record<'redis' | 'postgres' | 'mariadb', Engine>> = {
     async open(url) {
       const pool = mysql.createPool(url)
       const tables = [...mariadbQueueTables, ...verifiedQueueProcedures, ...adminProcedures]
-      const connection = mariadbConnection(pool, { runtime, tables })
+      const connection = createMysqlConnection(pool, { runtime, tables })
       const store = mysqlQueues(connection, { runtime, namespace: 'test' })
       await store.declare(queue, {})
       onTestFinished(async () => {
@@ -76,7 +79,7 @@ const engines: Readonly<Record<'redis' | 'postgres' | 'mariadb', Engine>> = {
     async open(url) {
       const pool = new Pool({ connectionString: url })
       pool.on('error', () => {}) // connections are cut on purpose
-      const connection = postgresConnection(pool, { timers: runtime.timers })
+      const connection = createPostgresConnection(pool, { timers: runtime.timers })
       await connection.migrate(schemaStatements(postgresStoreSchema, 'postgres').join(';'))
       const store = postgresQueues(connection, { runtime, namespace: 'test' })
       onTestFinished(async () => {

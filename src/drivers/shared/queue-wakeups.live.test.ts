@@ -10,10 +10,10 @@ import { schemaStatements } from '../../runtime/migrations/sql-statements.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { engineSuiteWith, postgresServer, redisServer } from '../../testing/engines/index.ts'
-import { type PostgresConnection, postgresConnection } from '../postgres/client.ts'
+import { createPostgresConnection, type PostgresConnection } from '../postgres/client.ts'
 import { postgresQueues } from '../postgres/queues.ts'
 import { postgresStoreSchema } from '../postgres/server/schema.ts'
-import { createConnection } from '../redis/client.ts'
+import { createRedisConnection } from '../redis/client.ts'
 import { redisQueues } from '../redis/queues.ts'
 
 const engineSuite = engineSuiteWith(describe)
@@ -58,7 +58,7 @@ engineSuite('redis', 'idle consumers of queues in Redis', () => {
     await using server = await redisServer()
     const admin = new Redis(server.url)
     const store = redisQueues(
-      createConnection(new Redis(server.url, { lazyConnect: true }), runtime),
+      createRedisConnection(new Redis(server.url, { lazyConnect: true }), runtime),
       {
         runtime,
         namespace: 'test',
@@ -81,7 +81,7 @@ engineSuite('postgres', 'idle consumers of queues in Postgres', () => {
   test('QU-8: one message wakes one of ten', async () => {
     await using server = await postgresServer()
     const pool = new Pool({ connectionString: server.url })
-    const connection = postgresConnection(pool, { timers: runtime.timers })
+    const connection = createPostgresConnection(pool, { timers: runtime.timers })
     await connection.migrate(schemaStatements(postgresStoreSchema, 'postgres').join(';'))
     let count = 0
     const counted: PostgresConnection = {

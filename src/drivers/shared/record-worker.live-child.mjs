@@ -10,19 +10,19 @@ async function open() {
   const options = { namespace: 'killed', timers }
   if (engine === 'redis') {
     const { Redis } = await import('ioredis')
-    const { createConnection } = await import('../../../dist/drivers/redis/client.js')
+    const { createRedisConnection } = await import('../../../dist/drivers/redis/client.js')
     const { redisRecords } = await import('../../../dist/drivers/redis/records.js')
     return redisRecords(
-      createConnection(new Redis(url, { lazyConnect: true }), { timers }),
+      createRedisConnection(new Redis(url, { lazyConnect: true }), { timers }),
       options,
     )
   }
   const { default: pg } = await import('pg')
-  const { postgresConnection } = await import('../../../dist/drivers/postgres/client.js')
+  const { createPostgresConnection } = await import('../../../dist/drivers/postgres/client.js')
   const { postgresRecords } = await import('../../../dist/drivers/postgres/records.js')
   const pool = new pg.Pool({ connectionString: url })
   pool.on('error', () => {}) // its server was stopped
-  return postgresRecords(postgresConnection(pool, { timers }), options)
+  return postgresRecords(createPostgresConnection(pool, { timers }), options)
 }
 
 const records = await open()

@@ -9,10 +9,10 @@ import type { RecordStore } from '../../ports/record-store.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { engineSuiteWith, postgresServer, redisServer } from '../../testing/engines/index.ts'
-import { postgresConnection } from '../postgres/client.ts'
+import { createPostgresConnection } from '../postgres/client.ts'
 import { recordTables } from '../postgres/record-tables.ts'
 import { postgresRecords } from '../postgres/records.ts'
-import { createConnection } from '../redis/client.ts'
+import { createRedisConnection } from '../redis/client.ts'
 import { redisRecords } from '../redis/records.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
@@ -74,7 +74,7 @@ engineSuite('redis', 'workers on records in Redis', () => {
   it(`QU-1, IK-1: ${jobs} effects count once each, over ${kills} kills`, async () => {
     await using server = await redisServer()
     const client = new Redis(server.url, { lazyConnect: true })
-    const connection = createConnection(client, { timers })
+    const connection = createRedisConnection(client, { timers })
     await worksOff('redis', server.url, redisRecords(connection, options))
     connection.close()
   })
@@ -85,7 +85,7 @@ engineSuite('postgres', 'workers on records in Postgres', () => {
     await using server = await postgresServer()
     const pool = new pg.Pool({ connectionString: server.url })
     pool.on('error', () => {}) // its server was stopped
-    const connection = postgresConnection(pool, { timers })
+    const connection = createPostgresConnection(pool, { timers })
     await connection.migrate(recordTables)
     await worksOff('postgres', server.url, postgresRecords(connection, options))
     connection.close()

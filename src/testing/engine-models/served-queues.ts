@@ -93,7 +93,7 @@ export function queueService({ file, clock, namespace, queues }: ServedQueuesOpt
     const now = reading()
     const { wakes, resultIndex, ...batch } = buildExchangeBatch({
       ...{ ...asked, queue: id, now, parseReceipt },
-      known: asked.known,
+      received: asked.known,
     })
     const { results } = await file.run({ ...batch, hints: wakes ? [topicFor(queue)] : [] })
     if (results[resultIndex.heartbeat]?.changes !== 1) return { isAlive: false }

@@ -11,7 +11,7 @@ import { sqlLeftovers } from '../../shared/transfer/sql-leftovers.ts'
 import { listNamespaces, loadForeignTest } from '../../shared/transfer/sql-owners.ts'
 import { sqlMark } from '../../shared/transfer/sql-records.ts'
 import { highestOf, prefixRange, type SqlStore, sqlStore } from '../../shared/transfer/sql-store.ts'
-import { type Mysql2Pool, mariadbConnection } from '../client.ts'
+import { createMysqlConnection, type Mysql2Pool } from '../client.ts'
 import { mysqlDatabase } from '../database.ts'
 import { mysqlJobSchemas } from '../jobs/schema.ts'
 import { nowUs } from '../procedure.ts'
@@ -103,7 +103,7 @@ export async function mysqlTransfer(
   { product, migrate }: { readonly product: Product; readonly migrate: boolean },
 ): Promise<Transfer> {
   const { runtime, namespace } = context
-  const connection = mariadbConnection(pool, { runtime, product, answerWithinMs: 120_000 })
+  const connection = createMysqlConnection(pool, { runtime, product, answerWithinMs: 120_000 })
   const close = (): Promise<void> => connection.close().finally(release)
   const database = { ...mysqlDatabase(connection.connections), migrate }
   const query: SqlStore['query'] = connection.query

@@ -5,7 +5,7 @@ import { conformsLive, postgresClients } from '../../../../tests/drivers/live-co
 import { nodeRuntime } from '../../../runtime/nodejs/index.ts'
 import { leaseStoreCases } from '../../../testing/conformance/leases/leases.conformance.ts'
 import { engineSuiteWith, pgbouncer, postgresServer } from '../../../testing/engines/index.ts'
-import { postgresConnection } from '../client.ts'
+import { createPostgresConnection } from '../client.ts'
 import { advisoryLeases } from './leases.ts'
 import { advisoryTables } from './tables.ts'
 
@@ -14,9 +14,10 @@ conformsLive(
     engine: 'postgres',
     title: 'advisory locks in Postgres',
     clients: postgresClients,
-    prepare: (client, { timers }) => postgresConnection(client, { timers }).migrate(advisoryTables),
+    prepare: (client, { timers }) =>
+      createPostgresConnection(client, { timers }).migrate(advisoryTables),
     async open(client, runtime, namespace) {
-      const connection = postgresConnection(client, runtime)
+      const connection = createPostgresConnection(client, runtime)
       const store = await advisoryLeases(connection, { namespace, runtime })
       return {
         store,
@@ -37,7 +38,7 @@ engineSuite(['postgres', 'pgbouncer'], 'sessions of advisory locks', () => {
   async function open(url: string) {
     const pool = new pg.Pool({ connectionString: url, max: 3 })
     pool.on('error', () => {}) // ended on purpose
-    const connection = postgresConnection(pool, runtime)
+    const connection = createPostgresConnection(pool, runtime)
     const close = () => pool.end()
     const options = { namespace: 'test', runtime }
     const store = await advisoryLeases(connection, options).catch(async (error: unknown) => {

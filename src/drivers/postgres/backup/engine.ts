@@ -23,7 +23,7 @@ import {
   type SourceIdentity,
 } from '../../../ports/data/backup-engine.ts'
 import { inScratchFolder, syncFolder } from '../../shared/backup/file-system.ts'
-import { digest, type PostgresClient, postgresConnection } from '../client.ts'
+import { createPostgresConnection, digest, type PostgresClient } from '../client.ts'
 import { type Checksums, compareChecksums, horizonSql, readChecksums } from './comparison.ts'
 import {
   type QueryColumn,
@@ -69,7 +69,11 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
   }
   const { runtime, id, scratchFolder, unloggedTables } = context
   const { timers } = runtime
-  const connection = postgresConnection(pool, { timers, isPrepared: false, answerWithinMs: 60_000 })
+  const connection = createPostgresConnection(pool, {
+    timers,
+    isPrepared: false,
+    answerWithinMs: 60_000,
+  })
   const queryColumn: QueryColumn = async (sql) =>
     (await connection.queryUnprepared<object>(sql)).map((row) => String(Object.values(row)[0]))
   const slotName = (generation: number): string => `holdfast_backup_${digest(id)}_${generation}`

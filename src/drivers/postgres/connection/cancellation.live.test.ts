@@ -9,7 +9,7 @@ import {
   postgresReplicated,
   postgresServer,
 } from '../../../testing/engines/index.ts'
-import { postgresConnection } from '../client.ts'
+import { createPostgresConnection } from '../client.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const { timers } = nodeRuntime()
@@ -38,7 +38,7 @@ async function application(url: string) {
 for (const [name, clientFor] of Object.entries(postgresClients)) {
   async function connect(url: string, answerWithinMs = 1_000) {
     const { client, end } = clientFor(url)
-    const connection = postgresConnection(client, { timers, answerWithinMs })
+    const connection = createPostgresConnection(client, { timers, answerWithinMs })
     onTestFinished(() => connection.close().then(end))
     await connection.adapt()
     return connection

@@ -67,8 +67,8 @@ export function createStatementCanceller(options: CancellerOptions): StatementCa
   function listActiveBackends(): Promise<readonly Backend[] | undefined> {
     if (inspecting) return inspecting
     const opening = (directSessions ?? sessions).connect({ onLost() {} })
-    const reading = opening.then(({ send }) => send({ text: activeBackends }))
-    inspecting = awaitResponse(timers, inspectWithinMs, reading as Promise<Backend[]>, () => {})
+    const response = opening.then(({ send }) => send({ text: activeBackends }))
+    inspecting = awaitResponse(timers, inspectWithinMs, response as Promise<Backend[]>, () => {})
       .catch(() => undefined)
       .finally(() => {
         inspecting = undefined

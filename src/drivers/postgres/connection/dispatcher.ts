@@ -105,21 +105,27 @@ function createLanes({ client, sessions, directSessions, timers }: DispatcherOpt
     size: overflowSlotsMax,
     idleMs,
   })
-  const own = [spare, reserved, overflow]
+  const dedicated = [spare, reserved, overflow]
   const overflowFor = createOverflowLanes(overflow)
   if (pool && !('unsafe' in client) && !isCopyable(client)) {
     const always: Lane = { ...pool, hasRoom: () => true }
-    return { pool, own, overflowFor, usual: [always], urgent: [directSessions ? reserved : always] }
+    return {
+      pool,
+      own: dedicated,
+      overflowFor,
+      usual: [always],
+      urgent: [directSessions ? reserved : always],
+    }
   }
-  const usual = pool ? [pool, spare] : [spare]
+  const normal = pool ? [pool, spare] : [spare]
   // Urgent statements use only the direct connection if there is one, because the driver cannot see whether a pooler has a
   // free server connection.
   return {
     pool,
-    own,
+    own: dedicated,
     overflowFor,
-    usual,
-    urgent: directSessions ? [reserved] : [reserved, ...usual],
+    usual: normal,
+    urgent: directSessions ? [reserved] : [reserved, ...normal],
   }
 }
 

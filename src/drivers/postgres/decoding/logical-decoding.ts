@@ -11,7 +11,7 @@ import { optionNames } from '../../../ports/options/option-names.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { guardClient } from '../../shared/connection/client-errors.ts'
 import { noClientError } from '../../shared/connection/url.ts'
-import { type PgPool, type PostgresConnection, postgresConnection } from '../client.ts'
+import { createPostgresConnection, type PgPool, type PostgresConnection } from '../client.ts'
 import { createUrlPool, unwrapPool } from '../server/url-pool.ts'
 
 export interface LogicalDecodingOptions {
@@ -52,7 +52,7 @@ export function logicalDecoding(
 
   async function open({ timers }: Runtime) {
     const { loadLibrary, publication } = await import('./replication-connection.ts')
-    const connection = postgresConnection(pool, { timers, schema })
+    const connection = createPostgresConnection(pool, { timers, schema })
     await checkServer(connection)
     return { timers, connection, publication, library: await loadLibrary() }
   }

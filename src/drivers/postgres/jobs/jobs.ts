@@ -291,7 +291,7 @@ export function postgresJobs(
     admin: postgresJobAdmin(namespace, getScope, (text, values) =>
       ensureTables().then(() => query(text, values)),
     ),
-    watch: (name, hint, wake) => notifier.watch(getScope(name), hint, wake),
+    watch: (name, kind, wake) => notifier.watch(getScope(name), kind, wake),
     close: notifier.close,
   }
 }

@@ -3,7 +3,7 @@
 import { conformsLive, postgresClients } from '../../../../tests/drivers/live-conformance.ts'
 import { migrate } from '../../../migrations/index.ts'
 import { logStoreCases } from '../../../testing/conformance/logs/logs.conformance.ts'
-import { postgresConnection } from '../client.ts'
+import { createPostgresConnection } from '../client.ts'
 import { postgres } from '../driver.ts'
 import { postgresLogs } from './logs.ts'
 
@@ -14,7 +14,7 @@ conformsLive(
     clients: postgresClients,
     prepare: (client) => migrate(postgres(client), { tables: [] }),
     open(client, runtime, namespace) {
-      const connection = postgresConnection(client, runtime)
+      const connection = createPostgresConnection(client, runtime)
       const store = postgresLogs(connection, { namespace, runtime })
       return { store, close: () => void store.close().finally(connection.close) }
     },

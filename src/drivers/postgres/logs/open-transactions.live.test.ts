@@ -15,7 +15,7 @@ import {
   postgresServer,
 } from '../../../testing/engines/index.ts'
 import type { ClosableLogStore } from '../../shared/logs/log-engine.ts'
-import { type PostgresConnection, postgresConnection } from '../client.ts'
+import { createPostgresConnection, type PostgresConnection } from '../client.ts'
 import { postgres } from '../driver.ts'
 import { postgresLogs } from './logs.ts'
 import { logStatements } from './statements.ts'
@@ -31,7 +31,7 @@ engineSuiteWith(describe)('postgres', 'logs in Postgres and open transactions', 
   beforeAll(async () => {
     server = await postgresServer()
     pool = new Pool({ connectionString: server.url, max: 12 })
-    connection = postgresConnection(pool, runtime)
+    connection = createPostgresConnection(pool, runtime)
     await migrate(postgres(pool), { tables: [] })
     store = postgresLogs(connection, { runtime, namespace: 'test' })
   })

@@ -2,7 +2,7 @@
 
 import { conformsLive, postgresClients } from '../../../../tests/drivers/live-conformance.ts'
 import { rateStoreCases } from '../../../testing/conformance/rates/rates.conformance.ts'
-import { postgresConnection } from '../client.ts'
+import { createPostgresConnection } from '../client.ts'
 import { postgresRates } from './rates.ts'
 import { rateTables, takeAnyRule } from './tables.ts'
 
@@ -12,9 +12,9 @@ conformsLive(
     title: 'rates in Postgres',
     clients: postgresClients,
     prepare: (client, { timers }) =>
-      postgresConnection(client, { timers }).migrate(`${rateTables}${takeAnyRule};`),
+      createPostgresConnection(client, { timers }).migrate(`${rateTables}${takeAnyRule};`),
     open(client, { timers }, namespace) {
-      const connection = postgresConnection(client, { timers })
+      const connection = createPostgresConnection(client, { timers })
       return { store: postgresRates(connection, { namespace, timers }), close: connection.close }
     },
   },

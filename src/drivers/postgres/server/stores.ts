@@ -16,10 +16,10 @@ import { attachStoredValues } from '../../shared/stored-values/store-columns.ts'
 import { advisoryLeases } from '../advisory/leases.ts'
 import { postgresCache } from '../cache/cache.ts'
 import {
+  createPostgresConnection,
   type PostgresClient,
   type PostgresConnection,
   type PostgresStatements,
-  postgresConnection,
 } from '../client.ts'
 import { createNotificationSender } from '../connection/notification-sender.ts'
 import { databaseChannel, postgresDatabase } from '../database.ts'
@@ -76,7 +76,7 @@ export async function openStores(
 ): Promise<DriverStores<PostgresPort>> {
   const { runtime, namespace, ports, observer, outages } = context
   const { timers } = runtime
-  const rawConnection = postgresConnection(client, {
+  const rawConnection = createPostgresConnection(client, {
     ...{ timers, outages, direct, schema, pollMs },
     isPrepared: ports?.some((port) => port !== 'database') ?? true,
     onPolling: () => observer.event('notificationsUnavailable', { driver: 'postgres', pollMs }),

@@ -11,7 +11,7 @@ import { sqlLeftovers } from '../../shared/transfer/sql-leftovers.ts'
 import { listNamespaces, loadForeignTest } from '../../shared/transfer/sql-owners.ts'
 import { sqlAdditions, sqlMark } from '../../shared/transfer/sql-records.ts'
 import { highestOf, prefixRange, type SqlStore, sqlStore } from '../../shared/transfer/sql-store.ts'
-import { type PostgresConnection, postgresConnection } from '../client.ts'
+import { createPostgresConnection, type PostgresConnection } from '../client.ts'
 import { postgresDatabase } from '../database.ts'
 import { postgresJobSchema } from '../jobs/schema.ts'
 import type { ClientSource } from '../server/client-source.ts'
@@ -45,7 +45,7 @@ export async function postgresTransfer(
   const { runtime, namespace } = context
   const { timers } = runtime
   const { client, release } = await source.open(timers, unreported)
-  const rawConnection = postgresConnection(client, {
+  const rawConnection = createPostgresConnection(client, {
     timers,
     schema,
     isPrepared: false,

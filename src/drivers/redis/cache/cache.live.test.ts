@@ -1,7 +1,7 @@
 /** Every cache case on a real Redis. */
 import { conformsLive, redisClients } from '../../../../tests/drivers/live-conformance.ts'
 import { cacheStoreCases } from '../../../testing/conformance/cache/cache.conformance.ts'
-import { createConnection } from '../client.ts'
+import { createRedisConnection } from '../client.ts'
 import { redisCache } from './cache.ts'
 
 conformsLive(
@@ -10,7 +10,7 @@ conformsLive(
     title: 'cache in Redis',
     clients: redisClients,
     open(client, runtime, namespace) {
-      const connection = createConnection(client, runtime)
+      const connection = createRedisConnection(client, runtime)
       return { store: redisCache(connection, { namespace, runtime }), close: connection.close }
     },
   },

@@ -6,7 +6,7 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { ClosedError, ConfigurationError, UnavailableError } from '../../../errors.ts'
 import { subscribers } from '../../../runtime/notifier.ts'
 import {
-  createConnection,
+  createRedisConnection,
   type RedisClient,
   type RedisConnectionOptions,
   type ServerConnection,
@@ -76,7 +76,7 @@ export function createServerConnections(options: RedisConnectionOptions): {
       if (isClosed) throw new ClosedError('the connection to Redis was closed')
       const { address, client } = server
       const connection =
-        connections.get(server) ?? createConnection(client, { ...options, address })
+        connections.get(server) ?? createRedisConnection(client, { ...options, address })
       connections.set(server, connection)
       return connection
     },
@@ -123,7 +123,7 @@ export function createSlotMap(entry: ClusterEntry, options: RedisConnectionOptio
   async function querySeed(): Promise<unknown> {
     if (isClosed) return []
     seed = await findSeedClient(entry, options.timers)
-    const connection = createConnection(seed, { timers: options.timers })
+    const connection = createRedisConnection(seed, { timers: options.timers })
     try {
       return await connection.command('CLUSTER', 'SLOTS')
     } catch (cause) {

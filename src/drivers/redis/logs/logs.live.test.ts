@@ -2,7 +2,7 @@
 
 import { conformsLive, redisClients } from '../../../../tests/drivers/live-conformance.ts'
 import { logStoreCases } from '../../../testing/conformance/logs/logs.conformance.ts'
-import { createConnection } from '../client.ts'
+import { createRedisConnection } from '../client.ts'
 import { redisLogs } from './logs.ts'
 
 conformsLive(
@@ -11,7 +11,7 @@ conformsLive(
     title: 'logs in Redis',
     clients: redisClients,
     open(client, runtime, namespace) {
-      const connection = createConnection(client, runtime)
+      const connection = createRedisConnection(client, runtime)
       const store = redisLogs(connection, { namespace, runtime })
       return { store, close: () => void store.close().finally(connection.close) }
     },

@@ -14,7 +14,7 @@ import type { DriverContext } from '../../../ports/driver.ts'
 import { type MigrationTarget, runMigrations } from '../../../runtime/migrations/migrator.ts'
 import { namespaceOfScope } from '../../shared/connection/namespaces.ts'
 import {
-  createConnection,
+  createRedisConnection,
   type RedisClient,
   type RedisConnection,
   type RedisConnectionOptions,
@@ -76,7 +76,7 @@ export async function withServers<Result>(
 ): Promise<Result> {
   let connection = isClusterClient(client)
     ? createClusterConnection(client, options)
-    : createConnection(client, options)
+    : createRedisConnection(client, options)
   const readPrimaries = async (): Promise<readonly Primary[]> => {
     const servers = await connection.primaries()
     return Promise.all(servers.map(async (server) => ({ server, facts: await readFacts(server) })))

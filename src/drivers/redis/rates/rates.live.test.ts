@@ -2,7 +2,7 @@
 
 import { conformsLive, redisClients } from '../../../../tests/drivers/live-conformance.ts'
 import { rateStoreCases } from '../../../testing/conformance/rates/rates.conformance.ts'
-import { createConnection } from '../client.ts'
+import { createRedisConnection } from '../client.ts'
 import { redisRates } from './rates.ts'
 
 conformsLive(
@@ -11,7 +11,7 @@ conformsLive(
     title: 'rates in Redis',
     clients: redisClients,
     open(client, { timers }, namespace) {
-      const connection = createConnection(client, { timers })
+      const connection = createRedisConnection(client, { timers })
       return { store: redisRates(connection, { namespace, timers }), close: connection.close }
     },
   },

@@ -13,12 +13,12 @@ import {
   mysqlServer,
   postgresServer,
 } from '../../../testing/engines/index.ts'
-import { mariadbConnection } from '../../mysql-family/client.ts'
+import { createMysqlConnection } from '../../mysql-family/client.ts'
 import { adminProcedures } from '../../mysql-family/queue/admin.ts'
 import { queueTables as mariadbTables } from '../../mysql-family/queue/procedures.ts'
 import { verifiedQueueProcedures } from '../../mysql-family/queue/verified.ts'
 import { mysqlQueues } from '../../mysql-family/queues.ts'
-import { postgresConnection } from '../../postgres/client.ts'
+import { createPostgresConnection } from '../../postgres/client.ts'
 import { postgresQueues } from '../../postgres/queues.ts'
 import { postgresStoreSchema } from '../../postgres/server/schema.ts'
 
@@ -41,7 +41,7 @@ async function open(url: string, { createsTables = false } = {}) {
   const options = { runtime, namespace: 'shop' }
   if (url.startsWith('postgres')) {
     const pool = new pg.Pool({ connectionString: url })
-    const connection = postgresConnection(pool, { timers: runtime.timers })
+    const connection = createPostgresConnection(pool, { timers: runtime.timers })
     if (createsTables)
       await connection.migrate(schemaStatements(postgresStoreSchema, 'postgres').join(';'))
     const store = postgresQueues(recording(connection, sent), options)
@@ -57,7 +57,7 @@ async function open(url: string, { createsTables = false } = {}) {
   const tables = createsTables
     ? [...mariadbTables, ...verifiedQueueProcedures, ...adminProcedures]
     : []
-  const connection = mariadbConnection(pool, { runtime, tables })
+  const connection = createMysqlConnection(pool, { runtime, tables })
   await connection.query('select 1')
   const store = mysqlQueues(recording(connection, sent), options)
   const close = () =>

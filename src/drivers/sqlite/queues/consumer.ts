@@ -133,7 +133,7 @@ export function sqliteConsumer(options: SqliteConsumerOptions): InflowSource {
       held: held.size - settlements.length,
       registers: !isRegistered,
       sweeps: now.monotonicMs >= sweepAtMs,
-      known: mustReconcile ? held : undefined,
+      received: mustReconcile ? held : undefined,
     })
     const { results } = await file.run({ ...batch, hints: wakes ? [topic] : [] })
     if (results[resultIndex.heartbeat]?.changes !== 1) {

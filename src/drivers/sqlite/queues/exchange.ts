@@ -27,7 +27,7 @@ export interface ExchangeOptions extends Heartbeat {
   readonly registers: boolean
   readonly sweeps: boolean
   /** The messages that the consumer has received. If this is set, all others that it owns are requeued. */
-  readonly known: Iterable<number> | undefined
+  readonly received: Iterable<number> | undefined
 }
 
 export interface ExchangeBatch {
@@ -71,14 +71,14 @@ export function unregisterStatement(consumer: number): SqlStatement {
 }
 
 export function buildExchangeBatch(options: ExchangeOptions): ExchangeBatch {
-  const { consumer, queue, now, take, settlements, parseReceipt, registers, sweeps, known } =
+  const { consumer, queue, now, take, settlements, parseReceipt, registers, sweeps, received } =
     options
   const statements: SqlStatement[] = [advanceCounter(now)]
   if (registers) {
     const parameters = [consumer, queue, now.bootId, now.monotonicMs + idleMs]
     statements.push({ sql: REGISTER, parameters })
   }
-  if (known !== undefined) statements.push(...requeueStatements(consumer, known))
+  if (received !== undefined) statements.push(...requeueStatements(consumer, received))
   const settling = buildSettleBatch(consumer, settlements, parseReceipt)
   statements.push(...settling.statements)
   if (sweeps) statements.push(...sweepStatements(queue, now, consumer))
@@ -88,7 +88,7 @@ export function buildExchangeBatch(options: ExchangeOptions): ExchangeBatch {
   return {
     statements,
     durability: 'relaxed',
-    wakes: settling.wakes || known !== undefined,
+    wakes: settling.wakes || received !== undefined,
     resultIndex: { heartbeat, claim: heartbeat + 1 },
   }
 }
