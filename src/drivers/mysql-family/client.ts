@@ -40,7 +40,7 @@ export interface MysqlConnectionOptions {
   /** Created after `prepare`, for a store that is used without the driver. */
   readonly tables?: readonly Definition[]
   /** A statement without a response for this long is cancelled. Default: 5_000. */
-  readonly answerWithinMs?: number
+  readonly responseTimeoutMs?: number
   /** Receives background failures. By default they are not reported. */
   readonly outages?: Outages
   /** Receives the findings about the server, and `storeEmptied`. */
@@ -93,7 +93,7 @@ export function createMysqlConnection(
   options: MysqlConnectionOptions,
 ): MysqlConnection {
   const { runtime, product = 'MariaDB', prepare, tables = [], context } = options
-  const { answerWithinMs: withinMs = 5_000, outages = unreported } = options
+  const { responseTimeoutMs: withinMs = 5_000, outages = unreported } = options
   const driver = product.toLowerCase()
   const connections = createCheckedConnections(pool, { runtime, product, outages })
   /** A procedure takes its row locks before it commits, so this timeout is `not-applied`. MySQL has no such clause. */

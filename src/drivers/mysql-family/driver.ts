@@ -88,7 +88,7 @@ export function createMysql2Driver(
       const { runtime, namespace, observer } = context
       const { timers } = runtime
       const { pool, release } = await retain(timers)
-      const { outages, close: endReports } = driverOutages(context)
+      const { outages, close: closeOutages } = driverOutages(context)
       let wasDown = false
       const connection = createMysqlConnection(pool, {
         ...{ runtime, product, outages, context },
@@ -134,7 +134,7 @@ export function createMysql2Driver(
         database,
         moveMark,
         async close() {
-          endReports()
+          closeOutages()
           unpublishPool?.()
           await Promise.all([queues.close(), logs.close()])
           records.close()

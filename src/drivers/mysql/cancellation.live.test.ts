@@ -33,9 +33,13 @@ for (const [engine, start] of [
         number(
           "select count(*) from information_schema.processlist where command <> 'Sleep' and db is not null and id <> connection_id()",
         )
-      async function connect(answerWithinMs: number) {
+      async function connect(responseTimeoutMs: number) {
         const pool = mysql2.createPool({ uri: server.url, connectionLimit: 2 })
-        const connection = createMysqlConnection(pool as never, { runtime, tables, answerWithinMs })
+        const connection = createMysqlConnection(pool as never, {
+          runtime,
+          tables,
+          responseTimeoutMs,
+        })
         onTestFinished(() => connection.close().then(() => pool.end().catch(() => {})))
         await connection.query('select 1')
         return connection

@@ -35,7 +35,7 @@ for (const [name, open] of Object.entries(clients)) {
       await using server = await postgresServer()
       await using proxy = await cutter(server.url)
       const { client, end } = open(proxy.url)
-      const connection = createPostgresConnection(client, { timers, answerWithinMs: 1_000 })
+      const connection = createPostgresConnection(client, { timers, responseTimeoutMs: 1_000 })
       try {
         await run(connection, proxy)
       } finally {

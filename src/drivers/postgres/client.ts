@@ -38,7 +38,7 @@ export const pollMsDefault = 500
 export interface PostgresConnectionOptions {
   readonly timers: Timers
   /** A statement without a response for this long is cancelled. Default: 5_000. */
-  readonly answerWithinMs?: number
+  readonly responseTimeoutMs?: number
   /** `false` disables prepared statements. By default they are used unless `adapt` detects a pooler. */
   readonly isPrepared?: boolean
   /** Receives background failures. By default they are not reported. */
@@ -108,7 +108,7 @@ export function createPostgresConnection(
   client: PostgresClient,
   options: PostgresConnectionOptions,
 ): PostgresConnection {
-  const { timers, answerWithinMs = 5_000, outages = unreported, direct, schema } = options
+  const { timers, responseTimeoutMs = 5_000, outages = unreported, direct, schema } = options
   const { isPrepared: mayPrepare = true, pollMs = pollMsDefault } = options
   const traits: SessionTraits = {
     isPrepared: mayPrepare,
@@ -122,7 +122,7 @@ export function createPostgresConnection(
   const outage = outages('a connection to Postgres')
   const connections = createDispatcher({
     ...{ client, sessions, directSessions, traits },
-    ...{ timers, answerWithinMs, outage },
+    ...{ timers, responseTimeoutMs, outage },
   })
   const growth = watchTableGrowth({ timers, schema, query: run })
   let isClosed = false

@@ -87,7 +87,7 @@ export function postgres(
     },
     async open(context) {
       checkOptionNames(context, 'postgres()', options, postgresOptionNames)
-      const { outages, endReports, release, ...clients } = await openClients(
+      const { outages, closeOutages, release, ...clients } = await openClients(
         source,
         direct,
         context,
@@ -101,7 +101,7 @@ export function postgres(
       return {
         ...stores,
         async close() {
-          endReports()
+          closeOutages()
           await stores.close().finally(release)
         },
       }
@@ -115,15 +115,15 @@ async function openClients(
   context: Pick<DriverContext, 'runtime' | 'observer'>,
 ) {
   const { timers } = context.runtime
-  const { outages, close: endReports } = driverOutages(context)
+  const { outages, close: closeOutages } = driverOutages(context)
   const pool = await source.open(timers, outages)
   const direct = await directSource?.open(timers, outages).catch(async (error: unknown) => {
     await pool.release()
     throw error
   })
   async function release(): Promise<void> {
-    endReports()
+    closeOutages()
     await Promise.all([pool.release(), direct?.release()])
   }
-  return { client: pool.client, direct: direct?.client, outages, endReports, release }
+  return { client: pool.client, direct: direct?.client, outages, closeOutages, release }
 }

@@ -101,13 +101,13 @@ export function sqlite(
       (await import('./transfer/open.ts')).sqliteTransfer(await findPath(context.runtime), context),
     async open(context) {
       checkOptionNames(context, 'sqlite()', options, knownOptions)
-      const { outages, close: endReports } = driverOutages(context)
+      const { outages, close: closeOutages } = driverOutages(context)
       const path = await findPath(context.runtime)
       const stores = await openSqliteStores({ ...context, path, durability, checkpoints, outages })
       return {
         ...stores,
         close() {
-          endReports()
+          closeOutages()
           return stores.close()
         },
       }

@@ -103,7 +103,7 @@ export async function mysqlTransfer(
   { product, migrate }: { readonly product: Product; readonly migrate: boolean },
 ): Promise<Transfer> {
   const { runtime, namespace } = context
-  const connection = createMysqlConnection(pool, { runtime, product, answerWithinMs: 120_000 })
+  const connection = createMysqlConnection(pool, { runtime, product, responseTimeoutMs: 120_000 })
   const close = (): Promise<void> => connection.close().finally(release)
   const database = { ...mysqlDatabase(connection.connections), migrate }
   const query: SqlStore['query'] = connection.query

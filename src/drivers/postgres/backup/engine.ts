@@ -72,7 +72,7 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
   const connection = createPostgresConnection(pool, {
     timers,
     isPrepared: false,
-    answerWithinMs: 60_000,
+    responseTimeoutMs: 60_000,
   })
   const queryColumn: QueryColumn = async (sql) =>
     (await connection.queryUnprepared<object>(sql)).map((row) => String(Object.values(row)[0]))

@@ -36,9 +36,9 @@ async function application(url: string) {
 }
 
 for (const [name, clientFor] of Object.entries(postgresClients)) {
-  async function connect(url: string, answerWithinMs = 1_000) {
+  async function connect(url: string, responseTimeoutMs = 1_000) {
     const { client, end } = clientFor(url)
-    const connection = createPostgresConnection(client, { timers, answerWithinMs })
+    const connection = createPostgresConnection(client, { timers, responseTimeoutMs })
     onTestFinished(() => connection.close().then(end))
     await connection.adapt()
     return connection

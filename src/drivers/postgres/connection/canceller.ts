@@ -17,7 +17,7 @@ export interface CancellerOptions {
   readonly directSessions: SessionSource | undefined
   readonly traits: SessionTraits
   readonly timers: Timers
-  readonly answerWithinMs: number
+  readonly responseTimeoutMs: number
 }
 
 export interface Cancellation<Result> {
@@ -56,7 +56,7 @@ const migrationPattern = new RegExp(
 )
 
 export function createStatementCanceller(options: CancellerOptions): StatementCanceller {
-  const { sessions, directSessions, traits, timers, answerWithinMs } = options
+  const { sessions, directSessions, traits, timers, responseTimeoutMs } = options
   let inspecting: Promise<readonly Backend[] | undefined> | undefined
   let isClosed = false
 
@@ -102,7 +102,7 @@ export function createStatementCanceller(options: CancellerOptions): StatementCa
     }
 
     async function resolveOutcome(): Promise<Result> {
-      const timeout = `no answer within ${answerWithinMs} ms`
+      const timeout = `no answer within ${responseTimeoutMs} ms`
       let hasResponded = false
       const tracked = response.finally(() => {
         hasResponded = true

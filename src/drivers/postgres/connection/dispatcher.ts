@@ -29,7 +29,7 @@ export interface DispatcherOptions {
   readonly directSessions: SessionSource | undefined
   readonly traits: SessionTraits
   readonly timers: Timers
-  readonly answerWithinMs: number
+  readonly responseTimeoutMs: number
   /** Receives reports of connections that were dropped because they were unresponsive or read-only. */
   readonly outage: Outage
 }
@@ -111,9 +111,9 @@ function createLanes({ client, sessions, directSessions, timers }: DispatcherOpt
     const always: Lane = { ...pool, hasRoom: () => true }
     return {
       pool,
-      own: dedicated,
+      dedicated,
       overflowFor,
-      usual: [always],
+      normal: [always],
       urgent: [directSessions ? reserved : always],
     }
   }
@@ -122,16 +122,16 @@ function createLanes({ client, sessions, directSessions, timers }: DispatcherOpt
   // free server connection.
   return {
     pool,
-    own: dedicated,
+    dedicated,
     overflowFor,
-    usual: normal,
+    normal,
     urgent: directSessions ? [reserved] : [reserved, ...normal],
   }
 }
 
 export function createDispatcher(options: DispatcherOptions): Dispatcher {
-  const { timers, answerWithinMs, outage } = options
-  const { pool, own, usual, urgent, overflowFor } = createLanes(options)
+  const { timers, responseTimeoutMs, outage } = options
+  const { pool, dedicated, normal, urgent, overflowFor } = createLanes(options)
   const canceller = createStatementCanceller(options)
   const inFlight = trackStatements(timers)
   /** The wait queues by priority: overdue, urgent, normal. Each overdue statement has its own list of lanes. */
@@ -156,7 +156,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
   /** @returns a function that takes the statement out of its queue. */
   function enqueue({ text, isUrgent }: StatementKind, start: Waiter['start']): () => void {
     let queue = queues[isUrgent ? 0 : 1]
-    const waiter: Waiter = { lanes: isUrgent ? urgent : usual, start }
+    const waiter: Waiter = { lanes: isUrgent ? urgent : normal, start }
     queue.add(waiter)
     startWaiters()
     function promote(): void {
@@ -185,7 +185,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
   }
 
   function closeIdle(): void {
-    for (const lane of own) lane.closeIdle()
+    for (const lane of dedicated) lane.closeIdle()
   }
   /** The idle connections lead to the same server, while new ones follow the address to the new primary. */
   function discardIdle(error: unknown): void {
@@ -233,7 +233,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
         if (isExpired) return
         isExpired = true
         if (running === undefined) {
-          reject(new UnavailableError(`no connection to Postgres within ${answerWithinMs} ms`))
+          reject(new UnavailableError(`no connection to Postgres within ${responseTimeoutMs} ms`))
           end(undefined, false)
           return
         }
@@ -247,7 +247,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
         void ended.then(() => end(connection, false))
       }
       // The timer also keeps the process alive, which the driver's own sockets do not.
-      const timer = timers.schedule(answerWithinMs, expire)
+      const timer = timers.schedule(responseTimeoutMs, expire)
       const untrack = inFlight.add(expire)
       const dequeue = enqueue(kind, start)
     })
@@ -257,7 +257,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
     run,
     closeIdle,
     async close() {
-      for (const lane of own) lane.close()
+      for (const lane of dedicated) lane.close()
       await inFlight.drain()
       canceller.close()
     },

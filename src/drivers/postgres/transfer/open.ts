@@ -49,7 +49,7 @@ export async function postgresTransfer(
     timers,
     schema,
     isPrepared: false,
-    answerWithinMs: 120_000,
+    responseTimeoutMs: 120_000,
   })
   const close = (): Promise<void> => rawConnection.close().finally(release)
   const query: PostgresConnection['query'] = (text, values) =>

@@ -100,7 +100,7 @@ export function redisJobs(
       const names = fields.flatMap((name, index) =>
         index % 2 === 0 ? [{ name, kind: fields[index + 1] as JobKind }] : [],
       )
-      names.sort((entry, other) => (entry.name < other.name ? -1 : 1))
+      names.sort((a, b) => (a.name < b.name ? -1 : 1))
       return Promise.all(
         names.map(async (entry) => ({
           ...entry,

@@ -34,7 +34,7 @@ export interface LockBatcherOptions {
   wake(turns: SqlResult | undefined): void
 }
 
-type Operation = { readonly take: LeaseRequest } | { readonly free: Lease }
+type Operation = { readonly acquire: LeaseRequest } | { readonly release: Lease }
 
 export function createLockBatcher({
   file,
@@ -59,10 +59,10 @@ export function createLockBatcher({
     allHeld: boolean,
   ): Promise<readonly (number | undefined)[] | undefined> {
     const acquires = operations.flatMap((operation) =>
-      'take' in operation ? [toEntry(operation.take)] : [],
+      'acquire' in operation ? [toEntry(operation.acquire)] : [],
     )
     const releases = operations.flatMap((operation) =>
-      'free' in operation ? [keyAndToken(operation.free)] : [],
+      'release' in operation ? [keyAndToken(operation.release)] : [],
     )
     const releaseStatement = allHeld ? releaseAllOrNone : releaseLeases
     const statements = (nowMs: number): readonly SqlStatement[] => [
@@ -81,12 +81,12 @@ export function createLockBatcher({
     const held = new Set(allHeld ? [] : parseTokens(results[0]))
     let next = last
     return operations.map((operation) => {
-      if ('take' in operation) {
+      if ('acquire' in operation) {
         const token = next
         next -= 1
         return grantsAll || granted.has(token) ? token : undefined
       }
-      const token = Number(operation.free.token)
+      const token = Number(operation.release.token)
       // Only the first of two releases of one lease has freed it.
       return allHeld || held.delete(token) ? token : undefined
     })
@@ -114,7 +114,7 @@ export function createLockBatcher({
     send: splitOnRefusal(sendBatch),
   })
   return {
-    acquire: (request) => enqueue({ take: request }),
-    release: async (lease) => (await enqueue({ free: lease })) !== undefined,
+    acquire: (request) => enqueue({ acquire: request }),
+    release: async (lease) => (await enqueue({ release: lease })) !== undefined,
   }
 }
