@@ -24,10 +24,10 @@ export function withAdmission<Permit>(admission: Admission<Permit>): Executor {
   return new AdmissionExecutor(admission)
 }
 
-class AdmissionExecutor<Pass> implements Executor {
-  readonly admission: Admission<Pass>
+class AdmissionExecutor<Permit> implements Executor {
+  readonly admission: Admission<Permit>
 
-  constructor(admission: Admission<Pass>) {
+  constructor(admission: Admission<Permit>) {
     this.admission = admission
   }
 

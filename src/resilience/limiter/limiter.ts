@@ -231,7 +231,7 @@ async function takeFrom(
   return toAllowance(left, allowed, false)
 }
 
-function tally(limits: readonly Pick<LimiterInternals, 'answers'>[], allowed: boolean): void {
+function tally(limits: readonly Pick<LimiterInternals, 'counts'>[], allowed: boolean): void {
   for (const { counts } of limits) counts[allowed ? 'allowed' : 'refused'] += 1
 }
 
