@@ -8,10 +8,13 @@ import { type CacheEngine, cacheStore } from '../../drivers/shared/cache/cache-s
 import type { CacheCapabilities, CacheStore } from '../../ports/data/cache-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
-const methods = ['look', 'claim', 'fill', 'release', 'put', 'drop', 'changes'] as const
+const methods = ['readMany', 'claim', 'fill', 'release', 'put', 'drop', 'changes'] as const
+
+/** These names are transmitted, so recorded simulations depend on them. */
+const wireName = (method: string): string => `cache.${method === 'readMany' ? 'look' : method}`
 
 export function cacheService(engine: CacheEngine): LinkService {
-  const calls = Object.fromEntries(methods.map((method) => [`cache.${method}`, engine[method]]))
+  const calls = Object.fromEntries(methods.map((method) => [wireName(method), engine[method]]))
   return { calls, sources: {} }
 }
 
@@ -22,7 +25,7 @@ export function remoteCache(
 ): CacheStore {
   const calls = methods.map((method) => [
     method,
-    (...values: unknown[]) => link.call(`cache.${method}`, ...values),
+    (...values: unknown[]) => link.call(wireName(method), ...values),
   ])
   return cacheStore({ ...Object.fromEntries(calls), capabilities }, runtime.timers)
 }
