@@ -206,7 +206,7 @@ export function planSignal(
   id: string,
   signal: string,
   payload: unknown,
-  history: Pick<History, 'presentIdOf'>,
+  history: Pick<History, 'currentChildId'>,
 ): CallPlan {
   const target = getTarget(`receiver of ${subject}`, workflow)
   const { receiver } = target

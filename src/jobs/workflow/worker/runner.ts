@@ -129,7 +129,7 @@ export function createRunner(
         meta,
         definition,
         about,
-        isInDoubt: wasInterrupted,
+        wasInterrupted,
         readInput,
       }
       core.internals.recorder.countStart(workflow, job)

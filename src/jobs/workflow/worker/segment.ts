@@ -107,7 +107,7 @@ export class Segment {
     const context = this.#context
     const { progress } = this.#journal
     const { turn } = this.#execution.replay.matcher
-    const options = { attempt: context.wasInterrupted ? 1 : 0, misses: conflicts, progress, turn }
+    const options = { attempt: context.wasInterrupted ? 1 : 0, conflicts, progress, turn }
     try {
       const hasExited = await storeExit(context, this.#history, exit, options)
       if (hasExited && (exit.kind === 'end' || exit.kind === 'continue')) this.#reportUnhandled()
