@@ -147,7 +147,6 @@ it('DL-3, SG-4: finds why an order is late, redrives its letter, retries its sag
   await click('Retry all …')
   await click('Retry')
   await page.getByRole('figure', { name: /messages 0, dead 0$/ }).waitFor()
-  await keepPicture(page, 'walk-recovered')
 
   await page.keyboard.type('go')
   await finding('o-7f3a is stuck').getByRole('link').click()
