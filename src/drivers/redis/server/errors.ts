@@ -70,6 +70,11 @@ function redactLogin(cause: unknown): void {
   if (command?.name === 'auth' || command?.name === 'hello') command.args = []
 }
 
+export function valueTooLongError(cause: unknown): HoldfastError {
+  const remedy = 'store less, or raise `proto-max-bulk-len` of the server'
+  return new InvalidArgumentError(`Redis refused a value as too long; ${remedy}`, { cause })
+}
+
 export function toRedisError(cause: unknown): HoldfastError {
   redactLogin(cause)
   const message = extractReason(errorMessage(cause))
@@ -78,10 +83,7 @@ export function toRedisError(cause: unknown): HoldfastError {
   if (refusals.test(message) || neverSent.test(message)) {
     return new UnavailableError(`Redis refused: ${message}`, { cause })
   }
-  if (message.startsWith('ERR Protocol error: invalid bulk length')) {
-    const remedy = 'store less, or raise `proto-max-bulk-len` of the server'
-    return new InvalidArgumentError(`Redis refused a value as too long; ${remedy}`, { cause })
-  }
+  if (message.startsWith('ERR Protocol error: invalid bulk length')) return valueTooLongError(cause)
   if (message.startsWith('WRONGTYPE')) {
     return new InvalidArgumentError('this name is used in two ways', { cause })
   }
