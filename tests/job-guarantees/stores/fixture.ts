@@ -82,13 +82,14 @@ export function runOn(engine: string, cases: Cases): void {
         const connection = isFile ? new DatabaseSync(path, { timeout: 30_000 }) : undefined
         onTestFinished(() => connection?.close())
         const drivers = []
+        const events = []
         async function another(options = {}) {
           const { driver, end } = await connect(engine === 'sqlite' ? path : server.url)
           const node = holdfast({
             namespace: `case-${at}`,
             otherwise: driver,
             ...(hasOutbox && { database: sqlite(connection) }),
-            observe: [],
+            observe: [{ event: (...event) => void events.push(event) }],
             strict: true,
             ...options,
           })
@@ -98,7 +99,14 @@ export function runOn(engine: string, cases: Cases): void {
         }
         const node = await another()
         const transaction = connection ? onSqlite(connection) : onServer(drivers[0])
-        await run({ node, expect, hasOutbox, another, transaction })
+        await run({ node, expect, hasOutbox, another, transaction }).catch((error) => {
+          const lastOfEach = JSON.stringify(Object.fromEntries(events), (_, value) =>
+            typeof value === 'bigint' ? String(value) : value,
+          )
+          throw Object.assign(error, {
+            message: `${error.message}\nLast event of each kind: ${lastOfEach}`,
+          })
+        })
       })
     }
   })

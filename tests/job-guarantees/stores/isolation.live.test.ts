@@ -1,4 +1,6 @@
 /** Locked rows and refused values on real servers: only the job that they concern waits or fails. */
+import { once } from 'node:events'
+import { connect as connectSocket, createServer } from 'node:net'
 import { holdfast } from 'holdfast'
 import { mariadb } from 'holdfast/drivers/mariadb'
 import { mysql } from 'holdfast/drivers/mysql'
@@ -58,6 +60,21 @@ function serverOf(engine: string): { url: string } {
 for (const engine of ['postgres', 'mariadb', 'mysql']) {
   engineSuite(engine, `isolation of jobs on ${engine}`, () => {
     const server = serverOf(engine)
+
+    test('a take that began before its job was added does not date the start earlier', async () => {
+      const { node } = nodeOn(engine, server.url)
+      const mail = job(node, 'mail')
+      await mail.begin(1, { id: 'added-later' })
+      const admin = await connect(engine, server.url)
+      await admin.query(
+        "update holdfast_job set created = created + 60000, changed = changed + 60000 where id = 'added-later'",
+      )
+      mail.consume(() => {})
+      await node.start()
+      await mail.wait('added-later')
+      const { createdAtMs, startedAtMs } = await mail.find('added-later')
+      expect(startedAtMs).toBeGreaterThanOrEqual(createdAtMs)
+    })
 
     test('a begin that waits for a transaction delays no other, and keeps its order', async () => {
       const { node, events } = nodeOn(engine, server.url)
@@ -224,21 +241,37 @@ engineSuite('redis', 'isolation of jobs on Redis', () => {
     ])
   })
 
-  test('a result above the limit of the server fails only its job', async () => {
-    const { node } = nodeOn('redis', server.url)
-    const report = job(node, 'report')
-    report.consume((length) => '€'.repeat(length), { concurrency: 4 })
-    await admin().config('SET', 'proto-max-bulk-len', '1mb')
-    await node.start()
-    const ids = await report.beginAll([1, 500_000, 2].map((input) => ({ input })))
-    // Redis closes the connection with its refusal, which fails the reads in flight.
-    await expect.poll(() => report.stats()).toMatchObject({ completed: 2, failed: 1 })
-    expect(await Promise.all(ids.map(({ id }) => report.wait(id)))).toMatchObject([
-      { status: 'completed' },
-      { status: 'failed', error: { message: expect.stringContaining('proto-max-bulk-len') } },
-      { status: 'completed' },
-    ])
-  })
+  /** A proxy that loses the refusal, as a connection reset can. */
+  async function withoutRefusal(): Promise<string> {
+    const proxy = createServer((client) => {
+      const upstream = connectSocket(Number(new URL(server.url).port), '127.0.0.1')
+      client.on('error', () => {}).pipe(upstream)
+      upstream.on('data', (data) => data.includes('Protocol error') || client.write(data))
+      upstream.on('error', () => {}).on('close', () => client.destroy())
+    })
+    await once(proxy.listen(0, '127.0.0.1'), 'listening')
+    onTestFinished(() => void proxy.close())
+    return `redis://127.0.0.1:${proxy.address().port}`
+  }
+
+  test.for(['arrives', 'is lost'])(
+    'a result above the limit of the server fails only its job, if the refusal %s',
+    async (refusal) => {
+      const { node } = nodeOn('redis', refusal === 'arrives' ? server.url : await withoutRefusal())
+      const report = job(node, 'report')
+      report.consume((length) => '€'.repeat(length), { concurrency: 4 })
+      await admin().config('SET', 'proto-max-bulk-len', '1mb')
+      await node.start()
+      const ids = await report.beginAll([1, 500_000, 2].map((input) => ({ input })))
+      // Redis closes the connection with its refusal, which fails the reads in flight.
+      await expect.poll(() => report.stats()).toMatchObject({ completed: 2, failed: 1 })
+      expect(await Promise.all(ids.map(({ id }) => report.wait(id)))).toMatchObject([
+        { status: 'completed' },
+        { status: 'failed', error: { message: expect.stringContaining('proto-max-bulk-len') } },
+        { status: 'completed' },
+      ])
+    },
+  )
 
   test('a full server refuses new work, and accepts the children of old work', async () => {
     const { node } = nodeOn('redis', server.url)

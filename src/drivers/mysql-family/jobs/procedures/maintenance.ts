@@ -11,9 +11,9 @@ import { deletedValuesMax, deleteTags } from './attachments.ts'
 import { floorToSecond, logRemoval } from './counts.ts'
 import { deleteUniqueKey } from './unique-keys.ts'
 
-/** Unless the status is pinned, it follows the state. */
+/** The status follows the state unless it is pinned. `in_now` is the start of the call, and the row can be newer. */
 export const moveTo = (state: string): string =>
-  `state = '${state}', status = if(pinned, status, '${state}'), changed = if(pinned, changed, in_now)`
+  `state = '${state}', status = if(pinned, status, '${state}'), changed = if(pinned, changed, greatest(changed, in_now))`
 
 /** Sets `linger_ms`: how long after the end of their retention the jobs of a name are deleted. */
 export const readLinger = (scope: string): string =>

@@ -44,7 +44,7 @@ const leaseGroup = innerProcedure({
       else
         set is_counted = in_counted_max is null or one.attempt < in_counted_max;
         ${updateJob} set ${moveTo('running')}, pinned = pinned or in_pins, lease = in_lease, mark = one.due,
-          due = in_now + in_ttl_ms + one.is_large * ${slackMs.min}, attempt = attempt + is_counted, started = coalesce(started, in_now)
+          due = in_now + in_ttl_ms + one.is_large * ${slackMs.min}, attempt = attempt + is_counted, started = coalesce(started, greatest(changed, in_now))
           where scope = in_scope and id = one.id;
         if one.is_large then ${storeExpiry('in_scope', 'one.id', 'in_lease', 'in_now + in_ttl_ms')} end if;
         set unread = unread - 1, out_taken = out_taken + 1, io_room = io_room - one.bytes,

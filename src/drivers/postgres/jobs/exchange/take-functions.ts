@@ -100,9 +100,9 @@ begin
   ranked as (
     select *, row_number() over turns as rank, sum(size) over turns as total from offered window turns as (order by turn, take, place)),
   leased as (
-    update holdfast_job j set state = 'running', lease = o.lease, due = p_now + o.ttl, started = coalesce(started, p_now),
+    update holdfast_job j set state = 'running', lease = o.lease, due = p_now + o.ttl, started = coalesce(started, greatest(changed, p_now)),
       attempt = case when j.attempt >= coalesce(o.counted, ${2 ** 31 - 1}) then j.attempt else j.attempt + 1 end,
-      status = case when pinned then status else 'running' end, changed = case when pinned then changed else p_now end,
+      status = case when pinned then status else 'running' end, changed = case when pinned then changed else greatest(changed, p_now) end,
       pinned = pinned or o.pins
     from ranked o where j.key = o.key and (o.total - o.size < ${takeLengthMax} or (o.most is null and o.turn = 1 and o.place = 1))
     returning o.rank, json_build_array(
