@@ -19,6 +19,7 @@ import { sqliteLeases } from '../../src/drivers/sqlite/leases/leases.ts'
 import type { LeaseStore } from '../../src/ports/lease-store.ts'
 import { schemaStatements } from '../../src/runtime/migrations/sql-statements.ts'
 import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
+import { suspend } from './suspend.ts'
 
 const engineSuite = engineSuiteWith(describe)
 const runtime = nodeRuntime()
@@ -125,7 +126,7 @@ for (const engine of ['redis', 'postgres', 'sqlite'] as const) {
     test('LK-8: a holder stopped past its time to live has lost its lease when it goes on', async () => {
       const holder = start('stopped', 500, 'hold')
       const [{ token }] = await once(holder, 'message')
-      holder.kill('SIGSTOP')
+      suspend(holder, engine === 'sqlite' ? opened.url : undefined)
       const later = await next('stopped')
       expect(later).toBeGreaterThan(BigInt(token))
       holder.kill('SIGCONT')

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { suspend } from '../../../tests/leases/suspend.ts'
 
 const program = fileURLToPath(new URL('lock.live-child.mjs', import.meta.url))
 const ttlMs = 1_000
@@ -51,7 +52,7 @@ it('LK-8: stopped for longer than its lease, a holder wakes up fenced off', asyn
   const holder = start('holder')
   const token = await tokenOf(holder)
   expect(await holder.line()).toBe('write accepted')
-  holder.child.kill('SIGSTOP')
+  suspend(holder.child, join(folder, 'leases.db'))
   const next = start('next')
   expect(await tokenOf(next)).toBeGreaterThan(token)
   expect(await next.line()).toBe('write accepted')

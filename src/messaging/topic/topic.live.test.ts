@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url'
 import { Redis } from 'ioredis'
 import { Pool } from 'pg'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { suspend } from '../../../tests/leases/suspend.ts'
 import { postgres } from '../../drivers/postgres/index.ts'
 import { redis } from '../../drivers/redis/index.ts'
 import { sqlite } from '../../drivers/sqlite/index.ts'
@@ -73,7 +74,7 @@ function suite(name: keyof typeof engines): void {
     await expect.poll(() => old.includes('started'), patience).toBe(true)
     await events.send('slow', { id: 'contested' })
     await expect.poll(() => old.includes('begun contested'), patience).toBe(true)
-    stopped.kill('SIGSTOP')
+    suspend(stopped, name === 'sqlite' ? engine.url : undefined)
     const next: string[] = []
     member([name, engine.url], (line) => next.push(line))
     await expect.poll(() => next.includes('begun contested'), patience).toBe(true)

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { suspend } from '../../../../tests/leases/suspend.ts'
 import type { Delivery, QueueStore } from '../../../ports/queue-store.ts'
 import { nodeRuntime } from '../../../runtime/nodejs/index.ts'
 import { sleep } from '../../../runtime/sleep.ts'
@@ -90,7 +91,7 @@ describe('queues in SQLite, between processes', () => {
     await store.publish('contested', { id: 'contested', body: '' })
     const child = consumerProcess('contested', 1, 1_000)
     await child.heard()
-    child.process.kill('SIGSTOP')
+    suspend(child.process, path)
     const { got, inflow } = collect(store, 'contested', 60_000, false)
     await expect.poll(() => got.length, patience).toBe(1)
     child.process.kill('SIGCONT')
