@@ -125,6 +125,11 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'the tutorial', () =
     expect((await second.get('/readyz')).status).toBe(200)
   })
 
+  test('a return sends its label', async () => {
+    expect(page).toContain(`# ${await (await first.post('/returns/order-1')).text()}\n`)
+    await until(() => expect(printed(/label for order-1/g)).toHaveLength(1))
+  })
+
   test('a repeated order is billed once, and an invalid one is rejected', async () => {
     expect((await first.post('/orders', { id: 7 })).status).toBe(400)
     for (const service of [first, second]) {
@@ -179,6 +184,11 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'the tutorial', () =
     })
     first.child.kill('SIGKILL')
     await until(async () => expect(await invoiced(second)).toEqual(['order-1', ...ids]))
+  })
+
+  test('the return continues after the crash, without a second label', async () => {
+    expect(page).toContain(`# ${await (await second.post('/returns/order-1/received')).text()}\n`)
+    expect(printed(/label for order-1/g)).toHaveLength(1)
   })
 
   test('SIGTERM lets the running job finish', async () => {
