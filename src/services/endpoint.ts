@@ -27,9 +27,12 @@ export interface ServerDescription {
 export interface EndpointSource {
   /** The present list, an immutable snapshot: the same array until something changes. */
   endpoints(): readonly Endpoint[]
-  /** Calls after each change of the snapshot. @returns stops. */
+  /**
+   * Calls back after each change of the snapshot.
+   * @returns a function that unsubscribes.
+   */
   subscribe(changed: () => void): () => void
-  /** A call could not reach one of them: the list may be old. Absent: it learns of changes by itself. */
+  /** Called when an endpoint was unreachable, so the list may be stale. Absent if the source detects changes by itself. */
   recheck?(): void
 }
 

@@ -1,5 +1,5 @@
 /**
- * Authorization of calls, for services and for the doors of a gateway: by a token if the call has one, else by the
+ * Authorizes the calls of services and of a gateway's service routes: by a token if the call has one, and otherwise by the
  * certificate of its connection.
  */
 import { errorFields } from '../../errors/describe-error.ts'
@@ -22,7 +22,7 @@ export interface AccessOptions {
 export interface Peer {
   /** The first name in its certificate. */
   readonly caller?: string | undefined
-  /** Without a port. Its refusals count under this if it has no name. */
+  /** The address without a port. Refusals are counted under it if the peer has no name. */
   readonly host: string
 }
 
@@ -58,7 +58,10 @@ export function requireAccess(options: AccessOptions): ReturnType<typeof allowLi
   return allowed
 }
 
-/** @returns `undefined` if nothing proves who calls. @throws as `requireAccess`. */
+/**
+ * @returns `undefined` if callers are not authenticated.
+ * @throws as `requireAccess`.
+ */
 export function accessControl(node: HoldfastNode, options: AccessOptions): Authorize | undefined {
   const allowed = requireAccess(options)
   const { service, hasCertificates, tokens } = options

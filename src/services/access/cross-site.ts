@@ -26,7 +26,7 @@ export function requireOrigins(subject: string, origins: readonly string[] | und
   }
 }
 
-/** Is it a write or a WebSocket by a page of another origin, which `origins` does not name? */
+/** Whether this is a write or a WebSocket from a page of another origin that is not in `origins`. */
 export function isForged(
   request: { readonly method: string; header(name: string): string | undefined },
   host: string | undefined,
@@ -34,7 +34,7 @@ export function isForged(
 ): boolean {
   const origin = request.header('origin')
   if (origin === undefined || origins?.includes(origin) || origins?.includes('*')) return false
-  // Browsers themselves hide the answers to these.
+  // Browsers hide the responses to cross-origin reads.
   const isRead = /^(GET|HEAD|OPTIONS)$/.test(request.method)
   if (isRead && request.header('upgrade') === undefined) return false
   const site = request.header('sec-fetch-site')
@@ -42,7 +42,7 @@ export function isForged(
   return host === undefined || origin.split('://')[1] !== host
 }
 
-/** No stranger can own such a name and point it at this machine: an address, `localhost`, or a name without a dot. */
+/** Whether the host is safe from DNS rebinding: an IP address, `localhost`, or a name without a dot. */
 export function isLocalName(host: string): boolean {
   return !host.includes('.') || host.endsWith('.localhost') || /^[\d.]+$/.test(host)
 }

@@ -1,6 +1,6 @@
 /**
- * The cache of an issuer's keys: it follows their rotation, limits downloads, and bridges an outage of the issuer.
- * Concurrent calls share one download. There is no timer: the calls bring the time.
+ * Caches an issuer's keys. It follows their rotation, limits downloads, and serves stale keys during an outage. Concurrent
+ * calls share one download. It has no timer, because each call passes the current time.
  */
 import type { JWTVerifyGetKey } from 'jose'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -25,7 +25,7 @@ export function keyCache(options: KeyCacheOptions): KeyCache {
   const { issuer, cacheMs, cooldownMs, staleMs } = options
   const outages = new WeakMap<HoldfastNode, Outage>()
   let cached: { readonly find: JWTVerifyGetKey; readonly atMs: number } | undefined
-  /** Of the last download. */
+  /** Set if the last download failed. */
   let failure: { readonly error: unknown; readonly atMs: number } | undefined
   let running: Promise<void> | undefined
   let missedMs = Number.NEGATIVE_INFINITY

@@ -1,6 +1,6 @@
 /**
- * Intrusion detection by a threshold: each refusal is an event, and ten of one caller within a minute are an alert.
- * Each node counts by itself, over all its services and doors. It blocks nobody.
+ * Intrusion detection by threshold. Each refusal is an event, and ten for one caller within a minute raise an alert. Each node
+ * counts separately, across all its services and gateway routes. No caller is blocked.
  */
 
 import type { Events, HoldfastNode } from '../../ports/node.ts'
@@ -16,7 +16,7 @@ const callersMax = 10_000
 const shown = { alertsMax: 20, forMs: 600_000 }
 
 interface History {
-  /** Of its last refusals, by the monotonic clock. */
+  /** The monotonic times of the caller's latest refusals. */
   readonly timesMs: number[]
   alertedMs: number
 }

@@ -16,7 +16,7 @@ export const asymmetricAlgorithms: string[] = ['RS', 'PS', 'ES']
   .flatMap((family) => [256, 384, 512].map((bits) => family + bits))
   .concat('EdDSA', 'Ed25519')
 const clockToleranceSeconds = 30
-/** With a trace beside it, so long a header fits into a call. */
+/** A header of this length still fits into a call together with the trace headers. */
 const headerLengthMax = 8_000
 const bearer = /^Bearer ([\w-]+\.[\w-]+\.[\w-]+)$/i
 /** Faults of the token. Any other failure to find a key is one of the key set. */

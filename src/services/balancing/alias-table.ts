@@ -1,7 +1,6 @@
 /**
- * Drawing an index in proportion to its weight, in one step however many there are. The weights are
- * cut up and packed into n boxes of equal size so that no box holds pieces of more than two; then a
- * draw is: choose a box, choose one of its two.
+ * The alias method draws an index in proportion to its weight in constant time. The weights are packed into n equal boxes,
+ * each with parts of at most two weights. A draw chooses a box, and then one of its two parts.
  *
  * M. D. Vose, "A linear algorithm for generating random numbers with a given distribution", 1991.
  */
@@ -14,7 +13,7 @@ export interface AliasTable {
 export function aliasTable(weights: readonly number[]): AliasTable {
   const count = weights.length
   const total = weights.reduce((sum, weight) => sum + weight, 0)
-  // How much of box i belongs to i itself, in shares of a box; the rest belongs to `other[i]`.
+  // The fraction of box i that belongs to index i. The rest belongs to `alias[i]`.
   const own = Float64Array.from(weights, (weight) => (weight * count) / total)
   const other = Int32Array.from(weights, (_, index) => index)
   const poor: number[] = []

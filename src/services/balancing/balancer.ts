@@ -1,6 +1,6 @@
 /**
- * Load balancers as values: a client is told by one word who gets its next call. They take no node, so the client that
- * uses one gives it chance, a clock and its endpoints.
+ * Load balancers as plain values. They take no node, so the client that uses one supplies randomness, a clock and its
+ * endpoints.
  */
 
 import { requireNumber, requireOptions } from '../../ports/arguments.ts'
@@ -30,7 +30,7 @@ export interface Balancer {
 
 type PickerOf = Balancer['picker']
 
-// Each function is one object, so that the same balancer, named twice, is the same option.
+// The factories are constants, so that two definitions with the same balancer have equal options.
 const byCallsInFlight: PickerOf = ({ random }) => powerOfTwoPicker(random, callsInFlight)
 const byTurn: PickerOf = ({ random }) => roundRobinPicker(random)
 const bySmoothTurn: PickerOf = ({ random }) => smoothWeightedPicker(random)

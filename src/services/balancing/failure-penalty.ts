@@ -1,20 +1,19 @@
 /**
- * Penalty for failures, in calls in flight that nobody finishes. A broken endpoint that fails at once never has calls in
- * flight and would look like the best of all. The penalty doubles with each failure in a row, is halved by a success, and
- * wears off a little each time the endpoint is looked at. So a broken endpoint is tried again now and then, and a repaired
- * one comes back, without a clock.
+ * A failure penalty, measured in extra calls in flight. Without it, a broken endpoint that fails at once would have no calls
+ * in flight and look like the best one. The penalty doubles with each consecutive failure, halves on a success, and decays
+ * each time the endpoint is compared. A broken endpoint is therefore retried occasionally, without a clock.
  */
 import type { Lessons } from './in-flight-calls.ts'
 
 export interface Penalty {
   /** 0 to `penaltyMax`. */
   penalty: number
-  /** Failures since the last success. The penalty wears off between tries, so it cannot tell. */
+  /** Failures since the last success. The penalty decays, so it cannot serve as this count. */
   failures: number
 }
 
-// From the full penalty an endpoint without rivals' load is tried again after about 80 looks, so a
-// broken one costs about one call in eighty of its fair share.
+// If the other endpoints are idle, the full penalty decays in about 80 comparisons. A broken endpoint therefore gets about one
+// call in eighty of its fair share.
 const penaltyMax = 64
 const wornOffPerLook = 0.95
 
@@ -35,7 +34,7 @@ export function lookedAt(own: Penalty): void {
   own.penalty = wornOff(own.penalty)
 }
 
-/** Below a tenth of a call nothing is left, so that it does not break ties for ever. */
+/** A penalty below 0.1 becomes 0, so that it does not decide ties for ever. */
 function wornOff(penalty: number): number {
   return penalty < 0.1 ? 0 : penalty * wornOffPerLook
 }

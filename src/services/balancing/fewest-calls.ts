@@ -1,6 +1,6 @@
 /**
- * Fewest calls in flight, of all endpoints and not only of two: for few endpoints and calls that last, such as streams. A
- * pick looks at each of them. At a tie chance decides, by weight, so that clients that start together do not run together.
+ * Picks the endpoint with the fewest calls in flight by scanning all of them. It suits few endpoints and long calls, such as
+ * streams. Ties are broken at random by weight, so that clients that start together do not all pick the same endpoint.
  */
 import type { RandomSource } from '../../runtime/random.ts'
 import { lookedAt, type Penalty, penalties } from './failure-penalty.ts'
@@ -9,7 +9,7 @@ import type { Picker } from './picker.ts'
 
 export interface FewestCallsOptions {
   readonly name: string
-  /** Divides the calls by the weight; else weights decide only between equals. */
+  /** Divides the calls by the weight. Otherwise weights only break ties. */
   readonly byWeight: boolean
 }
 

@@ -1,5 +1,5 @@
 /**
- * Calls in flight by endpoint, counted once for each choice, with what an algorithm wants to remember beside them.
+ * Counts the calls in flight for each endpoint, and holds a balancing algorithm's state for it.
  */
 import type { Endpoint } from '../endpoint.ts'
 import type { CallResult, Choice } from './picker.ts'
@@ -11,7 +11,7 @@ export interface Candidate<Own> {
   readonly own: Own
 }
 
-/** What an algorithm learns from calls. */
+/** Maintains an algorithm's state for one endpoint. */
 export interface Lessons<Own> {
   fresh(): Own
   finished(own: Own, result: CallResult, tookMs: number): void
@@ -20,12 +20,15 @@ export interface Lessons<Own> {
 }
 
 export interface InFlightCalls<Own> {
-  /** @returns those that take calls; what is known of endpoints that stay is kept. */
+  /**
+   * Keeps the state of endpoints that stay.
+   * @returns the endpoints with a weight above 0.
+   */
   update(endpoints: readonly Endpoint[]): readonly Candidate<Own>[]
   choose(candidate: Candidate<Own>): Choice
-  /** Of all endpoints, listed or not. */
+  /** The calls in flight on all endpoints, including those no longer listed. */
   total(): number
-  /** Of one endpoint; 0 if it is not listed. */
+  /** The calls in flight on one endpoint, or 0 if it is not listed. */
   of(id: string): number
 }
 

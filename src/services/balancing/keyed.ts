@@ -11,9 +11,9 @@ import type { Picker } from './picker.ts'
 
 export interface KeyedOptions {
   readonly name: string
-  /** Nobody gets more than this times its share of the calls in flight; the rest goes to the next on the ring. */
+  /** No endpoint gets more than this multiple of its share of the calls in flight. The excess goes to the next one on the ring. */
   readonly loadMax?: number | undefined
-  /** What of the key counts. */
+  /** Selects the part of the key that is hashed. */
   readonly keyOf: (key: string) => string
 }
 
@@ -26,7 +26,7 @@ export function keyedPicker(random: RandomSource, { name, loadMax, keyOf }: Keye
   let ring: Ring | undefined
   let weightSum = 0
 
-  /** A weight counts against the heaviest: the ring would grow without end, or have no point. */
+  /** Weights are scaled to the largest one, which bounds the size of the ring. */
   function ringOver(endpoints: readonly Endpoint[]): Ring {
     const heaviest = endpoints.reduce((most, { weight }) => Math.max(most, weight), 1)
     return ringOf(

@@ -1,6 +1,6 @@
 /**
- * A picker chooses the endpoint of the next call: a balancer at work. It is told the list, asked for a choice, and told
- * how each choice ended; everything else is the algorithm's own business.
+ * A picker is the running state of a balancer. It is given the list of endpoints, chooses one for each call, and is told how
+ * each call ended.
  */
 import type { Endpoint } from '../endpoint.ts'
 

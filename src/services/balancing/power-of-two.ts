@@ -1,7 +1,7 @@
 /**
- * The power of two choices: draw two endpoints by weight, take the one that costs less. Asking two instead of all is nearly
- * as even and has no herd: clients that see the same numbers still draw different pairs. (M. Mitzenmacher, "The Power of Two
- * Choices in Randomized Load Balancing", 2001.) What a call costs is for a measure to say: calls in flight, response time, load.
+ * The power of two choices: draw two endpoints by weight, and take the cheaper one. This is nearly as even as comparing all of
+ * them, and avoids herding, because clients with the same data still draw different pairs. (M. Mitzenmacher, "The Power of Two
+ * Choices in Randomized Load Balancing", 2001.) The cost can be calls in flight, response time or load.
  */
 import type { RandomSource } from '../../runtime/random.ts'
 import { type AliasTable, aliasTable } from './alias-table.ts'
@@ -12,9 +12,12 @@ import type { Picker } from './picker.ts'
 export interface Measure<Own> extends Lessons<Own> {
   /** The name of the algorithm. */
   readonly name: string
-  /** Of one more call. @param weightMin the least of the list. */
+  /**
+   * The cost of one more call.
+   * @param weightMin the smallest weight in the list.
+   */
   cost(candidate: Candidate<Own>, weightMin: number): number
-  /** It was one of the two. */
+  /** Called for each of the two candidates. */
   lookedAt?(own: Own): void
 }
 
@@ -26,8 +29,8 @@ export interface TwoChoicesPicker extends Picker {
 }
 
 /**
- * In flight for their weight, so that weights hold both when idle and under load. The penalty is in calls of the lightest
- * endpoint, so that a heavy one feels it too.
+ * Calls in flight divided by weight, so that weights apply both when idle and under load. The penalty is scaled to the
+ * lightest endpoint, so that it also affects a heavy one.
  */
 export const callsInFlight: Measure<Penalty> = {
   name: 'power-of-two',
@@ -86,7 +89,7 @@ export function powerOfTwoPicker<Own>(
     const difference = measure.cost(second, weightMin) - measure.cost(first, weightMin)
     measure.lookedAt?.(first.own)
     measure.lookedAt?.(second.own)
-    // At a tie the first: it was drawn by weight, and by chance.
+    // The first wins a tie, since it was drawn at random by weight.
     return difference < 0 ? second : first
   }
 

@@ -1,6 +1,6 @@
 /**
- * Load as servers report it: the share of their places that is taken, by everybody's calls, and not only by this client's.
- * `serve(…, { reportLoad: true })` keeps it up to date in the metadata of its registration.
+ * The load that servers report: the fraction of their concurrency that all clients together use. `serve(…, { reportLoad: true
+ * })` publishes it in the metadata of its registration.
  */
 import type { Endpoint } from '../endpoint.ts'
 import { lookedAt, type Penalty, penalties } from './failure-penalty.ts'
@@ -13,7 +13,7 @@ interface Load extends Penalty {
   capacity: number
 }
 
-/** For servers that say nothing: then only calls in flight count. */
+/** For servers that report nothing. Only calls in flight count for them. */
 const capacityDefault = 256
 
 export const reportedLoad: Measure<Load> = {

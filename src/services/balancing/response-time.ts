@@ -1,22 +1,22 @@
 /**
- * Peak EWMA of response times: an average that jumps up with a slow answer and comes down by time, not by calls. Who is
- * slow is left alone at once, and tried again when the bad news has grown old. (Twitter Finagle, `PeakEwma`.)
+ * Peak EWMA of response times. The average jumps to a slow response at once and decays with time, so a slow endpoint is
+ * avoided immediately and retried later. (Twitter Finagle, `PeakEwma`.)
  */
 import type { Clock } from '../../runtime/clock.ts'
 import type { Measure } from './power-of-two.ts'
 
 interface ResponseTime {
-  /** 0: no answer yet. */
+  /** 0 before the first response. */
   averageMs: number
   /** When `averageMs` was worked out. Monotonic. */
   atMs: number
 }
 
-/** News this old counts for a third. */
+/** A sample of this age has about a third of its weight. */
 const decayMs = 10_000
-/** A failure counts like an answer that took so long, or twice the average: quick failures must not look fast. */
+/** A failure counts as at least this long, and at least twice the average, so that quick failures do not look fast. */
 const failureMsMin = 1_000
-/** Of an endpoint that has not answered yet, for each call that it was given: one is a probe, more would be blind. */
+/** The cost of each call in flight on an endpoint that has not responded yet. It favours a single probe. */
 const unknownMs = 1_000
 
 export function responseTime(clock: Pick<Clock, 'monotonicMs'>): Measure<ResponseTime> {

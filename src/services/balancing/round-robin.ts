@@ -1,16 +1,14 @@
 /**
- * Round robin: everybody in turn. The turn is a ring that survives changes of the list: who stays
- * keeps the place, who leaves gives the turn to nobody twice, and who comes is put in at a random place,
- * so that a thousand clients that hear of a new endpoint together do not call it together.
+ * Round robin over a ring that survives changes of the list. Remaining endpoints keep their order. A new endpoint is inserted
+ * at a random position, so that clients that learn of it together do not all call it at once.
  */
 import type { RandomSource } from '../../runtime/random.ts'
 import type { Endpoint } from '../endpoint.ts'
 import type { Choice, Picker } from './picker.ts'
 
 /**
- * Exactly fair: while the list stays, any n picks in a row choose each of n endpoints once. Weights
- * count only as zero (drained) or not. It knows nothing about load: choose `leastActivePicker` when calls
- * differ in cost or endpoints in speed.
+ * While the list is unchanged, any n consecutive picks choose each of n endpoints once. Only a weight of 0 (drained) matters.
+ * It ignores load, so use `leastActive()` when calls differ in cost or endpoints in speed.
  */
 export function roundRobinPicker(random: RandomSource): Picker {
   let ring: readonly Endpoint[] = []
@@ -45,7 +43,7 @@ export function roundRobinPicker(random: RandomSource): Picker {
       const listed = new Map<string, Endpoint>()
       for (const endpoint of endpoints) if (endpoint.weight > 0) listed.set(endpoint.id, endpoint)
       const kept: Endpoint[] = []
-      // Starting with whose turn it is, so that the new ring goes on exactly there.
+      // Start at the cursor, so that the new ring continues from there.
       for (let step = 0; step < ring.length; step++) {
         const id = ring[(turn + step) % ring.length]?.id ?? ''
         const current = listed.get(id)
@@ -74,7 +72,6 @@ export function roundRobinPicker(random: RandomSource): Picker {
   }
 }
 
-/** How a call ended does not matter to a turn. */
 function choiceOf(endpoint: Endpoint): Choice {
   return { endpoint, finish: ignore }
 }

@@ -8,13 +8,13 @@ import type { CallResult, Picker } from './picker.ts'
 
 interface Turn {
   endpoint: Endpoint
-  /** Grows by the effective weight with each pick of anybody; who is chosen pays for all. Their sum stays 0. */
+  /** Every pick adds the effective weight, and subtracts the total weight from the chosen peer. */
   current: number
-  /** Halved by a failure, and back to the endpoint's weight by one with each pick. */
+  /** Halved by a failure. Each pick adds 1, up to the endpoint's weight. */
   effective: number
 }
 
-/** How much work the first list may be, so that clients that start together do not take turns together. */
+/** Bounds the work of the random start offset, which keeps clients that start together out of step. */
 const stepsMax = 200_000
 
 /** A pick looks at every endpoint. */

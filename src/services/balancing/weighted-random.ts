@@ -1,5 +1,5 @@
 /**
- * Weighted random choice: no state, no herd, shares as the weights say, on average.
+ * Weighted random choice. It is stateless, and follows the weights on average.
  */
 import type { RandomSource } from '../../runtime/random.ts'
 import type { Endpoint } from '../endpoint.ts'

@@ -1,9 +1,9 @@
 /**
- * The catalog is what a consumer believes about a service. To the plain list it adds one doubt: if one instance vanishes it
- * is probably dead; if nearly all do at once, it is more likely that they cannot reach the registry. Then they stay on the
- * list for a while. Who says that it leaves is believed at once.
+ * A consumer's view of the instances of a service, with protection against mass expiry. One expired instance is probably dead.
+ * If nearly all expire at once, they more likely cannot reach the registry, so they stay listed for a while. An instance that
+ * deregisters is removed at once.
  *
- * It is pure: times come in as numbers of one monotonic clock.
+ * It is pure, and takes monotonic times as arguments.
  */
 import type { RegistryEntry } from '../../ports/registry.ts'
 import {
@@ -24,16 +24,16 @@ export interface CatalogOptions {
 
 export interface CatalogView {
   readonly endpoints: readonly Endpoint[]
-  /** Are some of them held although the registry no longer lists them? */
+  /** Whether some endpoints are kept although the registry no longer lists them. */
   readonly isProtected: boolean
-  /** When to look again, though no news came. */
+  /** When the view can change without an update. */
   readonly recheckAtMs: number | undefined
 }
 
 export interface Catalog {
   apply(news: RegistryUpdate, nowMs: number): readonly MembershipAnomaly[]
   view(nowMs: number): CatalogView
-  /** What is known, to begin with after a restart. */
+  /** The entries to save for a restart. */
   entries(): readonly RegistryEntry[]
 }
 
@@ -51,8 +51,7 @@ export function catalog({ service, holdMs, liveShareMin }: CatalogOptions): Cata
         (earliest, { sinceMs }) => Math.min(earliest ?? Number.POSITIVE_INFINITY, sinceMs + holdMs),
         undefined,
       )
-      // Once begun, protection lasts while anybody is held: the first to register again must not get
-      // the load of all.
+      // Protection lasts while any instance is held, so that the first to register again does not get all the load.
       const tooFew = live.length === 0 || live.length < liveShareMin * (live.length + held.length)
       isProtected = held.length > 0 && (isProtected || tooFew)
       const endpoints = isProtected ? [...live, ...held.map(({ value }) => value)] : live

@@ -1,6 +1,5 @@
 /**
- * Service discovery: where a service can be reached right now. The list outlives the registry: while that is away,
- * it stays as it was last known.
+ * Service discovery. While the registry is unavailable, the last known list of endpoints stays in use.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'

@@ -1,6 +1,6 @@
 /**
- * One immutable list after another, and those who wait for the first or listen for the next. The same
- * array is handed out until something differs, so a reader may compare arrays by identity.
+ * An observable, immutable list of endpoints. It returns the same array until something changes, so readers can compare arrays
+ * by identity.
  */
 import { desiredState } from '../../primitives/registration/desired-state.ts'
 import { subscribers } from '../../runtime/notifier.ts'
@@ -19,10 +19,10 @@ export interface EndpointList {
   /** @returns `undefined` if nothing differs. */
   replace(endpoints: readonly Endpoint[]): EndpointDiff | undefined
   subscribe(changed: (diff: EndpointDiff) => void): () => void
-  /** The list, whatever it is, is now known. */
+  /** Marks the list as loaded, even if it is empty. */
   settle(): void
   settled(signal?: AbortSignal): Promise<void>
-  /** Those who wait and those who come later are refused, unless the list is known. */
+  /** Rejects current and later waits, unless the list has been loaded. */
   close(reason: Error): void
 }
 

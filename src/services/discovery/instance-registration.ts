@@ -1,6 +1,6 @@
 /**
- * Registration of an instance: one entry in the registry, kept as the instance wants it, until the instance says that it
- * leaves. Consumers see no flap after a lost session: it is still the same endpoint.
+ * Keeps one instance's entry in the registry until the instance leaves. After a lost session it registers as the same
+ * endpoint, so consumers see no flapping.
  */
 import type { Observer } from '../../observability/observer.ts'
 import type { SharedSession } from '../../primitives/registration/shared-session.ts'
@@ -32,19 +32,21 @@ export interface InstanceRegistrationOptions extends Pick<Endpoint, 'server'> {
 export interface InstanceRegistration {
   /** The id of the endpoint as consumers see it. */
   readonly id: string
-  /** Is the entry in the registry as wished, as far as this process knows? Computed when asked. */
+  /** Whether the registry has the current entry, as far as this process knows. */
   readonly isRegistered: boolean
   /**
-   * Changes weight or metadata (replaced as a whole) in place. Resolves once the registry has it, which
-   * may take as long as an outage; the wish stands even if the wait is aborted.
-   * @throws {CancelledError} @throws {ClosedError} @throws {InvalidArgumentError}
+   * Changes the weight, or replaces the metadata. It resolves once the registry has the change, which may take as long as an
+   * outage. Aborting the wait does not cancel the change.
+   * @throws {CancelledError}
+   * @throws {ClosedError}
+   * @throws {InvalidArgumentError}
    */
   update(
     change: Partial<Pick<Endpoint, 'weight' | 'metadata'>>,
     signal?: AbortSignal,
   ): Promise<void>
   /**
-   * The first step of a shutdown. Then give the news time to spread, finish what runs, and exit. Safe to repeat.
+   * Deregisters. Call it first in a shutdown, and give consumers time to notice before draining. Safe to repeat.
    * @returns `false` if it was no longer registered.
    */
   leave(): Promise<boolean>

@@ -1,6 +1,6 @@
 /**
- * Writes the last known good list to its file without ever being in the way: one save at a time,
- * the newest list wins, at most one save a second, and a full disk is an event, not an error.
+ * Saves the last known good list in the background: one save at a time, at most one a second, and always the newest list. A
+ * failed save is reported as an event.
  */
 
 import type { Observer } from '../../observability/observer.ts'
@@ -16,7 +16,7 @@ export interface LastKnownGoodWriter {
   load(): Promise<KnownGood | undefined>
   /** Returns at once. A newer list replaces one that still waits. */
   save(entries: readonly RegistryEntry[]): void
-  /** Resolves when nothing waits to be saved. Saves at once what does. */
+  /** Saves any pending list at once, and resolves when that is done. */
   idle(): Promise<void>
 }
 

@@ -1,10 +1,9 @@
 /**
- * The last list that was believed, on disk, so that a consumer which starts while the registry is away
- * still finds its services. It is news of yesterday and says how old it is; it is never a reason not
- * to start. So whatever is wrong with the file, the answer is "nothing known" and a reason.
+ * The last known list of endpoints on disk, so that a consumer can start while the registry is unavailable. A bad file never
+ * prevents a start: `load` then returns the reason.
  *
- * The file: one line `holdfast-endpoints 1 <crc32>`, then JSON. It is replaced as a whole: written
- * beside, synced, renamed.
+ * The file has the line `holdfast-endpoints 1 <crc32>`, followed by JSON. It is replaced atomically, by syncing and renaming a
+ * temporary file.
  */
 import type { RegistryEntry } from '../../ports/registry.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -33,7 +32,7 @@ export function lastKnownGood(
 ): LastKnownGood {
   const { clock, disk, identity } = runtime
   const folder = path.includes('/') ? path.slice(0, path.lastIndexOf('/')) || '/' : '.'
-  // One process of a name lives at a time, so what a crash left behind is overwritten, not piled up.
+  // The name depends only on the process name, so a file left by a crash is overwritten.
   const draft = `${path}.${identity.process}.draft`
 
   async function read(): Promise<string | undefined> {

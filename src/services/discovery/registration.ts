@@ -1,6 +1,6 @@
 /**
- * Registration of a service that somebody else answers: a program without Holdfast, or an HTTP server of this process.
- * `serve` registers itself.
+ * Registers a server that is not a Holdfast service, such as another program or an HTTP server of this process. `serve`
+ * registers itself.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'

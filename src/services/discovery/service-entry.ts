@@ -1,6 +1,6 @@
 /**
- * The registry entry of an instance: a small JSON document under `service/<service>/<instance>/<life>`. A restarted instance
- * has another life, so it never meets the entry of its former one, and a late removal of the old cannot touch the new.
+ * The registry entry of an instance: a small JSON document under `service/<service>/<instance>/<registration id>`. A restarted
+ * instance has a new id, so a late removal of its old entry cannot affect the new one.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireLength, requireText } from '../../ports/arguments.ts'

@@ -1,6 +1,6 @@
 /**
- * A consumer's view of a service: a list that outlives the registry. While that is away, the list stays as it was last
- * known and says how old it is. It is always a whole, never-changing array; a change swaps it for another.
+ * A consumer's view of a service. While the registry is unavailable, it keeps the last known list and reports its age. The
+ * list is an immutable array that is replaced on each change.
  */
 import { ClosedError } from '../../errors.ts'
 import { type Observer, silentObserver } from '../../observability/observer.ts'
@@ -39,19 +39,21 @@ export interface EmptyProtection {
 }
 
 /**
- * `starting`: nothing is known yet. `live`: the registry's list, and its news arrive. `protected`: the
- * same, but the registry lists too few and vanished ones are held. `stale`: the registry is out of
- * reach, this is what was last known.
+ * `starting`: nothing is known yet. `live`: the list follows the registry. `protected`: the registry lists too few instances,
+ * so expired ones are kept. `stale`: the registry is unreachable, and this is the last known list.
  */
 export type ViewState = 'starting' | 'live' | 'protected' | 'stale'
 
 export interface ServiceView extends FollowedEndpoints {
   readonly state: ViewState
-  /** Calls after each change with what changed; the callback must not throw. @returns stops. */
+  /**
+   * Calls back with each change. The callback must not throw.
+   * @returns a function that unsubscribes.
+   */
   subscribe(changed: (diff: EndpointDiff) => void): () => void
   /**
-   * How long ago the registry was last heard: 0 while its news arrive (they may be late by
-   * `capabilities.noticeMs`), `Infinity` if never. For a list from disk, counted from when it was saved.
+   * The time since the last contact with the registry: 0 while the watch is live (updates may lag by `capabilities.noticeMs`),
+   * and `Infinity` if there was none. For a list from disk, it counts from the save.
    */
   ageMs(): number
 }
@@ -86,7 +88,7 @@ export function serviceView(
   let isClosed = false
   let recheck: Timer | undefined
 
-  /** While the registry is away nothing is given up: its silence is no evidence. */
+  /** No endpoint is removed while the registry is unreachable. */
   function publish(): void {
     if (isSilent || isClosed) return
     const view = known.view(clock.monotonicMs())

@@ -1,6 +1,6 @@
 /**
- * Endpoints from DNS, for services that are in no registry of ours. Asks again when an answer runs out, or when a call
- * found nobody there. "There is no such name" is believed; a name server that cannot say leaves the list as it was.
+ * Endpoints from DNS, for services outside the registry. The name is resolved again when its TTL expires or an endpoint is
+ * unreachable. NXDOMAIN empties the list, and a failed lookup leaves it unchanged.
  */
 
 import { ClosedError, InvalidArgumentError } from '../../errors.ts'
@@ -18,7 +18,7 @@ import type { FollowedEndpoints } from '../discovery/followed-endpoints.ts'
 import { type Endpoint, endpointAt } from '../endpoint.ts'
 
 const timeoutMs = 5_000
-/** However short answers hold, and however many calls fail. */
+/** The least time between lookups, however short the TTL and however many calls fail. */
 const restMs = 1_000
 const retryBackoff = { baseMs: 1_000, capMs: 30_000, jitter: 'equal' } as const
 
@@ -45,11 +45,11 @@ export function dns(name: string): EndpointsFrom {
 
 interface DnsName {
   readonly host: string
-  /** `undefined`: SRV records say it. */
+  /** If `undefined`, SRV records supply the port. */
   readonly port: number | undefined
 }
 
-// One function for all names, so that the same name, asked for twice, is the same option.
+// All names share one `follow` function, so that two definitions with the same name have equal options.
 interface DnsSource extends EndpointsFrom, DnsName {}
 
 function follow(this: DnsSource, node: HoldfastNode, service: string): FollowedEndpoints {
@@ -70,7 +70,7 @@ function followed(node: HoldfastNode, service: string, name: DnsName): FollowedE
   const asked = notifier(timers)
   let wasEmpty = false
 
-  /** @returns how long to wait until the next look. */
+  /** @returns the delay before the next lookup. */
   async function look(failures: number): Promise<{ readonly waitMs: number; failed: boolean }> {
     try {
       const { endpoints, ttlMs } = await lookUp(runtime.network, name, closing.signal)
@@ -143,13 +143,16 @@ async function lookUp(
     const endpoints = four.records.map((address) => endpointAt(`${address}:${port}`))
     return { endpoints, ttlMs: four.ttlMs }
   }
-  // A host that has both is one host: its IPv6 address would be a second endpoint of the same.
+  // IPv6 is only a fallback, because a dual-stack host would otherwise count as two endpoints.
   const six = await network.resolve(host, 'AAAA', how)
   const endpoints = six.records.map((address) => endpointAt(`[${address}]:${port}`))
   return { endpoints, ttlMs: Math.min(four.ttlMs, six.ttlMs) }
 }
 
-/** Those of the lowest priority, weights scaled to ours: there 0 means "seldom", here "no new calls". */
+/**
+ * The records with the lowest priority value. Weights are scaled to 1–1_000, because 0 means "rarely" in SRV but "no new
+ * calls" here.
+ */
 function firstChoice(records: readonly ServiceRecord[]): readonly Endpoint[] {
   const priority = Math.min(...records.map((record) => record.priority))
   const first = records.filter((record) => record.priority === priority)

@@ -130,7 +130,7 @@ function serverPart(
         if (answer !== undefined) socket.send(source, answer)
       })
       closers.push(socket.close)
-      // Without a registry it says so to whoever asks.
+      // Until the registry has responded, queries for services get SERVFAIL.
       await settledWithin(runtime.timers, firstNewsMs, first.waitUntilApplied(lifecycle.signal))
     },
   }
@@ -162,7 +162,7 @@ function streamAnswers({ timers }: Runtime, zone: Zone): StreamAnswers {
       data(piece) {
         const questions = messages(piece)
         kept = questions.length > 0 ? 0 : kept + piece.length
-        // Who sends without end, or asks without listening, is no client.
+        // Close on a client that sends an oversized query or does not read its responses.
         if (kept > questionBytesMax) return end()
         for (const bytes of questions) {
           const query = readMessage(bytes)
@@ -191,7 +191,7 @@ function streamAnswers({ timers }: Runtime, zone: Zone): StreamAnswers {
   }
 }
 
-/** Fisher and Yates. */
+/** A Fisher-Yates shuffle. */
 function shuffled({ random }: Runtime, endpoints: readonly Endpoint[]): readonly Endpoint[] {
   const mixed = [...endpoints]
   for (let last = mixed.length - 1; last > 0; last--) {

@@ -1,6 +1,5 @@
 /**
- * Directory of all services of a registry, with the same doubts as the list of one: whoever vanishes with all others is
- * held for a while.
+ * A `Catalog` for each service in the registry, with the same protection against mass expiry.
  */
 import type { RegistryEntry } from '../../ports/registry.ts'
 import type { RegistryUpdate } from '../../primitives/registration/membership-list.ts'
@@ -10,9 +9,9 @@ import type { Endpoint } from '../endpoint.ts'
 
 export interface ServiceDirectory {
   apply(news: RegistryUpdate, nowMs: number): void
-  /** Who takes calls. Empty: there is no such service. Names of DNS know no case, so this does not either. */
+  /** The endpoints that take calls, or none if there is no such service. The name is case-insensitive, as in DNS. */
   endpoints(service: string, nowMs: number): readonly Endpoint[]
-  /** Of all services. */
+  /** The addresses of all services. */
   addresses(nowMs: number): readonly string[]
 }
 

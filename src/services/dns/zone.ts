@@ -12,15 +12,15 @@ import {
 import type { Endpoint } from '../endpoint.ts'
 
 export interface Zone {
-  /** `shop.internal`, in small letters. */
+  /** In lower case, such as `shop.internal`. */
   readonly name: string
-  /** How long answers may be remembered, also that there is none. */
+  /** The TTL of positive and negative responses. */
   readonly ttlS: number
   /** `undefined`: nothing is known yet. */
   endpoints(service: string): readonly Endpoint[] | undefined
-  /** `host:port` of everybody. */
+  /** The `host:port` of every endpoint. */
   addresses(): readonly string[]
-  /** The same endpoints in another order for each question, so that those who take the first share the load. */
+  /** Reorders the endpoints for each query, which spreads the load of clients that use the first one. */
   shuffled(endpoints: readonly Endpoint[]): readonly Endpoint[]
 }
 
@@ -31,10 +31,10 @@ interface Records {
 }
 
 const udpBytesMin = 512
-/** What passes every network in one piece (DNS flag day 2020). */
+/** The largest size that avoids fragmentation (DNS flag day 2020). */
 const udpBytesMax = 1_232
 
-/** @returns the answer in bytes; `undefined` if none is due: answers are not answered, or two servers would talk for ever. */
+/** @returns the encoded response, or `undefined` if the message is itself a response. Otherwise two servers could loop. */
 export function answerTo(
   zone: Zone,
   query: DnsMessage,
@@ -55,7 +55,7 @@ export function answerTo(
   return shortened(whole, by === 'stream' ? 65_535 : Math.min(asked, udpBytesMax))
 }
 
-/** Drops first what is only helpful, then answers: who needs all of them asks again by TCP. */
+/** Drops the additional records first, and then answers. A client that needs them all retries over TCP. */
 function shortened(whole: DnsMessage, bytesMax: number): Uint8Array {
   let bytes = writeMessage(whole)
   if (bytes.length > bytesMax) bytes = writeMessage({ ...whole, additionals: [] })
@@ -166,7 +166,7 @@ function placeOf(address: string): { readonly host: string; readonly port: numbe
   return { host: six ?? plain ?? '', port: Number(port ?? 0) }
 }
 
-/** Says for how long it may be remembered that there is nothing. */
+/** Carries the TTL for negative caching. */
 function authority({ name, ttlS }: Zone): DnsRecord {
   const times = { refresh: 3_600, retry: 600, expire: 86_400, minimum: ttlS }
   const data = { mname: `ns.${name}`, rname: `hostmaster.${name}`, serial: 1, ...times }

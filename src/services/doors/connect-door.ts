@@ -1,6 +1,6 @@
 /**
- * The doors for gRPC and Connect. The protocols are those of `@connectrpc/connect`, which the user installs; this file is
- * loaded only if a route asks for one of them.
+ * The gRPC and Connect endpoints. The protocols come from `@connectrpc/connect`, which the user installs. This file is loaded
+ * only if a route needs one of them.
  */
 import type { DescMethod, Message } from '@bufbuild/protobuf'
 import type { ContextKey, HandlerContext } from '@connectrpc/connect'

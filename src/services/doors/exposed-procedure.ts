@@ -1,5 +1,5 @@
 /**
- * An exposed procedure: what all doors do alike. It checks the caller and the input, then calls the service.
+ * A procedure that a gateway exposes. For every protocol, it authorizes the caller, validates the input and calls the service.
  */
 
 import { sha256 } from '@noble/hashes/sha2.js'
@@ -27,9 +27,9 @@ export interface ExposedProcedure {
   readonly name: string
   readonly doors: readonly Door[]
   readonly timeoutMs: number
-  /** `undefined`: it takes nothing. */
+  /** `undefined` if it takes no input. */
   readonly input: JsonSchema | undefined
-  /** Of a stream: of each item. */
+  /** For a stream, the schema of each item. */
   readonly output: JsonSchema
   readonly isStream: boolean
   /** @param read gives the input, once the caller is admitted. */
@@ -38,11 +38,11 @@ export interface ExposedProcedure {
 
 export interface Within {
   readonly signal: AbortSignal
-  /** What the caller has asked for. */
+  /** The timeout that the caller requested. */
   readonly timeoutMs?: number | undefined
 }
 
-/** A request that the door itself turns away. */
+/** The gateway itself has rejected the request. */
 export class Rejected extends Error {
   readonly problem: Problem
 
@@ -62,7 +62,7 @@ function isRejected(error: unknown): error is Rejected {
 
 export function doorProblem(error: unknown): Problem {
   if (isRejected(error)) return error.problem
-  // The service's own refusal names certificates, which are nobody's business outside.
+  // The service's own refusal names certificates, which must not be revealed to outside callers.
   const access = isHoldfastError(error) && error.code === 'refused' && error.details.access
   if (access === 'forbidden') return forbidden
   if (access === 'unauthenticated') return unauthenticated
@@ -78,7 +78,7 @@ const unauthenticated = {
   headers: { ...noToken.headers, 'www-authenticate': 'Bearer' },
 }
 
-/** @throws {Rejected} */
+/** @throws {RequestRejectedError} */
 type Admit = (
   procedure: string,
   exchange: HttpExchange,
@@ -130,7 +130,7 @@ export function exposedProcedure(
     read,
     { signal, timeoutMs: askedMs = timeoutMs },
   ) => {
-    // Browsers name the page in every POST, also one whose host was made to point here.
+    // Browsers send `Origin` with every POST, also after DNS rebinding.
     const origin = exchange.header('origin')
     if (origin !== undefined && !origins.has(origin) && !origins.has('*'))
       throw new Rejected(strangePage)
@@ -170,7 +170,7 @@ export function exposedProcedure(
   }
 }
 
-/** A hash, so that a stranger cannot name the request of another caller or of a service. */
+/** A hash, so that a client cannot forge the call id of another caller or of a service. */
 function idOf(parts: readonly unknown[]): string {
   return `door-${bytesToHex(sha256(utf8ToBytes(JSON.stringify(parts))))}`
 }

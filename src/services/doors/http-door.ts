@@ -1,5 +1,5 @@
 /**
- * The HTTP door: `POST /inventory/v1/reserve` with JSON in and out. A stream is one line of JSON for each item.
+ * The HTTP endpoint: `POST /inventory/v1/reserve` with JSON in and out. A stream has one line of JSON for each item.
  */
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
 import { problem } from '../http/problem.ts'
@@ -13,7 +13,7 @@ export function httpPath({ route: { service }, name }: ExposedProcedure): string
   return `/${service.name}/v${service.version}/${name}`
 }
 
-/** @throws what `doorProblem` understands, before the response has begun. */
+/** @throws an error for `toEndpointProblem`, but only before the response has begun. */
 export async function answerHttp(
   procedure: ExposedProcedure,
   exchange: HttpExchange,

@@ -1,5 +1,5 @@
 /**
- * OpenAPI 3.1 for the HTTP door: a document for programs, and a page without scripts for people.
+ * OpenAPI 3.1 for the HTTP endpoints: a JSON document, and an HTML page without scripts.
  */
 import type { ExposedProcedure } from './exposed-procedure.ts'
 import { httpPath } from './http-door.ts'

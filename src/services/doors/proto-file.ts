@@ -1,5 +1,5 @@
 /**
- * The Protocol Buffers file of a service: as text for clients, and as a descriptor for the door.
+ * The Protocol Buffers file of a service: as text for clients, and as a descriptor for the gateway.
  */
 import { ConfigurationError } from '../../errors.ts'
 import type { ExposedProcedure } from './exposed-procedure.ts'

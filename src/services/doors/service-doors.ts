@@ -1,5 +1,6 @@
 /**
- * The doors of a gateway: one exact path for each exposed procedure and protocol, and the files that describe them.
+ * The service endpoints of a gateway: one exact path for each exposed procedure and protocol, and the files that describe
+ * them.
  */
 
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -19,7 +20,7 @@ import { protoFile, protoText } from './proto-file.ts'
 import type { ServiceRoute } from './service-route.ts'
 
 export interface DoorOptions {
-  /** Of the gateway. */
+  /** The name of the gateway. */
   readonly name: string
   readonly bodyBytesMax: number
   readonly proxyHops: number

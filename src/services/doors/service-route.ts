@@ -1,6 +1,6 @@
 /**
- * A service route: the procedures of a service that a gateway opens to clients without Holdfast. A door is one protocol
- * by which they come in. What no route names cannot be called and appears in no description.
+ * A service route: the procedures that a gateway exposes to clients without Holdfast. The option `doors` lists its protocols.
+ * A procedure that no route names cannot be called, and appears in no API description.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'

@@ -15,7 +15,7 @@ import { releasePicker } from '../rollout/release-picker.ts'
 import type { CallerNode } from '../rollout/split-follower.ts'
 
 export interface EndpointPool extends Pick<Picker, 'update' | 'pick'> {
-  /** The endpoint that this `Cookie` header names, if it is listed and well and runs the release of this user. */
+  /** The endpoint that this `Cookie` header names, if it is listed, healthy and runs this user's release. */
   pinned(cookies: string | undefined, user: string): Choice | undefined
   /** Resolves when it is known which release gets which users. */
   ready(): Promise<void>

@@ -10,7 +10,7 @@ export interface Origin {
   /** The IP address of the client. */
   readonly address: string
   readonly isSecure: boolean
-  /** Of the gateway's span. Without it, the client's own context goes on. */
+  /** The context of the gateway's span. Without it, the client's own context is forwarded. */
   readonly trace?: TraceHeaders
 }
 

@@ -1,8 +1,8 @@
 /**
- * The reverse proxy of one route: it chooses an endpoint for each request, and decides when another one gets it too.
+ * The reverse proxy of one route. It chooses an endpoint for each request, and decides on retries.
  *
- * A request that has not left may always go elsewhere. One that has left goes again only if it is safe to repeat. Then a
- * silent endpoint is not given up, since it may only be slow: a second attempt runs beside it, and the first response wins.
+ * A request that was not sent can always go to another endpoint. One that was sent is retried only if it is safe to repeat. A
+ * silent endpoint may only be slow, so such a retry is hedged: both attempts run, and the first response wins.
  */
 
 import type { Observer } from '../../observability/observer.ts'
@@ -32,7 +32,7 @@ export interface ReverseProxyOptions {
   readonly pool: EndpointPool
   readonly upstream?: HttpUpstream | undefined
   readonly namespace?: string | undefined
-  /** Until the response begins. Each attempt has an equal part of it to itself. */
+  /** The time until the response begins. It is divided into one equal slice for each attempt. */
   readonly timeoutMs: number
   /** How many endpoints may get one request. Connections that fail do not count. */
   readonly attemptsMax: number
@@ -62,7 +62,7 @@ interface Attempt {
   readonly choice: Choice
   readonly forwarded: Forwarded
   readonly beganMs: number
-  /** It has used up its part of the time. */
+  /** It has used up its slice of the timeout. */
   isLate: boolean
 }
 
@@ -82,7 +82,7 @@ export function reverseProxy(
   const shared: Shared = {
     ...options,
     deadlines: createDeadlines(runtime.clock, runtime.timers, { keepsAlive: true, areFixed: true }),
-    // An endpoint that dies fails all that it has at once, so the burst is large.
+    // The burst is large, because a crashed endpoint fails all its requests at once.
     budget: retryBudget(runtime, { ratio: 0.5, minPerSecond: 10, burstMax: 4_096 }),
   }
   return (exchange, origin) => new ProxiedRequest(shared, exchange, origin).begin()
@@ -92,10 +92,10 @@ class ProxiedRequest implements Deadline {
   readonly #shared: Shared
   readonly #exchange: HttpExchange
   readonly #origin: Origin
-  /** Those under way. Once a response has begun, only its own. */
+  /** The attempts in flight. Once a response has begun, only its attempt remains. */
   #attempts: readonly Attempt[] = []
   readonly #tried: string[] = []
-  /** Attempts that have left and are over: each may have been applied. */
+  /** The number of attempts that were sent and have ended. Each may have been applied. */
   #lost = 0
   /** Those of them that ended with 421 or a status in `retryStatuses`. */
   #declined = 0
@@ -127,7 +127,7 @@ class ProxiedRequest implements Deadline {
     else this.#send(choice, nowMs, isSticky && pinned === undefined)
   }
 
-  /** One part of the time is over, and no response has begun. */
+  /** Called when a slice of the timeout has passed and no response has begun. */
   reached(): void {
     const { attemptsMax, timeoutMs, runtime } = this.#shared
     const { isComplete } = this.#exchange
@@ -186,9 +186,9 @@ class ProxiedRequest implements Deadline {
     const { method } = this.#exchange
     const sent = this.#sentCount()
     if (sent > this.#declined && !idempotent && !safeMethods.has(method)) return false
-    // A session is in its endpoint: it moves when that fails, not when it is slow.
+    // A sticky session moves only when its endpoint fails, not when it is slow.
     if (isSticky && sent > this.#lost) return false
-    // The same endpoint again only if its connection broke: that may have been an old one of the pool.
+    // Retry the same endpoint only after a broken connection, which may have been a stale one from the pool.
     const isFirst = this.#tried.length === 1 && this.#attempts.length === 0
     const choice = this.#nextChoice((sent > 0 || wasRefused) && isFirst)
     if (choice !== undefined) this.#retry(choice)
@@ -275,7 +275,7 @@ class ProxiedRequest implements Deadline {
     for (const attempt of this.#attempts) if (attempt !== except) this.#drop(attempt)
   }
 
-  /** With this status if the request has left. Otherwise it was not applied, whatever went wrong. */
+  /** Responds with this status if the request was sent. Otherwise it responds with 503, `not-applied`. */
   #giveUp(status: number, code: string, cause: unknown, attempts: readonly Attempt[] = []): void {
     this.#stop()
     const failure =

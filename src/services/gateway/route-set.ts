@@ -21,7 +21,7 @@ import { loosePath, routeTable } from './route-table.ts'
 export interface Backend {
   readonly pool: EndpointPool
   readonly upstream?: HttpUpstream | undefined
-  /** Of the gateway's node, as a header value. */
+  /** The namespace of the gateway's node, encoded as a header value. */
   readonly namespace?: string
 }
 

@@ -1,9 +1,9 @@
 /**
- * HalfSipHash-2-4 with 64 bits of output: a keyed hash made of 32-bit steps, which JavaScript does fast. Who does not know
- * the key cannot choose inputs that fall together. (J.-P. Aumasson, D. J. Bernstein, "SipHash: a fast short-input PRF", 2012;
+ * HalfSipHash-2-4 with 64 bits of output: a keyed hash made of 32-bit operations, which are fast in JavaScript. An attacker
+ * without the key cannot choose colliding inputs. (J.-P. Aumasson, D. J. Bernstein, "SipHash: a fast short-input PRF", 2012;
  * the half-width variant is in the authors' reference code.)
  *
- * Placements depend on it: the same text and key must give the same number in every version and on every machine.
+ * Placements depend on it, so the same text and key must give the same hash in every version and on every machine.
  */
 
 /** 64 bits as two numbers from 0 to 2^32 − 1. */
@@ -65,7 +65,7 @@ const bufferBytes = 512
 /** `holdfast`, read as two words. */
 const plainKey: Hash64 = { high: 0x74736166, low: 0x646c6f68 }
 
-/** @param seed any text; the same in all processes that must agree. Absent: one that everybody knows. */
+/** @param seed any text, the same in all processes that must agree. Without it, a public key is used. */
 export function textHash(seed?: string): TextHash {
   const encoder = new TextEncoder()
   const buffer = new Uint8Array(bufferBytes)
@@ -80,7 +80,10 @@ export function textHash(seed?: string): TextHash {
   return keyed(seed === undefined ? plainKey : keyed(plainKey)(seed))
 }
 
-/** Most keys are ASCII, which is its own UTF-8. @returns the length; `undefined`: it is not, or too long. */
+/**
+ * A fast path for ASCII keys.
+ * @returns the length, or `undefined` if the text is not ASCII or too long.
+ */
 function plainBytes(text: string, buffer: Uint8Array): number | undefined {
   const { length } = text
   if (length > buffer.length) return undefined

@@ -1,5 +1,5 @@
 /**
- * What all ways to place keys on nodes share: the nodes with their weights, and the checks of what users give.
+ * The types and argument checks that all consistent hashing algorithms share.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import {
@@ -62,7 +62,7 @@ export function nodesOf(subject: string, options: HashNodes): readonly WeightedN
   return weighted.map(([name, weight]) => ({ name, weight }))
 }
 
-/** So that no answer depends on the order in which somebody listed them. */
+/** Makes placements independent of the order in which the nodes were listed. */
 export function sortedByName(nodes: readonly WeightedNode[]): readonly WeightedNode[] {
   return nodes.toSorted((one, other) => (one.name < other.name ? -1 : 1))
 }
@@ -71,13 +71,13 @@ export function requireKey(key: string): void {
   requireText('key', key, 10_000)
 }
 
-/** @returns how many there can be. */
+/** @returns `count`, capped at the number of nodes. */
 export function requireCount(count: number, nodes: readonly unknown[]): number {
   requireInteger('count', count, 1, nodesMax)
   return Math.min(count, nodes.length)
 }
 
-/** The first `count` different ones of a line that may repeat itself. */
+/** The first `count` distinct items. */
 export function distinct<Item>(line: Iterable<Item>, count: number): readonly Item[] {
   const found = new Set<Item>()
   for (const item of line) {

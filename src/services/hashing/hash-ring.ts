@@ -63,11 +63,11 @@ export function hashRing(options: HashRingOptions): HashPlacement {
 export interface Ring {
   /** The index of the node that owns the position, from 0 to 2^32 − 1. */
   at(position: number): number
-  /** The owner and those after it, once around; most come often. */
+  /** The owner of each point from this position on, once around the ring. Nodes repeat. */
   from(position: number): Iterable<number>
 }
 
-/** Of a node of weight 1. More of them: shares are more even, and the ring is slower to build. */
+/** The virtual nodes for a weight of 1. More give more even shares, but take longer to build. */
 const pointsPerNode = 160
 /** A point is its position, then the index of its node, in one number: typed arrays sort those fast. */
 const indexSpan = 65_536
@@ -140,7 +140,7 @@ function boundedOwners(ring: Ring, nodes: readonly WeightedNode[], loadMax: numb
   return owners
 }
 
-/** The bits from back to front: neighbours are far apart in time, so that no node is filled from one side. */
+/** Bit reversal spreads consecutive assignments around the ring, so that no node fills up from one side. */
 function mirrored(turn: number): number {
   let slot = 0
   for (let bit = 0; bit < slotBits; bit++) slot |= ((turn >>> bit) & 1) << (slotBits - 1 - bit)

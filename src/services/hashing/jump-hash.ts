@@ -30,7 +30,7 @@ export function jumpHash(options: HashNodes): HashPlacement {
   const buckets = nodes.flatMap(({ name, weight }) => Array.from({ length: weight }, () => name))
   const at = (key: string): string => buckets[jumpBucket(hash(key), buckets.length)] ?? ''
 
-  /** The next in line are owners of other keys; the list itself is for the unlucky last ones. */
+  /** Further nodes come from derived keys. The plain list supplies any that those miss. */
   function* line(key: string): Generator<string> {
     yield at(key)
     for (let next = 1; next <= 4 * nodes.length; next++) yield at(`${key}#${next}`)

@@ -61,7 +61,7 @@ function orderOf({ name, weight }: WeightedNode, hash: TextHash): PlaceOrder {
   return { offset: high % placesCount, skip: (low % (placesCount - 1)) + 1, weight }
 }
 
-/** @returns the index of the node at each place. Who weighs less sits out some turns. */
+/** @returns the index of the node in each slot. A node with less weight skips some rounds. */
 export function maglevTable(orders: readonly PlaceOrder[], places: number): Int32Array {
   const table = new Int32Array(places).fill(-1)
   const next = orders.map(({ offset }) => offset)

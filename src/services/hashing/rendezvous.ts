@@ -23,7 +23,7 @@ export function rendezvous(options: HashNodes): HashPlacement {
   const drawn = nodes.map(({ name, weight }) => ({ name, weight, own: hash(name) }))
   const isEven = nodes.every(({ weight }) => weight === nodes[0]?.weight)
 
-  /** The lowest wins: the time until something happens that happens `weight` times as often. */
+  /** The lowest cost wins. With weights, it is an exponential variate with rate `weight`. */
   function costOf(key: Hash64, { own, weight }: (typeof drawn)[number]): number {
     const draw = mixed(key, own)
     return isEven ? -draw : -Math.log((draw + 0.5) / 2 ** 32) / weight
@@ -51,7 +51,7 @@ export function rendezvous(options: HashNodes): HashPlacement {
   }
 }
 
-/** MurmurHash3's finish over both halves: 0 to 2^32 − 1. */
+/** MurmurHash3's finalizer over both halves: 0 to 2^32 − 1. */
 function mixed(key: Hash64, node: Hash64): number {
   return finished(finished(key.high ^ node.high) ^ key.low ^ node.low) >>> 0
 }

@@ -1,5 +1,5 @@
 /**
- * Active health checks: asks one endpoint again and again whether it can serve, so that no user's call has to find out.
+ * Active health checks probe an endpoint periodically, so that a failure is found before a user's call meets it.
  */
 import { errorText } from '../../errors/describe-error.ts'
 import { timeoutExecutor } from '../../resilience/timeout.ts'
@@ -11,18 +11,18 @@ import type { Endpoint } from '../endpoint.ts'
 export interface ActiveChecks {
   /** Asks in the endpoint's own protocol. The check fails if this rejects, gives `false` or takes too long. */
   probe(endpoint: Endpoint, signal: AbortSignal): Promise<unknown>
-  /** The pause between two checks of one endpoint, a fifth more or less. */
+  /** The pause between two checks of one endpoint, with 20% of jitter. */
   readonly everyMs: number
   /** Default: `everyMs`, and at least a second. */
   readonly timeoutMs?: number | undefined
 }
 
-/** So many equal results in a row change the verdict, either way. */
+/** This many consecutive results change the state, in either direction. */
 const inARow = 2
 
 /**
  * Checks until the signal aborts. The endpoint counts as healthy at first. Never rejects.
- * @param changed gets the last failure, or `undefined` when the endpoint is healthy again.
+ * @param onChange gets the last failure, or `undefined` when the endpoint is healthy again.
  */
 export async function checkEndpoint(
   runtime: Pick<Runtime, 'clock' | 'random' | 'timers'>,

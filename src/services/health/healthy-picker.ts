@@ -1,8 +1,8 @@
 /**
- * Endpoint health around any balancer: the one place that knows which endpoints get calls. Failed calls eject an endpoint,
- * failed checks make it unhealthy, and a new or recovered one starts slowly. Clients and the gateway both use it.
+ * Adds endpoint health to any balancer, for clients and the gateway. Failed calls eject an endpoint, failed checks make it
+ * unhealthy, and a new or recovered one gets a slow start.
  *
- * Not promised: that processes agree. Each goes by what it has seen itself.
+ * Each process decides from its own observations, so processes can disagree.
  */
 import type { Observer } from '../../observability/observer.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -17,7 +17,7 @@ export interface HealthyPickerOptions {
   readonly observer: Pick<Observer, 'event'>
   /** For events. */
   readonly service: string
-  /** Default: none, and only calls tell. */
+  /** Default: none, so only the results of calls count. */
   readonly checks?: ActiveChecks | undefined
   /** Default 0: a new endpoint gets its whole share at once. */
   readonly slowStartMs?: number | undefined
@@ -30,7 +30,7 @@ export interface HealthyPickerOptions {
 
 export type EndpointState = 'healthy' | 'warming' | 'ejected' | 'unhealthy'
 
-/** If nobody is usable it still picks somebody: `stateOf` tells a caller that would rather fail at once. */
+/** It picks an endpoint even if none is usable. A caller that prefers to fail fast can check `stateOf`. */
 export interface HealthyPicker extends Picker {
   /** `undefined`: not listed, or drained. */
   stateOf(id: string): EndpointState | undefined
@@ -46,7 +46,7 @@ interface Known extends Ejection {
   checking?: AbortController
 }
 
-/** If more fail their calls, the fault is elsewhere. It is checked as it would be after the ejection. */
+/** An ejection must not take the excluded share above this. If more endpoints fail, the fault is probably elsewhere. */
 const ejectedShareMax = 0.5
 
 export function healthyPicker(picker: Picker, options: HealthyPickerOptions): HealthyPicker {
@@ -112,7 +112,7 @@ export function healthyPicker(picker: Picker, options: HealthyPickerOptions): He
 
   function report(id: string, result: CallResult): void {
     const own = known.get(id)
-    // Calls that were under way say nothing new.
+    // Ignore calls that were already in flight when the endpoint was excluded.
     if (own === undefined || out.has(id)) return
     if (result === 'succeeded') succeeded(own, clock)
     else if (result === 'failed') failed(own)
@@ -120,7 +120,7 @@ export function healthyPicker(picker: Picker, options: HealthyPickerOptions): He
 
   function added(endpoint: Endpoint): Known {
     const own: Known = { ...neverEjected(), endpoint, isUnhealthy: false }
-    // The first list is new to this process only.
+    // Endpoints of the first list are new only to this process, so they get no slow start.
     if (known.size > 0) ramp.begin(endpoint)
     if (checks === undefined || isClosed) return own
     own.checking = new AbortController()
@@ -158,7 +158,7 @@ export function healthyPicker(picker: Picker, options: HealthyPickerOptions): He
     checkPanic()
   }
 
-  /** `undefined` if nobody else is left. */
+  /** @returns `undefined` if only avoided endpoints are left. */
   function pickOutside(avoided: ReadonlySet<string>, key: string | undefined): Choice | undefined {
     const choice = picker.pick(avoided, key)
     if (choice === undefined || !avoided.has(choice.endpoint.id)) return choice

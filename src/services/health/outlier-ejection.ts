@@ -1,13 +1,13 @@
 /**
- * Outlier ejection: an endpoint that fails several calls in a row gets none for a while, and then one to show that it is
- * well. These are the rules for one endpoint. (Envoy, "Outlier detection".)
+ * Outlier ejection for one endpoint. After several consecutive failures it gets no calls for a while, and then one trial call.
+ * (Envoy, "Outlier detection".)
  */
 import type { Clock } from '../../runtime/clock.ts'
 
 export interface Ejection {
-  /** In a row. */
+  /** Consecutive failures. */
   failures: number
-  /** In a row, with no healthy time between them that was as long as the last. */
+  /** Consecutive ejections. It resets once the endpoint has been back for longer than its last ejection. */
   ejections: number
   /** When it may come back, or came back. Monotonic. */
   untilMs: number
@@ -22,7 +22,7 @@ export function neverEjected(): Ejection {
   return { failures: 0, ejections: 0, untilMs: 0, forMs: 0 }
 }
 
-/** @param chance uniform in [0, 1), so that clients do not come back together. */
+/** @param jitter uniform in [0, 1), so that clients do not return together. */
 export function eject(own: Ejection, nowMs: number, chance: number): void {
   own.forMs = Math.round(Math.min(longestMs, firstMs * 2 ** own.ejections) * (1 + 0.2 * chance))
   own.ejections += 1

@@ -17,10 +17,13 @@ export interface SlowStart {
 }
 
 const shareMin = 0.1
-/** What it did not use is saved up to here, since random balancers do not come at even intervals. */
+/** Unused credit accumulates up to this, because random balancers pick at uneven intervals. */
 const creditMax = 4
 
-/** @param durationMs 0: nobody is held back. A pick costs a look at each endpoint that is warming up. */
+/**
+ * Each pick scans the endpoints that are warming up.
+ * @param durationMs 0 disables slow start.
+ */
 export function slowStart(clock: Clock, durationMs: number): SlowStart {
   const warming = new Map<string, { sinceMs: number; weight: number; credit: number }>()
   return {

@@ -14,7 +14,7 @@ export interface Caller {
 type Cookie = readonly [name: string, value: string]
 
 const loginCookie = /sess|sid(?![a-z])|auth(?!or)|token|jwt|login|identity/i
-/** Of CSRF protection, analytics, load balancers and our own sticky sessions. They change between retries. */
+/** Cookies of CSRF protection, analytics, load balancers and our own sticky sessions. They change between retries. */
 const volatileCookie =
   /[cx]srf|^(?:_(?:ga|gid|gat|gcl|fb[pc]|hj|uet|cl[cs]k|pk_|dd_|cf|_cf|_utm|_hs|_stripe)|ajs_|amp_|mp_|ph_|cf_|intercom-|aws-?(?:[ae]lb|waf)|holdfast-[\da-f]{8}$)/i
 /** Versions 4 and 7. Others can be derived from data that two callers have in common. */

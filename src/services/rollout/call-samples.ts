@@ -20,7 +20,7 @@ export interface Samples {
 const space = 'rollout-calls'
 const firstBucketMs = 0.1
 const bucketsPerDoubling = 8
-/** Of more callers than this, so many are the sample: their keys are random. */
+/** With more callers, only this many are read. Their keys are random, so that is a fair sample. */
 const callersMax = 1_000
 /** After the last write of a caller. */
 const retainMs = 86_400_000

@@ -1,9 +1,9 @@
 /**
- * Canary analysis: decides from two samples whether a release goes on, goes back or waits. Pure.
+ * Canary analysis: a pure function that decides from two samples whether a release advances, rolls back or waits.
  *
- * Two errors in a hundred calls against one prove nothing. So the user's rule is asked about the ends of confidence
- * intervals: a release goes back if it fails with all doubt in its favour, and goes on if it passes with all doubt against
- * it. Errors have the Wilson score interval; the p99 has that of its rank, which assumes no distribution.
+ * Small differences in small samples prove nothing, so the user's rule is applied to the ends of confidence intervals. A
+ * release rolls back if it fails even with the optimistic estimate, and advances if it passes even with the pessimistic one.
+ * The error rate uses the Wilson score interval. The p99 uses the interval of its rank, which assumes no distribution.
  */
 import { quantileMs, type Sample, type Samples } from './call-samples.ts'
 
@@ -24,12 +24,12 @@ export interface AnalysisRules {
 
 export type Verdict = 'passed' | 'failed' | 'too-few-calls' | 'too-early' | 'inconclusive'
 
-/** In standard deviations. The one for failing is wide, since it is tried at every look. */
+/** In standard deviations. The interval for failing is wider, because it is tested on every poll. */
 const doubtToFail = 2.6
 const doubtToPass = 1.645
 const callsToFail = 20
 const manyCalls = 1_000_000_000
-/** A rule without any tolerance never passes against the doubt. With this many calls the plain figures may pass it. */
+/** A rule without tolerance never passes the pessimistic estimate. From this many calls on, the measured values are used. */
 const callsBeyondDoubt = 50_000
 
 export function analyse(
@@ -51,7 +51,7 @@ export function analyse(
   return passes(calls < callsBeyondDoubt ? doubtToPass : 0) ? 'passed' : 'inconclusive'
 }
 
-/** @param doubt so many standard deviations worse than measured; below 0, better. */
+/** @param z how many standard deviations worse than measured the estimate is. A negative value makes it better. */
 export function healthOf(sample: Sample, doubt = 0): Health {
   const { calls } = sample
   // Servers report failures of one-way calls, maybe before the callers have reported those calls.

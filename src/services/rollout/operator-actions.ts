@@ -13,7 +13,10 @@ export type RolloutAction = { readonly name: string; readonly id: string } & (
   | { readonly action: 'begin'; readonly release: string }
 )
 
-/** @param asked comes from outside, unchecked. @throws a refusal if nothing was changed. */
+/**
+ * @param input is untrusted.
+ * @throws a refusal if nothing was changed.
+ */
 export async function operateRollout(node: HoldfastNode, asked: RolloutAction): Promise<void> {
   requireObject('the request', asked)
   requireOneOf('action', asked.action, ['begin', 'hold', 'resume', 'promote', 'roll-back'])

@@ -12,7 +12,7 @@ import { type CallerNode, followSplit } from './split-follower.ts'
 import type { Split } from './traffic-split.ts'
 
 export interface ReleasePicker extends Omit<HealthyPicker, 'report'> {
-  /** There while the split is read for the first time, half a second at most. Until then a new caller picks nobody. */
+  /** Set during the first read of the split, for at most half a second. Meanwhile `pick` returns nothing. */
   readonly reading: Promise<void> | undefined
   /** For sticky sessions: this very endpoint, if it is usable and runs the release of this user. */
   pickAgain(endpoint: Endpoint, key: string | undefined): Choice | undefined
@@ -20,7 +20,7 @@ export interface ReleasePicker extends Omit<HealthyPicker, 'report'> {
 
 const firstReadMs = 500
 
-/** The key of a pick names the user. Calls without one are divided by chance. */
+/** The key of a pick identifies the user. Calls without a key are split at random. */
 export function releasePicker(
   node: CallerNode,
   service: string,

@@ -1,6 +1,6 @@
 /**
- * The controller of a rollout: the owner of its decision. It keeps the traffic split as the decision says, reads the
- * measurements, and stores each move before callers hear of it.
+ * The controller of a rollout, which owns its decision record. It keeps the traffic split in line with that record, reads the
+ * measurements, and stores each transition before callers see it.
  */
 import type { End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -23,9 +23,9 @@ export interface ControllerOptions {
   readonly records: RecordStore
   readonly service: string
   readonly rules: AnalysisRules
-  /** Those that take calls, the one with the most processes first. */
+  /** The releases that take calls, the one with the most processes first. */
   releases(): readonly string[]
-  /** Is the rollout to be left to another process? */
+  /** Whether the rollout should be handed over to another process. */
   isLeaving(): boolean
 }
 
@@ -53,7 +53,7 @@ function waitReports({ node, service, rules }: ControllerOptions) {
   }
 }
 
-/** Until the rollout has ended or is handed over. What it throws leaves the rollout to the next owner. */
+/** Runs until the rollout has ended or is handed over. If it throws, the next owner continues. */
 export async function controlRollout(
   options: ControllerOptions,
   own: Ownership<RolloutState, End>,

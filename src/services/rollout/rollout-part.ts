@@ -1,5 +1,5 @@
 /**
- * A rollout as a part of its node: the five verbs, its kind of decision, and what the console sees and asks.
+ * A rollout as a part of its node: its five methods, its kind of decision, and its snapshot and requests for the console.
  */
 
 import { KeyReusedError, OutcomeUnknownError } from '../../errors.ts'

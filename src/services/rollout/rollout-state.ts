@@ -24,9 +24,9 @@ export interface RolloutState {
   /** As they were defined when it began. Blue-green begins with 0, to measure the present release. */
   readonly percents: readonly number[]
   readonly step: number
-  /** Of this step, since the first call of the canary and while some process watched. */
+  /** The time in this step since the canary's first call, counted only while a controller was running. */
   readonly elapsedMs: number
-  /** An operator keeps it from going on. It still goes back by itself. */
+  /** An operator has stopped it from advancing. It can still roll back. */
   readonly isHeld: boolean
   /** Why it is still at this step. */
   readonly waiting: Exclude<Verdict, 'failed'> | 'no-process'
@@ -43,7 +43,7 @@ export type OperatorRequest =
 export interface Look {
   readonly samples: Samples
   readonly passedMs: number
-  /** Does a process of the new release take calls? */
+  /** Whether a process of the new release takes calls. */
   readonly isListed: boolean
   readonly requests: readonly OperatorRequest[]
 }

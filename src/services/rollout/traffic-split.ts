@@ -63,8 +63,8 @@ export async function writeSplit(
 }
 
 /**
- * Gives all users to one release, once the rollout is decided. Anybody may do it, and repeat it. It writes even if there is
- * nothing to change: the new version refuses the write of a former owner that is still on its way.
+ * Gives all users to one release, once the rollout is decided. Any process may call it, repeatedly. It writes even if nothing
+ * changes, because the new version fences off a former owner's write that is still in flight.
  */
 export async function endCanary(
   records: RecordStore,

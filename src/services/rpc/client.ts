@@ -1,6 +1,6 @@
 /**
- * The calling side: an object with a method for each procedure. A call ends by its deadline, with an
- * answer or with an error that says whether it can have happened.
+ * The RPC client: an object with a method for each procedure. A call ends by its deadline, with a response or with an error
+ * that says whether it may have been applied.
  */
 
 import { ClosedError, DeadlineExceededError, outcomeOf } from '../../errors.ts'
@@ -30,20 +30,20 @@ import { remainingMsOf } from './signal-deadline.ts'
 export interface CallOptions {
   /** 1 to 3_600_000. Default: the client's. */
   readonly timeoutMs?: number
-  /** Ends the wait. That of a call which is being served also knows how much time is left. */
+  /** Cancels the call. A handler's signal also passes on its deadline. */
   readonly signal?: AbortSignal
-  /** Small facts beside the input, at most 8 KiB as JSON. */
+  /** Metadata, at most 8 KiB as JSON. */
   readonly headers?: Headers
   /**
-   * 1 to 80 characters, the same for every attempt: handlers get it as `call.id`. Default: one of our own. A process that
-   * has answered it may give that answer again, but nobody promises it: use `idempotency` with this id for that.
+   * 1 to 80 characters, the same for every attempt. Handlers get it as `call.id`. Default: a generated id. A server may return
+   * a cached response for it, but only `idempotency` with this id guarantees that.
    */
   readonly id?: string
   /** For balancers that keep equal keys together. */
   readonly key?: string
-  /** Goes before all that are not, in the server's queue. */
+  /** Puts the call ahead of ordinary calls in the server's queue. */
   readonly urgent?: boolean
-  /** Of an ordered call, in the queue of its key. */
+  /** The position of an ordered call in the queue of its key. */
   readonly queuePlace?: QueuePlace
 }
 
@@ -53,7 +53,7 @@ export type RpcClient<P extends Procedures> = {
     options?: CallOptions,
   ) => Promise<OutputOf<P[Name]>>
 } & {
-  /** Ends all calls under way: `unknown` for those that had left. */
+  /** Ends all calls in flight. Those already sent have the outcome `unknown`. */
   close(): void
   [Symbol.asyncDispose](): Promise<void>
 }
@@ -82,7 +82,7 @@ export interface RpcClientOptions {
   readonly keepalive?: Partial<Keepalive>
   /** 1 to 600_000, default 2_000. */
   readonly connectTimeoutMs?: number
-  /** The rest after a failed connection: doubles up to `capMs`, half of it random. */
+  /** The backoff after a failed connection. It doubles up to `capMs`, with equal jitter. */
   readonly reconnect?: { readonly baseMs: number; readonly capMs: number }
   /** Between half of this age and all of it a connection is replaced. 0 (default): never. */
   readonly connectionAgeMaxMs?: number
@@ -91,9 +91,9 @@ export interface RpcClientOptions {
 export interface ClientLimits {
   /** Calls under way to one endpoint. 1 to 1_000_000, default 10_000; then `LimitExceededError`. */
   readonly callsMax?: number
-  /** One answer. 1_024 to 256 MiB, default 4 MiB. */
+  /** The size of one response. 1_024 to 256 MiB, default 4 MiB. */
   readonly messageBytesMax?: number
-  /** Requests that wait to leave to one endpoint. Default 16 MiB; then `LimitExceededError`. */
+  /** The bytes of unsent requests for one endpoint. Default 16 MiB; then `LimitExceededError`. */
   readonly sendBytesMax?: number
 }
 

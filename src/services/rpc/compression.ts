@@ -77,7 +77,7 @@ export function compressing(
       if (plain.length < compression.sizeBytesMin || plain.length > messageBytesMax) return plain
       const packed = compression.compress(plain)
       if (packed.length + 1 >= plain.length) return plain
-      // An honest message that shrinks like a bomb is padded with zeros.
+      // Pad a highly compressible message with zeros, so that it does not look like a decompression bomb.
       const padded = new Uint8Array(Math.max(packed.length, Math.ceil(plain.length / expansionMax)))
       padded.set(packed)
       return withFormat(payloadFormat.gzip, padded)

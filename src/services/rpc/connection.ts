@@ -1,7 +1,6 @@
 /**
- * One connection between two RPC peers, the same for both sides: the hello, whole messages in and out,
- * the window of large messages, and a pulse that finds out when the other side is gone without a word.
- * It knows nothing of calls; client session and server session give the messages their meaning.
+ * One connection between two RPC peers, the same on both sides. It handles the handshake (`hello`), whole messages, flow
+ * control of large messages, and keepalive pings. It knows nothing of calls, which belong to the client and server sessions.
  */
 import { type HoldfastError, isHoldfastError, UnavailableError } from '../../errors.ts'
 import type { ByteStream } from '../../runtime/network.ts'
@@ -37,32 +36,32 @@ export interface ConnectionOptions {
 }
 
 export interface Keepalive {
-  /** Nothing heard for so long: ask. 100 to 3_600_000. */
+  /** A ping is sent after this long without a frame. 100 to 3_600_000. */
   readonly intervalMs: number
-  /** Asked, and still nothing for so long: the connection is dead. 100 to 3_600_000. */
+  /** The connection is closed if no frame follows a ping within this time. 100 to 3_600_000. */
   readonly timeoutMs: number
 }
 
 export interface ConnectionEvents {
-  /** Both hellos are through: messages may be sent. Called once. */
+  /** Called once, when the handshake is complete and messages may be sent. */
   opened(peer: Hello): void
   message(kind: number, id: number, body: Uint8Array): void
   /** A frame of a call's streams, or of its confirmation. */
   streamed(kind: number, id: number, body: Uint8Array): void
   cancelled(id: number): void
   goneAway(lastId: number): void
-  /** Over, once, whoever ended it. Nothing else is called afterwards. */
+  /** Called once, whichever side closed the connection. No other event follows. */
   closed(error: HoldfastError): void
 }
 
 export interface RpcConnection {
   readonly remote: string
-  /** @throws nothing: after the end, messages are dropped in state `waiting`. */
+  /** Never throws. After the connection has closed, messages are dropped and stay in the state `waiting`. */
   send(kind: number, id: number, body: Uint8Array): Outgoing
   withdraw(message: Outgoing): boolean
   readonly waitingBytes: number
   readonly streamBytes: number
-  /** Messages that have come in part. */
+  /** The number of partly received messages. */
   readonly assembling: number
   /** Sends what waits, then ends. */
   finish(): void
@@ -98,7 +97,7 @@ export function rpcConnection(
   let peer: Hello | undefined
   let over = false
   let receivedMs = clock.monotonicMs()
-  /** Of the last whole frame: single bytes keep no connection alive. */
+  /** Only complete frames count, so single bytes cannot keep a connection alive. */
   let heardMs = receivedMs
   let progressSeenMs = receivedMs
   let pingedMs: number | undefined
@@ -123,7 +122,7 @@ export function rpcConnection(
     events.closed(error)
   }
 
-  /** Looks at the clock, because a busy event loop delays timers: late is not dead. */
+  /** Checks the clock, because a busy event loop delays timers. */
   function beat(): void {
     if (over) return
     const { intervalMs, timeoutMs } = options.keepalive
@@ -177,7 +176,7 @@ export function rpcConnection(
         events.cancelled(id)
         break
       case frameKind.ping:
-        // One answer serves all questions that came before it left.
+        // One unsent pong answers all pings so far.
         if (pong?.state !== 'waiting') pong = writer.send(frameKind.pong, 0, noBytes)
         break
       case frameKind.pong:

@@ -16,7 +16,7 @@ const codeLengthMax = 128
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()
 
-/** `vouched`: the outcome of the error holds for the whole call. */
+/** @param isOutcomeTrusted the outcome of the error holds for the whole call. */
 export function encodeError(error: unknown, vouched: boolean): Uint8Array {
   return encoder.encode(
     JSON.stringify(
@@ -49,7 +49,7 @@ function describe(error: unknown, vouched: boolean): Record<string, unknown> {
   return { code, outcome, ...(inner !== outcome && { inner }), ...words }
 }
 
-/** The words of version 0.1, which is still read. */
+/** The error codes of version 0.1, which are still accepted. */
 const oldCodes: Readonly<Record<string, string>> = {
   overloaded: 'limit-exceeded',
   unimplemented: 'capability-missing',
@@ -57,7 +57,7 @@ const oldCodes: Readonly<Record<string, string>> = {
   'store-busy': 'busy',
 }
 
-/** Never throws: bytes that are no failure are an unknown failure. */
+/** Never throws. Malformed bytes become an error with an unknown outcome. */
 export function decodeError(bytes: Uint8Array): HoldfastError {
   const fields = parse(bytes)
   const code = typeof fields.code === 'string' ? fields.code : 'outcome-unknown'

@@ -1,4 +1,4 @@
-/** A payload on arrival: decoded, then held against its schema. Whatever comes is a stranger's. */
+/** Decodes an untrusted payload and validates it against its schema. */
 import { isHoldfastError, SchemaMismatchError } from '../../errors.ts'
 import { parseMaybeAsync, type Schema } from '../../ports/schema.ts'
 import type { Codec } from './codec.ts'

@@ -73,13 +73,13 @@ export interface RequestHead {
   readonly callId: string
   /** The caller chose the id on purpose: it is an idempotency key. */
   readonly keyed: boolean
-  /** Of `requestFlag`. */
+  /** A combination of `requestFlag` bits. */
   readonly flags: number
   readonly headers: Headers
 }
 
 export interface Request extends RequestHead {
-  /** Of an ordered call. */
+  /** Only an ordered call has one. */
   readonly key: string | undefined
   readonly payload: Uint8Array
 }
@@ -98,7 +98,10 @@ export function routeBytes(route: string): Uint8Array {
   return encoder.encode(route)
 }
 
-/** A header that is no text would cost all calls their connection. @throws {InvalidArgumentError} */
+/**
+ * A header that is not a string would make the server close the shared connection.
+ * @throws {InvalidArgumentError}
+ */
 export function requireHeaders(headers: Headers): void {
   requireOptions('headers', headers)
   for (const [name, text] of Object.entries(headers)) {
@@ -154,7 +157,7 @@ export function encodeRequest(parts: RequestParts, remainingMs: number): Uint8Ar
   return bytes
 }
 
-/** @throws {RpcProtocolError} cut short, or not what it says. */
+/** @throws {RpcProtocolError} the request is truncated or malformed. */
 export function decodeRequest(bytes: Uint8Array): Request {
   const routeEnd = fixedBytes + 1 + (bytes[fixedBytes] ?? 0)
   const idEnd = routeEnd + 1 + (bytes[routeEnd] ?? 0)

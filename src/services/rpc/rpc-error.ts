@@ -1,6 +1,5 @@
 /**
- * The errors that calls add to the common page. They cross the wire as code, outcome, message and
- * details, and never with a stack: where a server failed is the server's own business.
+ * The errors of RPC. They are sent as code, outcome, message and details. Stack traces stay on the server.
  */
 import {
   CancelledError,
@@ -27,7 +26,7 @@ import {
 /** The peer sent bytes that are not this protocol. The connection is closed. */
 export class RpcProtocolError extends OutcomeUnknownError {}
 
-/** No connection to the endpoint: the request never left. `details.retryAfterMs` may say when to try. */
+/** There is no connection to the endpoint, so the request was not sent. `details.retryAfterMs` may say when to retry. */
 export class EndpointUnreachableError extends UnavailableError {}
 
 /** The server refused before doing anything. `details.retryAfterMs` is its guess of a better time. */

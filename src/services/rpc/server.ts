@@ -1,6 +1,6 @@
 /**
- * The answering side. A request is admitted, checked against its schema, and given to its procedure with
- * the caller's remaining time; what nobody waits for any more is not begun, and what was begun is told.
+ * The RPC server. It admits a request, validates it, and passes it to its handler with the caller's remaining time. An
+ * abandoned call is not started or, if it is running, has its signal aborted.
  */
 
 import { errorFields } from '../../errors/describe-error.ts'
@@ -64,7 +64,7 @@ export interface RpcServer {
    * and closes. Take the endpoint out of discovery first, and nobody is refused.
    */
   drain(options: { readonly timeoutMs: number }): Promise<DrainResult>
-  /** Ends everything now. Callers under way learn `unknown`. */
+  /** Closes at once. Calls in flight have the outcome `unknown`. */
   close(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
 }
@@ -109,7 +109,7 @@ export interface ServerLimits {
   readonly messageBytesMax?: number
   /** Beyond it, new connections are closed at once. Default 10_000. */
   readonly connectionsMax?: number
-  /** Answers that wait for one slow reader. Default 16 MiB. */
+  /** The bytes of responses that may wait for one slow reader. Default 16 MiB. */
   readonly sendBytesMax?: number
 }
 
@@ -175,7 +175,7 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     const taken = group.queue.offer(call, (call.request.flags & requestFlag.urgent) !== 0)
     if (taken === 'refused') refuseOverloaded(call, group)
     if (taken !== 'queued') return
-    // Waiting, it must not keep alive the large buffer that it came in.
+    // Copy it, so that a queued call does not keep the large receive buffer alive.
     call.payload = call.payload.slice()
     // The call that makes room for it must not pass on its async context.
     call.resume = captureContinuation()
@@ -352,7 +352,7 @@ function sumOf(
   return [...groups].reduce((sum, group) => sum + number(group), 0)
 }
 
-/** What is served no more is served elsewhere, so the caller may try again. */
+/** A service that has stopped here may run elsewhere, so the caller may retry. */
 function notServed({ route, version }: Request, wasServed: boolean): HoldfastError {
   const message = `no ${route} in version ${version} is served here`
   return wasServed ? new UnavailableError(message) : new UnimplementedError(message)

@@ -143,7 +143,7 @@ export interface ClientOptions extends HealthOptions {
   readonly interceptors?: readonly Interceptor<CallOptions>[]
 }
 
-/** How long a call waits for somebody to appear before it is `unavailable`. */
+/** How long a call waits for an endpoint before it fails as `unavailable`. */
 const waitForReadyMs = 1_000
 const backoff = { baseMs: 20, capMs: 1_000, jitter: 'full' } as const
 
@@ -203,7 +203,10 @@ function requireAddresses(subject: string, addresses: readonly unknown[]): void 
   throw new InvalidArgumentError(`one of the endpoints ${subject} is ${shown}; expected host:port`)
 }
 
-/** Before the registry is opened, which a wrong call needs not. @throws {InvalidArgumentError} */
+/**
+ * Runs first, so that an invalid call does not open the registry.
+ * @throws {InvalidArgumentError}
+ */
 function requireCall(options: CallOptions | undefined): void {
   requireOptions('options of the call', options)
   if (options === undefined) return
@@ -311,14 +314,17 @@ function subsetSize(
   return undefined
 }
 
-/** Each process gets others. */
+/** The subset depends on the process name. */
 function someOf(found: EndpointSource, size: number, process: string): EndpointSource {
   return { ...found, ...subset(found, { size, clientId: process.slice(0, 200) }) }
 }
 
 interface FoundEndpoints extends EndpointSource {
   isFollowed(): boolean
-  /** Begins to follow the list. @throws as the registry does that cannot be opened. */
+  /**
+   * Starts following the list.
+   * @throws if the registry cannot be opened.
+   */
   follow(): Promise<void>
 }
 
@@ -337,7 +343,7 @@ function endpointsOf(
   const changes = subscribers()
   let following = false
 
-  /** Ends with the client; what fails meanwhile is begun anew by the next call. */
+  /** Runs until the client stops. After a failure, the next call restarts it. */
   async function followed(): Promise<void> {
     try {
       for await (const _ of endpoints.watch({ signal: over })) changes.notify()
@@ -349,7 +355,7 @@ function endpointsOf(
   }
 
   return {
-    // Who looks begins to follow, and a client that is only defined opens nothing.
+    // `current()` would start the watch, and a client that is only defined must open nothing.
     endpoints: () => (following ? endpoints.current() : []),
     subscribe: changes.add,
     recheck: () => (endpoints as Partial<EndpointSource>).recheck?.(),

@@ -1,6 +1,6 @@
 /**
- * Serves a service from a node, and registers it where callers find it. It leaves in the order that loses no call: out of
- * the registry first, then a moment for the news to spread, then it finishes what is in flight.
+ * Serves a service from a node and registers it. To lose no call on shutdown, it first deregisters, then waits for callers to
+ * notice, and then finishes the calls in flight.
  */
 
 import { InvalidArgumentError, type Refusal } from '../../errors.ts'
@@ -124,7 +124,7 @@ export interface ServeOptions<P extends Procedures = Procedures> {
   readonly stallMaxMs?: number
 }
 
-/** How long callers may go on calling who has left the registry: until they have heard of it. */
+/** How long callers may take to notice a deregistration. */
 const spreadMs = 200
 
 /**

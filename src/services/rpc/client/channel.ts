@@ -1,7 +1,6 @@
 /**
- * The way to one endpoint: connects when first asked, keeps the connection for all calls, replaces it
- * when it breaks, ages or the server says goodbye, and after a failure rests for a growing, random while
- * in which calls fail at once instead of queueing up against a wall.
+ * The channel to one endpoint. It connects on first use, shares the connection among all calls, and replaces it when it
+ * breaks, gets old or receives GOAWAY. After a failure it backs off with jitter (`resting`), and calls fail fast meanwhile.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import {
@@ -37,7 +36,7 @@ export interface Channel {
     signals: readonly AbortSignal[],
     streamPlan?: StreamPlan,
   ): Promise<Answer>
-  /** No new calls; the connection ends with the last call under way. */
+  /** Takes no new calls, and closes the connection after the last call in flight. */
   leave(): void
   close(): void
 }
@@ -48,7 +47,7 @@ export interface ChannelOptions extends ClientSessionOptions {
   readonly reconnect: { readonly baseMs: number; readonly capMs: number }
   /** Between half of this age and all of it a connection is replaced by a new one. 0: never. */
   readonly connectionAgeMaxMs: number
-  /** Nobody answered at the address. */
+  /** Called when a connection attempt has failed. */
   unreachable?(): void
 }
 
@@ -233,7 +232,7 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
     },
     leave() {
       left = true
-      // One that is still opening serves those who wait for it first.
+      // A session that is still opening first serves the calls that wait for it.
       if (session?.state === 'open') session.leave()
     },
     close() {

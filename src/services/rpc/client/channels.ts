@@ -1,6 +1,6 @@
 /**
- * One channel for each endpoint a client has used: made when a call first goes there, and let go when the
- * endpoint leaves the list, after the calls under way have ended.
+ * One channel for each endpoint that a client has used. It is created by the first call, and drained when the endpoint leaves
+ * the list.
  */
 import { ClosedError } from '../../../errors.ts'
 import type { Observer } from '../../../observability/observer.ts'
@@ -13,7 +13,10 @@ import { type Channel, type ChannelOptions, channel } from './channel.ts'
 export interface Channels {
   readonly pick: Picker['pick']
   channel(endpoint: Endpoint): Channel
-  /** Calls back after each change of the list. @returns unsubscribes. */
+  /**
+   * Calls back after each change of the list.
+   * @returns a function that unsubscribes.
+   */
   subscribe(changed: () => void): () => void
   describe(): unknown
   close(): void
@@ -31,7 +34,7 @@ const shownMax = 100
 export function channels(runtime: Runtime, options: ChannelsOptions): Channels {
   const { source, balancer } = options
   const current = new Map<string, Channel>()
-  /** Let go, with calls still under way. */
+  /** Channels of removed endpoints that still have calls in flight. */
   const leaving = new Set<Channel>()
   const changes = subscribers()
   let closed = false

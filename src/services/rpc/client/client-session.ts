@@ -1,6 +1,6 @@
 /**
- * The calls under way on one connection, seen from the caller: numbers them, matches answers to them,
- * and when the connection ends or the server says goodbye decides for each whether it can have happened.
+ * The client's side of one connection. It numbers calls and matches responses to them. When the connection ends or the server
+ * sends GOAWAY, it decides for each call whether it may have been applied.
  */
 import {
   type HoldfastError,
@@ -20,9 +20,9 @@ import { clientStreams } from '../streaming/client-streams.ts'
 import { type ClientSession, connectionLost, type PendingCall } from './pending-call.ts'
 
 export interface ClientSessionOptions extends ConnectionOptions {
-  /** Calls under way, at most. */
+  /** The most calls in flight. */
   readonly callsMax: number
-  /** Bytes of requests that wait to leave, at most. */
+  /** The most bytes of unsent requests. */
   readonly sendBytesMax: number
 }
 
@@ -61,7 +61,7 @@ export function clientSession(
 
   function answer(kind: number, id: number, body: Uint8Array): void {
     const call = calls.get(id)
-    // Answers to calls given up are normal; answers to calls never made are not.
+    // A response to an abandoned call is normal. One to a call that was never made is not.
     if (call === undefined) {
       if (id > lastId) throw new RpcProtocolError('an answer to a call that was never made')
       return

@@ -30,8 +30,8 @@ export interface PendingCall extends Deadline {
 }
 
 /**
- * Why it failed when its connection ended. The server acts on whole messages only, so a request whose
- * last byte never left was not processed; about any other nobody knows.
+ * The server acts only on complete messages, so a request that was not sent completely was not applied. Nor was an unconfirmed
+ * ordered call. Any other has an unknown outcome.
  */
 export function connectionLost(call: PendingCall, cause: HoldfastError): HoldfastError {
   if (call.outgoing?.state !== 'left') {

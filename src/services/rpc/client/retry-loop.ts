@@ -159,7 +159,10 @@ export function retryLoop(
     }
   }
 
-  /** Until the list changes, or for a short random while. @returns why the call cannot go on, if so. */
+  /**
+   * Waits until the list changes, or for a short random time.
+   * @returns an error if the call cannot continue.
+   */
   async function untilReady(
     plan: CallPlan,
     error: HoldfastError,
@@ -176,7 +179,10 @@ export function retryLoop(
     return new DeadlineExceededError('not-applied', error.message, { cause: error })
   }
 
-  /** @returns whether another attempt may be made; if so the pause before it is over. */
+  /**
+   * Waits for the backoff if a retry is allowed.
+   * @returns whether it is.
+   */
   async function again(
     plan: CallPlan,
     error: HoldfastError,
@@ -228,7 +234,6 @@ function isAtMostOnce({ server }: Endpoint, { procedure }: CallPlan): boolean {
   return server?.atMostOnce.includes(procedure) === true
 }
 
-/** A minute at most: who calls has a deadline. */
 function askedMs(error: HoldfastError): number {
   return Math.min(retryAfterMsOf(error), 60_000)
 }

@@ -8,9 +8,8 @@ import type { RetryBudget } from '../../../resilience/retry-budget.ts'
 import { outcomeOfAttempts } from '../../../resilience/retry-rule.ts'
 import { rebuildError } from '../rpc-error.ts'
 
-/** How often and when. */
 export interface RetryPolicy {
-  /** With the first one. 1 to 20. */
+  /** Includes the first attempt. 1 to 20. */
   readonly attemptsMax: number
   /** The pause in ms after this many attempts (1, 2, …) have failed, jitter included. */
   backoff(attempt: number): number

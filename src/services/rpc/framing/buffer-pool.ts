@@ -1,7 +1,6 @@
 /**
- * A buffer pool: small pieces of bytes cut from large ones. A buffer of its own for each message of
- * 200 bytes costs the garbage collector more than the message costs everybody else. What is kept
- * for long must be copied (`slice`), or a small piece keeps a large one alive.
+ * A slab allocator for small buffers, because a separate buffer for each small message is costly to collect. Copy (`slice`)
+ * any bytes that are kept for long, or they keep their whole slab alive.
  */
 const poolBytes = 65_536
 const pieceBytesMax = 8_192
@@ -10,7 +9,7 @@ const encoder = new TextEncoder()
 let pool = new ArrayBuffer(0)
 let at = poolBytes
 
-/** Content undefined: write all of it. */
+/** The content is undefined, so the caller must write all of it. */
 export function takeBytes(length: number): Uint8Array {
   if (length > pieceBytesMax) return new Uint8Array(length)
   reserve(length)
@@ -19,7 +18,7 @@ export function takeBytes(length: number): Uint8Array {
   return new Uint8Array(pool, from, length)
 }
 
-/** UTF-8 after one byte of the caller's. */
+/** Encodes the text as UTF-8 after one prefix byte. */
 export function encodeWithPrefix(prefix: number, text: string): Uint8Array {
   if (text.length > pieceBytesMax) {
     const bytes = encoder.encode(`\0${text}`)

@@ -1,5 +1,5 @@
 /**
- * The frames of RPC out of a byte stream: the layout of `wire.ts` on the reader that all protocols share.
+ * Reads RPC frames, as `wire-format.ts` defines them, with the runtime's frame reader.
  */
 import {
   frameReader as anyFrameReader,

@@ -1,12 +1,11 @@
 /**
- * The way out: messages wait here, are packed many to a write once per tick, and leave in fair turns.
- * Small messages go first, but after every 32 KiB of them one chunk of a large message has its turn;
- * large messages take turns among themselves and stop when the peer's window is used up. So a large
- * message delays a small one by one window at most, and neither starves the other.
- * The frames of streams have a third queue, and as long a turn as one chunk.
+ * Queues outgoing messages, and packs those of one tick into few writes. Small messages go first, but one chunk of a large
+ * message follows every 32 KiB of them. Large messages are interleaved, and stop when the peer's window is used up. So a large
+ * message delays a small one by at most one window, and neither starves the other. Stream frames have a third queue, which
+ * gets the size of one chunk in each round.
  *
- * A message that has not left in full can be withdrawn, which is the difference between `not-applied`
- * and `unknown` for the caller.
+ * A message that has not been sent completely can be withdrawn, which makes the caller's outcome `not-applied` instead of
+ * `unknown`.
  */
 import type { ByteStream } from '../../../runtime/network.ts'
 import {
@@ -22,7 +21,7 @@ import {
 
 const slabBytes = 65_536
 const smallTurnBytes = 32_768
-/** So many small messages leave before the tick ends, so that the peer works while we make the next. */
+/** This many small messages are sent before the tick ends, so that both peers work in parallel. */
 const batchMax = 32
 
 /** A message on its way. Only the writer changes it. */
@@ -30,7 +29,7 @@ export interface Outgoing {
   readonly kind: number
   readonly id: number
   readonly body: Uint8Array
-  /** `left`: every byte was handed to the stream; what became of it nobody knows. */
+  /** `left` means that every byte was written to the stream. Whether it arrived is unknown. */
   state: 'waiting' | 'begun' | 'left' | 'withdrawn'
   at: number
 }
@@ -89,7 +88,7 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
     if (ending && !stopped && waiting === 0) stream.end()
   }
 
-  /** @returns whether anything left. */
+  /** @returns whether anything was written. */
   function turn(queue: Set<Outgoing>, turnBytes: number): boolean {
     let bytes = 0
     for (const message of queue) {
@@ -108,7 +107,7 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
     return true
   }
 
-  /** One chunk of one large message. @returns whether anything left. */
+  /** @returns whether it made progress. */
   function bulkTurn(): boolean {
     for (const next of bulkWaiting) {
       if (bulkBegun.length >= bulkMax) break
@@ -118,7 +117,7 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
     const message = bulkBegun.shift()
     if (message === undefined) return false
     if (message.state === 'withdrawn') {
-      // Its place is free for the peer only after the peer heard of it, hence not before this frame.
+      // The peer frees the message's slot only when it gets this frame.
       if (message.at > 0) frame(frameKind.cancel, 0, message.id, noBytes)
       return true
     }

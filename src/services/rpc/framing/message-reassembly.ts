@@ -14,9 +14,9 @@ export interface Assembly {
   take(kind: number, flags: number, id: number, body: Uint8Array): Message | undefined
   /** The sender gave up. */
   drop(id: number): void
-  /** Is a message with this id begun? */
+  /** Whether a message with this id is partly received. */
   has(id: number): boolean
-  /** Has a message grown by less than a chunk since this was last asked? */
+  /** Whether any message has grown by less than a chunk since the previous call. */
   stalled(): boolean
   /** Messages begun and not complete. */
   readonly size: number
@@ -32,7 +32,7 @@ interface Part {
   readonly kind: FrameKind
   bytes: Uint8Array
   filled: number
-  /** At the last look for stalled messages. */
+  /** `filled` at the previous call of `stalled`. */
   filledBefore?: number
 }
 

@@ -1,8 +1,6 @@
 /**
- * How much a server takes on: so many calls at a time, so many more in a queue, and beyond that a prompt
- * refusal, because a refusal in a millisecond is worth more than an answer after the caller has gone.
- * Whoever stops waiting leaves the queue at once, so a full queue is full of callers that are still there.
- * Urgent calls go first, and in a full queue one takes the place of the ordinary call that has waited longest.
+ * Admission control for a server: a concurrency limit, a bounded queue, and immediate rejection beyond that. An abandoned call
+ * leaves the queue at once. Urgent calls go first, and in a full queue one displaces the oldest ordinary call.
  */
 export interface Admission<Call> {
   /** @returns `refused`: nothing was begun and nothing will be. */
@@ -11,7 +9,7 @@ export interface Admission<Call> {
   withdraw(call: Call): boolean
   /** A call that was started is over. */
   ended(tookMs: number): void
-  /** How long a refused caller does well to wait, 1 to 5_000. A guess from recent calls. */
+  /** How long a refused caller should wait, 1 to 5_000, estimated from recent calls. */
   retryAfterMs(): number
   readonly running: number
   readonly queued: number
@@ -31,7 +29,7 @@ export function admission<Call>(options: AdmissionOptions<Call>): Admission<Call
   const others = new Set<Call>()
   const queued = (): number => urgents.size + others.size
   let running = 0
-  /** A call may end while it is started; a queue of those must not become a recursion. */
+  /** Prevents recursion when queued calls end synchronously as they start. */
   let starting = false
   /** Moving mean of how long calls take. */
   let meanMs = 1

@@ -15,8 +15,8 @@ const graceMs = 60_000
 const hourMs = 3_600_000
 
 /**
- * @param resume gets a call whose token was verified later.
- * @returns says whether a call may go on at once. Otherwise the call is answered or resumed.
+ * @param resume gets a call once its token has been verified.
+ * @returns a function that says whether a call may proceed at once. Otherwise the call is failed or resumed later.
  */
 export function callAuthorizer(
   nowMs: () => number,

@@ -1,7 +1,6 @@
 /**
- * Drains a server's connections before it closes. The drain is over when every connection is
- * closed; or when every call is answered and each caller had a moment to hear it, because one that
- * is gone must not hold up a shutdown; or when time is up.
+ * Drains a server's connections. The drain ends when all connections have closed, shortly after the last response, or at the
+ * timeout. The second condition keeps a dead caller from delaying a shutdown.
  */
 import type { Timer } from '../../../runtime/clock.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'

@@ -25,7 +25,7 @@ export interface ExecutionContext {
   readonly idempotency: CallHistory | undefined
   readonly slice: TimeSlice
   nowMs(): number
-  /** The caller waits no longer, so its deadline holds no longer. */
+  /** Removes the deadline of a call whose caller no longer waits for a response. */
   liftDeadline(call: ServerCall): void
 }
 

@@ -1,7 +1,7 @@
 /**
- * A cache of responses to calls whose id was given by the caller, so that an attempt which meets the same process again
- * gets the first answer instead of a second execution. It is no promise: another process, or this one after a restart,
- * remembers nothing. What must happen once is answered by `idempotency`, beside the effect.
+ * Caches the responses to calls whose caller chose the id, so that a retry that reaches the same process does not run again.
+ * This is best effort, because other processes and restarts do not share it. Use `idempotency` for effects that must happen
+ * once.
  */
 import { KeyReusedError } from '../../../errors.ts'
 import { requireInteger } from '../../../ports/arguments.ts'
@@ -79,7 +79,7 @@ export function recentCalls(runtime: Runtime, options: RecentCallsOptions = {}):
       running.set(key, entry)
       entry.answer.then(
         (answer) => keep(key, entry, key.length + answer.length),
-        // Whoever tries again after a failure must reach the procedure, which alone knows what it has done.
+        // Failures are not cached, because only the handler knows what it has done.
         () => void running.delete(key),
       )
       return entry.answer
@@ -87,7 +87,7 @@ export function recentCalls(runtime: Runtime, options: RecentCallsOptions = {}):
   }
 }
 
-/** Two requests under one key must be the same request. FNV-1a, 2 × 32 bits: against mistakes only. */
+/** Detects an id that is reused by mistake. It is FNV-1a with 2 × 32 bits, and does not resist an attacker. */
 export function fingerprintOf(route: string, payload: Uint8Array): string {
   let low = 0x811c9dc5
   let high = 0x01000193

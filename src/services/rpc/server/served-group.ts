@@ -1,5 +1,5 @@
 /**
- * The calls of one service on a server: its own share of concurrency, and its own end while others are served on.
+ * The calls of one service on a server. Each service has its own concurrency limit, and can stop while others continue.
  */
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'

@@ -39,7 +39,6 @@ export interface RpcCall {
   readonly fencingToken?: bigint | undefined
 }
 
-/** A procedure as it is served. */
 export interface Served {
   readonly route: string
   /** The request flags that follow from its definition. */
@@ -144,7 +143,10 @@ export interface ServedGroup {
   withdraw(call: ServerCall): boolean
   /** Answered, refused or abandoned. */
   ended(call: ServerCall): void
-  /** Takes nothing new, waits for what was accepted, and aborts the rest. @returns how many that were. */
+  /**
+   * Rejects new calls, waits for accepted ones, and aborts the rest.
+   * @returns how many were aborted.
+   */
   stop(timeoutMs: number): Promise<number>
 }
 
@@ -166,7 +168,7 @@ export interface ServerSession {
     encode: (item: unknown) => Uint8Array,
     stallMaxMs: number,
   ): Promise<void>
-  /** `vouched`: the outcome of the error holds for the whole call. */
+  /** @param isOutcomeTrusted the outcome of the error holds for the whole call. */
   fail(call: ServerCall, error: unknown, vouched: boolean): void
   /** Takes no new requests, finishes those it has, then ends. */
   drain(): void

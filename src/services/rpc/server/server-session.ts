@@ -1,6 +1,6 @@
 /**
- * One connection seen from the server: requests come in with a deadline, answers go out, and a caller
- * that cancels or disappears takes its calls with it.
+ * The server's side of one connection. It receives requests and sends responses, and abandons the calls of a client that
+ * cancels or disconnects.
  */
 import { CancelledError, type HoldfastError, UnavailableError } from '../../../errors.ts'
 import type { ByteStream } from '../../../runtime/network.ts'
@@ -27,7 +27,7 @@ export interface ServerSessionEvents {
   expired(this: ServerCall): void
   /** The caller has gone: nobody waits for this call. */
   abandoned(call: ServerCall, reason: HoldfastError): void
-  /** All accepted calls are answered; the connection ends when the caller has heard it. */
+  /** Called when all accepted calls have a response. The connection ends once they are sent. */
   drained(): void
   closed(error: HoldfastError): void
 }

@@ -16,6 +16,6 @@ export function costOf(body: Uint8Array): number {
 /** Where the frames of a stream travel. */
 export interface StreamAddress {
   readonly connection: Pick<RpcConnection, 'send'>
-  /** Of the call. */
+  /** The id of the call. */
   readonly id: number
 }

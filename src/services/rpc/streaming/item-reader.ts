@@ -92,7 +92,7 @@ export function itemReader(runtime: Runtime, options: ItemReaderOptions): ItemRe
   const reading = read()
   const iterator: AsyncIterator<unknown> = {
     next: () => reading.next(),
-    // A generator alone would not hear of it before its first read, nor while it waits.
+    // A plain generator would not handle `return` before its first read, or while it waits.
     return() {
       abandon()
       return reading.return()
@@ -107,7 +107,7 @@ export function itemReader(runtime: Runtime, options: ItemReaderOptions): ItemRe
         throw new RpcProtocolError('a part of an item is not a whole chunk')
       }
       creditBytes -= costOf(body)
-      // Waiting, it must not keep alive the large buffer that it came in.
+      // Copy it, so that a buffered frame does not keep the large receive buffer alive.
       frames.push({ kind, body: body.slice() })
       changed.notify()
     },

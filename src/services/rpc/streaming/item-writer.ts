@@ -111,12 +111,12 @@ export function itemWriter(runtime: Runtime, options: ItemWriterOptions): ItemWr
   }
 }
 
-/** A generator hears `return` only at its next `yield`, but a stream of Node can be disposed while it waits. */
+/** A generator handles `return` only at its next `yield`, but a Node stream can be disposed while it waits. */
 function close(source: object, iterator: AsyncIterator<unknown>): Promise<unknown> {
   const steps = [
     async () => iterator.return?.(),
     async () => (source as Partial<AsyncDisposable>)[Symbol.asyncDispose]?.(),
   ]
-  // The call is over, so nobody is left to hear of a failure.
+  // The call has ended, so a failure cannot be reported to anyone.
   return Promise.allSettled(steps.map((step) => step()))
 }
