@@ -16,7 +16,7 @@ import { HoldfastError, refuse } from '../../src/index.ts'
 import { InvalidArgumentError, UnavailableError } from '../../src/ports/index.ts'
 import { circuitBreaker, hedge, policy, retry, timeout } from '../../src/resilience/index.ts'
 import { sleep } from '../../src/runtime/sleep.ts'
-import { doorProblem } from '../../src/services/doors/exposed-procedure.ts'
+import { toEndpointProblem } from '../../src/services/doors/exposed-procedure.ts'
 import { client, procedure, serve, service, streamOf } from '../../src/services/index.ts'
 import { decodeError, encodeError } from '../../src/services/rpc/error-codec.ts'
 import { withNode } from '../../src/testing/with-node.ts'
@@ -226,7 +226,7 @@ describe('a call', () => {
       await node.start()
       const error = await failureOf(client(node, reads, calling).read())
       expect([runs, error.code, error.outcome]).toEqual([1, 'invalid-argument', 'unknown'])
-      expect(doorProblem(error).body).toMatchObject({ status: 500, outcome: 'unknown' })
+      expect(toEndpointProblem(error).body).toMatchObject({ status: 500, outcome: 'unknown' })
     }),
   )
 

@@ -10,7 +10,7 @@ import { resolveName } from '../../src/runtime/dns/name-resolver.ts'
 import type { NetworkTls } from '../../src/runtime/index.ts'
 import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
 import { parseAddress } from '../../src/runtime/nodejs/network-address.ts'
-import { answerTo, type Zone } from '../../src/services/dns/zone.ts'
+import { answerQuery, type Zone } from '../../src/services/dns/zone.ts'
 import { certificateAuthority } from '../../src/testing/engines/index.ts'
 import { until } from '../../src/testing/engines/until.ts'
 import { inVirtualTime } from '../../src/testing/index.ts'
@@ -140,7 +140,7 @@ it('the answer to a datagram from port 0 is dropped, and throws nothing', async 
 const name = '_stock._tcp.shop.internal'
 const addresses = ['10.0.0.5:7000', '[fd00::5]:7000']
 const zone: Zone = {
-  ...{ name: 'shop.internal', ttlS: 5, addresses: () => addresses, shuffled: (all) => all },
+  ...{ name: 'shop.internal', ttlS: 5, addresses: () => addresses, shuffle: (all) => all },
   endpoints: () => addresses.map((address) => ({ address, weight: 1 })) as never,
 }
 const question = dnsPacket.encode({
@@ -149,7 +149,7 @@ const question = dnsPacket.encode({
 })
 function answered(bytes: Uint8Array): Uint8Array | undefined {
   const query = readMessage(bytes)
-  return query && answerTo(zone, query, 'datagram')
+  return query && answerQuery(zone, query, 'datagram')
 }
 
 it('SC-9: a damaged DNS question gets a small answer or none, and that answer gets none', () => {

@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import { isHoldfastError } from '../../errors.ts'
-import { callerOf, claimedUser, randomUuid } from '../../services/http/caller.ts'
+import { claimedUser, identifyCaller, randomUuid } from '../../services/http/caller.ts'
 import { parseIpAddress } from '../../services/http/client-address.ts'
 import type { Peer } from './client-address.ts'
 import type { Exchange } from './exchange.ts'
@@ -20,7 +20,7 @@ export async function unownedScope(exchange: Exchange, key: string): Promise<Key
   const { peer, user } = exchange.sender()
   // The cookie of a guest session changes when it is renewed.
   const header = (name: string) => (guest && name === 'cookie' ? undefined : exchange.header(name))
-  const caller = callerOf(header, key, stableAddress(peer))
+  const caller = identifyCaller(header, key, stableAddress(peer))
   const scopes = {
     claimed: claimedUser(header('authorization') ?? ''),
     user: userIdOf(user),

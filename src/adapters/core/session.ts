@@ -13,7 +13,7 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
-import { isForged, requireOrigins, strangePage } from '../../services/access/cross-site.ts'
+import { forbiddenOrigin, isForged, requireOrigins } from '../../services/access/cross-site.ts'
 import { cookieValue } from '../../services/http/cookies.ts'
 import { jsonReply, type Step } from './exchange.ts'
 import { checkMiddlewareOptions } from './middleware-options.ts'
@@ -60,7 +60,7 @@ export function sessionStep<Data>(
   return async (exchange) => {
     // SameSite stops neither a sibling subdomain nor a forged login.
     if (isForged(exchange, exchange.header('host'), options?.origins)) {
-      return exchange.answer(jsonReply(strangePage))
+      return exchange.answer(jsonReply(forbiddenOrigin))
     }
     const id = cookieValue(exchange.header('cookie'), name)
     const session = await requestSession(sessions, id, (next) => {

@@ -5,7 +5,7 @@
 import { isLabelKey, isLabelValue, toObjectName } from '../../compute/workload/kubernetes/names.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireObject, requireOptions, shownValue } from '../../ports/arguments.ts'
-import { type Allow, allowList, isTokenEntry } from '../../services/access/allow-list.ts'
+import { type Allow, isTokenEntry, parseAllowList } from '../../services/access/allow-list.ts'
 import type { Procedures } from '../../services/rpc/service.ts'
 
 /** What the user's module exports. */
@@ -49,7 +49,7 @@ export function networkPolicies(
   }
   const sources = new Map<string, readonly string[]>()
   for (const [service, own] of Object.entries(allow)) {
-    const lists = allowList(`allow of "${service}"`, own, Object.keys(own ?? {}))
+    const lists = parseAllowList(`allow of "${service}"`, own, Object.keys(own ?? {}))
     const callers = [...lists.values()].flatMap((entries) => [...entries]).flatMap(sourcesOf)
     const pod = podOf(service)
     sources.set(pod, [...(sources.get(pod) ?? []), ...callers.map(podOf)])

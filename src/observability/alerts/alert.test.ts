@@ -3,7 +3,7 @@ import { OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import { webhook } from '../../messaging/webhook/webhook.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { refusalsOf } from '../../services/access/refusals.ts'
+import { getRefusalReporter } from '../../services/access/refusals.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { type AlertOptions, alert } from './alert.ts'
 import { burnRate, eventCount } from './windows.ts'
@@ -91,7 +91,7 @@ describe('alert', () => {
       const changes = await changesOf(node, { when, above: 9, forMs: 0 })
       for (const count of [9, 10]) {
         for (let index = 0; index < count; index++) {
-          refusalsOf(node)({ service: 'payment', procedure: 'pay', caller: 'eve' })
+          getRefusalReporter(node)({ service: 'payment', procedure: 'pay', caller: 'eve' })
         }
         await sleep(node.runtime.timers, 65_000)
       }

@@ -119,7 +119,7 @@ interface LimiterInternals {
   readonly clock: { monotonicMs(): number }
   /** The decisions in this process. A refusal of `takeAll` counts for each of its limits. */
   readonly counts: { allowed: number; refused: number }
-  ask(key: string, cost: number): RateAsk
+  toRequest(key: string, cost: number): RateAsk
   fallback(isOverloaded: boolean): Fallback
 }
 const internalsByLimiter = processWide(
@@ -143,7 +143,7 @@ function limiterPart(
     ...counts,
   }))
 
-  function ask(key: string, cost: number): RateAsk {
+  function toRequest(key: string, cost: number): RateAsk {
     requireText(`key of "${name}"`, key, 200)
     requireInteger(`cost of "${name}"`, cost, 0, capacityOf(rate))
     return { key: keyPrefix + key, cost, ...rate.rule }
@@ -160,7 +160,7 @@ function limiterPart(
       return takeFrom([[part, key]], options)
     },
     async wait(key, options) {
-      ask(key, costOf(options))
+      toRequest(key, costOf(options))
       checkCallOptions(node, subjects.wait, options, waitNames)
       const { waitMs, signal } = options ?? {}
       if (waitMs !== undefined) requireInteger('waitMs', waitMs, 0, 86_400_000)
@@ -175,7 +175,7 @@ function limiterPart(
     rates,
     clock,
     counts,
-    ask,
+    toRequest,
     fallback: createFallback(outage, rate),
   })
   return part
@@ -207,7 +207,7 @@ async function takeFrom(
     if (internals === undefined) {
       throw new InvalidArgumentError(`a limit is ${shownValue(pair)}; expected [limiter, key]`)
     }
-    return { ...internals, ask: internals.ask(key, cost) }
+    return { ...internals, ask: internals.toRequest(key, cost) }
   })
   const rates = limits[0]?.rates
   if (rates === undefined || limits.some((limit) => limit.rates !== rates)) {

@@ -7,9 +7,9 @@ import { ConfigurationError } from '../../errors.ts'
 import { requireFunction } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Procedures } from '../rpc/service.ts'
-import { type Allow, allowList, isTokenEntry } from './allow-list.ts'
+import { type Allow, isTokenEntry, parseAllowList } from './allow-list.ts'
 import type { BearerTokens } from './bearer-tokens.ts'
-import { refusalsOf } from './refusals.ts'
+import { getRefusalReporter } from './refusals.ts'
 
 export interface AccessOptions {
   readonly service: string
@@ -38,10 +38,10 @@ export type Authorize = (
 ) => Access | Promise<Access>
 
 /** @returns the checked list. @throws {InvalidArgumentError | ConfigurationError} */
-export function requireAccess(options: AccessOptions): ReturnType<typeof allowList> {
+export function requireAccess(options: AccessOptions): ReturnType<typeof parseAllowList> {
   const { service, procedures, hasCertificates, allow, tokens } = options
   const subject = `allow of "${service}"`
-  const allowed = allowList(subject, allow, procedures)
+  const allowed = parseAllowList(subject, allow, procedures)
   if (tokens !== undefined) requireFunction(`tokens.verify of "${service}"`, tokens?.verify)
   if (allow !== undefined && !hasCertificates && tokens === undefined) {
     throw new ConfigurationError(
@@ -66,23 +66,23 @@ export function accessControl(node: HoldfastNode, options: AccessOptions): Autho
   const allowed = requireAccess(options)
   const { service, hasCertificates, tokens } = options
   if (!hasCertificates && tokens === undefined) return undefined
-  const refused = refusalsOf(node)
+  const reportRefusal = getRefusalReporter(node)
 
   function decide(procedure: string, caller: string, entries: readonly string[]): Access {
     const list = allowed.get(procedure)
     if (entries.some((entry) => list?.has(entry))) return { status: 'allowed', caller }
-    refused({ service, procedure, caller })
+    reportRefusal({ service, procedure, caller })
     return { status: 'forbidden', caller }
   }
 
   function unauthenticated(procedure: string, { caller, host }: Peer, reason: string): Access {
-    refused({ service, procedure, caller: caller ?? `address:${host}` }, reason)
+    reportRefusal({ service, procedure, caller: caller ?? `address:${host}` }, reason)
     return { status: 'unauthenticated' }
   }
 
-  async function verified(by: BearerTokens, procedure: string, authorization: string) {
+  async function verifyToken(verifier: BearerTokens, procedure: string, authorization: string) {
     try {
-      return await by.verify(authorization, node.runtime.clock.wallMs(), node)
+      return await verifier.verify(authorization, node.runtime.clock.wallMs(), node)
     } catch (error) {
       node.observer.event('callFailed', { service, procedure, ...errorFields(error) })
       throw error
@@ -95,10 +95,10 @@ export function accessControl(node: HoldfastNode, options: AccessOptions): Autho
       return decide(procedure, peer.caller, isTokenEntry(peer.caller) ? [] : [peer.caller])
     }
     // The certificate adds nothing: a gateway must not lend its own rights to a user.
-    return verified(tokens, procedure, authorization).then((found) => {
-      if ('reason' in found) return unauthenticated(procedure, peer, found.reason)
-      const caller = `token:${found.subject}`
-      const scopes = found.scopes.map((scope) => `scope:${scope}`)
+    return verifyToken(tokens, procedure, authorization).then((identity) => {
+      if ('reason' in identity) return unauthenticated(procedure, peer, identity.reason)
+      const caller = `token:${identity.subject}`
+      const scopes = identity.scopes.map((scope) => `scope:${scope}`)
       return decide(procedure, caller, [caller, 'token:*', ...scopes])
     })
   }

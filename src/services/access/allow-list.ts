@@ -15,7 +15,7 @@ const callersMax = 1_000
 export const isTokenEntry = (entry: string): boolean => /^(token|scope):/.test(entry)
 
 /** @returns the entries of each procedure. @throws {InvalidArgumentError} */
-export function allowList(
+export function parseAllowList(
   subject: string,
   allow: Allow<Procedures> | undefined,
   procedures: readonly string[],

@@ -10,7 +10,7 @@ import { requireObject, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
-import { asymmetricAlgorithms, identityOf, staticKeys, verifiedClaims } from './verify-jwt.ts'
+import { asymmetricAlgorithms, staticKeys, toIdentity, verifyClaims } from './verify-jwt.ts'
 
 const names = optionNames<BearerTokensOptions>(
   { issuer: true, audience: true, keys: true },
@@ -71,10 +71,10 @@ export function bearerTokens(options: BearerTokensOptions): BearerTokens {
 
   return deferUnknownOptions<BearerTokens>('bearerTokens()', options, names, {
     async verify(authorization, wallMs) {
-      const found = await verifiedClaims(authorization, wallMs, findKey, rules)
-      if ('reason' in found) return found
-      const { scope } = found.claims
-      return identityOf(found.claims, typeof scope === 'string' ? scope.split(' ') : [])
+      const result = await verifyClaims(authorization, wallMs, findKey, rules)
+      if ('reason' in result) return result
+      const { scope } = result.claims
+      return toIdentity(result.claims, typeof scope === 'string' ? scope.split(' ') : [])
     },
   })
 }

@@ -6,7 +6,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { requireList, shownValue } from '../../ports/arguments.ts'
 import { type Problem, problem } from '../http/problem.ts'
 
-export const strangePage: Problem = problem(
+export const forbiddenOrigin: Problem = problem(
   403,
   'forbidden',
   'not-applied',

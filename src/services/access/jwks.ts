@@ -19,7 +19,7 @@ import { optionNames } from '../../ports/options/option-names.ts'
 import type { BearerTokens, TokenIdentity } from './bearer-tokens.ts'
 import { type KeyCache, keyCache } from './key-cache.ts'
 import { downloadKeySet, requireHttpUrl } from './key-download.ts'
-import { asymmetricAlgorithms, identityOf, staticKeys, verifiedClaims } from './verify-jwt.ts'
+import { asymmetricAlgorithms, staticKeys, toIdentity, verifyClaims } from './verify-jwt.ts'
 
 export interface JwksOptions {
   /**
@@ -116,11 +116,11 @@ export function jwks(options: JwksOptions): JwksTokens {
   const { issuer, audienceClaim = 'aud', claims = {} } = options
   const { algorithms: pinned = ['RS256', 'ES256'], scopeClaims: named = ['scope', 'scp'] } = options
   requireText('issuer of jwks', issuer, 1_000)
-  const audience = textsOf('audience', [options.audience].flat())
-  const algorithms = textsOf('algorithms', pinned)
-  for (const one of algorithms) requireOneOf('an algorithm of jwks', one, asymmetricAlgorithms)
+  const audience = requireTexts('audience', [options.audience].flat())
+  const algorithms = requireTexts('algorithms', pinned)
+  for (const item of algorithms) requireOneOf('an algorithm of jwks', item, asymmetricAlgorithms)
   requireOneOf('audienceClaim of jwks', audienceClaim, ['aud', 'client_id', 'azp'])
-  const scopeClaims = textsOf('scopeClaims', named)
+  const scopeClaims = requireTexts('scopeClaims', named)
   const required = requiredClaims(claims)
   const keysAt = keySource(options)
   const rules = { issuer, algorithms, ...(audienceClaim === 'aud' && { audience }) }
@@ -133,21 +133,21 @@ export function jwks(options: JwksOptions): JwksTokens {
 
   return deferUnknownOptions<JwksTokens>('jwks()', options, names, {
     async verify(authorization, wallMs, node) {
-      const found = await verifiedClaims(authorization, wallMs, keysAt(wallMs, node), rules)
-      if ('reason' in found) return found
-      const wrong = wrongClaim(found.claims)
+      const result = await verifyClaims(authorization, wallMs, keysAt(wallMs, node), rules)
+      if ('reason' in result) return result
+      const wrong = wrongClaim(result.claims)
       if (wrong !== undefined) return { reason: `ERR_JWT_CLAIM_VALIDATION_FAILED: ${wrong}` }
-      const scopes = scopeClaims.flatMap((name) => scopesIn(claimAt(found.claims, name)))
-      const identity = identityOf(found.claims, [...new Set(scopes)])
-      return 'reason' in identity ? identity : { ...identity, claims: found.claims }
+      const scopes = scopeClaims.flatMap((name) => parseScopes(claimAt(result.claims, name)))
+      const identity = toIdentity(result.claims, [...new Set(scopes)])
+      return 'reason' in identity ? identity : { ...identity, claims: result.claims }
     },
   })
 }
 
-function textsOf(option: string, given: readonly string[]): string[] {
-  requireList(`${option} of jwks`, given, 20)
-  for (const text of given) requireText(`${option} of jwks`, text, 1_000)
-  return [...given]
+function requireTexts(option: string, texts: readonly string[]): string[] {
+  requireList(`${option} of jwks`, texts, 20)
+  for (const text of texts) requireText(`${option} of jwks`, text, 1_000)
+  return [...texts]
 }
 
 /** An `undefined` from a missing setting is refused: it would accept the tokens that lack the claim. */
@@ -195,7 +195,9 @@ function claimAt(holder: unknown, path: string): unknown {
   return undefined
 }
 
-function scopesIn(claim: unknown): string[] {
+function parseScopes(claim: unknown): string[] {
   const values: unknown = typeof claim === 'string' ? claim.split(' ') : claim
-  return Array.isArray(values) ? values.filter((one) => typeof one === 'string' && one !== '') : []
+  return Array.isArray(values)
+    ? values.filter((item) => typeof item === 'string' && item !== '')
+    : []
 }

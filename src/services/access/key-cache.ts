@@ -30,21 +30,21 @@ export function keyCache(options: KeyCacheOptions): KeyCache {
   let running: Promise<void> | undefined
   let missedMs = Number.NEGATIVE_INFINITY
 
-  function outageOf(node: HoldfastNode): Outage {
+  function getOutage(node: HoldfastNode): Outage {
     const task = `the download of the keys of the issuer "${issuer}"`
-    const known = outages.get(node) ?? trackOutage(node, { task, signal: node.signal })
-    outages.set(node, known)
-    return known
+    const tracker = outages.get(node) ?? trackOutage(node, { task, signal: node.signal })
+    outages.set(node, tracker)
+    return tracker
   }
 
   async function download(nowMs: number, node: HoldfastNode | undefined): Promise<void> {
     try {
       cached = { find: await keyFinder(await options.download()), atMs: nowMs }
       failure = undefined
-      if (node) outageOf(node).recovered()
+      if (node) getOutage(node).recovered()
     } catch (error) {
       failure = { error, atMs: nowMs }
-      if (node) outageOf(node).failed(error)
+      if (node) getOutage(node).failed(error)
     }
   }
 

@@ -8,7 +8,7 @@ import { processWide } from '../../runtime/modules/process-wide.ts'
 
 export type ReportRefusal = (refusal: Events['callerRefused'], reason?: string) => void
 
-const refusals = 10
+const alertThreshold = 10
 const windowMs = 60_000
 /** In each of two generations. A caller that was not refused during a whole generation is forgotten. */
 const callersMax = 10_000
@@ -26,7 +26,7 @@ const reporters = processWide(
   () => new WeakMap<HoldfastNode, ReportRefusal>(),
 )
 
-export function refusalsOf(node: HoldfastNode): ReportRefusal {
+export function getRefusalReporter(node: HoldfastNode): ReportRefusal {
   const report = reporters.get(node) ?? refusalReporter(node)
   reporters.set(node, report)
   return report
@@ -60,7 +60,7 @@ function refusalReporter({
     emit('callerRefused', refusal)
     const nowMs = clock.monotonicMs()
     const history = historyOf(caller)
-    if (history.timesMs.push(nowMs) < refusals) return
+    if (history.timesMs.push(nowMs) < alertThreshold) return
     const firstMs = history.timesMs.shift() ?? nowMs
     if (nowMs - firstMs > windowMs || nowMs - history.alertedMs < windowMs) return
     history.alertedMs = nowMs

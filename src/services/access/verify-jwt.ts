@@ -46,7 +46,7 @@ export function staticKeys(
 }
 
 /** @throws {UnavailableError} the keys could not be loaded. */
-export async function verifiedClaims(
+export async function verifyClaims(
   authorization: string | undefined,
   wallMs: number,
   findKey: JWTVerifyGetKey,
@@ -57,9 +57,9 @@ export async function verifiedClaims(
   const token = fits && bearer.exec(authorization)?.[1]
   if (!token) return { reason: 'no bearer token' }
   const { jwtVerify } = jose.current ?? (await jose())
-  const keyOf: JWTVerifyGetKey = async (...asked) => {
+  const getKey: JWTVerifyGetKey = async (...args) => {
     try {
-      return await findKey(...asked)
+      return await findKey(...args)
     } catch (cause) {
       if (noSuchKey.test(codeOf(cause))) throw cause
       throw new UnavailableError('the keys for tokens could not be loaded', { cause })
@@ -70,7 +70,7 @@ export async function verifiedClaims(
     ...{ currentDate: new Date(wallMs), clockTolerance: clockToleranceSeconds },
   }
   try {
-    const { payload } = await jwtVerify(token, keyOf, options).catch((error: unknown) =>
+    const { payload } = await jwtVerify(token, getKey, options).catch((error: unknown) =>
       withEachKey(error, (key) => jwtVerify(token, key, options)),
     )
     return { claims: payload }
@@ -99,7 +99,7 @@ async function withEachKey<Result>(
   throw last
 }
 
-export function identityOf(
+export function toIdentity(
   { sub }: JWTPayload,
   scopes: readonly string[],
 ): { readonly subject: string; readonly scopes: readonly string[] } | Refusal {

@@ -14,27 +14,27 @@ export function aliasTable(weights: readonly number[]): AliasTable {
   const count = weights.length
   const total = weights.reduce((sum, weight) => sum + weight, 0)
   // The fraction of box i that belongs to index i. The rest belongs to `alias[i]`.
-  const own = Float64Array.from(weights, (weight) => (weight * count) / total)
-  const other = Int32Array.from(weights, (_, index) => index)
-  const poor: number[] = []
-  const rich: number[] = []
-  own.forEach((share, index) => {
-    ;(share < 1 ? poor : rich).push(index)
+  const probability = Float64Array.from(weights, (weight) => (weight * count) / total)
+  const alias = Int32Array.from(weights, (_, index) => index)
+  const small: number[] = []
+  const large: number[] = []
+  probability.forEach((share, index) => {
+    ;(share < 1 ? small : large).push(index)
   })
-  while (poor.length > 0 && rich.length > 0) {
-    const [taker, giver] = [poor.pop() ?? 0, rich.pop() ?? 0]
-    other[taker] = giver
-    own[giver] = (own[giver] ?? 0) - (1 - (own[taker] ?? 0))
-    ;((own[giver] ?? 0) < 1 ? poor : rich).push(giver)
+  while (small.length > 0 && large.length > 0) {
+    const [taker, giver] = [small.pop() ?? 0, large.pop() ?? 0]
+    alias[taker] = giver
+    probability[giver] = (probability[giver] ?? 0) - (1 - (probability[taker] ?? 0))
+    ;((probability[giver] ?? 0) < 1 ? small : large).push(giver)
   }
   // What is left in either list is a full box but for rounding.
-  for (const index of [...poor, ...rich]) own[index] = 1
+  for (const index of [...small, ...large]) probability[index] = 1
 
   return {
     draw(share) {
       const index = Math.floor(share * count)
       const piece = share * count - index
-      return piece < (own[index] ?? 1) ? index : (other[index] ?? index)
+      return piece < (probability[index] ?? 1) ? index : (alias[index] ?? index)
     },
   }
 }

@@ -28,23 +28,23 @@ export interface Balancer {
   picker(runtime: Pick<Runtime, 'random' | 'clock'>): Picker
 }
 
-type PickerOf = Balancer['picker']
+type PickerFactory = Balancer['picker']
 
 // The factories are constants, so that two definitions with the same balancer have equal options.
-const byCallsInFlight: PickerOf = ({ random }) => powerOfTwoPicker(random, callsInFlight)
-const byTurn: PickerOf = ({ random }) => roundRobinPicker(random)
-const bySmoothTurn: PickerOf = ({ random }) => smoothWeightedPicker(random)
-const byChance: PickerOf = ({ random }) => weightedRandomPicker(random)
-const byConnections: PickerOf = ({ random }) =>
+const byCallsInFlight: PickerFactory = ({ random }) => powerOfTwoPicker(random, callsInFlight)
+const byRoundRobin: PickerFactory = ({ random }) => roundRobinPicker(random)
+const bySmoothWeight: PickerFactory = ({ random }) => smoothWeightedPicker(random)
+const byRandom: PickerFactory = ({ random }) => weightedRandomPicker(random)
+const byConnections: PickerFactory = ({ random }) =>
   fewestCallsPicker(random, { name: 'least-connections', byWeight: true })
-const byActive: PickerOf = ({ random }) =>
+const byActive: PickerFactory = ({ random }) =>
   fewestCallsPicker(random, { name: 'least-active', byWeight: false })
-const byResponseTime: PickerOf = ({ random, clock }) =>
+const byResponseTime: PickerFactory = ({ random, clock }) =>
   powerOfTwoPicker(random, responseTime(clock))
-const byLoad: PickerOf = ({ random }) => powerOfTwoPicker(random, reportedLoad)
-const byAddress: PickerOf = ({ random }) =>
+const byLoad: PickerFactory = ({ random }) => powerOfTwoPicker(random, reportedLoad)
+const byAddress: PickerFactory = ({ random }) =>
   keyedPicker(random, { name: 'ip-hash', keyOf: networkOf })
-function byKey(this: ConsistentHashOptions, { random }: Parameters<PickerOf>[0]): Picker {
+function byKey(this: ConsistentHashOptions, { random }: Parameters<PickerFactory>[0]): Picker {
   const { loadMax } = this
   return keyedPicker(random, { name: 'consistent-hash', loadMax, keyOf: (key) => key })
 }
@@ -62,17 +62,17 @@ export function powerOfTwo(): Balancer {
  * servers.
  */
 export function roundRobin(): Balancer {
-  return { balancer: 'round-robin', picker: byTurn }
+  return { balancer: 'round-robin', picker: byRoundRobin }
 }
 
 /** Smooth weighted round robin: interleaves the endpoints in exact proportion to their weights. */
 export function smoothWeighted(): Balancer {
-  return { balancer: 'smooth-weighted', picker: bySmoothTurn }
+  return { balancer: 'smooth-weighted', picker: bySmoothWeight }
 }
 
 /** Picks an endpoint at random, in proportion to the weights. */
 export function weightedRandom(): Balancer {
-  return { balancer: 'weighted-random', picker: byChance }
+  return { balancer: 'weighted-random', picker: byRandom }
 }
 
 /** Picks the endpoint with the fewest calls in flight relative to its weight. It suits long calls on few endpoints. */
@@ -113,8 +113,8 @@ export function consistentHash(options: ConsistentHashOptions = {}): Balancer {
   const { loadMax } = options
   if (loadMax !== undefined) requireNumber('loadMax of consistentHash()', loadMax, 1.05, 10)
   const bound = loadMax === undefined ? {} : { loadMax }
-  const made = { balancer: 'consistent-hash', ...bound, picker: byKey } as Balancer
-  return deferUnknownOptions('consistentHash()', options, hashNames, made)
+  const balancer = { balancer: 'consistent-hash', ...bound, picker: byKey } as Balancer
+  return deferUnknownOptions('consistentHash()', options, hashNames, balancer)
 }
 
 /** Consistent hashing for keys that are IP addresses. An IPv6 address counts as its /64 network. */

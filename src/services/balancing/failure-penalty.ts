@@ -3,7 +3,7 @@
  * in flight and look like the best one. The penalty doubles with each consecutive failure, halves on a success, and decays
  * each time the endpoint is compared. A broken endpoint is therefore retried occasionally, without a clock.
  */
-import type { Lessons } from './in-flight-calls.ts'
+import type { StateTracker } from './in-flight-calls.ts'
 
 export interface Penalty {
   /** 0 to `penaltyMax`. */
@@ -15,26 +15,26 @@ export interface Penalty {
 // If the other endpoints are idle, the full penalty decays in about 80 comparisons. A broken endpoint therefore gets about one
 // call in eighty of its fair share.
 const penaltyMax = 64
-const wornOffPerLook = 0.95
+const decayFactor = 0.95
 
-export const penalties: Lessons<Penalty> = {
-  fresh: () => ({ penalty: 0, failures: 0 }),
-  finished(own, result) {
+export const penalties: StateTracker<Penalty> = {
+  create: () => ({ penalty: 0, failures: 0 }),
+  onFinished(state, result) {
     if (result === 'failed') {
-      own.failures++
-      own.penalty = Math.min(penaltyMax, 2 ** own.failures)
+      state.failures++
+      state.penalty = Math.min(penaltyMax, 2 ** state.failures)
     } else if (result === 'succeeded') {
-      own.failures = 0
-      own.penalty = wornOff(own.penalty / 2)
+      state.failures = 0
+      state.penalty = decay(state.penalty / 2)
     }
   },
 }
 
-export function lookedAt(own: Penalty): void {
-  own.penalty = wornOff(own.penalty)
+export function decayPenalty(state: Penalty): void {
+  state.penalty = decay(state.penalty)
 }
 
 /** A penalty below 0.1 becomes 0, so that it does not decide ties for ever. */
-function wornOff(penalty: number): number {
-  return penalty < 0.1 ? 0 : penalty * wornOffPerLook
+function decay(penalty: number): number {
+  return penalty < 0.1 ? 0 : penalty * decayFactor
 }

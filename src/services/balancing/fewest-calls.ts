@@ -3,7 +3,7 @@
  * streams. Ties are broken at random by weight, so that clients that start together do not all pick the same endpoint.
  */
 import type { RandomSource } from '../../runtime/random.ts'
-import { lookedAt, type Penalty, penalties } from './failure-penalty.ts'
+import { decayPenalty, type Penalty, penalties } from './failure-penalty.ts'
 import { type Candidate, inFlightCalls } from './in-flight-calls.ts'
 import type { Picker } from './picker.ts'
 
@@ -21,23 +21,23 @@ export function fewestCallsPicker(
   let candidates: readonly Candidate<Penalty>[] = []
 
   function best(exclude: ReadonlySet<string> | undefined): Candidate<Penalty> | undefined {
-    let found: Candidate<Penalty> | undefined
+    let winner: Candidate<Penalty> | undefined
     let least = Number.POSITIVE_INFINITY
     let tiedWeight = 0
     for (const candidate of candidates) {
-      const { endpoint, active, own } = candidate
+      const { endpoint, active, state } = candidate
       if (exclude?.has(endpoint.id)) continue
-      const cost = (active + own.penalty) / (byWeight ? endpoint.weight : 1)
-      lookedAt(own)
+      const cost = (active + state.penalty) / (byWeight ? endpoint.weight : 1)
+      decayPenalty(state)
       if (cost > least) continue
       if (cost < least) tiedWeight = 0
       tiedWeight += endpoint.weight
       // Each of the equal ones ends up chosen in proportion to its weight.
       const isFirst = tiedWeight === endpoint.weight
-      if (isFirst || random.fraction('balancing') * tiedWeight < endpoint.weight) found = candidate
+      if (isFirst || random.fraction('balancing') * tiedWeight < endpoint.weight) winner = candidate
       least = cost
     }
-    return found
+    return winner
   }
 
   return {

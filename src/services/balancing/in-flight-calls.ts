@@ -8,15 +8,15 @@ export interface Candidate<Own> {
   endpoint: Endpoint
   /** Choices not yet finished: 0 or more. This client's own calls only. */
   active: number
-  readonly own: Own
+  readonly state: Own
 }
 
 /** Maintains an algorithm's state for one endpoint. */
-export interface Lessons<Own> {
-  fresh(): Own
-  finished(own: Own, result: CallResult, tookMs: number): void
+export interface StateTracker<Own> {
+  create(): Own
+  onFinished(state: Own, result: CallResult, tookMs: number): void
   /** The endpoint is on the list, perhaps with another weight or other metadata. */
-  listed?(own: Own, endpoint: Endpoint): void
+  onListed?(state: Own, endpoint: Endpoint): void
 }
 
 export interface InFlightCalls<Own> {
@@ -32,20 +32,24 @@ export interface InFlightCalls<Own> {
   of(id: string): number
 }
 
-export function inFlightCalls<Own>(lessons: Lessons<Own>): InFlightCalls<Own> {
-  let known = new Map<string, Candidate<Own>>()
+export function inFlightCalls<Own>(tracker: StateTracker<Own>): InFlightCalls<Own> {
+  let candidates = new Map<string, Candidate<Own>>()
   let total = 0
 
   return {
     update(endpoints) {
       const next = new Map<string, Candidate<Own>>()
       for (const endpoint of endpoints) {
-        const candidate = known.get(endpoint.id) ?? { endpoint, active: 0, own: lessons.fresh() }
+        const candidate = candidates.get(endpoint.id) ?? {
+          endpoint,
+          active: 0,
+          state: tracker.create(),
+        }
         candidate.endpoint = endpoint
-        lessons.listed?.(candidate.own, endpoint)
+        tracker.onListed?.(candidate.state, endpoint)
         next.set(endpoint.id, candidate)
       }
-      known = next
+      candidates = next
       return [...next.values()].filter(({ endpoint }) => endpoint.weight > 0)
     },
     choose(candidate) {
@@ -59,11 +63,11 @@ export function inFlightCalls<Own>(lessons: Lessons<Own>): InFlightCalls<Own> {
           isFinished = true
           candidate.active--
           total--
-          lessons.finished(candidate.own, result, tookMs)
+          tracker.onFinished(candidate.state, result, tookMs)
         },
       }
     },
     total: () => total,
-    of: (id) => known.get(id)?.active ?? 0,
+    of: (id) => candidates.get(id)?.active ?? 0,
   }
 }

@@ -5,8 +5,8 @@
 import type { RandomSource } from '../../runtime/random.ts'
 import type { Endpoint } from '../endpoint.ts'
 import { textHash } from '../hashing/half-sip-hash.ts'
-import { type Ring, ringOf } from '../hashing/hash-ring.ts'
-import { type Candidate, inFlightCalls, type Lessons } from './in-flight-calls.ts'
+import { buildRing, type Ring } from '../hashing/hash-ring.ts'
+import { type Candidate, inFlightCalls, type StateTracker } from './in-flight-calls.ts'
 import type { Picker } from './picker.ts'
 
 export interface KeyedOptions {
@@ -17,25 +17,25 @@ export interface KeyedOptions {
   readonly keyOf: (key: string) => string
 }
 
-const nothing: Lessons<undefined> = { fresh: () => undefined, finished() {} }
+const stateless: StateTracker<undefined> = { create: () => undefined, onFinished() {} }
 
 export function keyedPicker(random: RandomSource, { name, loadMax, keyOf }: KeyedOptions): Picker {
   const hash = textHash()
-  const calls = inFlightCalls(nothing)
+  const calls = inFlightCalls(stateless)
   let candidates: readonly Candidate<undefined>[] = []
   let ring: Ring | undefined
   let weightSum = 0
 
   /** Weights are scaled to the largest one, which bounds the size of the ring. */
-  function ringOver(endpoints: readonly Endpoint[]): Ring {
+  function buildEndpointRing(endpoints: readonly Endpoint[]): Ring {
     const heaviest = endpoints.reduce((most, { weight }) => Math.max(most, weight), 1)
-    return ringOf(
+    return buildRing(
       endpoints.map(({ instance, weight }) => ({ name: instance, weight: weight / heaviest })),
       hash,
     )
   }
 
-  function hasRoom({ active, endpoint }: Candidate<undefined>): boolean {
+  function hasCapacity({ active, endpoint }: Candidate<undefined>): boolean {
     if (loadMax === undefined) return true
     const share = endpoint.weight / weightSum
     return active < Math.ceil(loadMax * share * (calls.total() + 1))
@@ -52,7 +52,7 @@ export function keyedPicker(random: RandomSource, { name, loadMax, keyOf }: Keye
       seen.add(index)
       const candidate = candidates[index]
       if (candidate === undefined || exclude?.has(candidate.endpoint.id)) continue
-      if (hasRoom(candidate)) return candidate
+      if (hasCapacity(candidate)) return candidate
       owner ??= candidate
       if (seen.size === candidates.length) break
     }
@@ -65,13 +65,13 @@ export function keyedPicker(random: RandomSource, { name, loadMax, keyOf }: Keye
       // In the order of their names, so that equal positions on the ring have the same owner everywhere.
       candidates = calls
         .update(endpoints)
-        .toSorted((one, other) => (one.endpoint.instance < other.endpoint.instance ? -1 : 1))
+        .toSorted((a, b) => (a.endpoint.instance < b.endpoint.instance ? -1 : 1))
       weightSum = candidates.reduce((sum, { endpoint }) => sum + endpoint.weight, 0)
       ring = undefined
     },
     pick(exclude, key) {
       if (candidates.length === 0) return undefined
-      ring ??= ringOver(candidates.map(({ endpoint }) => endpoint))
+      ring ??= buildEndpointRing(candidates.map(({ endpoint }) => endpoint))
       const position =
         key === undefined
           ? Math.floor(random.fraction('balancing') * 2 ** 32)

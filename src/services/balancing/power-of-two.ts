@@ -5,11 +5,11 @@
  */
 import type { RandomSource } from '../../runtime/random.ts'
 import { type AliasTable, aliasTable } from './alias-table.ts'
-import { lookedAt, type Penalty, penalties } from './failure-penalty.ts'
-import { type Candidate, inFlightCalls, type Lessons } from './in-flight-calls.ts'
+import { decayPenalty, type Penalty, penalties } from './failure-penalty.ts'
+import { type Candidate, inFlightCalls, type StateTracker } from './in-flight-calls.ts'
 import type { Picker } from './picker.ts'
 
-export interface Measure<Own> extends Lessons<Own> {
+export interface CostModel<Own> extends StateTracker<Own> {
   /** The name of the algorithm. */
   readonly name: string
   /**
@@ -18,7 +18,7 @@ export interface Measure<Own> extends Lessons<Own> {
    */
   cost(candidate: Candidate<Own>, weightMin: number): number
   /** Called for each of the two candidates. */
-  lookedAt?(own: Own): void
+  onCompared?(state: Own): void
 }
 
 export interface TwoChoicesPicker extends Picker {
@@ -32,20 +32,20 @@ export interface TwoChoicesPicker extends Picker {
  * Calls in flight divided by weight, so that weights apply both when idle and under load. The penalty is scaled to the
  * lightest endpoint, so that it also affects a heavy one.
  */
-export const callsInFlight: Measure<Penalty> = {
+export const callsInFlight: CostModel<Penalty> = {
   name: 'power-of-two',
   ...penalties,
-  cost: ({ active, endpoint, own }, weightMin) =>
-    active / endpoint.weight + own.penalty / weightMin,
-  lookedAt,
+  cost: ({ active, endpoint, state }, weightMin) =>
+    active / endpoint.weight + state.penalty / weightMin,
+  onCompared: decayPenalty,
 }
 
 /** Picks cost the same for ten endpoints and a hundred thousand. */
 export function powerOfTwoPicker<Own>(
   random: RandomSource,
-  measure: Measure<Own>,
+  model: CostModel<Own>,
 ): TwoChoicesPicker {
-  const calls = inFlightCalls(measure)
+  const calls = inFlightCalls(model)
   let candidates: readonly Candidate<Own>[] = []
   /** Absent while all weights are equal, the common case, which is cheaper. */
   let byWeight: AliasTable | undefined
@@ -86,9 +86,9 @@ export function powerOfTwoPicker<Own>(
   }
 
   function better(first: Candidate<Own>, second: Candidate<Own>): Candidate<Own> {
-    const difference = measure.cost(second, weightMin) - measure.cost(first, weightMin)
-    measure.lookedAt?.(first.own)
-    measure.lookedAt?.(second.own)
+    const difference = model.cost(second, weightMin) - model.cost(first, weightMin)
+    model.onCompared?.(first.state)
+    model.onCompared?.(second.state)
     // The first wins a tie, since it was drawn at random by weight.
     return difference < 0 ? second : first
   }
@@ -126,7 +126,7 @@ export function powerOfTwoPicker<Own>(
   }
 
   return {
-    name: measure.name,
+    name: model.name,
 
     update(endpoints) {
       candidates = calls.update(endpoints)

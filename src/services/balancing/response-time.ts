@@ -3,7 +3,7 @@
  * avoided immediately and retried later. (Twitter Finagle, `PeakEwma`.)
  */
 import type { Clock } from '../../runtime/clock.ts'
-import type { Measure } from './power-of-two.ts'
+import type { CostModel } from './power-of-two.ts'
 
 interface ResponseTime {
   /** 0 before the first response. */
@@ -19,26 +19,26 @@ const failureMsMin = 1_000
 /** The cost of each call in flight on an endpoint that has not responded yet. It favours a single probe. */
 const unknownMs = 1_000
 
-export function responseTime(clock: Pick<Clock, 'monotonicMs'>): Measure<ResponseTime> {
-  const presentMs = (own: ResponseTime, nowMs: number): number =>
-    own.averageMs * Math.exp((own.atMs - nowMs) / decayMs)
+export function responseTime(clock: Pick<Clock, 'monotonicMs'>): CostModel<ResponseTime> {
+  const decayedMs = (state: ResponseTime, nowMs: number): number =>
+    state.averageMs * Math.exp((state.atMs - nowMs) / decayMs)
 
   return {
     name: 'least-response-time',
-    fresh: () => ({ averageMs: 0, atMs: 0 }),
-    finished(own, result, tookMs) {
+    create: () => ({ averageMs: 0, atMs: 0 }),
+    onFinished(state, result, tookMs) {
       if (result === 'cancelled') return
       const nowMs = clock.monotonicMs()
       const sampleMs =
-        result === 'failed' ? Math.max(tookMs, failureMsMin, 2 * own.averageMs) : tookMs
-      const old = Math.exp((own.atMs - nowMs) / decayMs)
-      const averageMs = own.averageMs * old + sampleMs * (1 - old)
-      own.averageMs = sampleMs > presentMs(own, nowMs) ? sampleMs : averageMs
-      own.atMs = nowMs
+        result === 'failed' ? Math.max(tookMs, failureMsMin, 2 * state.averageMs) : tookMs
+      const oldWeight = Math.exp((state.atMs - nowMs) / decayMs)
+      const averageMs = state.averageMs * oldWeight + sampleMs * (1 - oldWeight)
+      state.averageMs = sampleMs > decayedMs(state, nowMs) ? sampleMs : averageMs
+      state.atMs = nowMs
     },
-    cost({ active, endpoint, own }) {
-      const averageMs = presentMs(own, clock.monotonicMs())
-      const costMs = own.averageMs === 0 ? active * unknownMs : averageMs * (active + 1)
+    cost({ active, endpoint, state }) {
+      const averageMs = decayedMs(state, clock.monotonicMs())
+      const costMs = state.averageMs === 0 ? active * unknownMs : averageMs * (active + 1)
       return costMs / endpoint.weight
     },
   }

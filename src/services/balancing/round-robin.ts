@@ -12,7 +12,7 @@ import type { Choice, Picker } from './picker.ts'
  */
 export function roundRobinPicker(random: RandomSource): Picker {
   let ring: readonly Endpoint[] = []
-  let turn = 0
+  let cursor = 0
 
   /** Newcomers are spread over the ring; the first list of all is only turned by a random offset. */
   function merge(kept: readonly Endpoint[], added: readonly Endpoint[]): readonly Endpoint[] {
@@ -26,8 +26,12 @@ export function roundRobinPicker(random: RandomSource): Picker {
     const merged: Endpoint[] = []
     let next = 0
     for (let place = 0; place <= kept.length; place++) {
-      for (let one = places[next]; one !== undefined && one.at < place + 1; one = places[next]) {
-        merged.push(one.endpoint)
+      for (
+        let slot = places[next];
+        slot !== undefined && slot.at < place + 1;
+        slot = places[next]
+      ) {
+        merged.push(slot.endpoint)
         next++
       }
       const endpoint = kept[place]
@@ -45,34 +49,34 @@ export function roundRobinPicker(random: RandomSource): Picker {
       const kept: Endpoint[] = []
       // Start at the cursor, so that the new ring continues from there.
       for (let step = 0; step < ring.length; step++) {
-        const id = ring[(turn + step) % ring.length]?.id ?? ''
+        const id = ring[(cursor + step) % ring.length]?.id ?? ''
         const current = listed.get(id)
         if (current !== undefined) kept.push(current)
         listed.delete(id)
       }
       ring = merge(kept, [...listed.values()])
-      turn = 0
+      cursor = 0
     },
 
     pick(exclude) {
       const count = ring.length
-      const start = turn
+      const start = cursor
       for (let step = 0; step < count; step++) {
         const at = (start + step) % count
         const endpoint = ring[at]
         if (endpoint === undefined || exclude?.has(endpoint.id)) continue
-        turn = (at + 1) % count
-        return choiceOf(endpoint)
+        cursor = (at + 1) % count
+        return toChoice(endpoint)
       }
       const endpoint = ring[start]
       if (endpoint === undefined) return undefined
-      turn = (start + 1) % count
-      return choiceOf(endpoint)
+      cursor = (start + 1) % count
+      return toChoice(endpoint)
     },
   }
 }
 
-function choiceOf(endpoint: Endpoint): Choice {
+function toChoice(endpoint: Endpoint): Choice {
   return { endpoint, finish: ignore }
 }
 

@@ -6,7 +6,7 @@ import type { RandomSource } from '../../runtime/random.ts'
 import type { Endpoint } from '../endpoint.ts'
 import type { CallResult, Picker } from './picker.ts'
 
-interface Turn {
+interface Peer {
   endpoint: Endpoint
   /** Every pick adds the effective weight, and subtracts the total weight from the chosen peer. */
   current: number
@@ -19,17 +19,17 @@ const stepsMax = 200_000
 
 /** A pick looks at every endpoint. */
 export function smoothWeightedPicker(random: RandomSource): Picker {
-  let turns = new Map<string, Turn>()
+  let peers = new Map<string, Peer>()
 
-  function next(exclude: ReadonlySet<string> | undefined): Turn | undefined {
+  function next(exclude: ReadonlySet<string> | undefined): Peer | undefined {
     let total = 0
-    let best: Turn | undefined
-    for (const turn of turns.values()) {
-      if (exclude?.has(turn.endpoint.id)) continue
-      turn.current += turn.effective
-      total += turn.effective
-      if (turn.effective < turn.endpoint.weight) turn.effective++
-      if (best === undefined || turn.current > best.current) best = turn
+    let best: Peer | undefined
+    for (const peer of peers.values()) {
+      if (exclude?.has(peer.endpoint.id)) continue
+      peer.current += peer.effective
+      total += peer.effective
+      if (peer.effective < peer.endpoint.weight) peer.effective++
+      if (best === undefined || peer.current > best.current) best = peer
     }
     if (best !== undefined) best.current -= total
     return best
@@ -38,33 +38,33 @@ export function smoothWeightedPicker(random: RandomSource): Picker {
   return {
     name: 'smooth-weighted',
     update(endpoints) {
-      const isFirst = turns.size === 0
+      const isFirst = peers.size === 0
       const listed = endpoints.filter(({ weight }) => weight > 0)
-      turns = new Map(
+      peers = new Map(
         listed.map((endpoint) => {
-          const turn = turns.get(endpoint.id) ?? {
+          const peer = peers.get(endpoint.id) ?? {
             endpoint,
             current: 0,
             effective: endpoint.weight,
           }
-          turn.endpoint = endpoint
-          turn.effective = Math.min(turn.effective, endpoint.weight)
-          return [endpoint.id, turn]
+          peer.endpoint = endpoint
+          peer.effective = Math.min(peer.effective, endpoint.weight)
+          return [endpoint.id, peer]
         }),
       )
       if (!isFirst) return
       const cycle = listed.reduce((sum, { weight }) => sum + weight, 0)
-      const steps = Math.min(cycle, Math.floor(stepsMax / Math.max(1, turns.size)))
+      const steps = Math.min(cycle, Math.floor(stepsMax / Math.max(1, peers.size)))
       for (let left = Math.floor(random.fraction('balancing') * steps); left > 0; left--)
         next(undefined)
     },
     pick(exclude) {
-      const turn = next(exclude) ?? next(undefined)
-      if (turn === undefined) return undefined
+      const peer = next(exclude) ?? next(undefined)
+      if (peer === undefined) return undefined
       const finish = (result: CallResult): void => {
-        if (result === 'failed') turn.effective = Math.floor(turn.effective / 2)
+        if (result === 'failed') peer.effective = Math.floor(peer.effective / 2)
       }
-      return { endpoint: turn.endpoint, finish }
+      return { endpoint: peer.endpoint, finish }
     },
   }
 }

@@ -18,8 +18,8 @@ export function weightedRandomPicker(random: RandomSource): Picker {
     }
     // Nearly all are excluded: look for the others one by one, from anywhere.
     const start = table.draw(random.fraction('balancing'))
-    const line = [...listed.slice(start), ...listed.slice(0, start)]
-    return line.find(({ id }) => !exclude?.has(id)) ?? line[0]
+    const rotated = [...listed.slice(start), ...listed.slice(0, start)]
+    return rotated.find(({ id }) => !exclude?.has(id)) ?? rotated[0]
   }
 
   return {

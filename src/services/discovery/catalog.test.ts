@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest'
 import type { RegistryEntry } from '../../ports/registry.ts'
 import { leftValue } from '../../primitives/registration/membership-list.ts'
-import { type Catalog, catalog } from './catalog.ts'
-import { entryValue } from './service-entry.ts'
+import { type Catalog, createCatalog } from './catalog.ts'
+import { encodeEntry } from './service-entry.ts'
 
 const holdMs = 1_000
 
 const entryOf = (instance: string): RegistryEntry => ({
   key: `service/s/${instance}/1.1`,
-  value: entryValue({ address: 'h:1', weight: 1, metadata: {} }),
+  value: encodeEntry({ address: 'h:1', weight: 1, metadata: {} }),
   incarnation: 1n,
 })
 const vanishes = (instance: string) =>
@@ -24,7 +24,7 @@ function ids(known: Catalog, nowMs = 0): string {
 
 describe('catalog', () => {
   it('RG-3: too few left, by the share asked for, holds those that vanished of late', () => {
-    const known = catalog({ service: 's', holdMs, liveShareMin: 0.5 })
+    const known = createCatalog({ service: 's', holdMs, liveShareMin: 0.5 })
     known.apply({ kind: 'snapshot', entries: ['a', 'b', 'c', 'd'].map(entryOf) }, 0)
     known.apply(vanishes('a'), 0)
     known.apply(vanishes('b'), 100)
@@ -40,7 +40,7 @@ describe('catalog', () => {
   })
 
   it('what a snapshot leaves out went without a word, and is held too', () => {
-    const known = catalog({ service: 's', holdMs, liveShareMin: 0 })
+    const known = createCatalog({ service: 's', holdMs, liveShareMin: 0 })
     known.apply({ kind: 'snapshot', entries: [entryOf('a')] }, 0)
     known.apply({ kind: 'snapshot', entries: [] }, 0)
     expect(known.view(0).isProtected).toBe(true)

@@ -31,22 +31,22 @@ export interface CatalogView {
 }
 
 export interface Catalog {
-  apply(news: RegistryUpdate, nowMs: number): readonly MembershipAnomaly[]
+  apply(update: RegistryUpdate, nowMs: number): readonly MembershipAnomaly[]
   view(nowMs: number): CatalogView
   /** The entries to save for a restart. */
   entries(): readonly RegistryEntry[]
 }
 
-export function catalog({ service, holdMs, liveShareMin }: CatalogOptions): Catalog {
-  const known = membershipList({ prefix: servicePrefix(service), read: readEndpoint })
+export function createCatalog({ service, holdMs, liveShareMin }: CatalogOptions): Catalog {
+  const members = membershipList({ prefix: servicePrefix(service), read: readEndpoint })
   let isProtected = false
 
   return {
-    apply: known.apply,
+    apply: members.apply,
 
     view(nowMs) {
-      const live = known.present()
-      const held = known.vanished().filter(({ sinceMs }) => sinceMs + holdMs > nowMs)
+      const live = members.present()
+      const held = members.vanished().filter(({ sinceMs }) => sinceMs + holdMs > nowMs)
       const recheckAtMs = held.reduce<number | undefined>(
         (earliest, { sinceMs }) => Math.min(earliest ?? Number.POSITIVE_INFINITY, sinceMs + holdMs),
         undefined,
@@ -58,6 +58,6 @@ export function catalog({ service, holdMs, liveShareMin }: CatalogOptions): Cata
       return { endpoints, isProtected, recheckAtMs }
     },
 
-    entries: known.entries,
+    entries: members.entries,
   }
 }

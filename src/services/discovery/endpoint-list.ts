@@ -35,7 +35,7 @@ export function endpointList(): EndpointList {
     endpoints: () => current,
 
     replace(endpoints) {
-      const diff = diffOf(current, endpoints)
+      const diff = diffEndpoints(current, endpoints)
       if (diff === undefined) return undefined
       current = Object.freeze([...endpoints])
       changes.notify(diff)
@@ -52,14 +52,17 @@ export function endpointList(): EndpointList {
   }
 }
 
-function diffOf(before: readonly Endpoint[], after: readonly Endpoint[]): EndpointDiff | undefined {
+function diffEndpoints(
+  before: readonly Endpoint[],
+  after: readonly Endpoint[],
+): EndpointDiff | undefined {
   const former = new Map(before.map((endpoint) => [endpoint.id, endpoint]))
   const added: Endpoint[] = []
   const updated: Endpoint[] = []
   for (const endpoint of after) {
-    const known = former.get(endpoint.id)
-    if (known === undefined) added.push(endpoint)
-    else if (!isSame(known, endpoint)) updated.push(endpoint)
+    const previous = former.get(endpoint.id)
+    if (previous === undefined) added.push(endpoint)
+    else if (!isSame(previous, endpoint)) updated.push(endpoint)
     former.delete(endpoint.id)
   }
   const removed = [...former.values()]

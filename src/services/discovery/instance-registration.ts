@@ -6,8 +6,8 @@ import type { Observer } from '../../observability/observer.ts'
 import type { SharedSession } from '../../primitives/registration/shared-session.ts'
 import type { Endpoint } from '../endpoint.ts'
 import {
+  encodeEntry,
   endpointId,
-  entryValue,
   requireEndpoint,
   requireSegment,
   servicePrefix,
@@ -69,12 +69,12 @@ export async function registerInstance(
   requireSegment('instance', instance)
   requireEndpoint(options)
   let { address, weight, metadata } = options
-  const value = (): string => entryValue({ address, weight, metadata, server })
+  const value = (): string => encodeEntry({ address, weight, metadata, server })
   const entry = session.register({ prefix: servicePrefix(service), name: instance, value: value() })
 
   let leaving: Promise<boolean> | undefined
 
-  async function goAway(): Promise<boolean> {
+  async function deregister(): Promise<boolean> {
     const wasListed = await entry.leave()
     observer.event('instanceDeregistered', { service, instance })
     return wasListed
@@ -100,7 +100,7 @@ export async function registerInstance(
       await entry.registered(updateSignal)
     },
     leave() {
-      leaving ??= goAway()
+      leaving ??= deregister()
       return leaving
     },
   }

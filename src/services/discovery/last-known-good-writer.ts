@@ -8,12 +8,12 @@ import type { RegistryEntry } from '../../ports/registry.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { type KnownGood, lastKnownGood } from './last-known-good.ts'
+import { lastKnownGood, type SavedEndpoints } from './last-known-good.ts'
 
-const restMs = 1_000
+const saveGapMs = 1_000
 
 export interface LastKnownGoodWriter {
-  load(): Promise<KnownGood | undefined>
+  load(): Promise<SavedEndpoints | undefined>
   /** Returns at once. A newer list replaces one that still waits. */
   save(entries: readonly RegistryEntry[]): void
   /** Saves any pending list at once, and resolves when that is done. */
@@ -28,7 +28,7 @@ export function lastKnownGoodWriter(
   namespace?: string,
 ): LastKnownGoodWriter {
   const file = lastKnownGood(runtime, path, service, namespace)
-  const hurry = new AbortController()
+  const flushing = new AbortController()
   const saves = trackOutage(
     { runtime, observer },
     {
@@ -45,8 +45,8 @@ export function lastKnownGoodWriter(
       const entries = pending
       pending = undefined
       await file.save(entries).then(saves.recovered, saves.failed)
-      if (hurry.signal.aborted) continue
-      await sleep(runtime.timers, restMs, { signal: hurry.signal, background: true }).catch(
+      if (flushing.signal.aborted) continue
+      await sleep(runtime.timers, saveGapMs, { signal: flushing.signal, background: true }).catch(
         () => {},
       )
     }
@@ -55,10 +55,10 @@ export function lastKnownGoodWriter(
 
   return {
     async load() {
-      const found = await file.load()
-      if (!('missing' in found)) return found
-      if (found.missing !== 'absent') {
-        observer.event('lastKnownGoodUnusable', { service, path, reason: found.missing })
+      const saved = await file.load()
+      if (!('missing' in saved)) return saved
+      if (saved.missing !== 'absent') {
+        observer.event('lastKnownGoodUnusable', { service, path, reason: saved.missing })
       }
       return undefined
     },
@@ -69,7 +69,7 @@ export function lastKnownGoodWriter(
       })
     },
     async idle() {
-      hurry.abort()
+      flushing.abort()
       await work
     },
   }

@@ -11,7 +11,7 @@ import type { Runtime } from '../../runtime/runtime.ts'
 const formatVersion = 1
 const sizeBytesMax = 64 * 1_048_576
 
-export interface KnownGood {
+export interface SavedEndpoints {
   readonly entries: readonly RegistryEntry[]
   /** Wall time of this machine when it was saved. */
   readonly savedAtMs: number
@@ -19,7 +19,7 @@ export interface KnownGood {
 
 export interface LastKnownGood {
   /** @returns what was saved, or why there is nothing: never an error. */
-  load(): Promise<KnownGood | { readonly missing: 'absent' | 'damaged' | 'format-too-new' }>
+  load(): Promise<SavedEndpoints | { readonly missing: 'absent' | 'damaged' | 'format-too-new' }>
   /** Replaces the file. @throws as the disk does: the old file is still whole. */
   save(entries: readonly RegistryEntry[]): Promise<void>
 }
@@ -93,7 +93,7 @@ function parse(
   body: string,
   service: string,
   namespace: string | undefined,
-): KnownGood | undefined {
+): SavedEndpoints | undefined {
   try {
     const raw = JSON.parse(body) as {
       service: string

@@ -8,7 +8,7 @@ import { servicePrefix } from './service-entry.ts'
 type Change = Parameters<InstanceRegistration['update']>[0]
 
 /** @param register registers under the given name of the instance, with these changes. */
-export async function underOwnName(
+export async function registerWithUniqueName(
   node: HoldfastNode,
   service: string,
   register: (instance: string, change: Change, left?: AbortSignal) => Promise<InstanceRegistration>,
@@ -19,9 +19,9 @@ export async function underOwnName(
   let changes: Change = {}
   const registry = await node.port('registry')
   let current = await register(process, changes)
-  let moving: Promise<void> | undefined
+  let renaming: Promise<void> | undefined
 
-  async function move(): Promise<void> {
+  async function rename(): Promise<void> {
     const instance = suffixedName(runtime)
     observer.event('processNameShared', { service, name: process, instance })
     const [replaced, registered] = [current, changes]
@@ -42,7 +42,7 @@ export async function underOwnName(
     prefix: servicePrefix(service),
     registrationId: () => current.id.slice(process.length + 1),
     replaced() {
-      if (!left.signal.aborted) moving = move()
+      if (!left.signal.aborted) renaming = rename()
     },
   })
 
@@ -60,7 +60,7 @@ export async function underOwnName(
     async leave() {
       left.abort()
       const closed = watch.close()
-      await moving
+      await renaming
       const [wasListed] = await Promise.all([current.leave(), closed])
       return wasListed
     },

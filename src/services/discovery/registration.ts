@@ -14,7 +14,7 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import type { Endpoint } from '../endpoint.ts'
 import { type InstanceRegistration, registerInstance } from './instance-registration.ts'
-import { underOwnName } from './own-name.ts'
+import { registerWithUniqueName } from './own-name.ts'
 import { requireEndpoint, requireSegment } from './service-entry.ts'
 
 const names = optionNames<RegistrationOptions>(
@@ -89,8 +89,9 @@ function registrationPart(node: HoldfastNode, entry: RegisteredEntry): Part {
   const lifecycle = createLifecycle(`the registration of "${entry.service}"`, {
     async close(_, drainMs) {
       // A failure has gone to the caller of `start`.
-      const own = await registered?.catch(() => undefined)
-      if (own !== undefined) await settledWithin(node.runtime.timers, drainMs, own.leave())
+      const instance = await registered?.catch(() => undefined)
+      if (instance !== undefined)
+        await settledWithin(node.runtime.timers, drainMs, instance.leave())
     },
   })
 
@@ -112,13 +113,13 @@ export async function registerOn(
   signal: AbortSignal,
 ): Promise<InstanceRegistration> {
   const { observer, release } = node
-  const named = <Change extends Partial<RegisteredEntry>>(change: Change): Change =>
+  const withRelease = <Change extends Partial<RegisteredEntry>>(change: Change): Change =>
     release === undefined || change.metadata === undefined
       ? change
       : { ...change, metadata: { release, ...change.metadata } }
-  const registered = await underOwnName(node, entry.service, (instance, change, left) =>
+  const registered = await registerWithUniqueName(node, entry.service, (instance, change, left) =>
     registerInstance(session, {
-      ...named(entry),
+      ...withRelease(entry),
       ...change,
       instance,
       observer,
@@ -126,6 +127,6 @@ export async function registerOn(
     }),
   )
   const { update } = registered
-  registered.update = (change, until) => update(named(change), until)
+  registered.update = (change, until) => update(withRelease(change), until)
   return registered
 }

@@ -42,11 +42,11 @@ export function servicePrefix(service: string): string {
 }
 
 /** The same for consumers and for the instance itself. */
-export function endpointId(instance: string, life: string): string {
-  return `${instance}@${life}`
+export function endpointId(instance: string, registrationId: string): string {
+  return `${instance}@${registrationId}`
 }
 
-export function entryValue({
+export function encodeEntry({
   address,
   weight,
   metadata,
@@ -76,7 +76,11 @@ function isServer(value: unknown): value is ServerDescription {
 }
 
 /** @returns `undefined` if it is not readable: damaged, or written in a newer format. */
-export function readEndpoint(text: string, instance: string, life: string): Endpoint | undefined {
+export function readEndpoint(
+  text: string,
+  instance: string,
+  registrationId: string,
+): Endpoint | undefined {
   try {
     const raw = JSON.parse(text) as Record<string, unknown>
     const { format, address, weight, metadata, server } = raw
@@ -84,7 +88,7 @@ export function readEndpoint(text: string, instance: string, life: string): Endp
     if (typeof weight !== 'number' || typeof metadata !== 'object' || metadata === null) {
       return undefined
     }
-    const id = endpointId(instance, life)
+    const id = endpointId(instance, registrationId)
     const endpoint = { id, address, weight, instance, metadata: metadata as Endpoint['metadata'] }
     requireEndpoint(endpoint)
     Object.freeze(metadata)

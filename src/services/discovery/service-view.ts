@@ -10,7 +10,7 @@ import type { RegistryUpdate } from '../../primitives/registration/membership-li
 import { watchRegistry } from '../../primitives/registration/registry-watch.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { catalog } from './catalog.ts'
+import { createCatalog } from './catalog.ts'
 import { type EndpointDiff, endpointList } from './endpoint-list.ts'
 import type { FollowedEndpoints } from './followed-endpoints.ts'
 import { lastKnownGoodWriter } from './last-known-good-writer.ts'
@@ -76,22 +76,22 @@ export function serviceView(
   requireSegment('service', service)
   requireInteger('emptyProtection.holdMs', holdMs, 0, 3_600_000)
   const { clock, timers } = runtime
-  const known = catalog({ service, holdMs, liveShareMin })
+  const catalog = createCatalog({ service, holdMs, liveShareMin })
   const list = endpointList()
   const disk =
     file === undefined
       ? undefined
       : lastKnownGoodWriter(runtime, file, service, observer, options.namespace)
   let savedAtMs = Number.NEGATIVE_INFINITY
-  let isSilent = false
+  let isUnreachable = false
   let isProtected = false
   let isClosed = false
   let recheck: Timer | undefined
 
   /** No endpoint is removed while the registry is unreachable. */
   function publish(): void {
-    if (isSilent || isClosed) return
-    const view = known.view(clock.monotonicMs())
+    if (isUnreachable || isClosed) return
+    const view = catalog.view(clock.monotonicMs())
     recheck?.cancel()
     if (view.recheckAtMs !== undefined) {
       const delayMs = Math.max(1, view.recheckAtMs - clock.monotonicMs())
@@ -103,12 +103,13 @@ export function serviceView(
     isProtected = view.isProtected
     if (list.replace(view.endpoints) === undefined) return
     observer.event('endpointsChanged', { service, count: view.endpoints.length })
-    disk?.save(known.entries())
+    disk?.save(catalog.entries())
   }
 
-  function onUpdate(news: RegistryUpdate): void {
-    for (const doubt of known.apply(news, clock.monotonicMs())) observer.event(doubt, { service })
-    isSilent = false
+  function onUpdate(update: RegistryUpdate): void {
+    for (const anomaly of catalog.apply(update, clock.monotonicMs()))
+      observer.event(anomaly, { service })
+    isUnreachable = false
     publish()
     list.settle()
   }
@@ -124,14 +125,14 @@ export function serviceView(
     },
     onUpdate,
     silent() {
-      isSilent = true
+      isUnreachable = true
     },
   })
 
   async function restore(): Promise<void> {
     const saved = await disk?.load()
     if (saved === undefined || watch.state !== 'starting' || isClosed) return
-    known.apply({ kind: 'snapshot', entries: saved.entries }, clock.monotonicMs())
+    catalog.apply({ kind: 'snapshot', entries: saved.entries }, clock.monotonicMs())
     savedAtMs = clock.monotonicMs() - Math.max(0, clock.wallMs() - saved.savedAtMs)
     publish()
     list.settle()

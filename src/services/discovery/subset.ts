@@ -49,12 +49,12 @@ export function subset(source: EndpointSource, options: SubsetOptions): Endpoint
 
 function choose(all: readonly Endpoint[], size: number, client: number): Endpoint[] {
   const subsets = Math.floor(all.length / size)
-  if (subsets <= 1) return all.length <= size ? [...all] : shuffled(all, client).slice(0, size)
+  if (subsets <= 1) return all.length <= size ? [...all] : shuffle(all, client).slice(0, size)
   const start = (client % subsets) * size
-  return shuffled(all, Math.floor(client / subsets)).slice(start, start + size)
+  return shuffle(all, Math.floor(client / subsets)).slice(start, start + size)
 }
 
-function shuffled(all: readonly Endpoint[], round: number): Endpoint[] {
+function shuffle(all: readonly Endpoint[], round: number): Endpoint[] {
   return all
     .map((endpoint) => ({ endpoint, place: hash(endpoint.id, round) }))
     .sort((a, b) => a.place - b.place || (a.endpoint.id < b.endpoint.id ? -1 : 1))

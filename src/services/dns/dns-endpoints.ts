@@ -19,7 +19,7 @@ import { type Endpoint, endpointAt } from '../endpoint.ts'
 
 const timeoutMs = 5_000
 /** The least time between lookups, however short the TTL and however many calls fail. */
-const restMs = 1_000
+const lookupGapMs = 1_000
 const retryBackoff = { baseMs: 1_000, capMs: 30_000, jitter: 'equal' } as const
 
 /**
@@ -53,10 +53,10 @@ interface DnsName {
 interface DnsSource extends EndpointsFrom, DnsName {}
 
 function follow(this: DnsSource, node: HoldfastNode, service: string): FollowedEndpoints {
-  return followed(node, service, this)
+  return followName(node, service, this)
 }
 
-function followed(node: HoldfastNode, service: string, name: DnsName): FollowedEndpoints {
+function followName(node: HoldfastNode, service: string, name: DnsName): FollowedEndpoints {
   const { runtime, observer } = node
   const { timers, random, tasks } = runtime
   const closing = new AbortController()
@@ -67,11 +67,11 @@ function followed(node: HoldfastNode, service: string, name: DnsName): FollowedE
     signal: closing.signal,
   })
   const list = endpointList()
-  const asked = notifier(timers)
+  const rechecks = notifier(timers)
   let wasEmpty = false
 
   /** @returns the delay before the next lookup. */
-  async function look(failures: number): Promise<{ readonly waitMs: number; failed: boolean }> {
+  async function refresh(failures: number): Promise<{ readonly waitMs: number; failed: boolean }> {
     try {
       const { endpoints, ttlMs } = await lookUp(runtime.network, name, closing.signal)
       if (closing.signal.aborted) return { waitMs: 0, failed: false }
@@ -95,11 +95,15 @@ function followed(node: HoldfastNode, service: string, name: DnsName): FollowedE
   async function follow(): Promise<void> {
     const { signal } = closing
     for (let failures = 0; !signal.aborted; ) {
-      asked.clear()
-      const { waitMs, failed } = await look(failures)
+      rechecks.clear()
+      const { waitMs, failed } = await refresh(failures)
       failures = failed ? failures + 1 : 0
-      await sleep(timers, restMs, { signal, background: true }).catch(() => {})
-      await asked.wait({ timeoutMs: Math.max(0, waitMs - restMs), signal, background: true })
+      await sleep(timers, lookupGapMs, { signal, background: true }).catch(() => {})
+      await rechecks.wait({
+        timeoutMs: Math.max(0, waitMs - lookupGapMs),
+        signal,
+        background: true,
+      })
     }
   }
 
@@ -111,7 +115,7 @@ function followed(node: HoldfastNode, service: string, name: DnsName): FollowedE
     endpoints: list.endpoints,
     subscribe: list.subscribe,
     ready: list.settled,
-    recheck: asked.notify,
+    recheck: rechecks.notify,
     close() {
       if (!closing.signal.aborted) {
         const reason = new ClosedError(`discovery of "${service}" was closed`)
@@ -123,7 +127,7 @@ function followed(node: HoldfastNode, service: string, name: DnsName): FollowedE
   }
 }
 
-interface Found {
+interface LookupResult {
   readonly endpoints: readonly Endpoint[]
   readonly ttlMs: number
 }
@@ -132,28 +136,28 @@ async function lookUp(
   network: Pick<Network, 'resolve'>,
   { host, port }: DnsName,
   signal: AbortSignal,
-): Promise<Found> {
-  const how = { timeoutMs, signal }
+): Promise<LookupResult> {
+  const options = { timeoutMs, signal }
   if (port === undefined) {
-    const { records, ttlMs } = await network.resolve(host, 'SRV', how)
-    return { endpoints: firstChoice(records), ttlMs }
+    const { records, ttlMs } = await network.resolve(host, 'SRV', options)
+    return { endpoints: preferredEndpoints(records), ttlMs }
   }
-  const four = await network.resolve(host, 'A', how)
-  if (four.records.length > 0) {
-    const endpoints = four.records.map((address) => endpointAt(`${address}:${port}`))
-    return { endpoints, ttlMs: four.ttlMs }
+  const ipv4 = await network.resolve(host, 'A', options)
+  if (ipv4.records.length > 0) {
+    const endpoints = ipv4.records.map((address) => endpointAt(`${address}:${port}`))
+    return { endpoints, ttlMs: ipv4.ttlMs }
   }
   // IPv6 is only a fallback, because a dual-stack host would otherwise count as two endpoints.
-  const six = await network.resolve(host, 'AAAA', how)
-  const endpoints = six.records.map((address) => endpointAt(`[${address}]:${port}`))
-  return { endpoints, ttlMs: Math.min(four.ttlMs, six.ttlMs) }
+  const ipv6 = await network.resolve(host, 'AAAA', options)
+  const endpoints = ipv6.records.map((address) => endpointAt(`[${address}]:${port}`))
+  return { endpoints, ttlMs: Math.min(ipv4.ttlMs, ipv6.ttlMs) }
 }
 
 /**
  * The records with the lowest priority value. Weights are scaled to 1–1_000, because 0 means "rarely" in SRV but "no new
  * calls" here.
  */
-function firstChoice(records: readonly ServiceRecord[]): readonly Endpoint[] {
+function preferredEndpoints(records: readonly ServiceRecord[]): readonly Endpoint[] {
   const priority = Math.min(...records.map((record) => record.priority))
   const first = records.filter((record) => record.priority === priority)
   const most = Math.max(1, ...first.map(({ weight }) => weight))

@@ -18,7 +18,7 @@ import { settledWithin } from '../../runtime/sleep.ts'
 import { servicesPrefix } from '../discovery/service-entry.ts'
 import type { Endpoint } from '../endpoint.ts'
 import { serviceDirectory } from './service-directory.ts'
-import { answerTo, type Zone } from './zone.ts'
+import { answerQuery, type Zone } from './zone.ts'
 
 const names = optionNames<DnsServerOptions>(
   { listen: true, ttlMs: true },
@@ -44,7 +44,7 @@ const connectionsMax = 100
 /** A connection without a question for so long is closed. */
 const idleMs = 10_000
 /** How long the start waits for the registry. */
-const firstNewsMs = 5_000
+const registryWaitMs = 5_000
 /** A question is a name and little else. */
 const questionBytesMax = 4_096
 
@@ -104,8 +104,8 @@ function serverPart(
       const watch = watchRegistry(runtime, registry, {
         prefix: servicesPrefix,
         report: { observer: node.observer, task: subject },
-        onUpdate(news) {
-          directory.apply(news, clock.monotonicMs())
+        onUpdate(update) {
+          directory.apply(update, clock.monotonicMs())
           first.markApplied(first.version())
         },
       })
@@ -118,30 +118,30 @@ function serverPart(
             ? undefined
             : directory.endpoints(service, clock.monotonicMs()),
         addresses: () => directory.addresses(clock.monotonicMs()),
-        shuffled: (endpoints) => shuffled(runtime, endpoints),
+        shuffle: (endpoints) => shuffle(runtime, endpoints),
       }
-      const streams = streamAnswers(runtime, zone)
+      const streams = createTcpResponder(runtime, zone)
       const listener = await network.listen(listen, streams.accept)
       closers.push(listener.close, streams.close)
       address = listener.address
       const socket = await network.bind(address, ({ bytes, source }) => {
         const query = readMessage(bytes)
-        const answer = query && answerTo(zone, query, 'datagram')
+        const answer = query && answerQuery(zone, query, 'datagram')
         if (answer !== undefined) socket.send(source, answer)
       })
       closers.push(socket.close)
       // Until the registry has responded, queries for services get SERVFAIL.
-      await settledWithin(runtime.timers, firstNewsMs, first.waitUntilApplied(lifecycle.signal))
+      await settledWithin(runtime.timers, registryWaitMs, first.waitUntilApplied(lifecycle.signal))
     },
   }
 }
 
-interface StreamAnswers {
+interface TcpResponder {
   accept(stream: ByteStream): void
   close(): Promise<void>
 }
 
-function streamAnswers({ timers }: Runtime, zone: Zone): StreamAnswers {
+function createTcpResponder({ timers }: Runtime, zone: Zone): TcpResponder {
   const open = new Set<ByteStream>()
 
   function accept(stream: ByteStream): void {
@@ -151,7 +151,7 @@ function streamAnswers({ timers }: Runtime, zone: Zone): StreamAnswers {
     }
     open.add(stream)
     const messages = createMessageSplitter()
-    let kept = 0
+    let bufferedBytes = 0
     let idle = timers.schedule(idleMs, end, { background: true })
     function end(): void {
       idle.cancel()
@@ -159,14 +159,14 @@ function streamAnswers({ timers }: Runtime, zone: Zone): StreamAnswers {
       stream.destroy()
     }
     stream.receive({
-      data(piece) {
-        const questions = messages(piece)
-        kept = questions.length > 0 ? 0 : kept + piece.length
+      data(chunk) {
+        const questions = messages(chunk)
+        bufferedBytes = questions.length > 0 ? 0 : bufferedBytes + chunk.length
         // Close on a client that sends an oversized query or does not read its responses.
-        if (kept > questionBytesMax) return end()
+        if (bufferedBytes > questionBytesMax) return end()
         for (const bytes of questions) {
           const query = readMessage(bytes)
-          const answer = query && answerTo(zone, query, 'stream')
+          const answer = query && answerQuery(zone, query, 'stream')
           if (answer === undefined || !stream.write(frameMessage(answer))) return end()
         }
         if (questions.length === 0) return
@@ -192,7 +192,7 @@ function streamAnswers({ timers }: Runtime, zone: Zone): StreamAnswers {
 }
 
 /** A Fisher-Yates shuffle. */
-function shuffled({ random }: Runtime, endpoints: readonly Endpoint[]): readonly Endpoint[] {
+function shuffle({ random }: Runtime, endpoints: readonly Endpoint[]): readonly Endpoint[] {
   const mixed = [...endpoints]
   for (let last = mixed.length - 1; last > 0; last--) {
     const other = Math.floor(random.fraction('dns-shuffle') * (last + 1))

@@ -21,7 +21,7 @@ export interface Zone {
   /** The `host:port` of every endpoint. */
   addresses(): readonly string[]
   /** Reorders the endpoints for each query, which spreads the load of clients that use the first one. */
-  shuffled(endpoints: readonly Endpoint[]): readonly Endpoint[]
+  shuffle(endpoints: readonly Endpoint[]): readonly Endpoint[]
 }
 
 interface Records {
@@ -35,33 +35,36 @@ const udpBytesMin = 512
 const udpBytesMax = 1_232
 
 /** @returns the encoded response, or `undefined` if the message is itself a response. Otherwise two servers could loop. */
-export function answerTo(
+export function answerQuery(
   zone: Zone,
   query: DnsMessage,
-  by: 'datagram' | 'stream',
+  transport: 'datagram' | 'stream',
 ): Uint8Array | undefined {
   if (query.isResponse) return undefined
   const { code, answers, additionals = [] } = recordsFor(zone, query)
-  const isOwn = code === dnsCodes.fine || code === dnsCodes.noSuchName
-  const whole: DnsMessage = {
-    ...{ id: query.id, isResponse: true, isAuthoritative: isOwn, isTruncated: false },
+  const isAuthoritative = code === dnsCodes.fine || code === dnsCodes.noSuchName
+  const response: DnsMessage = {
+    ...{ id: query.id, isResponse: true, isAuthoritative, isTruncated: false },
     ...{ wantsRecursion: query.wantsRecursion, opcode: query.opcode, code },
     question: isPrintable(query) ? query.question : undefined,
     ...{ answers, additionals },
-    authorities: isOwn && answers.length === 0 ? [authority(zone)] : [],
+    authorities: isAuthoritative && answers.length === 0 ? [soaRecord(zone)] : [],
     udpBytesMax: query.udpBytesMax === undefined ? undefined : udpBytesMax,
   }
-  const asked = Math.max(udpBytesMin, query.udpBytesMax ?? 0)
-  return shortened(whole, by === 'stream' ? 65_535 : Math.min(asked, udpBytesMax))
+  const clientBytesMax = Math.max(udpBytesMin, query.udpBytesMax ?? 0)
+  return encodeWithin(
+    response,
+    transport === 'stream' ? 65_535 : Math.min(clientBytesMax, udpBytesMax),
+  )
 }
 
 /** Drops the additional records first, and then answers. A client that needs them all retries over TCP. */
-function shortened(whole: DnsMessage, bytesMax: number): Uint8Array {
-  let bytes = writeMessage(whole)
-  if (bytes.length > bytesMax) bytes = writeMessage({ ...whole, additionals: [] })
-  for (let { answers } = whole; bytes.length > bytesMax && answers.length > 0; ) {
+function encodeWithin(response: DnsMessage, bytesMax: number): Uint8Array {
+  let bytes = writeMessage(response)
+  if (bytes.length > bytesMax) bytes = writeMessage({ ...response, additionals: [] })
+  for (let { answers } = response; bytes.length > bytesMax && answers.length > 0; ) {
     answers = answers.slice(0, Math.floor((answers.length * bytesMax) / (bytes.length + 1)))
-    bytes = writeMessage({ ...whole, answers, additionals: [], isTruncated: true })
+    bytes = writeMessage({ ...response, answers, additionals: [], isTruncated: true })
   }
   return bytes
 }
@@ -72,23 +75,23 @@ function recordsFor(zone: Zone, query: DnsMessage): Records {
   const { question, opcode } = query
   if (opcode !== 0) return { code: dnsCodes.notImplemented, answers: [] }
   if (question === undefined) return { code: dnsCodes.malformed, answers: [] }
-  const asked = question.name.toLowerCase().replace(/\.$/, '')
-  if (asked === zone.name) {
-    return { code: dnsCodes.fine, answers: question.type === 'SOA' ? [authority(zone)] : [] }
+  const name = question.name.toLowerCase().replace(/\.$/, '')
+  if (name === zone.name) {
+    return { code: dnsCodes.fine, answers: question.type === 'SOA' ? [soaRecord(zone)] : [] }
   }
-  if (!asked.endsWith(`.${zone.name}`) || !isPrintable(query)) {
+  if (!name.endsWith(`.${zone.name}`) || !isPrintable(query)) {
     return { code: dnsCodes.refused, answers: [] }
   }
-  const below = question.name.slice(0, asked.length - zone.name.length - 1)
-  const host = below.toLowerCase().endsWith('.ip') ? below.slice(0, -3) : undefined
+  const subdomain = question.name.slice(0, name.length - zone.name.length - 1)
+  const host = subdomain.toLowerCase().endsWith('.ip') ? subdomain.slice(0, -3) : undefined
   return host === undefined
-    ? serviceRecords(zone, question.name, question.type, below)
+    ? serviceRecords(zone, question.name, question.type, subdomain)
     : hostRecords(zone, question.name, question.type, host)
 }
 
 /** `inventory` and `_inventory._tcp` are the same service. `v2.inventory` is its version 2. */
-function serviceRecords(zone: Zone, name: string, type: string, below: string): Records {
-  const service = /^_(.+)\._tcp$/i.exec(below)?.[1] ?? below
+function serviceRecords(zone: Zone, name: string, type: string, subdomain: string): Records {
+  const service = /^_(.+)\._tcp$/i.exec(subdomain)?.[1] ?? subdomain
   const [, version, unversioned = ''] = /^v([1-9]\d*)\.(.+)$/i.exec(service) ?? []
   const exact = zone.endpoints(service)
   const isVersioned = version !== undefined && exact?.length === 0
@@ -98,12 +101,12 @@ function serviceRecords(zone: Zone, name: string, type: string, below: string): 
   if (endpoints === undefined) return { code: dnsCodes.serverFailed, answers: [] }
   if (endpoints.length === 0) return { code: dnsCodes.noSuchName, answers: [] }
   const { ttlS } = zone
-  const places = zone.shuffled(endpoints).flatMap(({ address, weight }) => {
-    const { host, port } = placeOf(address)
+  const targets = zone.shuffle(endpoints).flatMap(({ address, weight }) => {
+    const { host, port } = splitAddress(address)
     return host === '' ? [] : [{ host, port, weight }]
   })
   if (type !== 'SRV') {
-    const hosts = [...new Set(places.map(({ host }) => host))]
+    const hosts = [...new Set(targets.map(({ host }) => host))]
     const [alias] = hosts
     // A name has either addresses or one alias.
     if (
@@ -114,28 +117,31 @@ function serviceRecords(zone: Zone, name: string, type: string, below: string): 
     }
     return {
       code: dnsCodes.fine,
-      answers: hosts.flatMap((host) => addressed(name, host, type, ttlS)),
+      answers: hosts.flatMap((host) => addressRecords(name, host, type, ttlS)),
     }
   }
-  const answers = places.map(({ host, port, weight }): DnsRecord => {
+  const answers = targets.map(({ host, port, weight }): DnsRecord => {
     const data = { priority: 0, weight, port, target: targetOf(zone, host) }
     return { name, type: 'SRV', ttlS, data }
   })
-  const additionals = places.flatMap(({ host }) => {
+  const additionals = targets.flatMap(({ host }) => {
     const target = targetOf(zone, host)
-    return [...addressed(target, host, 'A', ttlS), ...addressed(target, host, 'AAAA', ttlS)]
+    return [
+      ...addressRecords(target, host, 'A', ttlS),
+      ...addressRecords(target, host, 'AAAA', ttlS),
+    ]
   })
   return { code: dnsCodes.fine, answers, additionals }
 }
 
 /** Only addresses at which somebody is registered have a name here. */
 function hostRecords(zone: Zone, name: string, type: string, label: string): Records {
-  const hosts = zone.addresses().map((address) => placeOf(address).host)
+  const hosts = zone.addresses().map((address) => splitAddress(address).host)
   const host = hosts.find(
-    (one) => ipKind(one) !== undefined && labelOf(one) === label.toLowerCase(),
+    (candidate) => ipKind(candidate) !== undefined && labelOf(candidate) === label.toLowerCase(),
   )
   if (host === undefined) return { code: dnsCodes.noSuchName, answers: [] }
-  return { code: dnsCodes.fine, answers: addressed(name, host, type, zone.ttlS) }
+  return { code: dnsCodes.fine, answers: addressRecords(name, host, type, zone.ttlS) }
 }
 
 /** SRV records name hosts, so an address gets a name: `x10-0-0-5.ip.shop.internal`. */
@@ -147,7 +153,12 @@ const isHostName = (host: string): boolean => /^([\w-]{1,63}\.)*[a-z][\w-]{0,62}
 
 const labelOf = (ip: string): string => `x${ip.replace(/[.:]/g, '-').toLowerCase()}`
 
-function addressed(name: string, host: string, type: string, ttlS: number): readonly DnsRecord[] {
+function addressRecords(
+  name: string,
+  host: string,
+  type: string,
+  ttlS: number,
+): readonly DnsRecord[] {
   const kind = ipKind(host)
   return kind !== undefined && kind === type ? [{ name, type: kind, ttlS, data: host }] : []
 }
@@ -160,14 +171,14 @@ function ipKind(host: string): 'A' | 'AAAA' | undefined {
 }
 
 /** An address that DNS cannot carry has the host `''`. */
-function placeOf(address: string): { readonly host: string; readonly port: number } {
+function splitAddress(address: string): { readonly host: string; readonly port: number } {
   const [, six, plain, port] =
     /^(?:\[([0-9a-f:]+)\]|([a-z0-9._-]{1,253})):(\d{1,5})$/i.exec(address) ?? []
   return { host: six ?? plain ?? '', port: Number(port ?? 0) }
 }
 
 /** Carries the TTL for negative caching. */
-function authority({ name, ttlS }: Zone): DnsRecord {
+function soaRecord({ name, ttlS }: Zone): DnsRecord {
   const times = { refresh: 3_600, retry: 600, expire: 86_400, minimum: ttlS }
   const data = { mname: `ns.${name}`, rname: `hostmaster.${name}`, serial: 1, ...times }
   return { name, type: 'SOA', ttlS, data }

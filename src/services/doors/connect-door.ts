@@ -8,7 +8,7 @@ import type { UniversalHandler } from '@connectrpc/connect/protocol'
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
 import { grpcStatusOf } from '../http/rpc-problem.ts'
 import type { ConnectPackages } from './connect-packages.ts'
-import { doorProblem, type ExposedProcedure } from './exposed-procedure.ts'
+import { type ExposedProcedure, toEndpointProblem } from './exposed-procedure.ts'
 import { jsonText } from './json-schema.ts'
 import { type ProtoFile, type ProtoMethod, protoDescriptor } from './proto-file.ts'
 import { plainValue } from './proto-messages.ts'
@@ -16,7 +16,7 @@ import { plainValue } from './proto-messages.ts'
 export interface ConnectMethod {
   readonly path: string
   readonly procedure: ExposedProcedure
-  answer(exchange: HttpExchange, signal: AbortSignal): Promise<void>
+  handle(exchange: HttpExchange, signal: AbortSignal): Promise<void>
 }
 
 const protocolHeaders = [
@@ -24,7 +24,7 @@ const protocolHeaders = [
   ...['connect-content-encoding', 'connect-protocol-version', 'connect-timeout-ms'],
 ]
 
-interface Tools extends ConnectPackages {
+interface ConnectContext extends ConnectPackages {
   readonly exchangeKey: ContextKey<HttpExchange | undefined>
 }
 
@@ -42,24 +42,24 @@ export function connectMethods(
   const service = registry.getService(`${file.package}.${file.service}`)
   return file.methods.flatMap((method, index) => {
     const { procedure } = method
-    const described = service?.methods[index] as DescMethod
+    const methodDescriptor = service?.methods[index] as DescMethod
     const grpc = procedure.doors.includes('grpc')
     const connect = procedure.doors.includes('connect')
     const router = createConnectRouter({ grpc, connect, grpcWeb: false, readMaxBytes })
     // The kind of the method is known only now, which the compiler cannot follow.
-    router.rpc(described, implementation(tools, method, described) as never)
+    router.rpc(methodDescriptor, implementation(tools, method, methodDescriptor) as never)
     return router.handlers.map(
       (handler): ConnectMethod => ({
         path: handler.requestPath,
         procedure,
-        answer: (exchange, signal) => answer(tools, handler, exchange, signal),
+        handle: (exchange, signal) => handleRequest(tools, handler, exchange, signal),
       }),
     )
   })
 }
 
 function implementation(
-  { protobuf: { fromJsonString, toJson }, connect, exchangeKey }: Tools,
+  { protobuf: { fromJsonString, toJson }, connect, exchangeKey }: ConnectContext,
   { procedure, request, response }: ProtoMethod,
   { input, output }: DescMethod,
 ) {
@@ -68,20 +68,20 @@ function implementation(
     const exchange = values.get(exchangeKey) as HttpExchange
     return procedure.call(exchange, read, { signal, timeoutMs: timeoutMs() })
   }
-  function encoded(value: unknown): Message {
+  function encodeOutput(value: unknown): Message {
     const text = jsonText(response.isWrapper ? { value } : value)
     return fromJsonString(output, text, { ignoreUnknownFields: true })
   }
   if (!procedure.isStream) {
     return (message: Message, context: HandlerContext) =>
       call(message, context)
-        .then(encoded)
+        .then(encodeOutput)
         .catch((error: unknown) => fail(connect, error, context))
   }
   return async function* (message: Message, context: HandlerContext) {
     try {
       const items = (await call(message, context)) as AsyncIterable<unknown>
-      for await (const item of items) yield encoded(item)
+      for await (const item of items) yield encodeOutput(item)
     } catch (error) {
       fail(connect, error, context)
     }
@@ -89,20 +89,20 @@ function implementation(
 }
 
 function fail(
-  { Code, ConnectError }: Tools['connect'],
+  { Code, ConnectError }: ConnectContext['connect'],
   error: unknown,
   { signal }: HandlerContext,
 ): never {
-  const { body } = doorProblem(error)
+  const { body } = toEndpointProblem(error)
   const { detail, code, outcome } = body
   const isLate = signal.reason?.code === Code.DeadlineExceeded
   const metadata = { 'holdfast-code': code, 'holdfast-outcome': outcome }
-  const known = isLate ? Code.DeadlineExceeded : grpcStatusOf(body).number
-  throw new ConnectError(detail.toWellFormed(), known, metadata)
+  const statusCode = isLate ? Code.DeadlineExceeded : grpcStatusOf(body).number
+  throw new ConnectError(detail.toWellFormed(), statusCode, metadata)
 }
 
-async function answer(
-  { connect, exchangeKey }: Tools,
+async function handleRequest(
+  { connect, exchangeKey }: ConnectContext,
   handler: UniversalHandler,
   exchange: HttpExchange,
   signal: AbortSignal,
@@ -122,10 +122,12 @@ async function answer(
     contextValues: connect.createContextValues().set(exchangeKey, exchange),
   })
   const { status, body = [] } = response
-  await exchange.respondStream(status, plain(response.header), body, () => plain(response.trailer))
+  await exchange.respondStream(status, toHeaderObject(response.header), body, () =>
+    toHeaderObject(response.trailer),
+  )
 }
 
-function plain(headers: Headers | undefined): Record<string, string> {
+function toHeaderObject(headers: Headers | undefined): Record<string, string> {
   const fields: Record<string, string> = {}
   headers?.forEach((value, name) => {
     fields[name] = value

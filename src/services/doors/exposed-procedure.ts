@@ -10,15 +10,15 @@ import { requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
 import { accessControl } from '../access/access-control.ts'
-import { strangePage } from '../access/cross-site.ts'
+import { forbiddenOrigin } from '../access/cross-site.ts'
 import { originOf } from '../gateway/forwarding.ts'
-import { callerOf } from '../http/caller.ts'
+import { identifyCaller } from '../http/caller.ts'
 import { networkOf } from '../http/client-address.ts'
 import { type Problem, problem, problemOf } from '../http/problem.ts'
 import { type Procedures, registeredName } from '../rpc/service.ts'
 import { isStream, messageSchema } from '../rpc/streaming/stream-schema.ts'
 import { type Client, client } from '../service/client.ts'
-import { jsonInput } from './json-input.ts'
+import { parseJsonInput } from './json-input.ts'
 import { type JsonSchema, jsonSchemaOf } from './json-schema.ts'
 import { accessOf, type Door, type ServiceRoute } from './service-route.ts'
 
@@ -33,10 +33,10 @@ export interface ExposedProcedure {
   readonly output: JsonSchema
   readonly isStream: boolean
   /** @param read gives the input, once the caller is admitted. */
-  call(exchange: HttpExchange, read: () => unknown, within: Within): Promise<unknown>
+  call(exchange: HttpExchange, read: () => unknown, limits: CallLimits): Promise<unknown>
 }
 
-export interface Within {
+export interface CallLimits {
   readonly signal: AbortSignal
   /** The timeout that the caller requested. */
   readonly timeoutMs?: number | undefined
@@ -60,7 +60,7 @@ function isRejected(error: unknown): error is Rejected {
   return rejections.has(error as object)
 }
 
-export function doorProblem(error: unknown): Problem {
+export function toEndpointProblem(error: unknown): Problem {
   if (isRejected(error)) return error.problem
   // The service's own refusal names certificates, which must not be revealed to outside callers.
   const access = isHoldfastError(error) && error.code === 'refused' && error.details.access
@@ -85,7 +85,7 @@ type Admit = (
 ) => Promise<{ readonly caller: string; readonly authorization: string }>
 
 /** @returns `undefined` if the route is open to everybody. */
-export function admission(
+export function createAuthorizer(
   node: HoldfastNode,
   route: ServiceRoute,
   proxyHops: number,
@@ -106,7 +106,7 @@ export function exposedProcedure(
   route: ServiceRoute & { readonly timeoutMs: number; readonly proxyHops: number },
   name: string,
   admit: Admit | undefined,
-  failed: (exchange: HttpExchange, cause: unknown, status: number) => void,
+  onFailure: (exchange: HttpExchange, cause: unknown, status: number) => void,
 ): ExposedProcedure {
   const { service, doors = ['http'], timeoutMs } = route
   const { input, output } = service.procedures[name] ?? {}
@@ -121,30 +121,32 @@ export function exposedProcedure(
   }
   function publicScope(exchange: HttpExchange, key: string): readonly string[] | undefined {
     const { address } = originOf(exchange, route.proxyHops)
-    const { scope } = callerOf((name) => exchange.header(name), key, address)
+    const { scope } = identifyCaller((name) => exchange.header(name), key, address)
     // A list, so that it cannot equal the name of a verified caller.
     return scope === undefined ? undefined : [scope]
   }
   const call: ExposedProcedure['call'] = async (
     exchange,
     read,
-    { signal, timeoutMs: askedMs = timeoutMs },
+    { signal, timeoutMs: requestedMs = timeoutMs },
   ) => {
     // Browsers send `Origin` with every POST, also after DNS rebinding.
     const origin = exchange.header('origin')
     if (origin !== undefined && !origins.has(origin) && !origins.has('*'))
-      throw new Rejected(strangePage)
+      throw new Rejected(forbiddenOrigin)
     const admitted = admit && (await admit(name, exchange))
     const key = exchange.header('idempotency-key')
     if (key !== undefined) requireText('Idempotency-Key', key, 200)
     const sent = await read()
-    const value = await jsonInput(input, sent, `input of ${name}`).catch((error: unknown) => {
+    const value = await parseJsonInput(input, sent, `input of ${name}`).catch((error: unknown) => {
       throw new Rejected(problemOf(error))
     })
     return method(value, {
       signal,
-      timeoutMs: Math.max(1, Math.min(timeoutMs, Math.floor(askedMs))),
-      ...(key !== undefined && { id: idOf([key, admitted?.caller ?? publicScope(exchange, key)]) }),
+      timeoutMs: Math.max(1, Math.min(timeoutMs, Math.floor(requestedMs))),
+      ...(key !== undefined && {
+        id: deriveCallId([key, admitted?.caller ?? publicScope(exchange, key)]),
+      }),
       ...(admitted && { headers: { authorization: admitted.authorization } }),
     })
   }
@@ -153,8 +155,8 @@ export function exposedProcedure(
     input: input && jsonSchemaOf(input, 'input'),
     output: jsonSchemaOf(messageSchema(output), 'output'),
     isStream: isStream(output),
-    call: (exchange, read, within) =>
-      call(exchange, read, within).catch((error: unknown) => {
+    call: (exchange, read, limits) =>
+      call(exchange, read, limits).catch((error: unknown) => {
         // The caller gets only a 500 for these, and no service has reported them.
         if (!isRejected(error) && !isHoldfastError(error)) {
           node.observer.event('callFailed', {
@@ -163,14 +165,14 @@ export function exposedProcedure(
             ...errorFields(error),
           })
         }
-        const { status } = doorProblem(error)
-        if (status >= 500 && !exchange.isOver) failed(exchange, error, status)
+        const { status } = toEndpointProblem(error)
+        if (status >= 500 && !exchange.isOver) onFailure(exchange, error, status)
         throw error
       }),
   }
 }
 
 /** A hash, so that a client cannot forge the call id of another caller or of a service. */
-function idOf(parts: readonly unknown[]): string {
+function deriveCallId(parts: readonly unknown[]): string {
   return `door-${bytesToHex(sha256(utf8ToBytes(JSON.stringify(parts))))}`
 }

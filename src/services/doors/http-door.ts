@@ -3,7 +3,7 @@
  */
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
 import { problem } from '../http/problem.ts'
-import { doorProblem, type ExposedProcedure, Rejected } from './exposed-procedure.ts'
+import { type ExposedProcedure, Rejected, toEndpointProblem } from './exposed-procedure.ts'
 import { jsonText } from './json-schema.ts'
 
 const notJson = problem(400, 'invalid-argument', 'invalid', 'The body is not JSON in UTF-8.')
@@ -14,23 +14,23 @@ export function httpPath({ route: { service }, name }: ExposedProcedure): string
 }
 
 /** @throws an error for `toEndpointProblem`, but only before the response has begun. */
-export async function answerHttp(
+export async function handleHttpCall(
   procedure: ExposedProcedure,
   exchange: HttpExchange,
   { signal, bytesMax }: { readonly signal: AbortSignal; readonly bytesMax: number },
 ): Promise<void> {
   const output = await procedure.call(exchange, () => readJson(exchange, bytesMax), { signal })
   if (procedure.isStream) {
-    const lines = linesOf(output as AsyncIterable<unknown>)
+    const lines = toJsonLines(output as AsyncIterable<unknown>)
     await exchange.respondStream(200, { 'content-type': 'application/x-ndjson' }, lines)
   } else exchange.respond(200, { 'content-type': 'application/json' }, jsonText(output))
 }
 
-async function* linesOf(items: AsyncIterable<unknown>): AsyncIterable<string> {
+async function* toJsonLines(items: AsyncIterable<unknown>): AsyncIterable<string> {
   try {
     for await (const item of items) yield `{"item":${jsonText(item)}}\n`
   } catch (error) {
-    yield `{"problem":${jsonText(doorProblem(error).body)}}\n`
+    yield `{"problem":${jsonText(toEndpointProblem(error).body)}}\n`
   }
 }
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { z } from 'zod'
-import { jsonInput } from './json-input.ts'
+import { parseJsonInput } from './json-input.ts'
 
 const Order = z.object({
   id: z.bigint(),
@@ -9,11 +9,12 @@ const Order = z.object({
   parts: z.array(z.union([z.object({ id: z.bigint() }), z.null()])),
 })
 const order = { id: '-9007199254740993', sku: '12', count: 1, parts: [{ id: 7 }, null] }
-const read = (change: object) => jsonInput(Order, structuredClone({ ...order, ...change }), 'input')
+const read = (change: object) =>
+  parseJsonInput(Order, structuredClone({ ...order, ...change }), 'input')
 
 it('RP-10: digits and integers become a bigint only where the schema wants one', async () => {
   expect(await read({})).toEqual({ ...order, id: -9007199254740993n, parts: [{ id: 7n }, null] })
-  expect(await jsonInput(z.bigint(), '12', 'input')).toBe(12n)
+  expect(await parseJsonInput(z.bigint(), '12', 'input')).toBe(12n)
 })
 
 it.each([

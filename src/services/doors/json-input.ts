@@ -6,7 +6,7 @@ import { parseWith, type Schema, type SchemaIssue } from '../../ports/schema.ts'
 
 type Holder = Record<PropertyKey, unknown>
 
-interface Converted {
+interface ValueSlot {
   readonly holder: Holder
   readonly key: PropertyKey
   readonly sent: unknown
@@ -20,7 +20,7 @@ const digits = /^-?\d{1,400}$/
  * @returns a value that the schema accepts; without a schema, `undefined`.
  * @throws {SchemaMismatchError}
  */
-export async function jsonInput(
+export async function parseJsonInput(
   schema: Schema<unknown> | undefined,
   sent: unknown,
   subject: string,
@@ -33,15 +33,15 @@ export async function jsonInput(
     issues = result.issues ?? []
     return result
   }
-  const noting: Schema<unknown> = { '~standard': { version: 1, vendor: 'holdfast', validate } }
-  const check = () => parseWith(noting, root.value, subject).then(() => root.value)
+  const recording: Schema<unknown> = { '~standard': { version: 1, vendor: 'holdfast', validate } }
+  const check = () => parseWith(recording, root.value, subject).then(() => root.value)
   return check().catch(async (error: unknown) => {
-    const converted = placesOf(root, issues).filter(toBigInt)
+    const converted = findSlots(root, issues).filter(toBigInt)
     if (converted.length === 0) throw error
     return check().catch(() => {
       // The message is to name a real fault, not a value that was converted in vain.
       const rejected = new Map<Holder, Set<PropertyKey>>()
-      for (const { holder, key } of placesOf(root, issues)) {
+      for (const { holder, key } of findSlots(root, issues)) {
         rejected.set(holder, (rejected.get(holder) ?? new Set<PropertyKey>()).add(key))
       }
       for (const { holder, key, sent } of converted)
@@ -51,22 +51,22 @@ export async function jsonInput(
   })
 }
 
-function toBigInt({ holder, key, sent }: Converted): boolean {
+function toBigInt({ holder, key, sent }: ValueSlot): boolean {
   // A larger number has been rounded already.
   const isInteger = typeof sent === 'string' ? digits.test(sent) : Number.isSafeInteger(sent)
   if (isInteger) holder[key] = BigInt(sent as string | number)
   return isInteger
 }
 
-function placesOf(root: Holder, issues: readonly SchemaIssue[]): Converted[] {
+function findSlots(root: Holder, issues: readonly SchemaIssue[]): ValueSlot[] {
   return pathsOf(issues, ['value']).flatMap((path) => {
-    let place: Converted = { holder: {}, key: '', sent: root }
+    let slot: ValueSlot = { holder: {}, key: '', sent: root }
     for (const key of path) {
-      const holder = place.sent
+      const holder = slot.sent
       if (typeof holder !== 'object' || holder === null || !Object.hasOwn(holder, key)) return []
-      place = { holder: holder as Holder, key, sent: (holder as Holder)[key] }
+      slot = { holder: holder as Holder, key, sent: (holder as Holder)[key] }
     }
-    return [place]
+    return [slot]
   })
 }
 

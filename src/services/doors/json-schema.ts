@@ -21,8 +21,8 @@ type Converter = Record<Side, (options: { target: string }) => JsonSchema & { $s
 export function jsonSchemaOf(schema: Schema<unknown> | undefined, side: Side): JsonSchema {
   const { jsonSchema } = (schema?.['~standard'] ?? {}) as { jsonSchema?: Converter }
   try {
-    const { $schema: _, ...described } = jsonSchema?.[side]({ target: 'draft-2020-12' }) ?? {}
-    return described
+    const { $schema: _, ...result } = jsonSchema?.[side]({ target: 'draft-2020-12' }) ?? {}
+    return result
   } catch {
     return {}
   }

@@ -73,27 +73,27 @@ export function openApiDocument(title: string, procedures: readonly ExposedProce
   }
 }
 
-const escaped = (text: string): string =>
+const escapeHtml = (text: string): string =>
   text.replace(/[&<>"]/g, (one) => `&#${one.charCodeAt(0)};`)
 
 export function openApiPage(title: string, procedures: readonly ExposedProcedure[]): string {
-  const shown = (heading: string, schema: JsonSchema | undefined): string =>
-    `<div><h3>${heading}</h3><pre>${escaped(JSON.stringify(schema, null, 2) ?? 'nothing')}</pre></div>`
+  const renderSchema = (heading: string, schema: JsonSchema | undefined): string =>
+    `<div><h3>${heading}</h3><pre>${escapeHtml(JSON.stringify(schema, null, 2) ?? 'nothing')}</pre></div>`
   const sections = procedures.map(
-    (one) =>
-      `<h2>POST <code>${escaped(httpPath(one))}</code></h2>
-<section>${shown('Takes', one.input)}${shown(one.isStream ? 'Streams' : 'Returns', one.output)}</section>`,
+    (procedure) =>
+      `<h2>POST <code>${escapeHtml(httpPath(procedure))}</code></h2>
+<section>${renderSchema('Takes', procedure.input)}${renderSchema(procedure.isStream ? 'Streams' : 'Returns', procedure.output)}</section>`,
   )
   return `<!doctype html>
 <html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">
-<title>${escaped(title)}</title>
+<title>${escapeHtml(title)}</title>
 <style>
 :root { color-scheme: light dark; font: 16px/1.5 system-ui }
 body { max-width: 60rem; margin: auto; padding: 1rem }
 section { display: grid; gap: 1rem; grid-template-columns: repeat(auto-fit, minmax(18rem, 1fr)) }
 pre { overflow: auto; padding: 1rem; background: #8882 }
 </style>
-<h1>${escaped(title)}</h1>
+<h1>${escapeHtml(title)}</h1>
 <p>Send <code>application/json</code>. For programs: <a href="openapi.json">openapi.json</a>.</p>
 <p><b>Failures.</b> ${failures}</p>
 ${sections.join('\n')}

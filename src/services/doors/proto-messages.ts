@@ -43,27 +43,34 @@ export function pascalCase(name: string): string {
 /** @throws {ConfigurationError} two fields have one number. */
 export function protoMessage(name: string, schema: JsonSchema | undefined): ProtoMessage {
   if (schema === undefined) return { name, fields: [], isWrapper: false }
-  const type = typeOf(name, schema)
+  const type = toProtoType(name, schema)
   if (typeof type !== 'string') return type
-  return { name, fields: [fieldOf(name, 'value', schema, true)], isWrapper: true }
+  return { name, fields: [toProtoField(name, 'value', schema, true)], isWrapper: true }
 }
 
-function typeOf(name: string, schema: JsonSchema): ProtoField['type'] {
+function toProtoType(name: string, schema: JsonSchema): ProtoField['type'] {
   const { type, properties, required = [], additionalProperties } = schema
   if (type !== 'object') return scalars[String(type)] ?? anyValue
   if (properties === undefined || additionalProperties) return anyValue
   if (!Object.keys(properties).every((key) => /^[a-z_]\w*$/i.test(key))) return anyValue
   const fields = Object.entries(properties).map(([key, property]) =>
-    fieldOf(name, key, property, required.includes(key)),
+    toProtoField(name, key, property, required.includes(key)),
   )
-  const twin = fields.find((one) => fields.find(({ number }) => number === one.number) !== one)
-  if (twin === undefined) return { name, fields, isWrapper: false }
+  const duplicate = fields.find(
+    (field) => fields.find(({ number }) => number === field.number) !== field,
+  )
+  if (duplicate === undefined) return { name, fields, isWrapper: false }
   throw new ConfigurationError(
-    `"${twin.name}" of ${name} has the number of another field; rename it`,
+    `"${duplicate.name}" of ${name} has the number of another field; rename it`,
   )
 }
 
-function fieldOf(owner: string, name: string, schema: JsonSchema, isRequired: boolean): ProtoField {
+function toProtoField(
+  owner: string,
+  name: string,
+  schema: JsonSchema,
+  isRequired: boolean,
+): ProtoField {
   const choices = schema.anyOf ?? [schema.type ?? ''].flat().map((type) => ({ ...schema, type }))
   const [first = {}, ...others] = choices.filter(({ type }) => type !== 'null')
   const isNullable = choices.some(({ type }) => type === 'null')
@@ -75,7 +82,7 @@ function fieldOf(owner: string, name: string, schema: JsonSchema, isRequired: bo
   return {
     name,
     number: 20_000 + hash, // above the reserved numbers; a tag has at most four bytes
-    type: typeOf(`${owner}_${name}`, isRepeated ? (only.items ?? {}) : only),
+    type: toProtoType(`${owner}_${name}`, isRepeated ? (only.items ?? {}) : only),
     isRepeated,
     absent: isRequired ? missing : 'undefined',
   }
@@ -83,21 +90,23 @@ function fieldOf(owner: string, name: string, schema: JsonSchema, isRequired: bo
 
 /** The value that the schema expects, from the JSON form of a message. */
 export function plainValue({ fields, isWrapper }: ProtoMessage, json: unknown): unknown {
-  const given = new Map(Object.entries(json as object))
+  const sent = new Map(Object.entries(json as object))
   const entries = fields.flatMap((field) => {
-    const value = given.has(field.name) ? present(field, given.get(field.name)) : absentValue(field)
+    const value = sent.has(field.name)
+      ? decodeField(field, sent.get(field.name))
+      : absentValue(field)
     return value === undefined ? [] : [[field.name, value]]
   })
   return isWrapper ? entries[0]?.[1] : Object.fromEntries(entries)
 }
 
-function present({ type, isRepeated }: ProtoField, json: unknown): unknown {
-  const one = (item: unknown): unknown => {
+function decodeField({ type, isRepeated }: ProtoField, json: unknown): unknown {
+  const decodeItem = (item: unknown): unknown => {
     if (typeof type !== 'string') return plainValue(type, item)
     // Digits that a number would round stay a string, which the schema refuses.
     return type === 'int64' && Number.isSafeInteger(Number(item)) ? Number(item) : item
   }
-  return isRepeated ? (json as unknown[]).map(one) : one(json)
+  return isRepeated ? (json as unknown[]).map(decodeItem) : decodeItem(json)
 }
 
 function absentValue({ type, isRepeated, absent }: ProtoField): unknown {

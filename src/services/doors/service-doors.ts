@@ -9,17 +9,17 @@ import { type Problem, problem } from '../http/problem.ts'
 import { registeredName } from '../rpc/service.ts'
 import { loadConnectPackages } from './connect-packages.ts'
 import {
-  admission,
-  doorProblem,
+  createAuthorizer,
   type ExposedProcedure,
   exposedProcedure,
+  toEndpointProblem,
 } from './exposed-procedure.ts'
-import { answerHttp, httpPath } from './http-door.ts'
+import { handleHttpCall, httpPath } from './http-door.ts'
 import { openApiDocument, openApiPage } from './openapi.ts'
 import { protoFile, protoText } from './proto-file.ts'
 import type { ServiceRoute } from './service-route.ts'
 
-export interface DoorOptions {
+export interface EndpointOptions {
   /** The name of the gateway. */
   readonly name: string
   readonly bodyBytesMax: number
@@ -36,14 +36,14 @@ export interface DoorOptions {
   ): void
 }
 
-export interface DoorHandler {
+export interface EndpointHandler {
   readonly path: string
   /** `undefined` for a description. */
   readonly route?: ServiceRoute
   handle(exchange: HttpExchange): void | Promise<void>
 }
 
-type Answer = (exchange: HttpExchange, signal: AbortSignal) => Promise<void>
+type Responder = (exchange: HttpExchange, signal: AbortSignal) => Promise<void>
 
 const inputBytesMax = 1_048_576
 /** A request has this much time to arrive, besides the time of its call. */
@@ -51,16 +51,16 @@ const arrivalMs = 10_000
 const policy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'"
 
 /** @throws {ConfigurationError} a package is missing, or a service has no form in Protocol Buffers. */
-export async function serviceDoors(
+export async function createServiceEndpoints(
   node: HoldfastNode,
   routes: readonly ServiceRoute[],
-  { name, bodyBytesMax, proxyHops, timeoutMs, fail, report }: DoorOptions,
-): Promise<readonly DoorHandler[]> {
+  { name, bodyBytesMax, proxyHops, timeoutMs, fail, report }: EndpointOptions,
+): Promise<readonly EndpointHandler[]> {
   const bytesMax = Math.min(bodyBytesMax, inputBytesMax)
-  const handlers: DoorHandler[] = []
+  const handlers: EndpointHandler[] = []
   const exposed = routes.flatMap((route) => {
     const timed = { ...route, proxyHops, timeoutMs: route.timeoutMs ?? timeoutMs }
-    const admit = admission(node, route, proxyHops)
+    const admit = createAuthorizer(node, route, proxyHops)
     const { name: service } = route.service
     return route.procedures.map((procedure) =>
       exposedProcedure(node, timed, procedure, admit, (exchange, cause, status) =>
@@ -69,7 +69,7 @@ export async function serviceDoors(
     )
   })
 
-  function addDoor(path: string, procedure: ExposedProcedure, answer: Answer): void {
+  function addEndpoint(path: string, procedure: ExposedProcedure, respond: Responder): void {
     async function handle(exchange: HttpExchange): Promise<void> {
       if (exchange.method !== 'POST') return fail(exchange, wrongMethod('POST'))
       const gone = new AbortController()
@@ -80,7 +80,9 @@ export async function serviceDoors(
         timer.cancel()
         gone.abort('the client disconnected')
       })
-      await answer(exchange, gone.signal).catch((error) => fail(exchange, doorProblem(error)))
+      await respond(exchange, gone.signal).catch((error) =>
+        fail(exchange, toEndpointProblem(error)),
+      )
     }
     handlers.push({ path, route: procedure.route, handle })
   }
@@ -95,16 +97,16 @@ export async function serviceDoors(
   }
 
   const overHttp = exposed.filter(({ doors }) => doors.includes('http'))
-  for (const one of overHttp) {
-    addDoor(httpPath(one), one, (exchange, signal) =>
-      answerHttp(one, exchange, { signal, bytesMax }),
+  for (const method of overHttp) {
+    addEndpoint(httpPath(method), method, (exchange, signal) =>
+      handleHttpCall(method, exchange, { signal, bytesMax }),
     )
   }
   if (overHttp.length > 0) {
     addFile('/openapi.json', 'application/json', JSON.stringify(openApiDocument(name, overHttp)))
     addFile('/openapi', 'text/html', openApiPage(name, overHttp))
   }
-  const overProto = exposed.filter(({ doors }) => doors.some((door) => door !== 'http'))
+  const overProto = exposed.filter(({ doors }) => doors.some((protocol) => protocol !== 'http'))
   const services = new Map(
     overProto.map(({ route: { service } }) => [registeredName(service), service]),
   )
@@ -116,8 +118,8 @@ export async function serviceDoors(
       overProto.filter(({ route }) => registeredName(route.service) === key),
     )
     addFile(`/${file.package}.proto`, 'text/plain', protoText(file))
-    for (const one of connectMethods(packages, file, bytesMax))
-      addDoor(one.path, one.procedure, one.answer)
+    for (const method of connectMethods(packages, file, bytesMax))
+      addEndpoint(method.path, method.procedure, method.handle)
   }
   return handlers
 }

@@ -78,8 +78,8 @@ export function requireServiceRoute(subject: string, route: ServiceRoute): void 
   }
   requireAccess(accessOf(route))
   requireList(`\`doors\` of ${subject}`, doors, 3)
-  for (const door of doors)
-    requireOneOf(`a protocol in \`doors\` of ${subject}`, door, ['http', 'connect', 'grpc'])
+  for (const protocol of doors)
+    requireOneOf(`a protocol in \`doors\` of ${subject}`, protocol, ['http', 'connect', 'grpc'])
   if (origins !== undefined) requireList(`origins of ${subject}`, origins, 1_000)
   for (const origin of origins ?? []) requireText(`an origin of ${subject}`, origin, 300)
 }

@@ -13,9 +13,9 @@ import type { GatewayOptions } from './gateway-options.ts'
 import { type Route, tlsOf } from './route-options.ts'
 import type { Backend, Backends } from './route-set.ts'
 
-interface Opened {
+interface OpenBackend {
   readonly backend: Promise<Backend>
-  readonly over: AbortController
+  readonly closed: AbortController
 }
 
 export function discoveredPools(
@@ -23,23 +23,23 @@ export function discoveredPools(
   { health, slowStartMs }: GatewayOptions,
 ): Backends {
   const { runtime, observer, port } = node
-  const opened = new Map<string, Opened>()
+  const opened = new Map<string, OpenBackend>()
 
   async function open(route: Route, signal: AbortSignal): Promise<Backend> {
     const { to: service, balancer = powerOfTwo() } = route
-    const upstream = await upstreamOf(node, route)
+    const upstream = await openUpstream(node, route)
     signal.addEventListener('abort', () => upstream?.close())
     // The program's own discovery of that name may have a file, or ask DNS.
-    const found = (node.findPart('discovery', service) ?? discovery(node, service)) as Endpoints &
-      Part
-    await found.start?.()
+    const discovered = (node.findPart('discovery', service) ??
+      discovery(node, service)) as Endpoints & Part
+    await discovered.start?.()
     signal.throwIfAborted()
     const checks = health && httpChecks(node, health, upstream)
     const pool = endpointPool(balancer, { runtime, observer, port, service, checks, slowStartMs })
-    pool.update(found.current())
+    pool.update(discovered.current())
     runtime.tasks.spawn(`endpoints of ${service}`, async () => {
       try {
-        for await (const endpoints of found.watch({ signal })) pool.update(endpoints)
+        for await (const endpoints of discovered.watch({ signal })) pool.update(endpoints)
       } finally {
         pool.close()
       }
@@ -51,19 +51,19 @@ export function discoveredPools(
   return {
     open(route) {
       const key = keyOf(route)
-      const known = opened.get(key)
-      if (known !== undefined) return known.backend
-      const over = new AbortController()
-      const backend = open(route, over.signal)
-      opened.set(key, { backend, over })
+      const existing = opened.get(key)
+      if (existing !== undefined) return existing.backend
+      const closed = new AbortController()
+      const backend = open(route, closed.signal)
+      opened.set(key, { backend, closed })
       return backend
     },
     keepOnly(routes) {
       const kept = new Set(routes.map(keyOf))
-      for (const [key, { over }] of opened) {
+      for (const [key, { closed }] of opened) {
         if (kept.has(key)) continue
         opened.delete(key)
-        over.abort()
+        closed.abort()
       }
     },
   }
@@ -74,7 +74,7 @@ function keyOf(route: Route): string {
   return JSON.stringify([to, balancer, protocol, tlsOf(route)])
 }
 
-async function upstreamOf(
+async function openUpstream(
   { runtime: { network } }: HoldfastNode,
   route: Route,
 ): Promise<HttpUpstream | undefined> {
@@ -95,7 +95,7 @@ function httpChecks(
     timeoutMs,
     async probe({ address }, signal) {
       const host = address.replace(/^\[|\]?:\d+$/g, '').toLowerCase()
-      const asked = {
+      const request = {
         url: `http://${address}${path}`,
         address: host,
         headers: {},
@@ -104,7 +104,7 @@ function httpChecks(
       }
       const status =
         (await upstream?.probe(address, path, signal)) ??
-        (await network.request({ method: 'GET', ...asked })).status
+        (await network.request({ method: 'GET', ...request })).status
       return status >= 200 && status < 300
     },
   }

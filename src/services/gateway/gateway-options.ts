@@ -8,7 +8,7 @@ import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { ServiceRoute } from '../doors/service-route.ts'
 import { type CorsOptions, corsNames, requireCors } from '../http/cors.ts'
-import { checkRouteNames, type Route, requireRoutes, unexpected } from './route-options.ts'
+import { checkRouteNames, invalidValueError, type Route, requireRoutes } from './route-options.ts'
 
 const names = optionNames<GatewayOptions>(
   {
@@ -102,14 +102,14 @@ export function requireGateway(name: string, options: GatewayOptions): void {
   const { requestsMax = 1, connectionsMax = 1, bodyBytesMax = 1, idleMs = 100 } = options
   requireText(`listen ${subject}`, listen, 255)
   if (!(Number(/^(?:\[[^\]]+\]|[^:]*):(\d+)$/.exec(listen)?.[1]) <= 65_535)) {
-    throw unexpected(`listen ${subject}`, listen, 'host:port or :port')
+    throw invalidValueError(`listen ${subject}`, listen, 'host:port or :port')
   }
   requireRoutes(name, routes)
   requireCors(subject, options.cors)
   if (health !== undefined) {
     requireObject(`health ${subject}`, health)
     if (typeof health.path !== 'string' || !/^\/[!-~]{0,999}$/.test(health.path)) {
-      throw unexpected(`health.path ${subject}`, health.path, '/health')
+      throw invalidValueError(`health.path ${subject}`, health.path, '/health')
     }
     requireInteger(`health.everyMs ${subject}`, health.everyMs, 10, 3_600_000)
   }

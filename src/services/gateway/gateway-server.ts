@@ -36,7 +36,7 @@ export interface GatewayContext extends RouteTargets {
   readonly documentOf?: (document: ProblemDocument) => object
 }
 
-const strangeHost = problem(403, 'forbidden', 'not-applied', 'This host is not served here.')
+const forbiddenHost = problem(403, 'forbidden', 'not-applied', 'This host is not served here.')
 const ambiguous = problem(400, 'invalid-argument', 'invalid', 'The path is ambiguous.')
 const notFound = problem(404, 'not-found', 'invalid', 'No route has this path.')
 const overloaded = problem(503, 'limit-exceeded', 'not-applied')
@@ -65,21 +65,21 @@ export async function gatewayServer(
   function accept(exchange: HttpExchange): void {
     requests.begin()
     const path = pathOf(exchange.target)
-    const found = path === undefined ? undefined : current.find(path)
-    if (found !== undefined) found.counts.requests += 1
+    const match = path === undefined ? undefined : current.find(path)
+    if (match !== undefined) match.counts.requests += 1
     exchange.onOver(() => {
       requests.end()
-      if (found !== undefined && failures.hasFailed(exchange)) found.counts.failures += 1
+      if (match !== undefined && failures.hasFailed(exchange)) match.counts.failures += 1
     })
     void httpServerSpan(
       observer,
       exchange,
       (span) =>
         new Promise((resolve) => {
-          exchange.onOver(() => resolve({ status: exchange.status, route: found?.path }))
-          void answer(
+          exchange.onOver(() => resolve({ status: exchange.status, route: match?.path }))
+          void handleRequest(
             exchange,
-            found ?? (path === undefined ? ambiguous : notFound),
+            match ?? (path === undefined ? ambiguous : notFound),
             traceHeaders(span),
           )
         }),
@@ -87,42 +87,42 @@ export async function gatewayServer(
   }
 
   /** @returns the handler, or why the request is refused. */
-  function admit(exchange: HttpExchange, found: Handler | Problem): Handler | Problem {
-    if (isServed?.(exchange.host.replace(/:\d*$/, '').toLowerCase()) === false) return strangeHost
+  function admit(exchange: HttpExchange, match: Handler | Problem): Handler | Problem {
+    if (isServed?.(exchange.host.replace(/:\d*$/, '').toLowerCase()) === false) return forbiddenHost
     if (requests.count > requestsMax) {
       const error = `${requestsMax} requests are in flight, which is its requestsMax`
-      observer.event('gatewayRequestFailed', { gateway: name, route: routeOf(found), error })
+      observer.event('gatewayRequestFailed', { gateway: name, route: routeOf(match), error })
       return overloaded
     }
-    return Number(exchange.header('content-length')) > bodyBytesMax ? tooLarge : found
+    return Number(exchange.header('content-length')) > bodyBytesMax ? tooLarge : match
   }
 
-  async function answer(
+  async function handleRequest(
     exchange: HttpExchange,
-    found: Handler | Problem,
+    match: Handler | Problem,
     trace: TraceHeaders | undefined,
   ): Promise<void> {
     try {
-      const cors = 'status' in found ? defaultCors : found.cors
+      const cors = 'status' in match ? defaultCors : match.cors
       cors?.apply(exchange)
-      const admitted = admit(exchange, found)
+      const admitted = admit(exchange, match)
       // A page can read a refusal only if its preflight has passed.
-      if (cors !== undefined && admitted !== strangeHost && isPreflight(exchange)) {
-        const verdict = cors.preflight(exchange)
-        return 'status' in verdict
-          ? fail(exchange, verdict)
-          : exchange.respond(204, verdict.allowed, '')
+      if (cors !== undefined && admitted !== forbiddenHost && isPreflight(exchange)) {
+        const preflight = cors.preflight(exchange)
+        return 'status' in preflight
+          ? fail(exchange, preflight)
+          : exchange.respond(204, preflight.allowed, '')
       }
       if ('status' in admitted) return fail(exchange, admitted)
       const { limiter, handle } = admitted
       const client = originOf(exchange, proxyHops)
       const origin = trace === undefined ? client : { ...client, trace }
-      const refusal = limiter && (await refusalOf(limiter, origin))
+      const refusal = limiter && (await checkRateLimit(limiter, origin))
       if (refusal !== undefined) return fail(exchange, refusal)
       const handling = exchange.isOver ? undefined : handle(exchange, origin)
       if (handling !== undefined) await handling
     } catch (error) {
-      const fields = { gateway: name, route: routeOf(found), ...errorFields(error) }
+      const fields = { gateway: name, route: routeOf(match), ...errorFields(error) }
       observer.event('gatewayRequestFailed', fields)
       fail(exchange, problemOf(error))
     }
@@ -154,7 +154,7 @@ export async function gatewayServer(
     address: server.address,
     inFlight: requests.count,
     routeCount: current.handlers.length,
-    routes: current.handlers.slice(0, routesShownMax).map(viewOf),
+    routes: current.handlers.slice(0, routesShownMax).map(toRouteView),
   }))
   return {
     address: server.address,
@@ -183,16 +183,16 @@ export async function gatewayServer(
   }
 }
 
-function routeOf(found: Handler | Problem): string | undefined {
-  return 'status' in found ? undefined : found.path
+function routeOf(match: Handler | Problem): string | undefined {
+  return 'status' in match ? undefined : match.path
 }
 
-function viewOf({ path, to, pool, counts }: Handler): object {
+function toRouteView({ path, to, pool, counts }: Handler): object {
   const kind = pool !== undefined ? 'proxy' : to !== undefined ? 'procedure' : 'description'
   return { path, kind, to: to ?? null, ...counts, endpoints: pool?.states() ?? [] }
 }
 
-async function refusalOf(limiter: Limiter, { address }: Origin): Promise<Problem | undefined> {
+async function checkRateLimit(limiter: Limiter, { address }: Origin): Promise<Problem | undefined> {
   const allowance = await limiter.take(networkOf(address))
   if (allowance.allowed) return undefined
   const headers = { ...limited.headers }

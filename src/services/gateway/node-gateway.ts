@@ -22,8 +22,8 @@ export async function nodeGateway(
   const context: GatewayContext = {
     ...{ runtime, observer, serveHttp, isServed: hostCheck(options) },
     backends: discoveredPools(node, options),
-    doors: async (...given) =>
-      (await import('../doors/service-doors.ts')).serviceDoors(node, ...given),
+    serviceEndpoints: async (...args) =>
+      (await import('../doors/service-doors.ts')).createServiceEndpoints(node, ...args),
   }
   return gatewayServer(context, name, options)
 }

@@ -53,7 +53,7 @@ export interface UpstreamFailure {
   readonly next: 'retried' | 'cut-off' | number
 }
 
-interface Shared extends ReverseProxyOptions {
+interface ProxyContext extends ReverseProxyOptions {
   readonly deadlines: Deadlines
   readonly budget: RetryBudget
 }
@@ -79,7 +79,7 @@ export function reverseProxy(
   options: ReverseProxyOptions,
 ): (exchange: HttpExchange, origin: Origin) => void {
   const { runtime } = options
-  const shared: Shared = {
+  const shared: ProxyContext = {
     ...options,
     deadlines: createDeadlines(runtime.clock, runtime.timers, { keepsAlive: true, areFixed: true }),
     // The burst is large, because a crashed endpoint fails all its requests at once.
@@ -89,17 +89,17 @@ export function reverseProxy(
 }
 
 class ProxiedRequest implements Deadline {
-  readonly #shared: Shared
+  readonly #shared: ProxyContext
   readonly #exchange: HttpExchange
   readonly #origin: Origin
   /** The attempts in flight. Once a response has begun, only its attempt remains. */
   #attempts: readonly Attempt[] = []
   readonly #tried: string[] = []
   /** The number of attempts that were sent and have ended. Each may have been applied. */
-  #lost = 0
+  #abandoned = 0
   /** Those of them that ended with 421 or a status in `retryStatuses`. */
   #declined = 0
-  #partsUsed = 0
+  #slicesUsed = 0
   /** 0 until a response has begun. */
   #status = 0
   #respondedMs: number | undefined
@@ -107,7 +107,7 @@ class ProxiedRequest implements Deadline {
   before: Deadline | undefined
   after: Deadline | undefined
 
-  constructor(shared: Shared, exchange: HttpExchange, origin: Origin) {
+  constructor(shared: ProxyContext, exchange: HttpExchange, origin: Origin) {
     this.#shared = shared
     this.#exchange = exchange
     this.#origin = origin
@@ -118,7 +118,7 @@ class ProxiedRequest implements Deadline {
     const nowMs = runtime.clock.monotonicMs()
     budget.requested()
     this.#exchange.onOver(() => this.#stop())
-    this.#wait(nowMs)
+    this.#armDeadline(nowMs)
     const pinned = isSticky
       ? pool.pinned(this.#exchange.header('cookie'), this.#origin.address)
       : undefined
@@ -141,19 +141,19 @@ class ProxiedRequest implements Deadline {
         ? 'no response'
         : 'the upload did not end'
       : 'no connection'
-    const cause = `${missing} within ${Math.round((++this.#partsUsed * timeoutMs) / attemptsMax)} ms`
-    if (this.#partsUsed >= attemptsMax) {
+    const cause = `${missing} within ${Math.round((++this.#slicesUsed * timeoutMs) / attemptsMax)} ms`
+    if (this.#slicesUsed >= attemptsMax) {
       if (waiting.some(({ forwarded }) => forwarded.commit())) return
       this.#giveUp(504, 'deadline-exceeded', cause, waiting)
       return
     }
-    this.#wait(runtime.clock.monotonicMs())
+    this.#armDeadline(runtime.clock.monotonicMs())
     if (waiting.every(({ isLate }) => isLate) && this.#tryAnother()) {
       this.#report(waiting, cause, 'retried')
     }
   }
 
-  #wait(nowMs: number): void {
+  #armDeadline(nowMs: number): void {
     const { deadlines, timeoutMs, attemptsMax } = this.#shared
     this.atMs = nowMs + timeoutMs / attemptsMax
     deadlines.add(this)
@@ -168,16 +168,16 @@ class ProxiedRequest implements Deadline {
       headers: forwardingHeaders(this.#exchange.host, this.#origin, this.#shared.namespace),
       trace: this.#origin.trace,
       cookie: pins ? this.#shared.pool.cookieFor(endpoint, this.#origin.isSecure) : undefined,
-      responded: (status) => this.#responded(attempt, status),
+      responded: (status) => this.#onResponse(attempt, status),
       declines: (status, hasRetryAfter) => this.#declines(attempt, status, hasRetryAfter),
-      ended: (end, cause) => this.#ended(attempt, end, cause),
+      ended: (end, cause) => this.#onEnd(attempt, end, cause),
     })
     const attempt: Attempt = { choice, forwarded, beganMs, isLate: false }
     this.#attempts = [...this.#attempts, attempt]
   }
 
   #sentCount(): number {
-    return this.#lost + this.#attempts.filter(({ forwarded }) => forwarded.isSent).length
+    return this.#abandoned + this.#attempts.filter(({ forwarded }) => forwarded.isSent).length
   }
 
   /** @returns whether another attempt has begun. */
@@ -187,7 +187,7 @@ class ProxiedRequest implements Deadline {
     const sent = this.#sentCount()
     if (sent > this.#declined && !idempotent && !safeMethods.has(method)) return false
     // A sticky session moves only when its endpoint fails, not when it is slow.
-    if (isSticky && sent > this.#lost) return false
+    if (isSticky && sent > this.#abandoned) return false
     // Retry the same endpoint only after a broken connection, which may have been a stale one from the pool.
     const isFirst = this.#tried.length === 1 && this.#attempts.length === 0
     const choice = this.#nextChoice((sent > 0 || wasRefused) && isFirst)
@@ -233,7 +233,7 @@ class ProxiedRequest implements Deadline {
     return true
   }
 
-  #responded(winner: Attempt, status: number): void {
+  #onResponse(winner: Attempt, status: number): void {
     const { runtime, observer, route } = this.#shared
     this.#stop(winner)
     this.#status = status
@@ -241,15 +241,15 @@ class ProxiedRequest implements Deadline {
     observer.measure('gatewayResponseMs', this.#respondedMs - winner.beganMs, { route })
   }
 
-  #ended(attempt: Attempt, end: ForwardEnd, cause: unknown): void {
+  #onEnd(attempt: Attempt, end: ForwardEnd, cause: unknown): void {
     this.#drop(attempt, end === 'failed' ? end : undefined)
     if (end === 'completed') return
-    const why = end === 'too-large' ? 'the request body is over bodyBytesMax' : cause
-    if (this.#status !== 0) this.#report([attempt], why, 'cut-off')
-    else if (end === 'too-large') this.#giveUp(413, 'too-large', why, [attempt])
+    const reason = end === 'too-large' ? 'the request body is over bodyBytesMax' : cause
+    if (this.#status !== 0) this.#report([attempt], reason, 'cut-off')
+    else if (end === 'too-large') this.#giveUp(413, 'too-large', reason, [attempt])
     else if (this.#tryAnother(end === 'refused') || this.#attempts.length > 0) {
-      this.#report([attempt], why, 'retried')
-    } else this.#giveUp(502, 'outcome-unknown', why, [attempt])
+      this.#report([attempt], reason, 'retried')
+    } else this.#giveUp(502, 'outcome-unknown', reason, [attempt])
   }
 
   #report(attempts: readonly Attempt[], cause: unknown, next: UpstreamFailure['next']): void {
@@ -265,7 +265,7 @@ class ProxiedRequest implements Deadline {
   #drop(attempt: Attempt, result = this.#resultOf(attempt), status = this.#status): void {
     this.#attempts = this.#attempts.filter((other) => other !== attempt)
     attempt.forwarded.cancel()
-    if (attempt.forwarded.isSent) this.#lost += 1
+    if (attempt.forwarded.isSent) this.#abandoned += 1
     const endedMs = this.#respondedMs ?? this.#shared.runtime.clock.monotonicMs()
     attempt.choice.finish(result, endedMs - attempt.beganMs, status >= 500)
   }
@@ -279,7 +279,9 @@ class ProxiedRequest implements Deadline {
   #giveUp(status: number, code: string, cause: unknown, attempts: readonly Attempt[] = []): void {
     this.#stop()
     const failure =
-      this.#lost > 0 ? problem(status, code, 'unknown') : problem(503, 'unavailable', 'not-applied')
+      this.#abandoned > 0
+        ? problem(status, code, 'unknown')
+        : problem(503, 'unavailable', 'not-applied')
     this.#report(attempts, cause, failure.status)
     this.#shared.fail(this.#exchange, failure)
   }

@@ -179,12 +179,12 @@ function requireRoute(subject: string, route: Route | ServiceRoute): void {
   const { path, to, balancer, sticky = 'cookie', attemptsMax = 1, idempotent = false } = route
   requireText(`path of ${subject}`, path, 1_000)
   if (!/^\/[\w/.~:@+=,-]*(?:(?<=\/)\*)?$/.test(path) || pathOf(path) !== path) {
-    throw unexpected(`path of ${subject}`, path, '/login or /images/*')
+    throw invalidValueError(`path of ${subject}`, path, '/login or /images/*')
   }
   requireOrigins(subject, route.origins)
   requireSegment(`to of ${subject}`, to)
   if (balancer !== undefined && typeof balancer?.picker !== 'function') {
-    throw unexpected(`balancer of ${subject}`, balancer, 'powerOfTwo()')
+    throw invalidValueError(`balancer of ${subject}`, balancer, 'powerOfTwo()')
   }
   requireOneOf(`sticky of ${subject}`, sticky, ['cookie'])
   requireInteger(`attemptsMax of ${subject}`, attemptsMax, 1, 20)
@@ -206,10 +206,10 @@ function requireUpstreamTls(subject: string, tls: UpstreamTls): void {
       `tls of ${subject} is not an object; expected true, or { ca, cert, key, servername }`,
     )
   }
-  const hasOwn = tls.cert !== undefined || tls.key !== undefined
+  const hasCertificate = tls.cert !== undefined || tls.key !== undefined
   for (const field of ['ca', 'cert', 'key'] as const) {
     const pem = tls[field]
-    const isNeeded = field !== 'ca' && hasOwn
+    const isNeeded = field !== 'ca' && hasCertificate
     if (pem === undefined ? !isNeeded : typeof pem === 'string' && pem !== '') continue
     throw new InvalidArgumentError(
       `tls.${field} of ${subject} is missing or not a string; expected PEM`,
@@ -218,7 +218,7 @@ function requireUpstreamTls(subject: string, tls: UpstreamTls): void {
   if (tls.servername !== undefined) requireText(`tls.servername of ${subject}`, tls.servername, 255)
 }
 
-export function unexpected(
+export function invalidValueError(
   subject: string,
   value: unknown,
   expected: string,

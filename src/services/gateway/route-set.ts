@@ -6,8 +6,8 @@ import type { Observer } from '../../observability/observer.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
 import type { HttpExchange, HttpUpstream } from '../../runtime/http/exchange.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { isForged, strangePage } from '../access/cross-site.ts'
-import type { DoorHandler, DoorOptions } from '../doors/service-doors.ts'
+import { forbiddenOrigin, isForged } from '../access/cross-site.ts'
+import type { EndpointHandler, EndpointOptions } from '../doors/service-doors.ts'
 import type { ServiceRoute } from '../doors/service-route.ts'
 import { type CorsOptions, type CorsPolicy, corsPolicy } from '../http/cors.ts'
 import type { EndpointPool } from './endpoint-pool.ts'
@@ -38,13 +38,14 @@ export interface RouteTargets {
   readonly observer: Observer
   readonly backends: Backends
   /** Absent where there is no node to call services with. */
-  readonly doors?: (
+  readonly serviceEndpoints?: (
     routes: readonly ServiceRoute[],
-    options: DoorOptions,
-  ) => Promise<readonly DoorHandler[]>
+    options: EndpointOptions,
+  ) => Promise<readonly EndpointHandler[]>
 }
 
-export interface RouteSetOptions extends Pick<DoorOptions, 'name' | 'bodyBytesMax' | 'proxyHops'> {
+export interface RouteSetOptions
+  extends Pick<EndpointOptions, 'name' | 'bodyBytesMax' | 'proxyHops'> {
   readonly cors: CorsOptions | undefined
   readonly failures: Failures
 }
@@ -85,12 +86,12 @@ export async function openRouteSet(
     route?.cors ?? options.cors ?? false
   const policyOf = (cors: CorsOptions | false) => (cors ? corsPolicy(cors) : undefined)
 
-  async function proxy(route: Route): Promise<Handler> {
+  async function openProxyRoute(route: Route): Promise<Handler> {
     const { path, to, limiter, origins, retry } = route
     const { timeoutMs = defaultTimeoutMs, attemptsMax = 3, idempotent = false } = route
     const { pool, upstream, namespace } = await backends.open(route)
     const cors = policyOf(corsOf(route))
-    const pass = reverseProxy({
+    const forward = reverseProxy({
       ...{ runtime, observer, route: path, pool, upstream, namespace, fail },
       ...{ timeoutMs, attemptsMax, idempotent, isSticky: route.sticky !== undefined },
       retryStatuses: retry && new Set(retry.statuses),
@@ -98,15 +99,17 @@ export async function openRouteSet(
     })
     const handle: Handler['handle'] = (exchange, origin) =>
       isForged(exchange, exchange.host, origins) && !cors?.admits(exchange)
-        ? fail(exchange, strangePage)
-        : pass(exchange, origin)
+        ? fail(exchange, forbiddenOrigin)
+        : forward(exchange, origin)
     return { path, to, pool, limiter, cors, counts: countsOf(path), handle }
   }
 
-  async function doors(): Promise<readonly Handler[]> {
-    const exposed = routes.flatMap((one) => ('service' in one ? { ...one, cors: corsOf(one) } : []))
-    if (exposed.length === 0 || targets.doors === undefined) return []
-    const opened = await targets.doors(exposed, {
+  async function openServiceRoutes(): Promise<readonly Handler[]> {
+    const exposed = routes.flatMap((route) =>
+      'service' in route ? { ...route, cors: corsOf(route) } : [],
+    )
+    if (exposed.length === 0 || targets.serviceEndpoints === undefined) return []
+    const opened = await targets.serviceEndpoints(exposed, {
       ...{ ...options, timeoutMs: defaultTimeoutMs, fail },
       report: (exchange, where, cause, next) => report(exchange, where, { cause, next }),
     })
@@ -117,18 +120,20 @@ export async function openRouteSet(
   }
 
   const proxied = routes.flatMap((route) => ('service' in route ? [] : route))
-  const opening = proxied.map(proxy)
+  const opening = proxied.map(openProxyRoute)
   await Promise.allSettled(opening)
-  const handlers = [...(await Promise.all(opening)), ...(await doors())]
+  const handlers = [...(await Promise.all(opening)), ...(await openServiceRoutes())]
   const findExactly = routeTable(handlers.map((handler) => [handler.path, handler]))
   const findLoosely = looseRoutes(proxied)
   return {
     proxied,
     handlers,
     find(path) {
-      const found = findExactly(path)
+      const handler = findExactly(path)
       const limiter = findLoosely?.(loosePath(path))?.limiter
-      return limiter !== undefined && found?.path.endsWith('*') ? { ...found, limiter } : found
+      return limiter !== undefined && handler?.path.endsWith('*')
+        ? { ...handler, limiter }
+        : handler
     },
   }
 }

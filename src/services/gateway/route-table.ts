@@ -19,12 +19,12 @@ export function routeTable<Value>(
     longest = Math.max(longest, key.length)
   }
   return (path) => {
-    let found = exact.get(path) ?? prefixes.get(path)
-    for (let end = longest + 1; found === undefined && end > 0; ) {
+    let match = exact.get(path) ?? prefixes.get(path)
+    for (let end = longest + 1; match === undefined && end > 0; ) {
       end = path.lastIndexOf('/', end - 1)
-      found = prefixes.get(path.slice(0, end))
+      match = prefixes.get(path.slice(0, end))
     }
-    return found
+    return match
   }
 }
 

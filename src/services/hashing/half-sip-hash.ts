@@ -63,7 +63,7 @@ export type TextHash = (text: string) => Hash64
 
 const bufferBytes = 512
 /** `holdfast`, read as two words. */
-const plainKey: Hash64 = { high: 0x74736166, low: 0x646c6f68 }
+const defaultKey: Hash64 = { high: 0x74736166, low: 0x646c6f68 }
 
 /** @param seed any text, the same in all processes that must agree. Without it, a public key is used. */
 export function textHash(seed?: string): TextHash {
@@ -72,19 +72,19 @@ export function textHash(seed?: string): TextHash {
   const keyed =
     (key: Hash64): TextHash =>
     (text) => {
-      const length = plainBytes(text, buffer)
+      const length = writeAscii(text, buffer)
       if (length !== undefined) return halfSipHash(buffer, length, key)
       const bytes = encoder.encode(text)
       return halfSipHash(bytes, bytes.length, key)
     }
-  return keyed(seed === undefined ? plainKey : keyed(plainKey)(seed))
+  return keyed(seed === undefined ? defaultKey : keyed(defaultKey)(seed))
 }
 
 /**
  * A fast path for ASCII keys.
  * @returns the length, or `undefined` if the text is not ASCII or too long.
  */
-function plainBytes(text: string, buffer: Uint8Array): number | undefined {
+function writeAscii(text: string, buffer: Uint8Array): number | undefined {
   const { length } = text
   if (length > buffer.length) return undefined
   for (let at = 0; at < length; at++) {

@@ -40,7 +40,7 @@ export const nodesMax = 1_000
 const weightRange = { min: 0.1, max: 100 }
 
 /** In the order given. @throws {InvalidArgumentError} */
-export function nodesOf(subject: string, options: HashNodes): readonly WeightedNode[] {
+export function parseNodes(subject: string, options: HashNodes): readonly WeightedNode[] {
   requireObject(`options of ${subject}`, options)
   const { nodes, seed } = options
   if (seed !== undefined) requireText(`seed of ${subject}`, seed, 1_000)
@@ -64,7 +64,7 @@ export function nodesOf(subject: string, options: HashNodes): readonly WeightedN
 
 /** Makes placements independent of the order in which the nodes were listed. */
 export function sortedByName(nodes: readonly WeightedNode[]): readonly WeightedNode[] {
-  return nodes.toSorted((one, other) => (one.name < other.name ? -1 : 1))
+  return nodes.toSorted((a, b) => (a.name < b.name ? -1 : 1))
 }
 
 export function requireKey(key: string): void {
@@ -78,11 +78,11 @@ export function requireCount(count: number, nodes: readonly unknown[]): number {
 }
 
 /** The first `count` distinct items. */
-export function distinct<Item>(line: Iterable<Item>, count: number): readonly Item[] {
-  const found = new Set<Item>()
-  for (const item of line) {
-    found.add(item)
-    if (found.size >= count) break
+export function distinct<Item>(items: Iterable<Item>, count: number): readonly Item[] {
+  const seen = new Set<Item>()
+  for (const item of items) {
+    seen.add(item)
+    if (seen.size >= count) break
   }
-  return [...found]
+  return [...seen]
 }

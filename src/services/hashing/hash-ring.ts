@@ -9,7 +9,7 @@ import {
   distinct,
   type HashNodes,
   type HashPlacement,
-  nodesOf,
+  parseNodes,
   requireCount,
   requireKey,
   sortedByName,
@@ -33,14 +33,14 @@ export interface HashRingOptions extends HashNodes {
  * console.log(ring.pick('user-7'))
  */
 export function hashRing(options: HashRingOptions): HashPlacement {
-  const nodes = sortedByName(nodesOf('hashRing()', options))
+  const nodes = sortedByName(parseNodes('hashRing()', options))
   const { loadMax, seed } = options
   if (loadMax !== undefined) requireNumber('loadMax of hashRing()', loadMax, 1.05, 10)
   const hash = textHash(seed)
-  const ring = ringOf(nodes, hash)
+  const ring = buildRing(nodes, hash)
   const owners = loadMax === undefined ? undefined : boundedOwners(ring, nodes, loadMax)
 
-  function* line(key: string): Generator<number> {
+  function* candidates(key: string): Generator<number> {
     const { high } = hash(key)
     if (owners !== undefined) yield owners[high >>> (32 - slotBits)] ?? 0
     yield* ring.from(high)
@@ -55,7 +55,7 @@ export function hashRing(options: HashRingOptions): HashPlacement {
     },
     pickAll(key, count) {
       requireKey(key)
-      return distinct(line(key), requireCount(count, nodes)).map(nameAt)
+      return distinct(candidates(key), requireCount(count, nodes)).map(nameAt)
     },
   }
 }
@@ -73,7 +73,7 @@ const pointsPerNode = 160
 const indexSpan = 65_536
 
 /** @param nodes fewer than 65_536. */
-export function ringOf(nodes: readonly WeightedNode[], hash: TextHash): Ring {
+export function buildRing(nodes: readonly WeightedNode[], hash: TextHash): Ring {
   const points = Float64Array.from(nodes.flatMap((node, index) => pointsOf(node, index, hash)))
   points.sort()
 
@@ -125,14 +125,14 @@ const slotBits = 14
 function boundedOwners(ring: Ring, nodes: readonly WeightedNode[], loadMax: number): Uint16Array {
   const slots = 2 ** slotBits
   const total = nodes.reduce((sum, { weight }) => sum + weight, 0)
-  const room = nodes.map(({ weight }) => Math.ceil((loadMax * slots * weight) / total))
+  const capacity = nodes.map(({ weight }) => Math.ceil((loadMax * slots * weight) / total))
   const owners = new Uint16Array(slots)
-  for (let turn = 0; turn < slots; turn++) {
-    const slot = mirrored(turn)
+  for (let order = 0; order < slots; order++) {
+    const slot = reverseBits(order)
     for (const index of ring.from(slot * 2 ** (32 - slotBits))) {
-      const left = room[index] ?? 0
+      const left = capacity[index] ?? 0
       if (left <= 0) continue
-      room[index] = left - 1
+      capacity[index] = left - 1
       owners[slot] = index
       break
     }
@@ -141,8 +141,8 @@ function boundedOwners(ring: Ring, nodes: readonly WeightedNode[], loadMax: numb
 }
 
 /** Bit reversal spreads consecutive assignments around the ring, so that no node fills up from one side. */
-function mirrored(turn: number): number {
+function reverseBits(order: number): number {
   let slot = 0
-  for (let bit = 0; bit < slotBits; bit++) slot |= ((turn >>> bit) & 1) << (slotBits - 1 - bit)
+  for (let bit = 0; bit < slotBits; bit++) slot |= ((order >>> bit) & 1) << (slotBits - 1 - bit)
   return slot
 }

@@ -9,7 +9,7 @@ import {
   distinct,
   type HashNodes,
   type HashPlacement,
-  nodesOf,
+  parseNodes,
   requireCount,
   requireKey,
 } from './hash-nodes.ts'
@@ -19,7 +19,7 @@ import {
  * Weights must be integers.
  */
 export function jumpHash(options: HashNodes): HashPlacement {
-  const nodes = nodesOf('jumpHash()', options)
+  const nodes = parseNodes('jumpHash()', options)
   const hash = textHash(options.seed)
   const uneven = nodes.find(({ weight }) => !Number.isInteger(weight))
   if (uneven !== undefined) {
@@ -31,7 +31,7 @@ export function jumpHash(options: HashNodes): HashPlacement {
   const at = (key: string): string => buckets[jumpBucket(hash(key), buckets.length)] ?? ''
 
   /** Further nodes come from derived keys. The plain list supplies any that those miss. */
-  function* line(key: string): Generator<string> {
+  function* candidates(key: string): Generator<string> {
     yield at(key)
     for (let next = 1; next <= 4 * nodes.length; next++) yield at(`${key}#${next}`)
     for (const { name } of nodes) yield name
@@ -44,7 +44,7 @@ export function jumpHash(options: HashNodes): HashPlacement {
     },
     pickAll(key, count) {
       requireKey(key)
-      return distinct(line(key), requireCount(count, nodes))
+      return distinct(candidates(key), requireCount(count, nodes))
     },
   }
 }
@@ -59,7 +59,7 @@ export function jumpBucket({ high, low }: Hash64, count: number): number {
     bucket = next
     // The key times the multiplier, plus 1, modulo 2^64.
     const crossed = Math.imul(low, multiplier.high) + Math.imul(high, multiplier.low)
-    high = (carried(low, multiplier.low) + crossed) >>> 0
+    high = (multiplyHigh(low, multiplier.low) + crossed) >>> 0
     low = (Math.imul(low, multiplier.low) + 1) >>> 0
     if (low === 0) high = (high + 1) >>> 0
     next = Math.floor((bucket + 1) * (2 ** 31 / ((high >>> 1) + 1)))
@@ -68,7 +68,7 @@ export function jumpBucket({ high, low }: Hash64, count: number): number {
 }
 
 /** The upper 32 bits of a product of two 32-bit numbers. */
-function carried(one: number, other: number): number {
+function multiplyHigh(one: number, other: number): number {
   const [oneLow, oneHigh] = [one & 0xffff, one >>> 16]
   const [otherLow, otherHigh] = [other & 0xffff, other >>> 16]
   const middle = oneHigh * otherLow + Math.floor((oneLow * otherLow) / 65_536)

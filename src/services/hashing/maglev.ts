@@ -8,7 +8,7 @@ import {
   distinct,
   type HashNodes,
   type HashPlacement,
-  nodesOf,
+  parseNodes,
   requireCount,
   requireKey,
   sortedByName,
@@ -16,53 +16,53 @@ import {
 } from './hash-nodes.ts'
 
 /** A prime, so that every skip reaches every place. */
-const placesCount = 65_537
+const tableSize = 65_537
 
 /**
  * Maglev hashing: maps keys evenly to nodes with one table lookup. A change of nodes also moves a few keys between the
  * remaining ones.
  */
 export function maglev(options: HashNodes): HashPlacement {
-  const nodes = sortedByName(nodesOf('maglev()', options))
+  const nodes = sortedByName(parseNodes('maglev()', options))
   const hash = textHash(options.seed)
   const table = maglevTable(
-    nodes.map((node) => orderOf(node, hash)),
-    placesCount,
+    nodes.map((node) => toPermutation(node, hash)),
+    tableSize,
   )
   const nameAt = (index: number | undefined): string => nodes[index ?? 0]?.name ?? ''
 
-  function* line(key: string): Generator<number> {
-    const start = hash(key).high % placesCount
-    for (let step = 0; step < placesCount; step++) yield table[(start + step) % placesCount] ?? 0
+  function* candidates(key: string): Generator<number> {
+    const start = hash(key).high % tableSize
+    for (let step = 0; step < tableSize; step++) yield table[(start + step) % tableSize] ?? 0
   }
 
   return {
     pick(key) {
       requireKey(key)
-      return nameAt(table[hash(key).high % placesCount])
+      return nameAt(table[hash(key).high % tableSize])
     },
     pickAll(key, count) {
       requireKey(key)
-      return distinct(line(key), requireCount(count, nodes)).map(nameAt)
+      return distinct(candidates(key), requireCount(count, nodes)).map(nameAt)
     },
   }
 }
 
 /** The order in which a node wants places: `offset`, and then always `skip` further. */
-export interface PlaceOrder {
+export interface Permutation {
   readonly offset: number
   /** 1 to the number of places − 1. */
   readonly skip: number
   readonly weight: number
 }
 
-function orderOf({ name, weight }: WeightedNode, hash: TextHash): PlaceOrder {
+function toPermutation({ name, weight }: WeightedNode, hash: TextHash): Permutation {
   const { high, low } = hash(name)
-  return { offset: high % placesCount, skip: (low % (placesCount - 1)) + 1, weight }
+  return { offset: high % tableSize, skip: (low % (tableSize - 1)) + 1, weight }
 }
 
 /** @returns the index of the node in each slot. A node with less weight skips some rounds. */
-export function maglevTable(orders: readonly PlaceOrder[], places: number): Int32Array {
+export function maglevTable(orders: readonly Permutation[], places: number): Int32Array {
   const table = new Int32Array(places).fill(-1)
   const next = orders.map(({ offset }) => offset)
   const credit = orders.map(() => 0)

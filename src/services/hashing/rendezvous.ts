@@ -7,7 +7,7 @@ import { type Hash64, textHash } from './half-sip-hash.ts'
 import {
   type HashNodes,
   type HashPlacement,
-  nodesOf,
+  parseNodes,
   requireCount,
   requireKey,
   sortedByName,
@@ -18,14 +18,14 @@ import {
  * node.
  */
 export function rendezvous(options: HashNodes): HashPlacement {
-  const nodes = sortedByName(nodesOf('rendezvous()', options))
+  const nodes = sortedByName(parseNodes('rendezvous()', options))
   const hash = textHash(options.seed)
   const drawn = nodes.map(({ name, weight }) => ({ name, weight, own: hash(name) }))
   const isEven = nodes.every(({ weight }) => weight === nodes[0]?.weight)
 
   /** The lowest cost wins. With weights, it is an exponential variate with rate `weight`. */
   function costOf(key: Hash64, { own, weight }: (typeof drawn)[number]): number {
-    const draw = mixed(key, own)
+    const draw = mixHashes(key, own)
     return isEven ? -draw : -Math.log((draw + 0.5) / 2 ** 32) / weight
   }
 
@@ -45,18 +45,18 @@ export function rendezvous(options: HashNodes): HashPlacement {
       const hashed = hash(key)
       const costs = drawn.map((node) => ({ name: node.name, cost: costOf(hashed, node) }))
       // Sorting keeps those of equal cost in the order of their names.
-      costs.sort((one, other) => one.cost - other.cost)
+      costs.sort((a, b) => a.cost - b.cost)
       return costs.slice(0, requireCount(count, nodes)).map(({ name }) => name)
     },
   }
 }
 
 /** MurmurHash3's finalizer over both halves: 0 to 2^32 − 1. */
-function mixed(key: Hash64, node: Hash64): number {
-  return finished(finished(key.high ^ node.high) ^ key.low ^ node.low) >>> 0
+function mixHashes(key: Hash64, node: Hash64): number {
+  return finalize(finalize(key.high ^ node.high) ^ key.low ^ node.low) >>> 0
 }
 
-function finished(word: number): number {
+function finalize(word: number): number {
   let value = Math.imul(word ^ (word >>> 16), 0x85ebca6b)
   value = Math.imul(value ^ (value >>> 13), 0xc2b2ae35)
   return value ^ (value >>> 16)

@@ -18,7 +18,7 @@ export interface ActiveChecks {
 }
 
 /** This many consecutive results change the state, in either direction. */
-const inARow = 2
+const threshold = 2
 
 /**
  * Checks until the signal aborts. The endpoint counts as healthy at first. Never rejects.
@@ -29,26 +29,26 @@ export async function checkEndpoint(
   { probe, everyMs, timeoutMs = Math.max(everyMs, 1_000) }: ActiveChecks,
   endpoint: Endpoint,
   signal: AbortSignal,
-  changed: (failure: string | undefined) => void,
+  onChange: (failure: string | undefined) => void,
 ): Promise<void> {
   const { random, timers } = runtime
   const timed = timeoutExecutor(runtime, { timeoutMs })
   let isHealthy = true
-  let contrary = 0
+  let streak = 0
   let pauseMs = everyMs * random.fraction('health-check')
   for (;;) {
     const failure = await sleep(timers, pauseMs, { signal, background: true })
       .then(() => timed.execute((attempt) => probe(endpoint, attempt.signal), { signal }))
       .then(
-        (answer) => (answer === false ? 'the endpoint reported that it is unhealthy' : undefined),
+        (result) => (result === false ? 'the endpoint reported that it is unhealthy' : undefined),
         errorText,
       )
     if (signal.aborted) return
-    contrary = isHealthy === (failure === undefined) ? 0 : contrary + 1
-    if (contrary === inARow) {
+    streak = isHealthy === (failure === undefined) ? 0 : streak + 1
+    if (streak === threshold) {
       isHealthy = !isHealthy
-      contrary = 0
-      changed(failure)
+      streak = 0
+      onChange(failure)
     }
     pauseMs = withJitterMs(everyMs, 0.2, random, 'health-check')
   }

@@ -9,7 +9,13 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import type { CallResult, Choice, Picker } from '../balancing/picker.ts'
 import type { Endpoint } from '../endpoint.ts'
 import { type ActiveChecks, checkEndpoint } from './active-checks.ts'
-import { type Ejection, eject, failuresMax, neverEjected, succeeded } from './outlier-ejection.ts'
+import {
+  type Ejection,
+  eject,
+  failuresMax,
+  neverEjected,
+  recordSuccess,
+} from './outlier-ejection.ts'
 import { slowStart } from './slow-start.ts'
 
 export interface HealthyPickerOptions {
@@ -40,7 +46,7 @@ export interface HealthyPicker extends Picker {
   close(): void
 }
 
-interface Known extends Ejection {
+interface EndpointHealth extends Ejection {
   endpoint: Endpoint
   isUnhealthy: boolean
   checking?: AbortController
@@ -53,35 +59,35 @@ export function healthyPicker(picker: Picker, options: HealthyPickerOptions): He
   const { runtime, observer, service, checks, slowStartMs = 0, panicShare = 0.3 } = options
   const { clock, random } = runtime
   const ramp = slowStart(clock, slowStartMs)
-  let known = new Map<string, Known>()
-  const ejected = new Set<Known>()
+  let tracked = new Map<string, EndpointHealth>()
+  const ejected = new Set<EndpointHealth>()
   /** The ids of the ejected and the unhealthy. */
-  const out = new Set<string>()
+  const excluded = new Set<string>()
   let usableWeight = 0
   let nextReturnMs = Number.POSITIVE_INFINITY
   let isPanicking = false
   let isClosed = false
 
   function checkPanic(): void {
-    const usable = known.size - out.size
-    if (isPanicking === usable < known.size * panicShare) return
+    const usable = tracked.size - excluded.size
+    if (isPanicking === usable < tracked.size * panicShare) return
     isPanicking = !isPanicking
-    const fields = { service, usable, listed: known.size }
+    const fields = { service, usable, listed: tracked.size }
     if (isPanicking) observer.event('panicBegan', fields)
     else observer.event('panicEnded', fields)
   }
 
-  function changed(own: Known): void {
-    const { id, instance, weight } = own.endpoint
-    const isOut = own.isUnhealthy || ejected.has(own)
-    if (isOut === out.has(id)) return
-    usableWeight += isOut ? -weight : weight
-    if (isOut) {
-      out.add(id)
+  function onHealthChange(health: EndpointHealth): void {
+    const { id, instance, weight } = health.endpoint
+    const isExcluded = health.isUnhealthy || ejected.has(health)
+    if (isExcluded === excluded.has(id)) return
+    usableWeight += isExcluded ? -weight : weight
+    if (isExcluded) {
+      excluded.add(id)
       ramp.end(id)
     } else {
-      out.delete(id)
-      ramp.begin(own.endpoint)
+      excluded.delete(id)
+      ramp.begin(health.endpoint)
       observer.event('endpointReturned', { service, instance })
     }
     checkPanic()
@@ -92,69 +98,69 @@ export function healthyPicker(picker: Picker, options: HealthyPickerOptions): He
     const nowMs = clock.monotonicMs()
     if (nowMs < nextReturnMs) return
     nextReturnMs = Number.POSITIVE_INFINITY
-    for (const own of ejected) {
-      if (own.untilMs > nowMs) nextReturnMs = Math.min(nextReturnMs, own.untilMs)
-      else ejected.delete(own)
-      changed(own)
+    for (const health of ejected) {
+      if (health.untilMs > nowMs) nextReturnMs = Math.min(nextReturnMs, health.untilMs)
+      else ejected.delete(health)
+      onHealthChange(health)
     }
   }
 
-  function failed(own: Known): void {
-    const failures = ++own.failures
-    if (failures < failuresMax || out.size + 1 > known.size * ejectedShareMax) return
-    eject(own, clock.monotonicMs(), random.fraction('outlier-ejection'))
-    const { instance } = own.endpoint
-    observer.event('endpointEjected', { service, instance, failures, forMs: own.forMs })
-    ejected.add(own)
-    nextReturnMs = Math.min(nextReturnMs, own.untilMs)
-    changed(own)
+  function recordFailure(health: EndpointHealth): void {
+    const failures = ++health.failures
+    if (failures < failuresMax || excluded.size + 1 > tracked.size * ejectedShareMax) return
+    eject(health, clock.monotonicMs(), random.fraction('outlier-ejection'))
+    const { instance } = health.endpoint
+    observer.event('endpointEjected', { service, instance, failures, forMs: health.forMs })
+    ejected.add(health)
+    nextReturnMs = Math.min(nextReturnMs, health.untilMs)
+    onHealthChange(health)
   }
 
   function report(id: string, result: CallResult): void {
-    const own = known.get(id)
+    const health = tracked.get(id)
     // Ignore calls that were already in flight when the endpoint was excluded.
-    if (own === undefined || out.has(id)) return
-    if (result === 'succeeded') succeeded(own, clock)
-    else if (result === 'failed') failed(own)
+    if (health === undefined || excluded.has(id)) return
+    if (result === 'succeeded') recordSuccess(health, clock)
+    else if (result === 'failed') recordFailure(health)
   }
 
-  function added(endpoint: Endpoint): Known {
-    const own: Known = { ...neverEjected(), endpoint, isUnhealthy: false }
+  function track(endpoint: Endpoint): EndpointHealth {
+    const health: EndpointHealth = { ...neverEjected(), endpoint, isUnhealthy: false }
     // Endpoints of the first list are new only to this process, so they get no slow start.
-    if (known.size > 0) ramp.begin(endpoint)
-    if (checks === undefined || isClosed) return own
-    own.checking = new AbortController()
-    const { signal } = own.checking
+    if (tracked.size > 0) ramp.begin(endpoint)
+    if (checks === undefined || isClosed) return health
+    health.checking = new AbortController()
+    const { signal } = health.checking
     const { instance } = endpoint
     runtime.tasks.spawn(`health checks of ${instance}`, () =>
       checkEndpoint(runtime, checks, endpoint, signal, (error) => {
-        own.isUnhealthy = error !== undefined
-        if (own.isUnhealthy) observer.event('healthCheckFailed', { service, instance, error })
-        changed(own)
+        health.isUnhealthy = error !== undefined
+        if (health.isUnhealthy) observer.event('healthCheckFailed', { service, instance, error })
+        onHealthChange(health)
       }),
     )
-    return own
+    return health
   }
 
   function update(endpoints: readonly Endpoint[]): void {
     picker.update(endpoints)
-    const next = new Map<string, Known>()
+    const next = new Map<string, EndpointHealth>()
     usableWeight = 0
     for (const endpoint of endpoints) {
       if (endpoint.weight === 0 || next.has(endpoint.id)) continue
-      const own = known.get(endpoint.id) ?? added(endpoint)
-      own.endpoint = endpoint
-      next.set(endpoint.id, own)
-      if (!out.has(endpoint.id)) usableWeight += endpoint.weight
+      const health = tracked.get(endpoint.id) ?? track(endpoint)
+      health.endpoint = endpoint
+      next.set(endpoint.id, health)
+      if (!excluded.has(endpoint.id)) usableWeight += endpoint.weight
     }
-    for (const [id, own] of known) {
+    for (const [id, health] of tracked) {
       if (next.has(id)) continue
-      own.checking?.abort()
-      ejected.delete(own)
-      out.delete(id)
+      health.checking?.abort()
+      ejected.delete(health)
+      excluded.delete(id)
       ramp.end(id)
     }
-    known = next
+    tracked = next
     checkPanic()
   }
 
@@ -167,16 +173,16 @@ export function healthyPicker(picker: Picker, options: HealthyPickerOptions): He
   }
 
   function choose(tried: ReadonlySet<string> | undefined, key?: string): Choice | undefined {
-    if (out.size === 0 && ramp.warming.size === 0) return picker.pick(tried, key)
+    if (excluded.size === 0 && ramp.warming.size === 0) return picker.pick(tried, key)
     if (tried !== undefined && tried.size > 0) {
       // An endpoint that is out is still better than one that has failed this very call.
-      return pickOutside(new Set([...out, ...tried]), key) ?? picker.pick(tried, key)
+      return pickOutside(new Set([...excluded, ...tried]), key) ?? picker.pick(tried, key)
     }
     if (isPanicking) return picker.pick(undefined, key)
-    if (ramp.warming.size === 0) return picker.pick(out, key)
-    const avoided = new Set([...out, ...ramp.heldBack(usableWeight)])
-    const choice = pickOutside(avoided, key) ?? picker.pick(out, key)
-    if (choice !== undefined) ramp.chosen(choice.endpoint.id)
+    if (ramp.warming.size === 0) return picker.pick(excluded, key)
+    const avoided = new Set([...excluded, ...ramp.heldBack(usableWeight)])
+    const choice = pickOutside(avoided, key) ?? picker.pick(excluded, key)
+    if (choice !== undefined) ramp.onChosen(choice.endpoint.id)
     return choice
   }
 
@@ -201,14 +207,14 @@ export function healthyPicker(picker: Picker, options: HealthyPickerOptions): He
     },
     stateOf(id) {
       readmit()
-      const own = known.get(id)
-      if (own === undefined) return undefined
-      if (out.has(id)) return own.isUnhealthy ? 'unhealthy' : 'ejected'
+      const health = tracked.get(id)
+      if (health === undefined) return undefined
+      if (excluded.has(id)) return health.isUnhealthy ? 'unhealthy' : 'ejected'
       return ramp.warming.has(id) ? 'warming' : 'healthy'
     },
     close() {
       isClosed = true
-      for (const own of known.values()) own.checking?.abort()
+      for (const health of tracked.values()) health.checking?.abort()
     },
   }
 }

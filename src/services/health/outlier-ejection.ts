@@ -23,15 +23,15 @@ export function neverEjected(): Ejection {
 }
 
 /** @param jitter uniform in [0, 1), so that clients do not return together. */
-export function eject(own: Ejection, nowMs: number, chance: number): void {
-  own.forMs = Math.round(Math.min(longestMs, firstMs * 2 ** own.ejections) * (1 + 0.2 * chance))
-  own.ejections += 1
-  own.untilMs = nowMs + own.forMs
+export function eject(state: Ejection, nowMs: number, jitter: number): void {
+  state.forMs = Math.round(Math.min(longestMs, firstMs * 2 ** state.ejections) * (1 + 0.2 * jitter))
+  state.ejections += 1
+  state.untilMs = nowMs + state.forMs
   // Once it is back, the first call decides.
-  own.failures = failuresMax - 1
+  state.failures = failuresMax - 1
 }
 
-export function succeeded(own: Ejection, clock: Clock): void {
-  own.failures = 0
-  if (own.ejections > 0 && clock.monotonicMs() - own.untilMs > own.forMs) own.ejections = 0
+export function recordSuccess(state: Ejection, clock: Clock): void {
+  state.failures = 0
+  if (state.ejections > 0 && clock.monotonicMs() - state.untilMs > state.forMs) state.ejections = 0
 }

@@ -13,7 +13,7 @@ export interface SlowStart {
   end(id: string): void
   /** Counts one pick. @param weightSum of all usable endpoints. @returns those that must not get it. */
   heldBack(weightSum: number): string[]
-  chosen(id: string): void
+  onChosen(id: string): void
 }
 
 const shareMin = 0.1
@@ -41,16 +41,16 @@ export function slowStart(clock: Clock, durationMs: number): SlowStart {
         else effectiveSum -= weight * (1 - shareOf(sinceMs))
       }
       const held: string[] = []
-      for (const [id, own] of warming) {
-        const earned = (own.weight * shareOf(own.sinceMs)) / Math.max(effectiveSum, shareMin)
-        own.credit = Math.min(creditMax, own.credit + earned)
-        if (own.credit <= 0) held.push(id)
+      for (const [id, state] of warming) {
+        const earned = (state.weight * shareOf(state.sinceMs)) / Math.max(effectiveSum, shareMin)
+        state.credit = Math.min(creditMax, state.credit + earned)
+        if (state.credit <= 0) held.push(id)
       }
       return held
     },
-    chosen(id) {
-      const own = warming.get(id)
-      if (own !== undefined) own.credit = Math.max(-1, own.credit - 1)
+    onChosen(id) {
+      const state = warming.get(id)
+      if (state !== undefined) state.credit = Math.max(-1, state.credit - 1)
     },
   }
 }

@@ -26,14 +26,14 @@ export const randomUuid: RegExp =
  * UUID, other cookies, and the client's network.
  * @param header takes a name in lower case.
  */
-export function callerOf(
+export function identifyCaller(
   header: (name: string) => string | undefined,
   key: string,
   address: string,
 ): Caller {
   const authorization = header('authorization') || undefined
   const apiKey = header('x-api-key') || undefined
-  const stable = cookiesOf(header('cookie'))
+  const stable = parseStableCookies(header('cookie'))
   const logins = stable.filter(([name]) => loginCookie.test(name))
   const hasHeader = authorization !== undefined || apiKey !== undefined
   const cookies = logins.length > 0 || hasHeader ? logins : stable
@@ -71,7 +71,7 @@ function subjectOf(token: string): string | undefined {
 }
 
 /** Sorted, because browsers reorder a cookie that is set again. */
-function cookiesOf(header = ''): Cookie[] {
+function parseStableCookies(header = ''): Cookie[] {
   const pairs = header.split(';').map((pair) => pair.trim())
   return pairs.sort().flatMap((pair): Cookie[] => {
     const [name = '', ...value] = pair.split('=')

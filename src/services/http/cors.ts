@@ -102,9 +102,9 @@ function requireEach(
   expected: string,
 ): void {
   requireList(subject, list, 1_000)
-  for (const one of list) {
-    if (typeof one === 'string' && form.test(one)) continue
-    throw new InvalidArgumentError(`${subject} has ${shownValue(one)}; expected ${expected}`)
+  for (const item of list) {
+    if (typeof item === 'string' && form.test(item)) continue
+    throw new InvalidArgumentError(`${subject} has ${shownValue(item)}; expected ${expected}`)
   }
 }
 
@@ -141,10 +141,10 @@ export function corsPolicy(options: CorsOptions): CorsPolicy {
       allowedOrigin(exchange) !== undefined &&
       (credentials || exchange.header('cookie') === undefined),
     apply: (exchange) =>
-      exchange.filterResponse((given) => {
-        const isOwn = isPreflight(exchange)
-        const kept = Object.entries(given).filter(
-          ([name]) => isOwn || !name.startsWith('access-control-'),
+      exchange.filterResponse((original) => {
+        const isPreflightResponse = isPreflight(exchange)
+        const kept = Object.entries(original).filter(
+          ([name]) => isPreflightResponse || !name.startsWith('access-control-'),
         )
         const result: ResponseHeaders = Object.fromEntries(kept)
         // Also without an Origin, or a cache would give that response to a page.
@@ -153,21 +153,21 @@ export function corsPolicy(options: CorsOptions): CorsPolicy {
         if (origin === undefined) return result
         result['access-control-allow-origin'] = origin
         if (credentials) result['access-control-allow-credentials'] = 'true'
-        if (!isOwn) result['access-control-expose-headers'] = exposed
+        if (!isPreflightResponse) result['access-control-expose-headers'] = exposed
         return result
       }),
     preflight(exchange) {
       const method = exchange.header('access-control-request-method') ?? ''
       const list = exchange.header('access-control-request-headers')?.toLowerCase() ?? ''
-      const asked = list.split(',').flatMap((name) => name.trim() || [])
+      const requested = list.split(',').flatMap((name) => name.trim() || [])
       if (allowedOrigin(exchange) === undefined) return refusal('origin')
       if (!token.test(method) || !allows(methods, method)) return refusal('method')
-      if (!asked.every((name) => token.test(name) && allows(headers ?? ['*'], name)))
+      if (!requested.every((name) => token.test(name) && allows(headers ?? ['*'], name)))
         return refusal('header')
       return {
         allowed: {
           'access-control-allow-methods': methods.includes('*') ? method : methods.join(', '),
-          ...(asked.length > 0 && { 'access-control-allow-headers': asked.join(', ') }),
+          ...(requested.length > 0 && { 'access-control-allow-headers': requested.join(', ') }),
           'access-control-max-age': String(Math.floor(maxAgeMs / 1_000)),
           vary: 'Access-Control-Request-Method, Access-Control-Request-Headers',
         },

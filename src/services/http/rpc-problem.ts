@@ -41,8 +41,8 @@ export function respondProblem(
 ): void {
   const type = /^application\/(grpc|connect\+)[\w+-]*/i.exec(exchange.header('content-type') ?? '')
   if (type === null && exchange.header('connect-protocol-version') === undefined) {
-    const own = document && { 'content-type': 'application/json; charset=utf-8' }
-    exchange.respond(status, { ...headers, ...own }, JSON.stringify(document ?? body))
+    const jsonType = document && { 'content-type': 'application/json; charset=utf-8' }
+    exchange.respond(status, { ...headers, ...jsonType }, JSON.stringify(document ?? body))
     return
   }
   const { number, name } = grpcStatusOf(body)

@@ -3,7 +3,7 @@
  * in a record of its own, so a write that is repeated counts nothing twice.
  */
 import type { RecordStore } from '../../ports/record-store.ts'
-import { decoded } from './traffic-split.ts'
+import { decodeRecord } from './traffic-split.ts'
 
 export interface Sample {
   calls: number
@@ -67,14 +67,14 @@ export async function readSamples(records: RecordStore, window: string): Promise
   let after = `${window}/`
   for (let read = 0; read < callersMax; read += limit) {
     const page = await records.list(space, { after, limit })
-    const own = page.filter(({ key }) => key.startsWith(`${window}/`))
-    for (const { key, value } of own) {
-      const { next, present } = decoded<Samples>(`the sample "${key}"`, value)
+    const inWindow = page.filter(({ key }) => key.startsWith(`${window}/`))
+    for (const { key, value } of inWindow) {
+      const { next, present } = decodeRecord<Samples>(`the sample "${key}"`, value)
       addSample(sum.next, next)
       addSample(sum.present, present)
       after = key
     }
-    if (own.length < limit) break
+    if (inWindow.length < limit) break
   }
   return sum
 }

@@ -1,8 +1,8 @@
 /** Simulated releases: the state machine of a rollout decides about calls that are drawn from a seed. */
 import { expect, it } from 'vitest'
 import { countCall, emptySamples, type Sample, type Samples } from './call-samples.ts'
-import { type AnalysisRules, analyse, healthOf } from './canary-analysis.ts'
-import { firstState, move } from './rollout-state.ts'
+import { type AnalysisRules, analyse, estimateHealth } from './canary-analysis.ts'
+import { initialState, nextTransition } from './rollout-state.ts'
 
 const rules: AnalysisRules = {
   everyMs: 600_000,
@@ -25,14 +25,19 @@ function release(
     const gap = () => Math.ceil(Math.log(1 - chance()) / Math.log(1 - share))
     for (let at = gap(); at <= calls; at += gap()) sample.errors += 1
   }
-  let state = firstState('new', [1, 10, 50, 100], 'token')
+  let state = initialState('new', [1, 10, 50, 100], 'token')
   let samples = emptySamples()
   for (let look = 0; look < 14_400_000 / lookMs; look++) {
     const calls = (callsPerLook * (state.percents[state.step] ?? 0)) / 100
     draw(samples.next, calls, errorShare * factor)
     draw(samples.present, callsPerLook - calls, errorShare)
     if (isNaive && failsPlainly(samples)) return 'rolled-back'
-    const moved = move(rules, state, { samples, passedMs: lookMs, isListed: true, requests: [] })
+    const moved = nextTransition(rules, state, {
+      samples,
+      passedMs: lookMs,
+      isListed: true,
+      requests: [],
+    })
     if (moved.end !== undefined) return moved.end.status
     if (moved.state.step > state.step) samples = emptySamples()
     state = moved.state
@@ -43,7 +48,7 @@ function release(
 function failsPlainly({ next, present }: Samples): boolean {
   return (
     Math.min(next.calls, present.calls) >= rules.callsMin &&
-    !rules.healthy(healthOf(next), healthOf(present))
+    !rules.healthy(estimateHealth(next), estimateHealth(present))
   )
 }
 

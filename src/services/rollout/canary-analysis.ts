@@ -25,12 +25,12 @@ export interface AnalysisRules {
 export type Verdict = 'passed' | 'failed' | 'too-few-calls' | 'too-early' | 'inconclusive'
 
 /** In standard deviations. The interval for failing is wider, because it is tested on every poll. */
-const doubtToFail = 2.6
-const doubtToPass = 1.645
+const zToFail = 2.6
+const zToPass = 1.645
 const callsToFail = 20
 const manyCalls = 1_000_000_000
 /** A rule without tolerance never passes the pessimistic estimate. From this many calls on, the measured values are used. */
-const callsBeyondDoubt = 50_000
+const conclusiveCalls = 50_000
 
 export function analyse(
   { healthy, everyMs, callsMin }: AnalysisRules,
@@ -38,28 +38,28 @@ export function analyse(
   elapsedMs: number,
 ): Verdict {
   const calls = Math.min(next.calls, present.calls)
-  const passes = (doubt: number) => healthy(healthOf(next, doubt), healthOf(present, -doubt))
+  const passes = (z: number) => healthy(estimateHealth(next, z), estimateHealth(present, -z))
   /** A rule may ask for more calls than there have been, which is no failure yet. */
   const passesLater = (): boolean =>
     healthy(
-      { ...healthOf(next, -doubtToFail), calls: manyCalls },
-      { ...healthOf(present, doubtToFail), calls: manyCalls },
+      { ...estimateHealth(next, -zToFail), calls: manyCalls },
+      { ...estimateHealth(present, zToFail), calls: manyCalls },
     )
-  if (calls >= callsToFail && !passes(-doubtToFail) && !passesLater()) return 'failed'
+  if (calls >= callsToFail && !passes(-zToFail) && !passesLater()) return 'failed'
   if (calls < callsMin) return 'too-few-calls'
   if (elapsedMs < everyMs) return 'too-early'
-  return passes(calls < callsBeyondDoubt ? doubtToPass : 0) ? 'passed' : 'inconclusive'
+  return passes(calls < conclusiveCalls ? zToPass : 0) ? 'passed' : 'inconclusive'
 }
 
 /** @param z how many standard deviations worse than measured the estimate is. A negative value makes it better. */
-export function healthOf(sample: Sample, doubt = 0): Health {
+export function estimateHealth(sample: Sample, z = 0): Health {
   const { calls } = sample
   // Servers report failures of one-way calls, maybe before the callers have reported those calls.
   const errors = Math.min(sample.errors, calls)
   if (calls === 0) return { calls, errorShare: 0, p99Ms: 0 }
-  const p99Ms = quantileMs(sample, wilsonBound(0.99, calls, doubt))
+  const p99Ms = quantileMs(sample, wilsonBound(0.99, calls, z))
   // Rounding must not make an error out of none.
-  const errorShare = errors === 0 && doubt < 0 ? 0 : wilsonBound(errors / calls, calls, doubt)
+  const errorShare = errors === 0 && z < 0 ? 0 : wilsonBound(errors / calls, calls, z)
   return { calls, errorShare, p99Ms }
 }
 

@@ -13,7 +13,7 @@ import { followSplit } from './split-follower.ts'
 const followMs = 30_000
 
 /** The same handlers, of which those of one-way procedures report their failures. */
-export function measuredOneWay<Handlers extends object>(
+export function measureOneWayCalls<Handlers extends object>(
   node: HoldfastNode,
   service: Service<Procedures>,
   handlers: Handlers,
@@ -21,14 +21,14 @@ export function measuredOneWay<Handlers extends object>(
 ): Handlers {
   const names = Object.keys(service.procedures).filter((name) => service.procedures[name]?.oneWay)
   if (names.length === 0) return handlers
-  const failed = failureCounter(node, registeredName(service), stopped)
+  const countFailure = failureCounter(node, registeredName(service), stopped)
   const measured = names.map((name) => [
     name,
     async (...values: unknown[]): Promise<unknown> => {
       try {
         return await Reflect.apply(Reflect.get(handlers, name) as () => unknown, handlers, values)
       } catch (error) {
-        if (!isRefusal(error)) failed()
+        if (!isRefusal(error)) countFailure()
         throw error
       }
     },
@@ -51,8 +51,8 @@ function failureCounter(node: HoldfastNode, service: string, stopped: AbortSigna
     early = 0
     runtime.tasks.spawn(`traffic split of ${service}`, () =>
       followSplit(node, service, signal, ({ canary, present }, samples) => {
-        const own = present === release ? samples.present : undefined
-        sample = canary?.release === release ? samples.next : own
+        const baseline = present === release ? samples.present : undefined
+        sample = canary?.release === release ? samples.next : baseline
         if (sample !== undefined) sample.errors += early ?? 0
         early = undefined
       }),

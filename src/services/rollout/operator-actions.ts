@@ -17,27 +17,31 @@ export type RolloutAction = { readonly name: string; readonly id: string } & (
  * @param input is untrusted.
  * @throws a refusal if nothing was changed.
  */
-export async function operateRollout(node: HoldfastNode, asked: RolloutAction): Promise<void> {
-  requireObject('the request', asked)
-  requireOneOf('action', asked.action, ['begin', 'hold', 'resume', 'promote', 'roll-back'])
-  requireText('name', asked.name, 100)
-  const part = node.findPart('rollout', asked.name) as RolloutPart | undefined
-  if (part === undefined) throw refuse(`this process has no rollout "${asked.name}"`)
-  if (!(await applied(part, asked))) throw refuse('the rollout is not running; nothing was changed')
+export async function operateRollout(node: HoldfastNode, input: RolloutAction): Promise<void> {
+  requireObject('the request', input)
+  requireOneOf('action', input.action, ['begin', 'hold', 'resume', 'promote', 'roll-back'])
+  requireText('name', input.name, 100)
+  const part = node.findPart('rollout', input.name) as RolloutPart | undefined
+  if (part === undefined) throw refuse(`this process has no rollout "${input.name}"`)
+  if (!(await applyAction(part, input)))
+    throw refuse('the rollout is not running; nothing was changed')
 }
 
-async function applied({ verbs, request }: RolloutPart, asked: RolloutAction): Promise<boolean> {
-  const { id } = asked
-  switch (asked.action) {
+async function applyAction(
+  { verbs, request }: RolloutPart,
+  input: RolloutAction,
+): Promise<boolean> {
+  const { id } = input
+  switch (input.action) {
     case 'begin':
-      await verbs.begin({ release: asked.release }, { id })
+      await verbs.begin({ release: input.release }, { id })
       return true
     case 'roll-back':
       return verbs.cancel(id, 'an operator rolled it back in the console')
     case 'promote':
-      requireInteger('step', asked.step, 0, 20)
-      return request(id, { action: 'promote', step: asked.step })
+      requireInteger('step', input.step, 0, 20)
+      return request(id, { action: 'promote', step: input.step })
     default:
-      return request(id, { action: asked.action })
+      return request(id, { action: input.action })
   }
 }

@@ -24,10 +24,10 @@ const firstReadMs = 500
 export function releasePicker(
   node: CallerNode,
   service: string,
-  pickerOf: () => HealthyPicker,
+  createPicker: () => HealthyPicker,
 ): ReleasePicker {
   const { random, tasks, timers } = node.runtime
-  const sides = { present: pickerOf(), next: pickerOf() }
+  const sides = { present: createPicker(), next: createPicker() }
   let listed: readonly Endpoint[] = []
   let hasCanary = false
   /** Until the record is read: the release that was alone before, if one was. */
@@ -48,7 +48,7 @@ export function releasePicker(
           split = stored
           samples = fresh
           hash = textHash(split.rollout)
-          divide()
+          splitEndpoints()
           resolve()
         }),
       )
@@ -59,7 +59,7 @@ export function releasePicker(
     })
   }
 
-  function divide(): void {
+  function splitEndpoints(): void {
     const releases = byRelease(listed.filter(({ weight }) => weight > 0))
     const { canary } = split
     if (releases.size <= 1 && canary === undefined) {
@@ -72,7 +72,9 @@ export function releasePicker(
     hasCanary = next.length > 0
     sides.next.update(next)
     // Without a process of the present release, any other is better than no answer.
-    sides.present.update(present ?? listed.filter((one) => releaseOf(one) !== canary?.release))
+    sides.present.update(
+      present ?? listed.filter((endpoint) => releaseOf(endpoint) !== canary?.release),
+    )
   }
 
   /** A user who is in at 1 % is in at 10 %, in every process. */
@@ -84,7 +86,7 @@ export function releasePicker(
 
   function pickFrom(side: keyof typeof sides, tried?: ReadonlySet<string>, key?: string) {
     const choice = sides[side].pick(tried, key)
-    return choice && measured(choice, samples[side], side === 'next')
+    return choice && withMeasurement(choice, samples[side], side === 'next')
   }
 
   return {
@@ -94,7 +96,7 @@ export function releasePicker(
     },
     update(endpoints) {
       listed = endpoints
-      divide()
+      splitEndpoints()
     },
     pick(tried, key, lacking) {
       if (reading !== undefined) return undefined
@@ -112,7 +114,7 @@ export function releasePicker(
       const state = sides[side].stateOf(endpoint.id)
       if (state !== 'healthy' && state !== 'warming') return undefined
       const finish = (result: CallResult): void => sides[side].report(endpoint.id, result)
-      return measured({ endpoint, finish }, samples[side], side === 'next')
+      return withMeasurement({ endpoint, finish }, samples[side], side === 'next')
     },
     stateOf: (id) => sides.present.stateOf(id) ?? sides.next.stateOf(id),
     close() {
@@ -123,7 +125,7 @@ export function releasePicker(
   }
 }
 
-function measured(choice: Choice, sample: Sample, isCanary: boolean): Choice {
+function withMeasurement(choice: Choice, sample: Sample, isCanary: boolean): Choice {
   let isFinished = false
   let isBlamed = false
   function blame(): void {

@@ -11,10 +11,10 @@ import { readSamples } from './call-samples.ts'
 import type { AnalysisRules } from './canary-analysis.ts'
 import {
   committed,
-  type Moved,
-  move,
+  nextTransition,
   type OperatorRequest,
   type RolloutState,
+  type Transition,
 } from './rollout-state.ts'
 import { endCanary, readSplit, type StoredSplit, writeSplit } from './traffic-split.ts'
 
@@ -40,7 +40,7 @@ const reasons: Readonly<Record<string, string>> = {
 }
 
 /** Reports once for each step and reason, when a step has lasted a minute longer than it should. */
-function waitReports({ node, service, rules }: ControllerOptions) {
+function createWaitReporter({ node, service, rules }: ControllerOptions) {
   const { clock } = node.runtime
   let current = { step: -1, sinceMs: 0, reported: new Set<string>() }
   return ({ step, release }: RolloutState, waiting: string): void => {
@@ -56,43 +56,43 @@ function waitReports({ node, service, rules }: ControllerOptions) {
 /** Runs until the rollout has ended or is handed over. If it throws, the next owner continues. */
 export async function controlRollout(
   options: ControllerOptions,
-  own: Ownership<RolloutState, End>,
+  ownership: Ownership<RolloutState, End>,
 ): Promise<void> {
   const { node, records, service, rules } = options
   const { clock, timers } = node.runtime
   const reportMs = Math.min(5_000, Math.max(50, Math.round(rules.everyMs / 10)))
-  const lookMs = Math.min(1_000, reportMs)
+  const pollMs = Math.min(1_000, reportMs)
   const changes = notifier(timers)
-  own.heed(changes.notify)
-  let lookedMs = clock.monotonicMs()
+  ownership.heed(changes.notify)
+  let polledMs = clock.monotonicMs()
   let aloneSinceMs: number | undefined
-  const waits = waitReports(options)
+  const reportWait = createWaitReporter(options)
 
   async function publish(
     { split, version }: StoredSplit,
     window: string,
-  ): Promise<Moved | undefined> {
-    const { state } = own
+  ): Promise<Transition | undefined> {
+    const { state } = ownership
     const { release, percents, step } = state
     const listed = options.releases()
     const present =
-      (split.rollout === own.key ? state.present : undefined) ??
-      listed.find((one) => one === split.present) ??
-      listed.find((one) => one !== release)
+      (split.rollout === ownership.key ? state.present : undefined) ??
+      listed.find((name) => name === split.present) ??
+      listed.find((name) => name !== release)
     if (present === release) return { state, end: committed }
     if (present === undefined) {
       // The first release of a service has nothing to be compared with, and serves all users already.
       const isFirst = split.present === undefined && listed.length > 0
-      aloneSinceMs = isFirst ? (aloneSinceMs ?? lookedMs) : undefined
-      const isSettled = lookedMs - (aloneSinceMs ?? lookedMs) >= Math.min(rules.everyMs, aloneMsMax)
+      aloneSinceMs = isFirst ? (aloneSinceMs ?? polledMs) : undefined
+      const isSettled = polledMs - (aloneSinceMs ?? polledMs) >= Math.min(rules.everyMs, aloneMsMax)
       if (isSettled) return { state, end: committed }
-      waits(state, listed.length > 0 ? 'no-baseline' : 'no-process')
+      reportWait(state, listed.length > 0 ? 'no-baseline' : 'no-process')
       return undefined
     }
     // This write proves that the rollout was ours and open after the split was read; `endCanary` relies on it.
-    await own.save({ ...state, present })
+    await ownership.save({ ...state, present })
     const percent = percents[step] ?? 0
-    const next = { present, rollout: own.key, canary: { release, percent, window, reportMs } }
+    const next = { present, rollout: ownership.key, canary: { release, percent, window, reportMs } }
     if (await writeSplit(records, service, { split: next, version })) {
       node.observer.event('rolloutAdvanced', { service, release, percent })
     }
@@ -100,57 +100,57 @@ export async function controlRollout(
   }
 
   /** @returns how it ends, if it does. */
-  async function look(): Promise<Moved | undefined> {
-    const { state, requests } = own
+  async function poll(): Promise<Transition | undefined> {
+    const { state, requests } = ownership
     const window = `${state.token}/${state.step}`
     const stored = await readSplit(records, service)
     const { canary, rollout } = stored.split
-    const passedMs = clock.monotonicMs() - lookedMs
-    lookedMs += passedMs
-    if (canary !== undefined && rollout !== own.key) {
+    const passedMs = clock.monotonicMs() - polledMs
+    polledMs += passedMs
+    if (canary !== undefined && rollout !== ownership.key) {
       const reason = `the rollout of ${canary.release} is under way`
       return { state, end: { status: 'rolled-back', reason } }
     }
     if (canary?.window !== window) return publish(stored, window)
-    const moved = move(rules, state, {
+    const transition = nextTransition(rules, state, {
       samples: await readSamples(records, window),
       passedMs,
       isListed: options.releases().includes(state.release),
       requests: requests.map(({ body }) => body as OperatorRequest),
     })
-    if (moved.end !== undefined) return moved
-    if (!moved.state.isHeld) waits(moved.state, moved.state.waiting)
-    await own.save(
-      moved.state,
+    if (transition.end !== undefined) return transition
+    if (!transition.state.isHeld) reportWait(transition.state, transition.state.waiting)
+    await ownership.save(
+      transition.state,
       requests.map(({ id }) => id),
     )
-    if (moved.state.step > state.step || own.requests.length > 0) changes.notify()
+    if (transition.state.step > state.step || ownership.requests.length > 0) changes.notify()
     return undefined
   }
 
   try {
-    while (own.outcome === undefined) {
-      if (options.isLeaving() || own.stopped)
-        return await own.giveUp({ state: own.state, dueInMs: 0 })
-      const { state, end } = (await look()) ?? {}
-      if (state !== undefined && end !== undefined) await own.resolve(end, state)
-      else await changes.wait({ timeoutMs: lookMs })
+    while (ownership.outcome === undefined) {
+      if (options.isLeaving() || ownership.stopped)
+        return await ownership.giveUp({ state: ownership.state, dueInMs: 0 })
+      const { state, end } = (await poll()) ?? {}
+      if (state !== undefined && end !== undefined) await ownership.resolve(end, state)
+      else await changes.wait({ timeoutMs: pollMs })
     }
   } catch (error) {
-    if (own.outcome === undefined) throw error
+    if (ownership.outcome === undefined) throw error
   }
   // It was cancelled from outside, which has made it due for a new owner.
-  if (own.stopped === undefined) await conclude(options, own, own.outcome as End)
+  if (ownership.stopped === undefined) await conclude(options, ownership, ownership.outcome as End)
 }
 
 async function conclude(
   { node, records, service }: ControllerOptions,
-  own: Ownership<RolloutState | null, End>,
+  ownership: Ownership<RolloutState | null, End>,
   end: End,
 ): Promise<void> {
-  await endCanary(records, service, own.key, end.status === 'committed')
-  await own.settle(end, own.state)
-  const fields = { service, release: own.state?.release }
+  await endCanary(records, service, ownership.key, end.status === 'committed')
+  await ownership.settle(end, ownership.state)
+  const fields = { service, release: ownership.state?.release }
   if (end.status === 'committed') node.observer.event('rolloutCommitted', fields)
   else node.observer.event('rolloutRolledBack', { ...fields, reason: end.reason })
 }

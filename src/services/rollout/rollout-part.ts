@@ -20,7 +20,7 @@ import type { AnalysisRules } from './canary-analysis.ts'
 import { controlRollout } from './rollout-controller.ts'
 import {
   committed,
-  firstState,
+  initialState,
   type OperatorRequest,
   type RolloutState,
   stepsOf,
@@ -59,26 +59,29 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
   const endpoints = endpointsOf(service)
   /** A deploy can change the option, as by a new `version`, while a rollout has the traffic split of the old name. */
   const serviceOf = (state: RolloutState | null): string => state?.service ?? service
-  const waiters = completionWaiters({ runtime, read: endOf, isLocal: () => false })
+  const waiters = completionWaiters({ runtime, read: readEnd, isLocal: () => false })
 
   const kind: DecisionKind<RolloutState, End> = {
     prefix,
     concurrency: 4,
     ttlMs: 5_000,
     accepts: (state) => !lifecycle.signal.aborted && (state === null || state.format === 1),
-    async work(own) {
+    async work(ownership) {
       const [records, runner] = [await node.port('records'), await shared.runner()]
       const isLeaving = (): boolean => lifecycle.signal.aborted || runner.isDraining
-      const listedAs = serviceOf(own.state)
+      const listedAs = serviceOf(ownership.state)
       const found = endpointsOf(listedAs)
       if (found !== endpoints) await found.start?.()
       const releases = (): readonly string[] => releasesOf(found)
-      await controlRollout({ node, records, service: listedAs, rules, releases, isLeaving }, own)
+      await controlRollout(
+        { node, records, service: listedAs, rules, releases, isLeaving },
+        ownership,
+      )
     },
     left: ({ key }) => waiters.onFinished(key, undefined),
   }
 
-  async function opened() {
+  async function openStores() {
     if (lifecycle.signal.aborted) throw lifecycle.signal.reason
     const records = await node.port('records')
     requireDueTimes(records, 'rollouts')
@@ -92,7 +95,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
 
   /** An end is reported only when the traffic split agrees with it, also if no controller lives. */
   async function read(key: string) {
-    const { records, stored } = await opened()
+    const { records, stored } = await openStores()
     const found = await stored.find<RolloutState | null, End>(key)
     const isCommitted = found?.outcome?.status === 'committed'
     if (found?.status === 'resolved')
@@ -102,15 +105,15 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     return found && { state: found.state, end: isCommitted ? committed : found.outcome }
   }
 
-  async function endOf(key: string): Promise<End | undefined> {
+  async function readEnd(key: string): Promise<End | undefined> {
     return (await read(key))?.end
   }
 
   async function runner() {
-    await opened()
-    const made = await shared.runner()
-    made.add(kind)
-    return made
+    await openStores()
+    const instance = await shared.runner()
+    instance.add(kind)
+    return instance
   }
 
   const verbs: RolloutPart['verbs'] = {
@@ -122,7 +125,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
       const { id = runtime.random.id('rollout') } = options ?? {}
       requireText('id', id, 200)
       const state = {
-        ...firstState(input.release, percents, runtime.random.id('rollout')),
+        ...initialState(input.release, percents, runtime.random.id('rollout')),
         service,
       }
       const begun = await (await runner()).open(kind, id, () => state)
@@ -156,9 +159,9 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     async cancel(id, reason) {
       const key = keyOf(id)
       requireText('reason', reason, 1_000)
-      const { stored } = await opened()
+      const { stored } = await openStores()
       await stored.decide(key, { status: 'rolled-back', reason }, { followUp: true })
-      const end = await endOf(key).catch((cause: unknown) => {
+      const end = await readEnd(key).catch((cause: unknown) => {
         throw new OutcomeUnknownError(
           `the rollout "${id}" has ended, but the traffic split may not be updated yet`,
           { cause },
@@ -170,7 +173,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
   }
 
   const withdrawSnapshot = observer.snapshot(`rollouts/${name}`, async () => {
-    const { records, stored } = await opened()
+    const { records, stored } = await openStores()
     const { present, rollout: key } = (await readSplit(records, service)).split
     const found = key?.startsWith(prefix) ? await stored.find<RolloutState, End>(key) : undefined
     const last = found && {
@@ -186,7 +189,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     verbs,
     async request(id, body) {
       const request = { id: runtime.random.id('rollout'), body }
-      return (await (await opened()).stored.request(keyOf(id), request)) === 'stored'
+      return (await (await openStores()).stored.request(keyOf(id), request)) === 'stored'
     },
     role: 'worker',
     ...lifecycle.running,
@@ -196,5 +199,5 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
 
 function releasesOf(endpoints: Endpoints): readonly string[] {
   const groups = [...byRelease(endpoints.current().filter(({ weight }) => weight > 0))]
-  return groups.sort(([, one], [, other]) => other.length - one.length).map(([release]) => release)
+  return groups.sort(([, a], [, b]) => b.length - a.length).map(([release]) => release)
 }

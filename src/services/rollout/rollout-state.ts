@@ -7,8 +7,8 @@ import type { Sample, Samples } from './call-samples.ts'
 import {
   type AnalysisRules,
   analyse,
+  estimateHealth,
   type Health,
-  healthOf,
   type Verdict,
 } from './canary-analysis.ts'
 
@@ -40,7 +40,7 @@ export type OperatorRequest =
   /** It names the step that the operator saw, so that two clicks are one step. */
   | { readonly action: 'promote'; readonly step: number }
 
-export interface Look {
+export interface Observation {
   readonly samples: Samples
   readonly passedMs: number
   /** Whether a process of the new release takes calls. */
@@ -48,14 +48,14 @@ export interface Look {
   readonly requests: readonly OperatorRequest[]
 }
 
-export interface Moved {
+export interface Transition {
   readonly state: RolloutState
   readonly end?: End
 }
 
 export const committed: End = { status: 'committed', results: undefined }
 
-export function firstState(
+export function initialState(
   release: string,
   percents: readonly number[],
   token: string,
@@ -65,13 +65,17 @@ export function firstState(
   return { format: 1, release, token, percents: steps, ...start }
 }
 
-export function move(rules: AnalysisRules, before: RolloutState, look: Look): Moved {
+export function nextTransition(
+  rules: AnalysisRules,
+  before: RolloutState,
+  observation: Observation,
+): Transition {
   const { step, percents } = before
-  const { next } = look.samples
-  const present = (percents[step] === 100 && before.baseline) || look.samples.present
-  const elapsedMs = next.calls === 0 ? 0 : Math.round(before.elapsedMs + look.passedMs)
-  const measured = { next: healthOf(next), present: healthOf(present) }
-  const order = look.requests.findLast(({ action }) => action !== 'promote')
+  const { next } = observation.samples
+  const present = (percents[step] === 100 && before.baseline) || observation.samples.present
+  const elapsedMs = next.calls === 0 ? 0 : Math.round(before.elapsedMs + observation.passedMs)
+  const measured = { next: estimateHealth(next), present: estimateHealth(present) }
+  const order = observation.requests.findLast(({ action }) => action !== 'promote')
   const isHeld = order === undefined ? before.isHeld : order.action === 'hold'
   const hasBaseline = percents[step] === 0 && present.calls >= rules.callsMin
   const state = { ...before, elapsedMs, measured, isHeld }
@@ -83,21 +87,23 @@ export function move(rules: AnalysisRules, before: RolloutState, look: Look): Mo
     return { state, end: { status: 'rolled-back', reason: errorMessage(error).slice(0, 1_000) } }
   }
   if (verdict === 'failed') {
-    const reason = `at ${percents[step]} % of the users ${before.release} had ${shown(measured.next)}; the present release had ${shown(measured.present)}`
+    const reason = `at ${percents[step]} % of the users ${before.release} had ${formatHealth(measured.next)}; the present release had ${formatHealth(measured.present)}`
     return { state, end: { status: 'rolled-back', reason } }
   }
-  if (!look.isListed) return { state: { ...state, waiting: 'no-process' } }
+  if (!observation.isListed) return { state: { ...state, waiting: 'no-process' } }
   // Old measurements promote nothing: the callers may have lost the store since.
   const isFresh = hasBaseline || next.calls > (before.measured?.next.calls ?? 0)
-  const isOrdered = look.requests.some((one) => one.action === 'promote' && one.step === step)
-  const goesOn = isOrdered || (verdict === 'passed' && isFresh && !isHeld)
-  if (!goesOn) return { state: { ...state, waiting: verdict } }
+  const isPromoted = observation.requests.some(
+    (request) => request.action === 'promote' && request.step === step,
+  )
+  const advances = isPromoted || (verdict === 'passed' && isFresh && !isHeld)
+  if (!advances) return { state: { ...state, waiting: verdict } }
   if (step === percents.length - 1) return { state, end: committed }
   const start = { elapsedMs: 0, measured: undefined, waiting: 'too-few-calls' } as const
   return { state: { ...state, ...start, step: step + 1, baseline: present } }
 }
 
-function shown({ calls, errorShare, p99Ms }: Health): string {
+function formatHealth({ calls, errorShare, p99Ms }: Health): string {
   return `${(errorShare * 100).toFixed(1)} % errors and a p99 of ${p99Ms.toFixed(1)} ms in ${calls} calls`
 }
 

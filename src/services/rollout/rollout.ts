@@ -86,16 +86,16 @@ export function rollout(node: HoldfastNode, name: string, options: RolloutOption
 
   // The promise of an async rule would count as a yes.
   function healthy(next: Health, present: Health): boolean {
-    let answer: boolean
+    let result: boolean
     try {
-      answer = options.healthy(next, present)
+      result = options.healthy(next, present)
     } catch (cause) {
       throw new InvalidArgumentError(`healthy ${subject} threw: ${errorMessage(cause)}`, { cause })
     }
-    if (typeof answer === 'boolean') return answer
-    catchRejection(answer, () => {}) // the error below reports it
+    if (typeof result === 'boolean') return result
+    catchRejection(result, () => {}) // the error below reports it
     throw new InvalidArgumentError(
-      `healthy ${subject} returned ${shownValue(answer)}; expected true or false`,
+      `healthy ${subject} returned ${shownValue(result)}; expected true or false`,
     )
   }
 

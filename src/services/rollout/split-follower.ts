@@ -31,7 +31,7 @@ export async function followSplit(
   const caller = random.id('rollout-caller')
   const changes = notifier(timers)
   let unwatch: (() => void) | undefined
-  let known: Split | undefined
+  let current: Split | undefined
   let samples = emptySamples()
   let reported = { counts: 0, atMs: Number.NEGATIVE_INFINITY }
   const polls = trackOutage(node, {
@@ -44,8 +44,8 @@ export async function followSplit(
   async function exchange(records: RecordStore): Promise<void> {
     const { split } = await readSplit(records, service)
     if (signal.aborted) return
-    if (JSON.stringify(split) !== JSON.stringify(known)) {
-      known = split
+    if (JSON.stringify(split) !== JSON.stringify(current)) {
+      current = split
       samples = emptySamples()
       reported.counts = 0
       changed(split, samples)
@@ -72,7 +72,7 @@ export async function followSplit(
     } catch (error) {
       polls.failed(error)
     }
-    const timeoutMs = Math.min(readMs, known?.canary?.reportMs ?? readMs)
+    const timeoutMs = Math.min(readMs, current?.canary?.reportMs ?? readMs)
     await changes.wait({ timeoutMs, signal, background: true })
   }
   unwatch?.()

@@ -31,7 +31,7 @@ export interface StoredSplit {
 }
 
 /** @throws {FormatTooNewError} @throws {CorruptDataError} */
-export function decoded<Value>(subject: string, text: string): Value {
+export function decodeRecord<Value>(subject: string, text: string): Value {
   let value: { readonly format?: number } | undefined
   try {
     value = JSON.parse(text)
@@ -46,7 +46,7 @@ export async function readSplit(records: RecordStore, service: string): Promise<
   const stored = await records.get(splitSpace, service)
   if (stored === undefined) return { split: {}, version: 'absent' }
   return {
-    split: decoded(`the traffic split of "${service}"`, stored.value),
+    split: decodeRecord(`the traffic split of "${service}"`, stored.value),
     version: stored.version,
   }
 }

@@ -13,14 +13,14 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import type { NetworkTls } from '../../runtime/tls/credentials.ts'
 import type { Picker } from '../balancing/picker.ts'
 import type { EndpointSource } from '../endpoint.ts'
-import { channels } from './client/channels.ts'
-import type { Answer } from './client/pending-call.ts'
+import { createChannels } from './client/channels.ts'
+import type { RpcResponse } from './client/pending-call.ts'
 import { type CallPlan, retryLoop } from './client/retry-loop.ts'
 import type { RetryPolicy } from './client/retry-policy.ts'
-import { readOutput, streamPlanOf, type Target, targetOf } from './client/target.ts'
+import { createStreamPlan, createTarget, readOutput, type Target } from './client/target.ts'
 import { type Codec, jsonCodec } from './codec.ts'
-import { compressing } from './compression.ts'
-import { type Keepalive, nameOf } from './connection.ts'
+import { withCompression } from './compression.ts'
+import { type Keepalive, localPeerName } from './connection.ts'
 import { noBytes } from './framing/wire-format.ts'
 import type { QueuePlace } from './ordering/call-queues.ts'
 import { encodeHeaders, type Headers, requestFlag, withKey } from './request.ts'
@@ -106,33 +106,49 @@ export function rpcClient<P extends Procedures>(
   const { clock, random } = runtime
   const { observer = silentObserver, waitForReadyMs = 0 } = options
   const security = { tls: options.tls, serverName: service.name }
-  const settings = checked(options)
+  const settings = resolveOptions(options)
   const plainCodec = service.codec ?? options.codec ?? jsonCodec
-  const codec = compressing(plainCodec, service.compression, settings.messageBytesMax)
-  const pool = channels(runtime, { ...settings, security, name: nameOf(runtime), observer })
+  const codec = withCompression(plainCodec, service.compression, settings.messageBytesMax)
+  const pool = createChannels(runtime, {
+    ...settings,
+    security,
+    name: localPeerName(runtime),
+    observer,
+  })
   const calls = retryLoop(runtime, pool, options.retry)
   const clientId = random.id('rpc-client').slice(0, 20)
   let callCount = 0
   let closed = false
 
-  async function call(target: Target, input: unknown, given: CallOptions = {}): Promise<unknown> {
+  async function call(
+    target: Target,
+    input: unknown,
+    callOptions: CallOptions = {},
+  ): Promise<unknown> {
     const startedMs = clock.monotonicMs()
     if (closed) throw new ClosedError('the client was closed')
-    const timeoutMs = timeLeftMs(given)
+    const timeoutMs = timeLeftMs(callOptions)
     const deadlineMs = startedMs + timeoutMs
-    if (given.id !== undefined) requireText('id', given.id, 80)
+    if (callOptions.id !== undefined) requireText('id', callOptions.id, 80)
     callCount += 1
-    const id = given.id ?? `${clientId}${callCount.toString(36)}`
+    const id = callOptions.id ?? `${clientId}${callCount.toString(36)}`
     const answered: CallPlan['answered'] = { release: undefined }
-    const streams = streamPlanOf(target, codec, input, given.signal, answered, options.openStreams)
-    const signals = signalsOf(given)
+    const streams = createStreamPlan(
+      target,
+      codec,
+      input,
+      callOptions.signal,
+      answered,
+      options.openStreams,
+    )
+    const signals = signalsOf(callOptions)
     let outcome = 'ok'
-    const ask = (span: Span): Promise<Answer> =>
-      send(given, {
+    const sendInSpan = (span: Span): Promise<RpcResponse> =>
+      send(callOptions, {
         service: service.name,
         procedure: target.name,
         idempotent: target.procedure.idempotent,
-        key: given.key,
+        key: callOptions.key,
         deadlineMs,
         readyUntilMs: Math.min(deadlineMs, startedMs + waitForReadyMs),
         signals: streams === undefined ? signals : [...signals, streams.cancellation.signal],
@@ -143,21 +159,22 @@ export function rpcClient<P extends Procedures>(
           version: service.version,
           attempt: 1,
           callId: id,
-          keyed: given.id !== undefined,
-          flags: target.flags | (given.urgent ? requestFlag.urgent : 0),
+          keyed: callOptions.id !== undefined,
+          flags: target.flags | (callOptions.urgent ? requestFlag.urgent : 0),
           headers: encodeHeaders(
             span.traceparent === undefined
-              ? given.headers
-              : { ...given.headers, ...traceHeaders(span) },
+              ? callOptions.headers
+              : { ...callOptions.headers, ...traceHeaders(span) },
           ),
-          payload: streams?.input === undefined ? payloadOf(target, input, given) : noBytes,
+          payload:
+            streams?.input === undefined ? encodePayload(target, input, callOptions) : noBytes,
         },
       })
     try {
       const attributes = rpcAttributes(target.route, id)
-      const answer = await observer.span(target.route, { kind: 'client', attributes }, ask)
-      if (!ArrayBuffer.isView(answer)) return answer
-      const value = readOutput(target, codec, answer)
+      const response = await observer.span(target.route, { kind: 'client', attributes }, sendInSpan)
+      if (!ArrayBuffer.isView(response)) return response
+      const value = readOutput(target, codec, response)
       return value instanceof Promise ? await value : value
     } catch (error) {
       outcome = outcomeOf(error)
@@ -170,12 +187,12 @@ export function rpcClient<P extends Procedures>(
     }
   }
 
-  function payloadOf(target: Target, input: unknown, { key = '' }: CallOptions): Uint8Array {
+  function encodePayload(target: Target, input: unknown, { key = '' }: CallOptions): Uint8Array {
     const payload = codec.encode(input, target.inputDamaged)
     return target.flags & requestFlag.ordered ? withKey(key, payload) : payload
   }
 
-  function run({ queuePlace: place }: CallOptions, plan: CallPlan): Promise<Answer> {
+  function run({ queuePlace: place }: CallOptions, plan: CallPlan): Promise<RpcResponse> {
     if (place === undefined) return calls.run(plan)
     return place.untilFirst(plan.deadlineMs, plan.signals).then(() => {
       if (closed) throw new ClosedError('the client was closed')
@@ -185,15 +202,15 @@ export function rpcClient<P extends Procedures>(
   }
 
   /** The plan holds the encoded input, so the caller may change its value while the source opens. */
-  function send(given: CallOptions, plan: CallPlan): Promise<Answer> {
-    const opening = given.signal?.aborted ? undefined : options.openSource?.()
-    if (opening === undefined) return run(given, plan)
-    return untilAborted(opening, given.signal).then(() => {
+  function send(callOptions: CallOptions, plan: CallPlan): Promise<RpcResponse> {
+    const opening = callOptions.signal?.aborted ? undefined : options.openSource?.()
+    if (opening === undefined) return run(callOptions, plan)
+    return untilAborted(opening, callOptions.signal).then(() => {
       if (closed) throw new ClosedError('the client was closed')
       const nowMs = clock.monotonicMs()
-      const deadlineMs = nowMs + timeLeftMs(given)
+      const deadlineMs = nowMs + timeLeftMs(callOptions)
       const readyUntilMs = Math.min(deadlineMs, nowMs + waitForReadyMs)
-      return run(given, { ...plan, deadlineMs, readyUntilMs })
+      return run(callOptions, { ...plan, deadlineMs, readyUntilMs })
     })
   }
 
@@ -222,8 +239,11 @@ export function rpcClient<P extends Procedures>(
   }
 
   const methods = Object.entries(service.procedures).map(([name, procedure]) => {
-    const target = targetOf({ observer, strict: options.strict }, service, name, procedure)
-    return [name, (input: unknown, given?: CallOptions) => call(target, input, given)] as const
+    const target = createTarget({ observer, strict: options.strict }, service, name, procedure)
+    return [
+      name,
+      (input: unknown, callOptions?: CallOptions) => call(target, input, callOptions),
+    ] as const
   })
   // Each method was made for the procedure of its name, which the compiler cannot follow.
   return {
@@ -236,11 +256,11 @@ export function rpcClient<P extends Procedures>(
 const noSignals: readonly AbortSignal[] = []
 
 function signalsOf({ signal, queuePlace: place }: CallOptions): readonly AbortSignal[] {
-  const own = signal === undefined ? noSignals : [signal]
-  return place === undefined ? own : [...own, place.signal]
+  const signals = signal === undefined ? noSignals : [signal]
+  return place === undefined ? signals : [...signals, place.signal]
 }
 
-function checked(options: RpcClientOptions) {
+function resolveOptions(options: RpcClientOptions) {
   const limits = {
     callsMax: 10_000,
     messageBytesMax: 4_194_304,

@@ -63,7 +63,7 @@ export function gzip(zlib: Zlib, options: GzipOptions = {}): Compression {
 }
 
 /** The codec, with its larger messages compressed. */
-export function compressing(
+export function withCompression(
   codec: Codec,
   compression: Compression | undefined,
   messageBytesMax: number,
@@ -85,12 +85,12 @@ export function compressing(
     decode(bytes) {
       if (bytes[0] !== payloadFormat.gzip) return codec.decode(bytes)
       const sizeBytesMax = Math.min(messageBytesMax, bytes.length * expansionMax)
-      return codec.decode(unpacked(compression, bytes.subarray(1), sizeBytesMax))
+      return codec.decode(decompress(compression, bytes.subarray(1), sizeBytesMax))
     },
   }
 }
 
-function unpacked(compression: Compression, bytes: Uint8Array, sizeBytesMax: number): Uint8Array {
+function decompress(compression: Compression, bytes: Uint8Array, sizeBytesMax: number): Uint8Array {
   try {
     return compression.decompress(bytes, sizeBytesMax)
   } catch (cause) {

@@ -6,7 +6,7 @@ import { type HoldfastError, isHoldfastError, UnavailableError } from '../../err
 import type { ByteStream } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { frameReader } from './framing/frame-reader.ts'
-import { type FrameWriter, frameWriter, type Outgoing } from './framing/frame-writer.ts'
+import { type FrameWriter, frameWriter, type OutgoingMessage } from './framing/frame-writer.ts'
 import { messageReassembly } from './framing/message-reassembly.ts'
 import {
   chunkBytes,
@@ -44,21 +44,21 @@ export interface Keepalive {
 
 export interface ConnectionEvents {
   /** Called once, when the handshake is complete and messages may be sent. */
-  opened(peer: Hello): void
-  message(kind: number, id: number, body: Uint8Array): void
+  onOpen(peer: Hello): void
+  onMessage(kind: number, id: number, body: Uint8Array): void
   /** A frame of a call's streams, or of its confirmation. */
-  streamed(kind: number, id: number, body: Uint8Array): void
-  cancelled(id: number): void
-  goneAway(lastId: number): void
+  onStreamFrame(kind: number, id: number, body: Uint8Array): void
+  onCancel(id: number): void
+  onGoAway(lastId: number): void
   /** Called once, whichever side closed the connection. No other event follows. */
-  closed(error: HoldfastError): void
+  onClose(error: HoldfastError): void
 }
 
 export interface RpcConnection {
   readonly remote: string
   /** Never throws. After the connection has closed, messages are dropped and stay in the state `waiting`. */
-  send(kind: number, id: number, body: Uint8Array): Outgoing
-  withdraw(message: Outgoing): boolean
+  send(kind: number, id: number, body: Uint8Array): OutgoingMessage
+  withdraw(message: OutgoingMessage): boolean
   readonly waitingBytes: number
   readonly streamBytes: number
   /** The number of partly received messages. */
@@ -72,7 +72,7 @@ export interface RpcConnection {
 const progressEveryMs = 30_000
 
 /** What a process calls itself towards its peers: short enough for a hello, 255 bytes. */
-export function nameOf({ identity }: Runtime): string {
+export function localPeerName({ identity }: Runtime): string {
   return `${identity.machine.slice(0, 40)}/${identity.process.slice(0, 40)}`
 }
 
@@ -95,39 +95,41 @@ export function rpcConnection(
   const { clock, timers } = runtime
   const messages = messageReassembly(options.messageBytesMax)
   let peer: Hello | undefined
-  let over = false
+  let isClosed = false
   let receivedMs = clock.monotonicMs()
   /** Only complete frames count, so single bytes cannot keep a connection alive. */
-  let heardMs = receivedMs
+  let lastFrameMs = receivedMs
   let progressSeenMs = receivedMs
   let pingedMs: number | undefined
-  let pong: Outgoing | undefined
+  let pong: OutgoingMessage | undefined
   /** Bytes of large messages taken since the last window frame. Never above `windowBytes`. */
-  let taken = 0
+  let unackedBytes = 0
   // The real credit comes with the hello; until then nothing large can leave.
   const writer: FrameWriter = frameWriter(stream, 0)
   const handshake = timers.schedule(options.handshakeMs, () => {
     if (peer === undefined)
       close(new UnavailableError(`${stream.remote} did not complete the handshake in time`))
   })
-  let pulse = timers.schedule(options.keepalive.intervalMs, beat, { background: true })
+  let keepaliveTimer = timers.schedule(options.keepalive.intervalMs, checkKeepalive, {
+    background: true,
+  })
 
   function close(error: HoldfastError): void {
-    if (over) return
-    over = true
+    if (isClosed) return
+    isClosed = true
     handshake.cancel()
-    pulse.cancel()
+    keepaliveTimer.cancel()
     writer.stop()
     stream.destroy()
-    events.closed(error)
+    events.onClose(error)
   }
 
   /** Checks the clock, because a busy event loop delays timers. */
-  function beat(): void {
-    if (over) return
+  function checkKeepalive(): void {
+    if (isClosed) return
     const { intervalMs, timeoutMs } = options.keepalive
     const nowMs = clock.monotonicMs()
-    if (pingedMs !== undefined && heardMs < pingedMs && nowMs - pingedMs >= timeoutMs) {
+    if (pingedMs !== undefined && lastFrameMs < pingedMs && nowMs - pingedMs >= timeoutMs) {
       close(new UnavailableError(`${stream.remote} has not answered for ${timeoutMs} ms`))
       return
     }
@@ -138,22 +140,22 @@ export function rpcConnection(
         return
       }
     }
-    let nextMs = heardMs + intervalMs - nowMs
+    let nextMs = lastFrameMs + intervalMs - nowMs
     if (nextMs <= 0) {
-      if (pingedMs === undefined || heardMs >= pingedMs) {
+      if (pingedMs === undefined || lastFrameMs >= pingedMs) {
         pingedMs = nowMs
         writer.send(frameKind.ping, 0, noBytes)
       }
       nextMs = pingedMs + timeoutMs - nowMs
     }
-    pulse = timers.schedule(Math.max(1, nextMs), beat, { background: true })
+    keepaliveTimer = timers.schedule(Math.max(1, nextMs), checkKeepalive, { background: true })
   }
 
   function accept(kind: number, flags: number, id: number, body: Uint8Array): void {
-    if (over) return
-    heardMs = receivedMs
+    if (isClosed) return
+    lastFrameMs = receivedMs
     if (peer === undefined) {
-      welcome(kind, body)
+      acceptHello(kind, body)
       return
     }
     switch (kind) {
@@ -169,11 +171,11 @@ export function rpcConnection(
       case frameKind.end:
       case frameKind.credit:
       case frameKind.confirm:
-        events.streamed(kind, id, body)
+        events.onStreamFrame(kind, id, body)
         break
       case frameKind.cancel:
         messages.drop(id)
-        events.cancelled(id)
+        events.onCancel(id)
         break
       case frameKind.ping:
         // One unsent pong answers all pings so far.
@@ -182,7 +184,7 @@ export function rpcConnection(
       case frameKind.pong:
         break
       case frameKind.goaway:
-        events.goneAway(id)
+        events.onGoAway(id)
         break
       case frameKind.window:
         writer.credit(Math.min(id, windowBytes))
@@ -192,29 +194,30 @@ export function rpcConnection(
     }
   }
 
-  function welcome(kind: number, body: Uint8Array): void {
+  function acceptHello(kind: number, body: Uint8Array): void {
     if (kind !== frameKind.hello) throw new RpcProtocolError('the first frame is not a handshake')
     const hello = decodeHello(body)
     requirePeer(hello, options)
     peer = hello
     handshake.cancel()
     writer.credit(Math.min(hello.windowBytes, windowBytes))
-    events.opened(hello)
+    events.onOpen(hello)
   }
 
   function takeMessage(kind: number, flags: number, id: number, body: Uint8Array): void {
     if (kind === frameKind.continuation || (flags & moreFlag) !== 0) {
-      taken += body.length
-      if (taken > windowBytes) throw new RpcProtocolError('a large message overran its window')
-      if (taken >= windowBytes / 2) {
-        writer.send(frameKind.window, taken, noBytes)
-        taken = 0
+      unackedBytes += body.length
+      if (unackedBytes > windowBytes)
+        throw new RpcProtocolError('a large message overran its window')
+      if (unackedBytes >= windowBytes / 2) {
+        writer.send(frameKind.window, unackedBytes, noBytes)
+        unackedBytes = 0
       }
       // The rest of a message that was cancelled may still be under way.
       if (kind === frameKind.continuation && !messages.has(id)) return
     }
     const message = messages.take(kind, flags, id, body)
-    if (message !== undefined) events.message(message.kind, id, message.body)
+    if (message !== undefined) events.onMessage(message.kind, id, message.body)
   }
 
   const reader = frameReader({
@@ -224,7 +227,7 @@ export function rpcConnection(
 
   stream.receive({
     data(bytes) {
-      if (over) return
+      if (isClosed) return
       receivedMs = clock.monotonicMs()
       try {
         reader.push(bytes)

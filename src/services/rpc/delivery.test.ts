@@ -16,7 +16,7 @@ import {
   inventory,
   withServer,
 } from '../../testing/scenarios/rpc/inventory.sim.ts'
-import { errorOfAttempts } from './client/retry-policy.ts'
+import { combineAttemptErrors } from './client/retry-policy.ts'
 import { rpcClient } from './client.ts'
 import { EndpointUnreachableError, OverloadedError } from './rpc-error.ts'
 import { recentCalls } from './server/response-cache.ts'
@@ -101,13 +101,13 @@ describe('delivery', () => {
   it('RP-2: a call is unknown if any of its attempts was, whatever the last one was', () => {
     const maybe = new OutcomeUnknownError('reset')
     const never = new OverloadedError('full', { details: { retryAfterMs: 5 } })
-    expect(errorOfAttempts([maybe, never])).toMatchObject({
+    expect(combineAttemptErrors([maybe, never])).toMatchObject({
       code: 'outcome-unknown',
       outcome: 'unknown',
     })
-    expect(errorOfAttempts([never, never])).toBeInstanceOf(OverloadedError)
-    expect(errorOfAttempts([never, maybe])).toBeInstanceOf(OutcomeUnknownError)
-    expect(errorOfAttempts([never])).toBe(never)
+    expect(combineAttemptErrors([never, never])).toBeInstanceOf(OverloadedError)
+    expect(combineAttemptErrors([never, maybe])).toBeInstanceOf(OutcomeUnknownError)
+    expect(combineAttemptErrors([never])).toBe(never)
   })
 
   it('RY-3: a shared budget keeps retries of a failing service near a tenth', () => {

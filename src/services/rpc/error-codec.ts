@@ -17,36 +17,39 @@ const encoder = new TextEncoder()
 const decoder = new TextDecoder()
 
 /** @param isOutcomeTrusted the outcome of the error holds for the whole call. */
-export function encodeError(error: unknown, vouched: boolean): Uint8Array {
+export function encodeError(error: unknown, isOutcomeTrusted: boolean): Uint8Array {
   return encoder.encode(
     JSON.stringify(
-      describe(error, vouched || (isHoldfastError(error) && error instanceof DeclaredOutcomeError)),
+      describe(
+        error,
+        isOutcomeTrusted || (isHoldfastError(error) && error instanceof DeclaredOutcomeError),
+      ),
     ),
   )
 }
 
-function describe(error: unknown, vouched: boolean): Record<string, unknown> {
+function describe(error: unknown, isOutcomeTrusted: boolean): Record<string, unknown> {
   if (!isHoldfastError(error)) {
     return { code: 'outcome-unknown', outcome: 'unknown', message: 'the procedure failed' }
   }
-  const words = {
+  const content = {
     message: error.message.slice(0, messageLengthMax),
     ...boundedDetails(error, detailsLengthMax),
   }
   if (error.code === 'refused' && error.outcome === 'unknown') {
-    return { code: 'refused', outcome: 'unknown', inner: 'not-applied', ...words }
+    return { code: 'refused', outcome: 'unknown', inner: 'not-applied', ...content }
   }
   // Callers of version 0.1 would try again what is `not-applied`, and a refusal is final.
   if (error.code === 'refused')
-    return { code: 'refused', outcome: 'invalid', application: true, ...words }
-  if (!vouched && innerOutcomeOf(error) === 'not-applied') {
-    return { code: 'outcome-unknown', outcome: 'unknown', ...words }
+    return { code: 'refused', outcome: 'invalid', application: true, ...content }
+  if (!isOutcomeTrusted && innerOutcomeOf(error) === 'not-applied') {
+    return { code: 'outcome-unknown', outcome: 'unknown', ...content }
   }
   const code = error.code.slice(0, codeLengthMax)
-  const outcome = vouched ? error.outcome : 'unknown'
+  const outcome = isOutcomeTrusted ? error.outcome : 'unknown'
   const inner = innerOutcomeOf(error)
   // Callers of version 0.2 ignore `inner`, and report `outcome-unknown`.
-  return { code, outcome, ...(inner !== outcome && { inner }), ...words }
+  return { code, outcome, ...(inner !== outcome && { inner }), ...content }
 }
 
 /** The error codes of version 0.1, which are still accepted. */
@@ -68,11 +71,11 @@ export function decodeError(bytes: Uint8Array): HoldfastError {
     // Applications of version 0.1 had codes of their own.
     return new Refusal(message, { details: code === 'refused' ? details : { code, ...details } })
   }
-  const known = Object.hasOwn(oldCodes, code) ? oldCodes[code] : undefined
+  const currentCode = Object.hasOwn(oldCodes, code) ? oldCodes[code] : undefined
   if (outcome === 'unknown' && isOutcome(fields.inner)) {
-    return withUnknownOutcome(rebuildError(known ?? code, fields.inner, message, { details }))
+    return withUnknownOutcome(rebuildError(currentCode ?? code, fields.inner, message, { details }))
   }
-  return rebuildError(known ?? code, outcome, message, { details })
+  return rebuildError(currentCode ?? code, outcome, message, { details })
 }
 
 function parse(bytes: Uint8Array): Record<string, unknown> {

@@ -64,8 +64,8 @@ export async function interceptCall<Call>(
 }
 
 /** @throws {InvalidArgumentError} */
-export function requireInterceptors(subject: string, given: readonly unknown[] | undefined): void {
-  if (given === undefined || (Array.isArray(given) && given.length === 0)) return
-  requireList(`interceptors ${subject}`, given, 100)
-  for (const one of given) requireFunction(`one of the interceptors ${subject}`, one)
+export function requireInterceptors(subject: string, list: readonly unknown[] | undefined): void {
+  if (list === undefined || (Array.isArray(list) && list.length === 0)) return
+  requireList(`interceptors ${subject}`, list, 100)
+  for (const interceptor of list) requireFunction(`one of the interceptors ${subject}`, interceptor)
 }

@@ -16,7 +16,7 @@ import {
 import { seedBudget } from '../../testing/scenarios/seed-budget.sim.ts'
 import { rpcClient } from './client.ts'
 import { jsonCodec, payloadFormat, withFormat } from './codec.ts'
-import { compressing, gzip } from './compression.ts'
+import { gzip, withCompression } from './compression.ts'
 import {
   chunkBytes,
   encodeHello,
@@ -334,12 +334,14 @@ describe('a hostile peer', () => {
 
   it('RP-6: a decompression bomb stops at a hundred times its size, or at the size of a message', () => {
     const text = 'x'.repeat(500_000)
-    const codec = compressing(jsonCodec, gzip(zlib), 1_000_000)
+    const codec = withCompression(jsonCodec, gzip(zlib), 1_000_000)
     const bomb = withFormat(payloadFormat.gzip, zlib.gzipSync(jsonCodec.encode(text)))
     expect(() => codec.decode(bomb)).toThrow(`more than ${100 * bomb.length} bytes`)
     const honest = codec.encode(text)
     expect([honest.length, codec.decode(honest) === text]).toEqual([5_002, true])
-    expect(() => compressing(jsonCodec, gzip(zlib), 9_999).decode(honest)).toThrow('more than 9999')
+    expect(() => withCompression(jsonCodec, gzip(zlib), 9_999).decode(honest)).toThrow(
+      'more than 9999',
+    )
     const nested = withFormat(payloadFormat.gzip, zlib.gzipSync(honest, { level: 0 }))
     expect(() => codec.decode(nested)).toThrow()
   })

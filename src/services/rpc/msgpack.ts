@@ -30,7 +30,7 @@ export function msgpack(packer: Packer): Codec {
         const message = `MessagePack cannot carry the value: ${errorMessage(cause)}`
         throw new InvalidArgumentError(message, { cause })
       }
-      const damage = damaged && changed.length > 0 ? damageIn(value, changed, 0) : undefined
+      const damage = damaged && changed.length > 0 ? findDamage(value, changed, 0) : undefined
       if (damage !== undefined) damaged?.(damage)
       return bytes
     },
@@ -60,19 +60,19 @@ function changedCollections(packer: Packer): readonly Collection[] {
 /** A packer that allows cycles also carries both collections, so this only bounds the stack. */
 const depthMax = 64
 
-function damageIn(
+function findDamage(
   value: unknown,
   changed: readonly Collection[],
   depth: number,
 ): Damage | undefined {
   if (typeof value !== 'object' || value === null || depth > depthMax) return undefined
   if (ArrayBuffer.isView(value)) return undefined
-  const kind = changed.find((one) => value instanceof one)
+  const kind = changed.find((type) => value instanceof type)
   if (kind !== undefined) {
     return { path: '', what: `a ${kind.name}`, becomes: kind === Map ? 'an object' : 'an array' }
   }
   for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
-    const damage = damageIn(Reflect.get(value, key), changed, depth + 1)
+    const damage = findDamage(Reflect.get(value, key), changed, depth + 1)
     if (damage === undefined) continue
     return { ...damage, path: damage.path === '' ? `${key}` : `${key}.${damage.path}` }
   }

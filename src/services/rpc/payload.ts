@@ -17,8 +17,8 @@ export function readPayload(
   try {
     value = codec.decode(bytes)
   } catch (cause) {
-    const why = isHoldfastError(cause) ? `: ${cause.message}` : ''
-    throw new SchemaMismatchError(`${subject} cannot be decoded${why}`, { cause })
+    const reason = isHoldfastError(cause) ? `: ${cause.message}` : ''
+    throw new SchemaMismatchError(`${subject} cannot be decoded${reason}`, { cause })
   }
   return parseMaybeAsync(schema, value, subject)
 }

@@ -38,9 +38,9 @@ export class UnimplementedError extends CapabilityMissingError {}
 /** Sent with its own outcome. Only for handlers of the API of 0.1, which declared the outcome of their failures. */
 export class DeclaredOutcomeError extends HoldfastError {}
 
-type Rebuild = new (message: string, options: ErrorOptions) => HoldfastError
+type ErrorClass = new (message: string, options: ErrorOptions) => HoldfastError
 
-const classes: ReadonlyMap<string, Rebuild> = new Map<string, Rebuild>([
+const classes: ReadonlyMap<string, ErrorClass> = new Map<string, ErrorClass>([
   ['unavailable', UnavailableError],
   ['busy', StoreBusyError],
   ['limit-exceeded', OverloadedError],
@@ -58,7 +58,7 @@ const classes: ReadonlyMap<string, Rebuild> = new Map<string, Rebuild>([
   ['format-too-new', FormatTooNewError],
 ])
 
-const byOutcome: Readonly<Record<Outcome, Rebuild>> = {
+const byOutcome: Readonly<Record<Outcome, ErrorClass>> = {
   'not-applied': UnavailableError,
   unknown: OutcomeUnknownError,
   invalid: InvalidArgumentError,
@@ -74,7 +74,7 @@ export function rebuildError(
   if (code === 'deadline-exceeded' && outcome !== 'invalid') {
     return new DeadlineExceededError(outcome, message, options)
   }
-  const Known = classes.get(code)
-  const error = Known && new Known(message, options)
+  const CodeClass = classes.get(code)
+  const error = CodeClass && new CodeClass(message, options)
   return error?.outcome === outcome ? error : new byOutcome[outcome](message, options)
 }

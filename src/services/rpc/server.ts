@@ -21,7 +21,7 @@ import type { ByteStream } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { NetworkTls } from '../../runtime/tls/credentials.ts'
 import { type Codec, jsonCodec } from './codec.ts'
-import { type Keepalive, nameOf } from './connection.ts'
+import { type Keepalive, localPeerName } from './connection.ts'
 import { type KeyLeases, keyLock } from './ordering/key-lock.ts'
 import { orderedSuffix, type Request, requestFlag } from './request.ts'
 import { OverloadedError, RpcProtocolError, UnimplementedError } from './rpc-error.ts'
@@ -31,13 +31,13 @@ import { type Drain, drainSessions } from './server/drain.ts'
 import { execute } from './server/execution.ts'
 import type { CallHistory } from './server/response-cache.ts'
 import { servedGroup } from './server/served-group.ts'
-import { mismatchOf, type ServingOptions, servedProcedures } from './server/served-procedures.ts'
+import { findMismatch, type ServingOptions, servedProcedures } from './server/served-procedures.ts'
 import type { ServedGroup, ServerSession } from './server/server-call.ts'
 import {
   abortCall,
   abortSignal,
   type RpcCall,
-  type Served,
+  type ServedProcedure,
   type ServerCall,
 } from './server/server-call.ts'
 import { serverSession } from './server/server-session.ts'
@@ -119,13 +119,13 @@ const handshakeMs = 5_000
 export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Promise<RpcServer> {
   const { clock } = runtime
   const { observer = silentObserver, codec = jsonCodec, idempotency, namespace } = options
-  const limits = checkedLimits(options.limits)
+  const limits = resolveLimits(options.limits)
   const keepalive = { intervalMs: 15_000, timeoutMs: 10_000, ...options.keepalive }
   const nowMs = (): number => clock.monotonicMs()
   const context = { observer, idempotency, nowMs, liftDeadline, slice: getTimeSlice(runtime) }
-  const served = new Map<string, Served>()
+  const served = new Map<string, ServedProcedure>()
   const sessions = new Set<ServerSession>()
-  const authorized = callAuthorizer(nowMs, (call) => arrived(call, true))
+  const authorize = callAuthorizer(nowMs, (call) => onRequest(call, true))
   let currentDrain: Drain | undefined
   let draining = false
 
@@ -146,15 +146,15 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     call.atMs = Number.POSITIVE_INFINITY
   }
 
-  function arrived(call: ServerCall, isAuthorized = false): void {
+  function onRequest(call: ServerCall, isAuthorized = false): void {
     const { request, session } = call
     const target = served.get(servedKey(request))
     if (target === undefined || target.group.closing) {
-      session.fail(call, notServed(request, target !== undefined), true)
+      session.fail(call, notServedError(request, target !== undefined), true)
       return
     }
-    if (!isAuthorized && !authorized(call, target)) return
-    const mismatch = mismatchOf(target, request.flags)
+    if (!isAuthorized && !authorize(call, target)) return
+    const mismatch = findMismatch(target, request.flags)
     if (mismatch !== undefined) {
       session.fail(call, mismatch, true)
       return
@@ -172,9 +172,9 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
   }
 
   function admit(call: ServerCall, group: ServedGroup): void {
-    const taken = group.queue.offer(call, (call.request.flags & requestFlag.urgent) !== 0)
-    if (taken === 'refused') refuseOverloaded(call, group)
-    if (taken !== 'queued') return
+    const result = group.queue.offer(call, (call.request.flags & requestFlag.urgent) !== 0)
+    if (result === 'refused') refuseOverloaded(call, group)
+    if (result !== 'queued') return
     // Copy it, so that a queued call does not keep the large receive buffer alive.
     call.payload = call.payload.slice()
     // The call that makes room for it must not pass on its async context.
@@ -222,9 +222,16 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     const session = serverSession(
       runtime,
       stream,
-      { ...limits, codec: codec.name, name: nameOf(runtime), namespace, handshakeMs, keepalive },
       {
-        request: withBurstPause(stream, context, arrived),
+        ...limits,
+        codec: codec.name,
+        name: localPeerName(runtime),
+        namespace,
+        handshakeMs,
+        keepalive,
+      },
+      {
+        request: withBurstPause(stream, context, onRequest),
         expired,
         abandoned,
         drained: () => currentDrain?.answered(session),
@@ -345,7 +352,7 @@ function lockKey(
 }
 
 function sumOf(
-  served: ReadonlyMap<string, Served>,
+  served: ReadonlyMap<string, ServedProcedure>,
   number: (group: ServedGroup) => number,
 ): number {
   const groups = new Set([...served.values()].map(({ group }) => group))
@@ -353,12 +360,12 @@ function sumOf(
 }
 
 /** A service that has stopped here may run elsewhere, so the caller may retry. */
-function notServed({ route, version }: Request, wasServed: boolean): HoldfastError {
+function notServedError({ route, version }: Request, wasServed: boolean): HoldfastError {
   const message = `no ${route} in version ${version} is served here`
   return wasServed ? new UnavailableError(message) : new UnimplementedError(message)
 }
 
-function checkedLimits(limits: ServerLimits = {}): Required<ServerLimits> {
+function resolveLimits(limits: ServerLimits = {}): Required<ServerLimits> {
   const checked = {
     concurrencyMax: 256,
     queueMax: 1_024,

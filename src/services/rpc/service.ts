@@ -121,8 +121,8 @@ export function procedure(
       'an ordered procedure has a stream; expected one input and one output at most',
     )
   }
-  const made = { input, output, idempotent, oneWay, ...(ordered && { ordered }) }
-  return deferUnknownOptions('procedure()', options, procedureNames, made)
+  const definition = { input, output, idempotent, oneWay, ...(ordered && { ordered }) }
+  return deferUnknownOptions('procedure()', options, procedureNames, definition)
 }
 
 export type Procedures = Readonly<Record<string, Procedure<unknown, unknown>>>
@@ -228,32 +228,32 @@ export function service(
       throw new InvalidArgumentError(`procedure "${procedureName}" has a reserved name`)
     }
   }
-  requireMade(`codec of the service "${name}"`, codec, msgpackName, 'msgpack(msgpackr)')
-  requireMade(`compression of the service "${name}"`, compression, 'gzip', 'gzip(zlib)')
-  const made = { name, version, procedures, codec, compression }
-  return deferUnknownOptions(`the service "${name}"`, options, serviceNames, made)
+  requireNamed(`codec of the service "${name}"`, codec, msgpackName, 'msgpack(msgpackr)')
+  requireNamed(`compression of the service "${name}"`, compression, 'gzip', 'gzip(zlib)')
+  const definition = { name, version, procedures, codec, compression }
+  return deferUnknownOptions(`the service "${name}"`, options, serviceNames, definition)
 }
 
 /** Reports the unknown options of a service and of what it was made from. */
-export function reportServiceOptions(node: MisuseContext, given: Service<Procedures>): void {
-  reportDeferredOptions(node, given, given.compression, ...Object.values(given.procedures))
+export function reportServiceOptions(node: MisuseContext, value: Service<Procedures>): void {
+  reportDeferredOptions(node, value, value.compression, ...Object.values(value.procedures))
 }
 
-function requireMade(
+function requireNamed(
   subject: string,
-  given: { readonly name: string } | undefined,
+  value: { readonly name: string } | undefined,
   name: string,
   expected: string,
 ): void {
-  if (given === undefined || (typeof given === 'object' && given?.name === name)) return
-  throw new InvalidArgumentError(`${subject} is ${shownValue(given)}; expected ${expected}`)
+  if (value === undefined || (typeof value === 'object' && value?.name === name)) return
+  throw new InvalidArgumentError(`${subject} is ${shownValue(value)}; expected ${expected}`)
 }
 
 /** @throws {InvalidArgumentError} it was not made by `service()`. */
-export function requireService(given: Service<Procedures>): void {
-  if (typeof given?.name === 'string' && typeof given.procedures === 'object') return
+export function requireService(value: Service<Procedures>): void {
+  if (typeof value?.name === 'string' && typeof value.procedures === 'object') return
   throw new InvalidArgumentError(
-    `the service is ${shownValue(given)}; expected what service('inventory', { … }) returns`,
+    `the service is ${shownValue(value)}; expected what service('inventory', { … }) returns`,
   )
 }
 

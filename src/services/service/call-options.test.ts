@@ -18,7 +18,7 @@ import {
   service,
   streamOf,
 } from '../index.ts'
-import { admission } from '../rpc/server/admission.ts'
+import { createAdmission } from '../rpc/server/admission.ts'
 
 const procedures = { echo: procedure<unknown, unknown>() }
 const echo = service('echo', { procedures })
@@ -172,7 +172,7 @@ describe('urgent calls', () => {
   )
 
   it('RP-9: do not displace each other', () => {
-    const queue = admission({ concurrencyMax: 1, queueMax: 1, start() {}, displaced() {} })
+    const queue = createAdmission({ concurrencyMax: 1, queueMax: 1, start() {}, displaced() {} })
     expect([1, 2, 3].map((call) => queue.offer(call, true))).toEqual([
       'started',
       'queued',

@@ -48,7 +48,7 @@ export function requireHealth(service: Service<Procedures>, options: HealthOptio
   requireInteger(`health.everyMs ${subject}`, health.everyMs, 10, 3_600_000)
 }
 
-interface Surroundings {
+interface PickerContext {
   readonly balancer: Balancer
   readonly source: EndpointSource
   /** Aborts when the client has stopped. */
@@ -58,7 +58,7 @@ interface Surroundings {
 export function clientPicker(
   node: HoldfastNode,
   service: Service<Procedures>,
-  options: HealthOptions & Surroundings,
+  options: HealthOptions & PickerContext,
 ): Picker {
   const { runtime, observer } = node
   const { balancer, slowStartMs, panicShare, signal } = options
@@ -82,7 +82,7 @@ export function clientPicker(
 function procedureChecks(
   node: HoldfastNode,
   service: Service<Procedures>,
-  { health, source, signal: over }: HealthOptions & Surroundings,
+  { health, source, signal: stopped }: HealthOptions & PickerContext,
 ): ActiveChecks | undefined {
   if (health === undefined) return undefined
   const { everyMs, procedure } = health
@@ -104,7 +104,7 @@ function procedureChecks(
     timeoutMs,
     tls: node.endpoint.tls,
   })
-  over.addEventListener('abort', () => rpc.close())
+  stopped.addEventListener('abort', () => rpc.close())
   return {
     everyMs,
     probe: async ({ id }, signal) => rpc[procedure]?.(undefined, { key: id, signal }),

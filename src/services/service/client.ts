@@ -197,7 +197,7 @@ export function client<P extends Procedures>(
 /** @throws {InvalidArgumentError} */
 function requireAddresses(subject: string, addresses: readonly unknown[]): void {
   requireList(`endpoints ${subject}`, addresses, 1_000)
-  const wrong = addresses.find((one) => typeof one !== 'string' || !isReachable(one))
+  const wrong = addresses.find((address) => typeof address !== 'string' || !isReachable(address))
   if (wrong === undefined) return
   const shown = shownValue(wrong)
   throw new InvalidArgumentError(`one of the endpoints ${subject} is ${shown}; expected host:port`)
@@ -235,20 +235,22 @@ function clientPart<P extends Procedures>(
       rpc.close()
     },
   })
-  const found = endpointsOf(node, name, options.endpoints, lifecycle.signal)
+  const source = lazyEndpoints(node, name, options.endpoints, lifecycle.signal)
 
   const rpc = rpcClient(runtime, service, {
     source:
-      endpointsMax === undefined ? found : someOf(found, endpointsMax, runtime.identity.process),
+      endpointsMax === undefined
+        ? source
+        : withSubset(source, endpointsMax, runtime.identity.process),
     balancer: clientPicker(node, service, {
       ...options,
       balancer,
-      source: found,
+      source,
       signal: lifecycle.signal,
     }),
     timeoutMs,
     waitForReadyMs,
-    openSource: () => (found.isFollowed() ? undefined : found.follow()),
+    openSource: () => (source.isFollowed() ? undefined : source.follow()),
     tls: node.endpoint.tls,
     observer,
     openStreams: calls,
@@ -263,23 +265,25 @@ function clientPart<P extends Procedures>(
   const methods = Object.keys(service.procedures).map((procedure) => {
     const subject = `a call of ${service.name}/${procedure}`
     const isOrdered = service.procedures[procedure]?.ordered === true
-    function send(input: unknown, given?: CallOptions, order?: CallOrder): Promise<unknown> {
-      requireCall(given)
+    function send(input: unknown, callOptions?: CallOptions, order?: CallOrder): Promise<unknown> {
+      requireCall(callOptions)
       const placed =
-        order === undefined ? given : { ...given, queuePlace: order.placeOf(given?.key) }
+        order === undefined
+          ? callOptions
+          : { ...callOptions, queuePlace: order.placeOf(callOptions?.key) }
       return rpc[procedure as keyof P](input as never, placed)
     }
-    async function method(input: unknown, given?: CallOptions): Promise<unknown> {
+    async function method(input: unknown, callOptions?: CallOptions): Promise<unknown> {
       if (lifecycle.stopping.aborted) throw new ClosedError(`the client of "${name}" was stopped`)
-      checkCallOptions(node, subject, given, callNames)
+      checkCallOptions(node, subject, callOptions, callNames)
       calls.begin()
       const order = isOrdered ? callOrder(queues, subject) : undefined
       try {
-        if (options.interceptors === undefined) return await send(input, given, order)
-        requireCall(given)
+        if (options.interceptors === undefined) return await send(input, callOptions, order)
+        requireCall(callOptions)
         // Before the interceptors, which may take longer for one call than for the next.
-        if (given?.key !== undefined) order?.placeOf(given.key)
-        const call = { ...given, service: service.name, procedure, input }
+        if (callOptions?.key !== undefined) order?.placeOf(callOptions.key)
+        const call = { ...callOptions, service: service.name, procedure, input }
         return await interceptCall(options.interceptors, call, (last) =>
           send(last.input, last, order),
         )
@@ -315,11 +319,11 @@ function subsetSize(
 }
 
 /** The subset depends on the process name. */
-function someOf(found: EndpointSource, size: number, process: string): EndpointSource {
-  return { ...found, ...subset(found, { size, clientId: process.slice(0, 200) }) }
+function withSubset(source: EndpointSource, size: number, process: string): EndpointSource {
+  return { ...source, ...subset(source, { size, clientId: process.slice(0, 200) }) }
 }
 
-interface FoundEndpoints extends EndpointSource {
+interface LazyEndpoints extends EndpointSource {
   isFollowed(): boolean
   /**
    * Starts following the list.
@@ -328,25 +332,25 @@ interface FoundEndpoints extends EndpointSource {
   follow(): Promise<void>
 }
 
-function endpointsOf(
+function lazyEndpoints(
   node: HoldfastNode,
   name: string,
-  given: ClientOptions['endpoints'],
-  over: AbortSignal,
-): FoundEndpoints {
-  if (Array.isArray(given)) {
-    const fixed = fixedEndpoints((given as readonly string[]).map(endpointAt))
+  configured: ClientOptions['endpoints'],
+  stopped: AbortSignal,
+): LazyEndpoints {
+  if (Array.isArray(configured)) {
+    const fixed = fixedEndpoints((configured as readonly string[]).map(endpointAt))
     return { ...fixed, isFollowed: () => true, follow: async () => {} }
   }
   const { runtime, observer } = node
-  const endpoints = (given as Endpoints | undefined) ?? discovery(node, name)
+  const endpoints = (configured as Endpoints | undefined) ?? discovery(node, name)
   const changes = subscribers()
   let following = false
 
   /** Runs until the client stops. After a failure, the next call restarts it. */
-  async function followed(): Promise<void> {
+  async function watchEndpoints(): Promise<void> {
     try {
-      for await (const _ of endpoints.watch({ signal: over })) changes.notify()
+      for await (const _ of endpoints.watch({ signal: stopped })) changes.notify()
     } catch (error) {
       observer.event('endpointsLost', { service: name, ...errorFields(error) })
     } finally {
@@ -362,11 +366,11 @@ function endpointsOf(
     isFollowed: () => following,
     async follow() {
       // Without a registry no call can succeed, and this error says why.
-      if (given === undefined) await node.port('registry')
+      if (configured === undefined) await node.port('registry')
       if (following) return
       following = true
       changes.notify()
-      runtime.tasks.spawn(`endpoints of ${name}`, followed)
+      runtime.tasks.spawn(`endpoints of ${name}`, watchEndpoints)
     },
   }
 }

@@ -17,19 +17,19 @@ export function hasOrdered({ procedures }: Service<Procedures>): boolean {
 export async function keyLeases(
   node: HoldfastNode,
   name: string,
-  askedTtlMs: number,
+  requestedTtlMs: number,
 ): Promise<KeyLeases> {
   const store = await node.port('leases')
-  const ttlMs = Math.max(askedTtlMs, store.capabilities.ttlMinMs)
-  const below = `ordered/${name}/`
+  const ttlMs = Math.max(requestedTtlMs, store.capabilities.ttlMinMs)
+  const prefix = `ordered/${name}/`
   const holder = leaseHolder(node.runtime, store, {
     ttlMs,
     observer: node.observer,
     subject: `the ordered calls of "${name}"`,
     lost: (path, { message }) =>
-      node.emit('leaseLost', { name, key: path.slice(below.length), reason: message }),
+      node.emit('leaseLost', { name, key: path.slice(prefix.length), reason: message }),
   })
-  return { confirmMs: ttlMs, acquire: (key, signal) => holder.acquire(below + key, { signal }) }
+  return { confirmMs: ttlMs, acquire: (key, signal) => holder.acquire(prefix + key, { signal }) }
 }
 
 /** Consistent hashing for calls with a key, and power of two choices for the others. */

@@ -26,7 +26,7 @@ export async function pausableRegistration(
   { signal, keep }: PausableOptions,
 ): Promise<PausableRegistration> {
   const name = entry.service
-  async function enter(): Promise<() => Promise<unknown>> {
+  async function register(): Promise<() => Promise<unknown>> {
     const registration = await registerOn(node, session, entry, signal)
     const leaving = new AbortController()
     node.runtime.tasks.spawn('load report', () => keep(registration, leaving.signal))
@@ -36,17 +36,17 @@ export async function pausableRegistration(
     }
   }
 
-  let exit: (() => Promise<unknown>) | undefined = await enter()
+  let deregister: (() => Promise<unknown>) | undefined = await register()
   let last = Promise.resolve()
   const withdraw = node.observer.snapshot(`serving/${name}`, () => ({
     name,
-    isPaused: exit === undefined,
+    isPaused: deregister === undefined,
   }))
 
   function pause(isPaused: boolean): Promise<void> {
     const done = last.then(async () => {
-      const leave = exit
-      exit = isPaused ? undefined : (exit ?? (await enter()))
+      const leave = deregister
+      deregister = isPaused ? undefined : (deregister ?? (await register()))
       if (isPaused) await leave?.()
     })
     last = done.catch(() => {})

@@ -25,7 +25,7 @@ import { accessControl } from '../access/access-control.ts'
 import type { Allow } from '../access/allow-list.ts'
 import type { BearerTokens } from '../access/bearer-tokens.ts'
 import { describeServer } from '../discovery/service-entry.ts'
-import { measuredOneWay } from '../rollout/one-way-failures.ts'
+import { measureOneWayCalls } from '../rollout/one-way-failures.ts'
 import { type Interceptor, requireInterceptors } from '../rpc/interceptors.ts'
 import type { ServingOptions } from '../rpc/server/served-procedures.ts'
 import type { RpcCall } from '../rpc/server/server-call.ts'
@@ -125,7 +125,7 @@ export interface ServeOptions<P extends Procedures = Procedures> {
 }
 
 /** How long callers may take to notice a deregistration. */
-const spreadMs = 200
+const propagationMs = 200
 
 /**
  * Serves and registers an RPC service from `node.start()`, or at once if the node is running. On shutdown it
@@ -184,7 +184,7 @@ export function serve<P extends Procedures>(
   )
 }
 
-interface Begun {
+interface StartedService {
   readonly served: ServedService
   readonly registration: PausableRegistration
 }
@@ -205,11 +205,11 @@ function servicePart<P extends Procedures>(
   const host = serviceHost(node)
   const session = nodeSession(node, ttlMs)
   const lifecycle = createLifecycle(`the service "${service.name}"`, { drain })
-  let begun: Promise<Begun> | undefined
+  let starting: Promise<StartedService> | undefined
 
-  async function begin(): Promise<Begun> {
+  async function begin(): Promise<StartedService> {
     const server = await host.server()
-    const measured = measuredOneWay(node, service, handlers, lifecycle.signal)
+    const measured = measureOneWayCalls(node, service, handlers, lifecycle.signal)
     const leases = hasOrdered(service) ? await keyLeases(node, service.name, ttlMs) : undefined
     const served = server.serve(service, measured, {
       concurrencyMax: concurrency,
@@ -219,11 +219,11 @@ function servicePart<P extends Procedures>(
     try {
       const address = advertisedAddress(node.endpoint.advertise, server.address)
       const entry = { service: registeredName(service), address, ttlMs, weight, metadata: {} }
-      const described = { ...entry, server: describeServer(node.namespace, service.procedures) }
-      const registration = await pausableRegistration(node, session, described, {
+      const fullEntry = { ...entry, server: describeServer(node.namespace, service.procedures) }
+      const registration = await pausableRegistration(node, session, fullEntry, {
         signal: lifecycle.stopping,
-        keep: async (kept, signal) =>
-          reportLoad ? reportLoads(timers, served, kept, { concurrency, signal }) : undefined,
+        keep: async (instance, signal) =>
+          reportLoad ? reportLoads(timers, served, instance, { concurrency, signal }) : undefined,
       })
       return { served, registration }
     } catch (error) {
@@ -235,12 +235,12 @@ function servicePart<P extends Procedures>(
   async function drain(drainMs: number): Promise<void> {
     const endMs = clock.monotonicMs() + drainMs
     const leftMs = (): number => Math.max(0, Math.round(endMs - clock.monotonicMs()))
-    const own = await begun?.catch(() => undefined)
-    if (own !== undefined) {
+    const started = await starting?.catch(() => undefined)
+    if (started !== undefined) {
       // A registry out of reach must leave time for the calls in flight; the entry expires by itself.
-      await settledWithin(timers, drainMs / 2, own.registration.leave())
-      await sleep(timers, Math.min(spreadMs, leftMs()))
-      const { abandoned } = await own.served.stop({ timeoutMs: leftMs() })
+      await settledWithin(timers, drainMs / 2, started.registration.leave())
+      await sleep(timers, Math.min(propagationMs, leftMs()))
+      const { abandoned } = await started.served.stop({ timeoutMs: leftMs() })
       if (abandoned > 0) {
         node.observer.event('callsAbandoned', { service: service.name, calls: abandoned })
       }
@@ -252,9 +252,9 @@ function servicePart<P extends Procedures>(
     ...lifecycle.running,
     async start() {
       if (lifecycle.stopping.aborted) return
-      begun = begin()
-      await begun
+      starting = begin()
+      await starting
     },
-    pause: async (isPaused) => (await begun)?.registration.pause(isPaused),
+    pause: async (isPaused) => (await starting)?.registration.pause(isPaused),
   }
 }

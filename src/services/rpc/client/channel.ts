@@ -22,7 +22,7 @@ import { EndpointUnreachableError } from '../rpc-error.ts'
 import type { StreamPlan } from '../streaming/client-streams.ts'
 import { type ClientSessionOptions, clientSession } from './client-session.ts'
 import type { ClientSession } from './pending-call.ts'
-import { type Answer, connectionLost, type PendingCall } from './pending-call.ts'
+import { connectionLostError, type PendingCall, type RpcResponse } from './pending-call.ts'
 
 export interface Channel {
   readonly endpoint: Endpoint
@@ -35,9 +35,9 @@ export interface Channel {
     deadlineMs: number,
     signals: readonly AbortSignal[],
     streamPlan?: StreamPlan,
-  ): Promise<Answer>
+  ): Promise<RpcResponse>
   /** Takes no new calls, and closes the connection after the last call in flight. */
-  leave(): void
+  drain(): void
   close(): void
 }
 
@@ -51,7 +51,11 @@ export interface ChannelOptions extends ClientSessionOptions {
   unreachable?(): void
 }
 
-export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOptions): Channel {
+export function createChannel(
+  runtime: Runtime,
+  endpoint: Endpoint,
+  options: ChannelOptions,
+): Channel {
   const { clock, random, network, timers, tasks } = runtime
   const waiting = new Set<PendingCall>()
   const retired = new Set<ClientSession>()
@@ -60,8 +64,8 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
   let connecting = false
   let failures = 0
   let lastFailure: unknown
-  let restUntilMs = 0
-  let left = false
+  let retryAtMs = 0
+  let isDraining = false
   let active = 0
 
   // In the background: a call in flight has a socket, which keeps the process alive.
@@ -69,10 +73,10 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
 
   function reached(this: PendingCall): void {
     const wasWaiting = this.isUnconfirmed && this.outgoing?.state === 'left'
-    const neverLeft = abandon(this)
+    const wasNotSent = abandon(this)
     this.reject(
       new DeadlineExceededError(
-        neverLeft ? 'not-applied' : 'unknown',
+        wasNotSent ? 'not-applied' : 'unknown',
         `no answer from ${endpoint.address} before the deadline${wasWaiting ? '; the call was still waiting for its key' : ''}`,
       ),
     )
@@ -96,22 +100,22 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
         if (stop.signal.aborted) stream.destroy()
         else open(stream)
       } catch (error) {
-        failed(error)
+        onConnectFailed(error)
       }
     })
   }
 
   function open(stream: Parameters<typeof clientSession>[1]): void {
-    let old: Timer | undefined
+    let ageTimer: Timer | undefined
     const current = clientSession(runtime, stream, options, {
       opened() {
         connecting = false
         failures = 0
         const calls = [...waiting]
         waiting.clear()
-        for (const call of calls) hand(call, current)
-        if (left) current.leave()
-        else old = replaceWhenOld(current)
+        for (const call of calls) assign(call, current)
+        if (isDraining) current.drain()
+        else ageTimer = replaceWhenOld(current)
       },
       leaving() {
         if (session !== current) return
@@ -119,11 +123,11 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
         retired.add(current)
       },
       closed(error) {
-        old?.cancel()
+        ageTimer?.cancel()
         retired.delete(current)
         if (session !== current) return
         session = undefined
-        if (connecting) failed(error)
+        if (connecting) onConnectFailed(error)
       },
     })
     session = current
@@ -133,26 +137,26 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
   function replaceWhenOld(current: ClientSession): Timer | undefined {
     if (options.connectionAgeMaxMs === 0) return undefined
     const ageMs = options.connectionAgeMaxMs * (0.5 + random.fraction('rpc-connection-age') / 2)
-    return timers.schedule(ageMs, () => current.leave(), { background: true })
+    return timers.schedule(ageMs, () => current.drain(), { background: true })
   }
 
-  function failed(cause: unknown): void {
+  function onConnectFailed(cause: unknown): void {
     connecting = false
     failures += 1
     lastFailure = cause
     const backoff = { ...options.reconnect, jitter: 'equal' } as const
-    const restMs = backoffMs(backoff, random, 'rpc-reconnect', failures)
-    restUntilMs = clock.monotonicMs() + restMs
+    const delayMs = backoffMs(backoff, random, 'rpc-reconnect', failures)
+    retryAtMs = clock.monotonicMs() + delayMs
     const calls = [...waiting]
     waiting.clear()
-    for (const call of calls) call.reject(unreachable())
+    for (const call of calls) call.reject(unreachableError())
     options.unreachable?.()
   }
 
-  function unreachable(): EndpointUnreachableError {
-    const retryAfterMs = Math.max(0, Math.ceil(restUntilMs - clock.monotonicMs()))
-    const why = lastFailure === undefined ? '' : `: ${errorMessage(lastFailure)}`
-    return new EndpointUnreachableError(`${endpoint.address} cannot be reached${why}`, {
+  function unreachableError(): EndpointUnreachableError {
+    const retryAfterMs = Math.max(0, Math.ceil(retryAtMs - clock.monotonicMs()))
+    const reason = lastFailure === undefined ? '' : `: ${errorMessage(lastFailure)}`
+    return new EndpointUnreachableError(`${endpoint.address} cannot be reached${reason}`, {
       cause: lastFailure,
       details: { address: endpoint.address, retryAfterMs },
     })
@@ -160,9 +164,9 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
 
   function dispatch(call: PendingCall): void {
     if (session?.state === 'open') {
-      hand(call, session)
-    } else if (!connecting && clock.monotonicMs() < restUntilMs) {
-      call.reject(unreachable())
+      assign(call, session)
+    } else if (!connecting && clock.monotonicMs() < retryAtMs) {
+      call.reject(unreachableError())
     } else if (waiting.size >= options.callsMax) {
       call.reject(new LimitExceededError(`${options.callsMax} calls wait for a connection`))
     } else {
@@ -172,10 +176,10 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
   }
 
   function state(): Channel['state'] {
-    if (left) return 'closed'
+    if (isDraining) return 'closed'
     if (session?.state === 'open') return 'open'
     if (connecting) return 'connecting'
-    return clock.monotonicMs() < restUntilMs ? 'resting' : 'idle'
+    return clock.monotonicMs() < retryAtMs ? 'resting' : 'idle'
   }
 
   return {
@@ -224,38 +228,39 @@ export function channel(runtime: Runtime, endpoint: Endpoint, options: ChannelOp
           call.reject(aborted(abandon(call), reason))
         }
         active += 1
-        if (left) return call.reject(new ClosedError(`channel to ${endpoint.address} is closed`))
+        if (isDraining)
+          return call.reject(new ClosedError(`channel to ${endpoint.address} is closed`))
         for (const signal of signals) signal.addEventListener('abort', abort, { once: true })
         expiring.add(call)
         dispatch(call)
       })
     },
-    leave() {
-      left = true
+    drain() {
+      isDraining = true
       // A session that is still opening first serves the calls that wait for it.
-      if (session?.state === 'open') session.leave()
+      if (session?.state === 'open') session.drain()
     },
     close() {
       if (stop.signal.aborted) return
-      left = true
+      isDraining = true
       stop.abort()
       const error = new ClosedError('the client was closed')
-      for (const call of waiting) call.reject(connectionLost(call, error))
+      for (const call of waiting) call.reject(connectionLostError(call, error))
       waiting.clear()
-      for (const each of [...retired]) each.close(error)
+      for (const retiredSession of [...retired]) retiredSession.close(error)
       session?.close(error)
       expiring.close()
     },
   }
 }
 
-function hand(call: PendingCall, target: ClientSession): void {
+function assign(call: PendingCall, target: ClientSession): void {
   call.owner = target
   target.send(call)
 }
 
-export function aborted(neverLeft: boolean, cause: unknown): HoldfastError {
-  return neverLeft
+export function aborted(wasNotSent: boolean, cause: unknown): HoldfastError {
+  return wasNotSent
     ? new CancelledError('the caller aborted before the request was sent', { cause })
     : new OutcomeUnknownError('the caller aborted after the request was sent', { cause })
 }

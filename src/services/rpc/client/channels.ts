@@ -8,7 +8,7 @@ import { subscribers } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Picker } from '../../balancing/picker.ts'
 import type { Endpoint, EndpointSource } from '../../endpoint.ts'
-import { type Channel, type ChannelOptions, channel } from './channel.ts'
+import { type Channel, type ChannelOptions, createChannel } from './channel.ts'
 
 export interface Channels {
   readonly pick: Picker['pick']
@@ -31,11 +31,11 @@ export interface ChannelsOptions extends ChannelOptions {
 /** How many channels the snapshot shows. */
 const shownMax = 100
 
-export function channels(runtime: Runtime, options: ChannelsOptions): Channels {
+export function createChannels(runtime: Runtime, options: ChannelsOptions): Channels {
   const { source, balancer } = options
   const current = new Map<string, Channel>()
   /** Channels of removed endpoints that still have calls in flight. */
-  const leaving = new Set<Channel>()
+  const draining = new Set<Channel>()
   const changes = subscribers()
   let closed = false
 
@@ -43,12 +43,12 @@ export function channels(runtime: Runtime, options: ChannelsOptions): Channels {
     const endpoints = source.endpoints()
     balancer.update(endpoints)
     const listed = new Set(endpoints.map(({ id }) => id))
-    for (const each of leaving) if (each.active === 0) leaving.delete(each)
-    for (const [id, each] of current) {
+    for (const channel of draining) if (channel.active === 0) draining.delete(channel)
+    for (const [id, channel] of current) {
       if (listed.has(id)) continue
       current.delete(id)
-      each.leave()
-      if (each.active > 0) leaving.add(each)
+      channel.drain()
+      if (channel.active > 0) draining.add(channel)
     }
     changes.notify()
   }
@@ -60,30 +60,30 @@ export function channels(runtime: Runtime, options: ChannelsOptions): Channels {
     pick: (exclude, key, lacking) => balancer.pick(exclude, key, lacking),
     channel(endpoint) {
       if (closed) throw new ClosedError('the client was closed')
-      const known = current.get(endpoint.id)
-      if (known !== undefined) return known
-      const made = channel(runtime, endpoint, {
+      const existing = current.get(endpoint.id)
+      if (existing !== undefined) return existing
+      const created = createChannel(runtime, endpoint, {
         ...options,
         peerNamespace: endpoint.server?.namespace,
         unreachable: () => source.recheck?.(),
       })
-      current.set(endpoint.id, made)
-      return made
+      current.set(endpoint.id, created)
+      return created
     },
     subscribe: changes.add,
     describe: () =>
-      [...current.values()].slice(0, shownMax).map((each) => ({
-        instance: each.endpoint.instance,
-        address: each.endpoint.address,
-        state: each.state,
-        active: each.active,
+      [...current.values()].slice(0, shownMax).map((channel) => ({
+        instance: channel.endpoint.instance,
+        address: channel.endpoint.address,
+        state: channel.state,
+        active: channel.active,
       })),
     close() {
       closed = true
       unsubscribe()
-      for (const each of [...current.values(), ...leaving]) each.close()
+      for (const channel of [...current.values(), ...draining]) channel.close()
       current.clear()
-      leaving.clear()
+      draining.clear()
     },
   }
 }

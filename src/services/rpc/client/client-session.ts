@@ -17,7 +17,7 @@ import { frameKind, noBytes } from '../framing/wire-format.ts'
 import { encodeRequest } from '../request.ts'
 import { RpcProtocolError } from '../rpc-error.ts'
 import { clientStreams } from '../streaming/client-streams.ts'
-import { type ClientSession, connectionLost, type PendingCall } from './pending-call.ts'
+import { type ClientSession, connectionLostError, type PendingCall } from './pending-call.ts'
 
 export interface ClientSessionOptions extends ConnectionOptions {
   /** The most calls in flight. */
@@ -48,18 +48,18 @@ export function clientSession(
   let lastId = 0
   let peerMessageBytesMax = 0
 
-  function settled(): void {
+  function closeIfDrained(): void {
     if (state === 'leaving' && calls.size === 0) connection.finish()
   }
 
-  function leave(): void {
+  function drain(): void {
     if (state !== 'open' && state !== 'opening') return
     state = 'leaving'
     events.leaving()
-    settled()
+    closeIfDrained()
   }
 
-  function answer(kind: number, id: number, body: Uint8Array): void {
+  function onResponse(kind: number, id: number, body: Uint8Array): void {
     const call = calls.get(id)
     // A response to an abandoned call is normal. One to a call that was never made is not.
     if (call === undefined) {
@@ -71,10 +71,10 @@ export function clientSession(
     if (kind === frameKind.error) call.reject(decodeError(body))
     else if (!call.streamPlan?.streamsOutput) call.resolve(body)
     else call.reject(new OutcomeUnknownError('the server gave one answer; expected a stream'))
-    settled()
+    closeIfDrained()
   }
 
-  function streamed(kind: number, id: number, body: Uint8Array): void {
+  function onStreamFrame(kind: number, id: number, body: Uint8Array): void {
     const call = calls.get(id)
     if (call === undefined) return
     if (kind === frameKind.confirm && call.isUnconfirmed) {
@@ -92,38 +92,38 @@ export function clientSession(
     calls.delete(id)
     if (body.length === 0) call.resolve(body)
     else call.reject(decodeError(body))
-    settled()
+    closeIfDrained()
   }
 
   const connection: RpcConnection = rpcConnection(runtime, stream, options, {
-    opened(peer) {
+    onOpen(peer) {
       peerMessageBytesMax = peer.messageBytesMax
       if (state !== 'opening') return
       state = 'open'
       events.opened()
     },
-    message: answer,
-    streamed,
-    cancelled(id) {
+    onMessage: onResponse,
+    onStreamFrame,
+    onCancel(id) {
       const call = calls.get(id)
       calls.delete(id)
       call?.reject(new OutcomeUnknownError('the server aborted its response'))
-      settled()
+      closeIfDrained()
     },
-    goneAway(lastProcessed) {
+    onGoAway(lastProcessed) {
       for (const call of calls.values()) {
         if (call.id <= lastProcessed || !calls.delete(call.id)) continue
         if (call.outgoing !== undefined) connection.withdraw(call.outgoing)
         call.reject(new UnavailableError('the server is shutting down and did not accept the call'))
       }
-      leave()
-      settled()
+      drain()
+      closeIfDrained()
     },
-    closed(error) {
+    onClose(error) {
       state = 'closed'
       const lost = calls.values()
       calls.clear()
-      for (const call of lost) call.reject(connectionLost(call, error))
+      for (const call of lost) call.reject(connectionLostError(call, error))
       events.closed(error)
     },
   })
@@ -151,16 +151,16 @@ export function clientSession(
         })
       }
       call.outgoing = connection.send(frameKind.request, call.id, body)
-      if (lastId >= idMax) leave()
+      if (lastId >= idMax) drain()
     },
     abandon(call) {
       if (!calls.delete(call.id) || call.outgoing === undefined) return false
-      const neverLeft = connection.withdraw(call.outgoing)
-      if (!neverLeft) connection.send(frameKind.cancel, call.id, noBytes)
-      settled()
-      return neverLeft || call.isUnconfirmed
+      const wasNotSent = connection.withdraw(call.outgoing)
+      if (!wasNotSent) connection.send(frameKind.cancel, call.id, noBytes)
+      closeIfDrained()
+      return wasNotSent || call.isUnconfirmed
     },
-    leave,
+    drain,
     close: (error) => connection.close(error),
   }
 

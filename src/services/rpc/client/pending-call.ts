@@ -2,12 +2,12 @@
 
 import { type HoldfastError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Deadline } from '../../../runtime/lifecycle/deadlines.ts'
-import type { Outgoing } from '../framing/frame-writer.ts'
+import type { OutgoingMessage } from '../framing/frame-writer.ts'
 import type { RequestParts } from '../request.ts'
 import type { ClientStreams, StreamPlan } from '../streaming/client-streams.ts'
 
 /** One payload, or the items of a stream. */
-export type Answer = Uint8Array | AsyncIterable<unknown>
+export type RpcResponse = Uint8Array | AsyncIterable<unknown>
 
 /** `atMs` is its deadline. */
 export interface PendingCall extends Deadline {
@@ -15,7 +15,7 @@ export interface PendingCall extends Deadline {
   /** 0 until a session gave it one. */
   id: number
   /** Undefined until a session took it. */
-  outgoing: Outgoing | undefined
+  outgoing: OutgoingMessage | undefined
   /** The session that took it. */
   owner: ClientSession | undefined
   /** An ordered call that the server cannot start yet. */
@@ -33,7 +33,7 @@ export interface PendingCall extends Deadline {
  * The server acts only on complete messages, so a request that was not sent completely was not applied. Nor was an unconfirmed
  * ordered call. Any other has an unknown outcome.
  */
-export function connectionLost(call: PendingCall, cause: HoldfastError): HoldfastError {
+export function connectionLostError(call: PendingCall, cause: HoldfastError): HoldfastError {
   if (call.outgoing?.state !== 'left') {
     return new UnavailableError('the connection ended before the request was sent', { cause })
   }
@@ -50,6 +50,6 @@ export interface ClientSession {
   send(call: PendingCall): void
   /** The caller gave up. @returns `true`: the server has not started the call, and never will. */
   abandon(call: PendingCall): boolean
-  leave(): void
+  drain(): void
   close(error: HoldfastError): void
 }

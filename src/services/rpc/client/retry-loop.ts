@@ -26,8 +26,8 @@ import type { RequestParts } from '../request.ts'
 import { EndpointUnreachableError, OverloadedError, UnimplementedError } from '../rpc-error.ts'
 import type { StreamPlan } from '../streaming/client-streams.ts'
 import type { Channels } from './channels.ts'
-import type { Answer } from './pending-call.ts'
-import { errorOfAttempts, type RetryPolicy } from './retry-policy.ts'
+import type { RpcResponse } from './pending-call.ts'
+import { combineAttemptErrors, type RetryPolicy } from './retry-policy.ts'
 
 export interface CallPlan {
   readonly service: string
@@ -47,11 +47,11 @@ export interface CallPlan {
 }
 
 export interface RetryLoop {
-  run(plan: CallPlan): Promise<Answer>
+  run(plan: CallPlan): Promise<RpcResponse>
 }
 
 /** Endpoints that failed this call. Most calls fail nowhere, so there is no set to begin with. */
-interface Tried {
+interface AttemptHistory {
   ids: ReadonlySet<string> | undefined
   /** An attempt may have taken effect, in a server whose handler is idempotent or in one whose handler is not. */
   mayHaveRun?: 'idempotent' | 'at-most-once'
@@ -83,7 +83,7 @@ export function retryLoop(
   function failoverFrom(
     unreachable: readonly string[],
     plan: CallPlan,
-    tried: Tried,
+    tried: AttemptHistory,
   ): Failover | undefined {
     if (unreachable.length >= unreachableMax) return undefined
     const useless = new Set([...unreachable, ...(tried.lacking?.ids ?? [])])
@@ -95,24 +95,24 @@ export function retryLoop(
     return undefined
   }
 
-  function mayGoOn(plan: CallPlan): boolean {
-    if (retry === undefined || aborted(plan) || plan.streams?.inputBegun) return false
+  function mayContinue(plan: CallPlan): boolean {
+    if (retry === undefined || isAborted(plan) || plan.streams?.inputBegun) return false
     return clock.monotonicMs() < plan.deadlineMs
   }
 
-  async function once(
+  async function runAttempt(
     plan: CallPlan,
     attempt: number,
-    tried: Tried,
+    tried: AttemptHistory,
     failover?: Failover,
-  ): Promise<Answer> {
+  ): Promise<RpcResponse> {
     const choice = failover?.choice ?? channels.pick(tried.ids, plan.key, tried.lacking?.ids)
     if (choice !== undefined && tried.lacking?.ids.has(choice.endpoint.id)) {
       choice.finish('cancelled', 0)
       // Endpoints that failed for another reason get another attempt before the call gives up.
       if (tried.ids?.size === tried.lacking.ids.size) throw tried.lacking.error
       tried.ids = new Set(tried.lacking.ids)
-      return once(plan, attempt, tried)
+      return runAttempt(plan, attempt, tried)
     }
     if (choice === undefined) {
       throw new EndpointUnreachableError(`no endpoint of ${plan.service} is available`)
@@ -127,25 +127,25 @@ export function retryLoop(
     const parts = attempt === 1 ? plan.parts : { ...plan.parts, attempt }
     try {
       plan.answered.release = choice.release
-      const way = channels.channel(choice.endpoint)
-      const answer = await way.request(parts, plan.deadlineMs, plan.signals, plan.streams)
+      const channel = channels.channel(choice.endpoint)
+      const response = await channel.request(parts, plan.deadlineMs, plan.signals, plan.streams)
       choice.finish('succeeded', clock.monotonicMs() - startedMs)
-      return answer
+      return response
     } catch (error) {
       plan.answered.release = undefined
       const isLacking = error instanceof UnimplementedError && error.outcome !== 'unknown'
       const isError = !isLacking && !isRefusal(error)
-      choice.finish(resultOf(error, plan), clock.monotonicMs() - startedMs, isError)
+      choice.finish(toCallResult(error, plan), clock.monotonicMs() - startedMs, isError)
       tried.ids = new Set([...(tried.ids ?? []), choice.endpoint.id])
       if (outcomeOf(error) === 'unknown')
         tried.mayHaveRun = isAtMostOnce(choice.endpoint, plan) ? 'at-most-once' : 'idempotent'
-      if (error instanceof EndpointUnreachableError && mayGoOn(plan)) {
+      if (error instanceof EndpointUnreachableError && mayContinue(plan)) {
         const next = failoverFrom(
           [...(failover?.unreachable ?? []), choice.endpoint.id],
           plan,
           tried,
         )
-        if (next !== undefined) return once(plan, attempt, tried, next)
+        if (next !== undefined) return runAttempt(plan, attempt, tried, next)
       }
       if (!isLacking) throw error
       // A procedure that only the canary has is no fault of the present release.
@@ -154,7 +154,7 @@ export function retryLoop(
       tried.lacking.ids.add(choice.endpoint.id)
       tried.lacking.releases.push(choice.release)
       // Nothing ran, so this is no attempt.
-      if (mayGoOn(plan)) return once(plan, attempt, tried)
+      if (mayContinue(plan)) return runAttempt(plan, attempt, tried)
       throw error
     }
   }
@@ -163,18 +163,21 @@ export function retryLoop(
    * Waits until the list changes, or for a short random time.
    * @returns an error if the call cannot continue.
    */
-  async function untilReady(
+  async function waitForReady(
     plan: CallPlan,
     error: HoldfastError,
   ): Promise<HoldfastError | undefined> {
     const leftMs = plan.readyUntilMs - clock.monotonicMs()
-    const shortMs = Math.max(askedMs(error), 20 + 80 * random.fraction('rpc-wait-for-ready'))
+    const shortMs = Math.max(
+      cappedRetryAfterMs(error),
+      20 + 80 * random.fraction('rpc-wait-for-ready'),
+    )
     const changed = notifier(timers)
     const unsubscribe = channels.subscribe(changed.notify)
     const signal = AbortSignal.any([...plan.signals])
     await changed.wait({ timeoutMs: Math.min(leftMs, shortMs), signal })
     unsubscribe()
-    if (aborted(plan)) return cancelled(plan)
+    if (isAborted(plan)) return cancelledError(plan)
     if (clock.monotonicMs() < plan.deadlineMs) return undefined
     return new DeadlineExceededError('not-applied', error.message, { cause: error })
   }
@@ -183,7 +186,7 @@ export function retryLoop(
    * Waits for the backoff if a retry is allowed.
    * @returns whether it is.
    */
-  async function again(
+  async function waitForRetry(
     plan: CallPlan,
     error: HoldfastError,
     attempt: number,
@@ -191,39 +194,39 @@ export function retryLoop(
   ): Promise<boolean> {
     if (attempt >= policy.attemptsMax || !mayRetry(error, plan.idempotent)) return false
     if (plan.streams?.inputBegun) return false
-    const pauseMs = Math.max(policy.backoff(attempt), askedMs(error))
+    const pauseMs = Math.max(policy.backoff(attempt), cappedRetryAfterMs(error))
     // An attempt that cannot end in time is not begun, nor a pause before one.
-    if (clock.monotonicMs() + pauseMs >= plan.deadlineMs || aborted(plan)) return false
+    if (clock.monotonicMs() + pauseMs >= plan.deadlineMs || isAborted(plan)) return false
     if (!policy.budget.tryTake()) return false
     const signal = plan.signals.length === 0 ? undefined : AbortSignal.any([...plan.signals])
     await sleep(timers, pauseMs, { signal }).catch(() => {})
-    return !aborted(plan)
+    return !isAborted(plan)
   }
 
   return {
     async run(plan) {
-      if (aborted(plan)) throw cancelled(plan)
+      if (isAborted(plan)) throw cancelledError(plan)
       retry?.budget.requested()
       const errors: HoldfastError[] = []
-      const tried: Tried = { ids: undefined }
+      const tried: AttemptHistory = { ids: undefined }
       for (let attempt = 1; ; attempt++) {
         try {
-          return await once(plan, attempt, tried)
+          return await runAttempt(plan, attempt, tried)
         } catch (cause) {
           const error = asHoldfastError(cause)
           const waits = error instanceof EndpointUnreachableError
           if (waits && clock.monotonicMs() < plan.readyUntilMs) {
-            const ended = await untilReady(plan, error)
+            const ended = await waitForReady(plan, error)
             attempt -= 1
             if (ended === undefined) continue
-            throw errorOfAttempts([...errors, ended])
+            throw combineAttemptErrors([...errors, ended])
           }
           errors.push(error)
           if (error === tried.lacking?.error)
             for (const release of tried.lacking.releases) release?.blame()
           const mayRepeat = retry !== undefined && tried.mayHaveRun !== 'at-most-once'
-          if (mayRepeat && (await again(plan, error, attempt, retry))) continue
-          throw errorOfAttempts(errors)
+          if (mayRepeat && (await waitForRetry(plan, error, attempt, retry))) continue
+          throw combineAttemptErrors(errors)
         }
       }
     },
@@ -234,16 +237,16 @@ function isAtMostOnce({ server }: Endpoint, { procedure }: CallPlan): boolean {
   return server?.atMostOnce.includes(procedure) === true
 }
 
-function askedMs(error: HoldfastError): number {
+function cappedRetryAfterMs(error: HoldfastError): number {
   return Math.min(retryAfterMsOf(error), 60_000)
 }
 
-function aborted({ signals }: CallPlan): boolean {
+function isAborted({ signals }: CallPlan): boolean {
   return signals.some((signal) => signal.aborted)
 }
 
-function cancelled({ signals }: CallPlan): CancelledError {
-  const cause: unknown = signals.find((each) => each.aborted)?.reason
+function cancelledError({ signals }: CallPlan): CancelledError {
+  const cause: unknown = signals.find((signal) => signal.aborted)?.reason
   return new CancelledError('the caller aborted before the request was sent', { cause })
 }
 
@@ -254,8 +257,8 @@ function asHoldfastError(error: unknown): HoldfastError {
 }
 
 /** What a failure says about the endpoint. A refusal by the application says that it works. */
-function resultOf(error: unknown, plan: CallPlan): Parameters<Choice['finish']>[0] {
-  if (aborted(plan)) return 'cancelled'
+function toCallResult(error: unknown, plan: CallPlan): Parameters<Choice['finish']>[0] {
+  if (isAborted(plan)) return 'cancelled'
   if (!isHoldfastError(error)) return 'failed'
   if (error.code === 'refused' || innerOutcomeOf(error) === 'invalid') return 'succeeded'
   if (error instanceof OverloadedError) return 'failed'

@@ -20,7 +20,7 @@ export interface RetryPolicy {
  * The error of a call after all its attempts. If the outcome of any attempt is unknown then so is the
  * outcome of the call, even though the last attempt was refused.
  */
-export function errorOfAttempts(errors: readonly HoldfastError[]): HoldfastError {
+export function combineAttemptErrors(errors: readonly HoldfastError[]): HoldfastError {
   const last = errors.at(-1) ?? new OutcomeUnknownError('the call was not made')
   if (errors.length <= 1) return last
   const outcome = outcomeOfAttempts(errors)

@@ -28,7 +28,7 @@ export interface Target {
   labels(outcome: string): Readonly<Record<string, string>>
 }
 
-export function targetOf(
+export function createTarget(
   context: MisuseContext,
   definition: Service<Procedures>,
   name: string,
@@ -63,18 +63,18 @@ export function readOutput(
 ): unknown {
   try {
     const value = readPayload(codec, outputSchema, bytes, subject)
-    return value instanceof Promise ? value.catch(unreadable) : value
+    return value instanceof Promise ? value.catch(throwUnknownOutcome) : value
   } catch (error) {
-    return unreadable(error)
+    return throwUnknownOutcome(error)
   }
 }
 
-function unreadable(error: unknown): never {
+function throwUnknownOutcome(error: unknown): never {
   throw withUnknownOutcome(error)
 }
 
 /** @throws {InvalidArgumentError} the procedure takes a stream, and the input is none. */
-export function streamPlanOf(
+export function createStreamPlan(
   target: Target,
   codec: Codec,
   input: unknown,

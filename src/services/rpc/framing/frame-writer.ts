@@ -25,7 +25,7 @@ const smallTurnBytes = 32_768
 const batchMax = 32
 
 /** A message on its way. Only the writer changes it. */
-export interface Outgoing {
+export interface OutgoingMessage {
   readonly kind: number
   readonly id: number
   readonly body: Uint8Array
@@ -35,9 +35,9 @@ export interface Outgoing {
 }
 
 export interface FrameWriter {
-  send(kind: number, id: number, body: Uint8Array): Outgoing
+  send(kind: number, id: number, body: Uint8Array): OutgoingMessage
   /** Not for frames of streams. @returns `true`: the peer will never see the whole message. */
-  withdraw(message: Outgoing): boolean
+  withdraw(message: OutgoingMessage): boolean
   /** The peer took this many bytes of large messages. */
   credit(bytes: number): void
   /** Hands over everything that may go now, without waiting for the end of the tick. */
@@ -53,11 +53,11 @@ export interface FrameWriter {
 
 export function frameWriter(stream: ByteStream, initialCredit: number): FrameWriter {
   // Sets, because they keep order and forget a withdrawn message at once, body and all.
-  let small = new Set<Outgoing>()
-  const bulkWaiting = new Set<Outgoing>()
+  let small = new Set<OutgoingMessage>()
+  const bulkWaiting = new Set<OutgoingMessage>()
   /** Invariant: at most `bulkMax`; the first one has the next turn. */
-  const bulkBegun: Outgoing[] = []
-  let streamed = new Set<Outgoing>()
+  const bulkBegun: OutgoingMessage[] = []
+  let streamed = new Set<OutgoingMessage>()
   let streamBytes = 0
   let window = initialCredit
   let waitingBytes = 0
@@ -78,9 +78,9 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
   function flush(): void {
     scheduled = false
     while (!blocked && !stopped) {
-      const smallMoved = turn(small, smallTurnBytes)
-      const bulkMoved = !blocked && bulkTurn()
-      const streamMoved = turn(streamed, chunkBytes)
+      const smallMoved = writeFrom(small, smallTurnBytes)
+      const bulkMoved = !blocked && writeBulkChunk()
+      const streamMoved = writeFrom(streamed, chunkBytes)
       if (!smallMoved && !bulkMoved && !streamMoved) break
     }
     emit()
@@ -89,7 +89,7 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
   }
 
   /** @returns whether anything was written. */
-  function turn(queue: Set<Outgoing>, turnBytes: number): boolean {
+  function writeFrom(queue: Set<OutgoingMessage>, turnBytes: number): boolean {
     let bytes = 0
     for (const message of queue) {
       if (bytes >= turnBytes || blocked) break
@@ -98,7 +98,7 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
       if (queue === small) waitingBytes -= message.body.length
       else streamBytes -= frameHeadBytes + message.body.length
       bytes += frameHeadBytes + message.body.length
-      frame(message.kind, 0, message.id, message.body)
+      writeFrame(message.kind, 0, message.id, message.body)
     }
     if (bytes === 0) return false
     // A long-lived set would keep sent messages alive: see `call-table.ts`.
@@ -108,7 +108,7 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
   }
 
   /** @returns whether it made progress. */
-  function bulkTurn(): boolean {
+  function writeBulkChunk(): boolean {
     for (const next of bulkWaiting) {
       if (bulkBegun.length >= bulkMax) break
       bulkWaiting.delete(next)
@@ -118,7 +118,7 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
     if (message === undefined) return false
     if (message.state === 'withdrawn') {
       // The peer frees the message's slot only when it gets this frame.
-      if (message.at > 0) frame(frameKind.cancel, 0, message.id, noBytes)
+      if (message.at > 0) writeFrame(frameKind.cancel, 0, message.id, noBytes)
       return true
     }
     const chunk = message.body.subarray(message.at, message.at + chunkBytes)
@@ -131,12 +131,12 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
     waitingBytes -= chunk.length
     message.at += chunk.length
     message.state = message.at === message.body.length ? 'left' : 'begun'
-    frame(kind, message.state === 'begun' ? moreFlag : 0, message.id, chunk)
+    writeFrame(kind, message.state === 'begun' ? moreFlag : 0, message.id, chunk)
     if (message.state === 'begun') bulkBegun.push(message)
     return true
   }
 
-  function frame(kind: number, flags: number, id: number, body: Uint8Array): void {
+  function writeFrame(kind: number, flags: number, id: number, body: Uint8Array): void {
     const size = frameHeadBytes + body.length
     if (slab.length - to < size) {
       emit()
@@ -164,7 +164,7 @@ export function frameWriter(stream: ByteStream, initialCredit: number): FrameWri
 
   return {
     send(kind, id, body) {
-      const message: Outgoing = { kind, id, body, state: 'waiting', at: 0 }
+      const message: OutgoingMessage = { kind, id, body, state: 'waiting', at: 0 }
       if (stopped || ending) return message
       if (isStreamContent(kind)) {
         streamBytes += frameHeadBytes + body.length

@@ -5,7 +5,7 @@
 import { RpcProtocolError } from '../rpc-error.ts'
 import { bulkMax, chunkBytes, type FrameKind, frameKind, moreFlag } from './wire-format.ts'
 
-export interface Assembly {
+export interface Reassembler {
   /**
    * Takes one frame of a request, response or error.
    * @returns the message if it is complete.
@@ -28,7 +28,7 @@ export interface Message {
   readonly body: Uint8Array
 }
 
-interface Part {
+interface PartialMessage {
   readonly kind: FrameKind
   bytes: Uint8Array
   filled: number
@@ -36,10 +36,10 @@ interface Part {
   filledBefore?: number
 }
 
-export function messageReassembly(messageBytesMax: number): Assembly {
-  const parts = new Map<number, Part>()
+export function messageReassembly(messageBytesMax: number): Reassembler {
+  const parts = new Map<number, PartialMessage>()
 
-  function append(part: Part, body: Uint8Array): void {
+  function append(part: PartialMessage, body: Uint8Array): void {
     const filled = part.filled + body.length
     if (filled > messageBytesMax) {
       throw new RpcProtocolError(`a message is over the limit of ${messageBytesMax} bytes`)

@@ -23,7 +23,7 @@ export interface AdmissionOptions<Call> {
   displaced(call: Call): void
 }
 
-export function admission<Call>(options: AdmissionOptions<Call>): Admission<Call> {
+export function createAdmission<Call>(options: AdmissionOptions<Call>): Admission<Call> {
   const { concurrencyMax, queueMax, start } = options
   const urgents = new Set<Call>()
   const others = new Set<Call>()

@@ -5,7 +5,7 @@ import { DeadlineExceededError, refuse, UnavailableError } from '../../../errors
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Access } from '../../access/access-control.ts'
 import { OverloadedError } from '../rpc-error.ts'
-import type { Served, ServerCall, ServerSession } from './server-call.ts'
+import type { ServedProcedure, ServerCall, ServerSession } from './server-call.ts'
 
 /** What waits for the verification of its token; more is refused. Each call counts its headers in full. */
 const verifyingBytesMax = 32 * 1_048_576
@@ -21,26 +21,26 @@ const hourMs = 3_600_000
 export function callAuthorizer(
   nowMs: () => number,
   resume: (call: ServerCall) => void,
-): (call: ServerCall, target: Served) => boolean {
+): (call: ServerCall, target: ServedProcedure) => boolean {
   let verifyingBytes = 0
 
-  async function later(
+  async function awaitVerification(
     call: ServerCall,
-    target: Served,
+    target: ServedProcedure,
     verifying: Promise<Access>,
   ): Promise<void> {
     call.payload = call.payload.slice()
     const sizeBytes = call.payload.length + callBytes
     verifyingBytes += sizeBytes
     try {
-      if (!admits(call, target, await verifying) || call.over) return
+      if (!admits(call, target, await verifying) || call.isFinished) return
       if (nowMs() < call.atMs) return resume(call)
       throw new DeadlineExceededError(
         'not-applied',
         'the deadline passed while the token was verified',
       )
     } catch (error) {
-      call.session.fail(call, error, !call.begun)
+      call.session.fail(call, error, !call.hasStarted)
     } finally {
       verifyingBytes -= sizeBytes
     }
@@ -56,12 +56,12 @@ export function callAuthorizer(
     }
     const access = target.authorize(target.labels.procedure, session, authorization)
     if (!(access instanceof Promise)) return admits(call, target, access)
-    void later(call, target, access)
+    void awaitVerification(call, target, access)
     return false
   }
 }
 
-function admits(call: ServerCall, { route }: Served, access: Access): boolean {
+function admits(call: ServerCall, { route }: ServedProcedure, access: Access): boolean {
   if (access.status === 'allowed') {
     call.caller = access.caller
     return true
@@ -84,12 +84,12 @@ export function endWithCertificate(
   const after = (delayMs: number, act: () => void) =>
     timers.schedule(delayMs, act, { background: true })
   const close = (): void => session.close(new UnavailableError('its certificate has expired'))
-  const look = (): void => {
+  const check = (): void => {
     const leftMs = Math.ceil(validUntilMs - clock.wallMs())
     // In steps, because the wall clock can jump.
-    timer = leftMs > 0 ? after(Math.min(leftMs, hourMs), look) : after(graceMs, close)
+    timer = leftMs > 0 ? after(Math.min(leftMs, hourMs), check) : after(graceMs, close)
     if (!(leftMs > 0)) session.drain()
   }
-  let timer = after(1_000, look)
+  let timer = after(1_000, check)
   return { cancel: () => timer.cancel() }
 }

@@ -26,10 +26,10 @@ export function drainSessions(
     end = resolve
   })
   const limit = timers.schedule(timeoutMs, () => end())
-  let moment: Timer | undefined
+  let graceTimer: Timer | undefined
   void over.then(() => {
     limit.cancel()
-    moment?.cancel()
+    graceTimer?.cancel()
   })
   if (sessions.size === 0) end()
   return {
@@ -37,8 +37,8 @@ export function drainSessions(
     answered(session) {
       answered.add(session)
       if (sessions.size === 0) end()
-      else if ([...sessions].every((each) => answered.has(each))) {
-        moment ??= timers.schedule(lastAnswerGraceMs, () => end())
+      else if ([...sessions].every((other) => answered.has(other))) {
+        graceTimer ??= timers.schedule(lastAnswerGraceMs, () => end())
       }
     },
   }

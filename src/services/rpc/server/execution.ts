@@ -18,7 +18,13 @@ import { readPayload } from '../payload.ts'
 import { requestFlag, streamFlags } from '../request.ts'
 import { isAsyncIterable } from '../streaming/stream-schema.ts'
 import { type CallHistory, fingerprintOf } from './response-cache.ts'
-import { abortCall, CallView, type RpcCall, type Served, type ServerCall } from './server-call.ts'
+import {
+  abortCall,
+  CallView,
+  type RpcCall,
+  type ServedProcedure,
+  type ServerCall,
+} from './server-call.ts'
 
 export interface ExecutionContext {
   readonly observer: Observer
@@ -33,40 +39,40 @@ export interface ExecutionContext {
 export async function execute(
   context: ExecutionContext,
   call: ServerCall,
-  target: Served,
+  target: ServedProcedure,
 ): Promise<void> {
   const { observer } = context
   const { request, session } = call
   const { group, labels } = target
   const codec = target.codecOf(request.flags)
-  let holdsPlace = true
+  let holdsSlot = true
   try {
     // Always awaited: a context that the handler enters would otherwise stay on the connection.
-    const input = await inputOf(call, target, codec)
+    const input = await readInput(call, target, codec)
     while (context.slice.isOver()) await context.slice.next()
-    if (call.over) return
-    const value = await traced(context, call, target, input)
+    if (call.isFinished) return
+    const value = await runInSpan(context, call, target, input)
     if (isRefusal(value)) throw value
     if (target.flags & requestFlag.streamsOutput) {
       // An open stream may last for days: it counts towards `streamsMax` instead.
-      holdsPlace = false
+      holdsSlot = false
       context.liftDeadline(call)
       group.queue.ended(context.nowMs() - call.startedMs)
       const encode = (item: unknown): Uint8Array => codec.encode(item, target.outputDamaged)
-      await session.stream(call, streamFrom(value, target), encode, target.stallMaxMs)
-    } else if (!call.over) {
+      await session.stream(call, requireStream(value, target), encode, target.stallMaxMs)
+    } else if (!call.isFinished) {
       session.succeed(call, codec.encode(value, target.outputDamaged))
     }
     observer.count('rpcCallsServed', labels)
   } catch (error) {
     // Leaving is the ordinary end of an endless stream.
-    const left = !holdsPlace && call.over
-    if (isRefusal(error) || left) observer.count('rpcCallsServed', labels)
+    const callerLeft = !holdsSlot && call.isFinished
+    if (isRefusal(error) || callerLeft) observer.count('rpcCallsServed', labels)
     else reportFailure(observer, call, target, error)
-    session.fail(call, error, !call.begun)
-    if (!holdsPlace) abortCall(call, error)
+    session.fail(call, error, !call.hasStarted)
+    if (!holdsSlot) abortCall(call, error)
   } finally {
-    if (holdsPlace) {
+    if (holdsSlot) {
       const tookMs = context.nowMs() - call.startedMs
       group.queue.ended(tookMs)
       observer.measure('rpcServedMs', tookMs, labels)
@@ -74,7 +80,7 @@ export async function execute(
   }
 }
 
-function inputOf(call: ServerCall, target: Served, codec: Codec): unknown {
+function readInput(call: ServerCall, target: ServedProcedure, codec: Codec): unknown {
   const { inputSchema, inputSubject } = target
   if (!(target.flags & requestFlag.streamsInput)) {
     return readPayload(codec, inputSchema, call.payload, inputSubject)
@@ -82,7 +88,7 @@ function inputOf(call: ServerCall, target: Served, codec: Codec): unknown {
   return call.session.inputOf(call, (bytes) => readPayload(codec, inputSchema, bytes, inputSubject))
 }
 
-function streamFrom(value: unknown, { route }: Served): AsyncIterable<unknown> {
+function requireStream(value: unknown, { route }: ServedProcedure): AsyncIterable<unknown> {
   if (isAsyncIterable(value)) return value
   throw new OutcomeUnknownError(
     `the handler of ${route} gave ${shownValue(value)}; expected an async iterable`,
@@ -90,10 +96,10 @@ function streamFrom(value: unknown, { route }: Served): AsyncIterable<unknown> {
 }
 
 /** @returns the result or the refusal: a refusal is an answer, thrown or not, so its span does not fail. */
-function traced(
+function runInSpan(
   context: ExecutionContext,
   call: ServerCall,
-  target: Served,
+  target: ServedProcedure,
   input: unknown,
 ): Promise<unknown> {
   const { callId: id, attempt, headers } = call.request
@@ -103,8 +109,8 @@ function traced(
     try {
       const view = new CallView(call, context.nowMs)
       if (target.interceptors.length === 0) return await handle(context, call, target, input, view)
-      const whole = { ...view, signal: view.signal, service, procedure, input }
-      return await intercepted(context, call, target, whole)
+      const fullCall = { ...view, signal: view.signal, service, procedure, input }
+      return await runInterceptors(context, call, target, fullCall)
     } catch (error) {
       if (isRefusal(error)) return error
       throw error
@@ -113,15 +119,15 @@ function traced(
 }
 
 /** Before the handler has begun, only an error that an interceptor constructs says that nothing happened. */
-async function intercepted(
+async function runInterceptors(
   context: ExecutionContext,
   call: ServerCall,
-  target: Served,
-  whole: RpcCall & Intercepted,
+  target: ServedProcedure,
+  fullCall: RpcCall & Intercepted,
 ): Promise<unknown> {
   let innermostError: unknown
   try {
-    return await intercept<RpcCall>(target.interceptors, whole, async (last) => {
+    return await intercept<RpcCall>(target.interceptors, fullCall, async (last) => {
       try {
         return throwIfRefusal(await handle(context, call, target, last.input, last))
       } catch (error) {
@@ -130,7 +136,7 @@ async function intercepted(
       }
     })
   } catch (error) {
-    const isTrusted = call.begun || error === innermostError || isApplicationError(error)
+    const isTrusted = call.hasStarted || error === innermostError || isApplicationError(error)
     throw isTrusted ? error : escapedError(error)
   }
 }
@@ -139,16 +145,17 @@ async function intercepted(
 function handle(
   { idempotency, liftDeadline }: ExecutionContext,
   call: ServerCall,
-  target: Served,
+  target: ServedProcedure,
   input: unknown,
   view: RpcCall,
 ): unknown {
   const { request, session } = call
   // An interceptor may have answered `not-applied` already, which must stay true.
-  if (call.over && !call.begun) throw new CancelledError('the call ended before its handler began')
+  if (call.isFinished && !call.hasStarted)
+    throw new CancelledError('the call ended before its handler began')
   call.lock?.assertHeld()
-  const hadBegun = call.begun
-  call.begun = true
+  const hadBegun = call.hasStarted
+  call.hasStarted = true
   const codec = target.codecOf(request.flags)
   if (target.flags & requestFlag.oneWay) {
     liftDeadline(call)
@@ -158,8 +165,8 @@ function handle(
     return runHandler(call, target, input, view)
   }
   // A reused id is thrown here, before the handler runs.
-  call.begun = hadBegun
-  const kept = idempotency.once(
+  call.hasStarted = hadBegun
+  const cached = idempotency.once(
     cacheKeyOf(call),
     fingerprintOf(request.route, call.payload),
     async () =>
@@ -167,11 +174,16 @@ function handle(
         .encode(throwIfRefusal(await runHandler(call, target, input, view)), target.outputDamaged)
         .slice(),
   )
-  call.begun = true
-  return kept.then((answer) => codec.decode(answer))
+  call.hasStarted = true
+  return cached.then((response) => codec.decode(response))
 }
 
-function runHandler({ lock }: ServerCall, target: Served, input: unknown, view: RpcCall): unknown {
+function runHandler(
+  { lock }: ServerCall,
+  target: ServedProcedure,
+  input: unknown,
+  view: RpcCall,
+): unknown {
   return lock === undefined
     ? target.handle(input, view)
     : lock.during(() => target.handle(input, view))
@@ -187,8 +199,8 @@ function cacheKeyOf({ request, session }: ServerCall): string {
 
 function reportFailure(
   observer: Observer,
-  { request, over }: ServerCall,
-  { labels }: Served,
+  { request, isFinished }: ServerCall,
+  { labels }: ServedProcedure,
   error: unknown,
 ): void {
   observer.count('rpcCallsFailed', labels)
@@ -197,6 +209,6 @@ function reportFailure(
     id: request.callId,
     attempt: request.attempt,
     ...errorFields(error),
-    callerWaits: !over,
+    callerWaits: !isFinished,
   })
 }

@@ -27,10 +27,10 @@ export interface RecentCallsOptions {
 
 interface Entry {
   readonly fingerprint: string
-  readonly answer: Promise<Uint8Array>
+  readonly response: Promise<Uint8Array>
   bytes: number
   /** Monotonic; infinite while it runs. */
-  forgetMs: number
+  expiresAtMs: number
 }
 
 export function recentCalls(runtime: Runtime, options: RecentCallsOptions = {}): CallHistory {
@@ -44,10 +44,10 @@ export function recentCalls(runtime: Runtime, options: RecentCallsOptions = {}):
   const running = new Map<string, Entry>()
   let bytes = 0
 
-  function forget(): void {
+  function evict(): void {
     const nowMs = clock.monotonicMs()
     for (const [key, entry] of ended) {
-      if (ended.size <= entriesMax && bytes <= bytesMax && entry.forgetMs > nowMs) return
+      if (ended.size <= entriesMax && bytes <= bytesMax && entry.expiresAtMs > nowMs) return
       ended.delete(key)
       bytes -= entry.bytes
     }
@@ -56,33 +56,33 @@ export function recentCalls(runtime: Runtime, options: RecentCallsOptions = {}):
   function keep(key: string, entry: Entry, sizeBytes: number): void {
     running.delete(key)
     entry.bytes = sizeBytes
-    entry.forgetMs = clock.monotonicMs() + ttlMs
+    entry.expiresAtMs = clock.monotonicMs() + ttlMs
     ended.set(key, entry)
     bytes += sizeBytes
-    forget()
+    evict()
   }
 
   return {
     once(key, fingerprint, work) {
-      forget()
-      const known = running.get(key) ?? ended.get(key)
-      if (known !== undefined) {
-        if (known.fingerprint === fingerprint) return known.answer
+      evict()
+      const existing = running.get(key) ?? ended.get(key)
+      if (existing !== undefined) {
+        if (existing.fingerprint === fingerprint) return existing.response
         throw new KeyReusedError('the id of this call was already used for a different request')
       }
       const entry: Entry = {
         fingerprint,
-        answer: work(),
+        response: work(),
         bytes: 0,
-        forgetMs: Number.POSITIVE_INFINITY,
+        expiresAtMs: Number.POSITIVE_INFINITY,
       }
       running.set(key, entry)
-      entry.answer.then(
-        (answer) => keep(key, entry, key.length + answer.length),
+      entry.response.then(
+        (response) => keep(key, entry, key.length + response.length),
         // Failures are not cached, because only the handler knows what it has done.
         () => void running.delete(key),
       )
-      return entry.answer
+      return entry.response
     },
   }
 }

@@ -6,14 +6,14 @@ import type { Timers } from '../../../runtime/clock.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { CallTable } from '../call-table.ts'
 import { streamFlags } from '../request.ts'
-import { type AdmissionOptions, admission } from './admission.ts'
+import { type AdmissionOptions, createAdmission } from './admission.ts'
 import { abortCall, type ServedGroup, type ServerCall } from './server-call.ts'
 
 export function servedGroup(
   timers: Timers,
   options: AdmissionOptions<ServerCall> & { readonly streamsMax: number },
 ): ServedGroup {
-  const queue = admission(options)
+  const queue = createAdmission(options)
   const calls = new CallTable<ServerCall>()
   const idle = notifier(timers)
   let closing = false
@@ -61,9 +61,9 @@ export function servedGroup(
       closing = true
       idle.clear()
       if (calls.size > 0) await idle.wait({ timeoutMs })
-      const left = calls.values()
-      for (const call of left) giveUp(call)
-      return left.length
+      const remaining = calls.values()
+      for (const call of remaining) giveUp(call)
+      return remaining.length
     },
   }
 }

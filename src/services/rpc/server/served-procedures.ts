@@ -4,14 +4,14 @@ import { type HoldfastError, InvalidArgumentError } from '../../../errors.ts'
 import type { MisuseContext } from '../../../ports/options/misuse.ts'
 import type { Authorize } from '../../access/access-control.ts'
 import { type Codec, damageReporter } from '../codec.ts'
-import { compressing } from '../compression.ts'
+import { withCompression } from '../compression.ts'
 import type { Interceptor } from '../interceptors.ts'
 import type { KeyLeases } from '../ordering/key-lock.ts'
 import { flagsOf, requestFlag, streamFlags } from '../request.ts'
 import { UnimplementedError } from '../rpc-error.ts'
 import type { Procedures, Service } from '../service.ts'
 import { messageSchema } from '../streaming/stream-schema.ts'
-import type { RpcCall, Served, ServedGroup } from './server-call.ts'
+import type { RpcCall, ServedGroup, ServedProcedure } from './server-call.ts'
 
 export interface ServingOptions {
   readonly concurrencyMax?: number
@@ -35,11 +35,11 @@ export function servedProcedures(
     readonly codec: Codec
     readonly messageBytesMax: number
   },
-): Served[] {
+): ServedProcedure[] {
   function codecOf(flags: number): Codec {
     const codec = flags & requestFlag.msgpack ? service.codec : undefined
     const compression = flags & requestFlag.gzip ? service.compression : undefined
-    return compressing(codec ?? server.codec, compression, server.messageBytesMax)
+    return withCompression(codec ?? server.codec, compression, server.messageBytesMax)
   }
   return Object.entries(service.procedures).map(([name, procedure]) => {
     const route = `${service.name}/${name}`
@@ -63,13 +63,13 @@ export function servedProcedures(
       codecOf,
       outputDamaged: damageReporter(server, `output of ${route}`),
       authorize,
-      handle: handle as Served['handle'],
+      handle: handle as ServedProcedure['handle'],
     }
   })
 }
 
 /** Why a caller with another definition of the procedure cannot be served, if so. */
-export function mismatchOf(target: Served, flags: number): HoldfastError | undefined {
+export function findMismatch(target: ServedProcedure, flags: number): HoldfastError | undefined {
   if ((flags ^ target.flags) & (streamFlags | requestFlag.oneWay | requestFlag.ordered)) {
     return new UnimplementedError(
       `caller and server differ in streamOf, oneWay or ordered of ${target.route}; expected one definition`,

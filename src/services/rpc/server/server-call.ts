@@ -39,7 +39,7 @@ export interface RpcCall {
   readonly fencingToken?: bigint | undefined
 }
 
-export interface Served {
+export interface ServedProcedure {
   readonly route: string
   /** The request flags that follow from its definition. */
   readonly flags: number
@@ -67,12 +67,12 @@ export interface ServerCall extends Deadline {
   payload: Uint8Array
   readonly startedMs: number
   /** `undefined` until it is known, and for procedures that are not served here. */
-  served: Served | undefined
+  served: ServedProcedure | undefined
   caller: string | undefined
   /** Nobody waits for the answer: it was sent, or the caller has gone. */
-  over: boolean
+  isFinished: boolean
   /** The handler was called, so no failure is `not-applied` any more. */
-  begun: boolean
+  hasStarted: boolean
   /** Set while it waits in the queue. */
   resume: Continuation | undefined
   lock: KeyLock | undefined
@@ -121,7 +121,7 @@ export class CallView implements RpcCall {
 }
 
 export function abortCall(call: ServerCall, reason: unknown): void {
-  call.over = true
+  call.isFinished = true
   abortSignal(call, reason)
 }
 
@@ -169,7 +169,7 @@ export interface ServerSession {
     stallMaxMs: number,
   ): Promise<void>
   /** @param isOutcomeTrusted the outcome of the error holds for the whole call. */
-  fail(call: ServerCall, error: unknown, vouched: boolean): void
+  fail(call: ServerCall, error: unknown, isOutcomeTrusted: boolean): void
   /** Takes no new requests, finishes those it has, then ends. */
   drain(): void
   close(error: HoldfastError): void

@@ -44,7 +44,7 @@ export function serverSession(
   let draining = false
   let peerMessageBytesMax = 0
 
-  function arrived(kind: number, id: number, body: Uint8Array): void {
+  function onRequest(kind: number, id: number, body: Uint8Array): void {
     if (kind !== frameKind.request) throw new RpcProtocolError('a client sent an answer')
     if (calls.get(id)) throw new RpcProtocolError('a request id is used twice')
     const nowMs = clock.monotonicMs()
@@ -61,8 +61,8 @@ export function serverSession(
       after: undefined,
       served: undefined,
       caller: session.caller,
-      over: false,
-      begun: false,
+      isFinished: false,
+      hasStarted: false,
       resume: undefined,
       lock: undefined,
       reader: undefined,
@@ -83,7 +83,7 @@ export function serverSession(
     }
   }
 
-  function streamed(kind: number, id: number, body: Uint8Array): void {
+  function onStreamFrame(kind: number, id: number, body: Uint8Array): void {
     const call = calls.get(id)
     if (call === undefined) return
     const { reader, writer } = call
@@ -105,8 +105,8 @@ export function serverSession(
 
   /** @returns whether somebody waits for the answer. */
   function finish(call: ServerCall): boolean {
-    if (call.over) return false
-    call.over = true
+    if (call.isFinished) return false
+    call.isFinished = true
     calls.delete(call.id)
     call.reader?.end(new CancelledError('the call ended before its input did'))
     call.writer?.stop()
@@ -161,18 +161,18 @@ export function serverSession(
         stallMaxMs,
         encode,
       })
-      if (call.over) call.writer.stop()
+      if (call.isFinished) call.writer.stop()
       else connection.send(frameKind.open, call.id, noBytes)
       await call.writer.write(items)
       if (!finish(call)) return
       connection.send(frameKind.end, call.id, noBytes)
       endIfDrained()
     },
-    fail(call, error, vouched) {
+    fail(call, error, isOutcomeTrusted) {
       if (!finish(call)) return
       // The error of an open stream must not overtake its items.
       const kind = call.writer === undefined ? frameKind.error : frameKind.end
-      connection.send(kind, call.id, encodeError(error, vouched))
+      connection.send(kind, call.id, encodeError(error, isOutcomeTrusted))
       endIfDrained()
     },
     drain() {
@@ -185,20 +185,20 @@ export function serverSession(
   }
 
   const connection: RpcConnection = rpcConnection(runtime, stream, options, {
-    opened(peer) {
+    onOpen(peer) {
       peerMessageBytesMax = peer.messageBytesMax
     },
-    message: arrived,
-    streamed,
-    cancelled(id) {
+    onMessage: onRequest,
+    onStreamFrame,
+    onCancel(id) {
       const call = calls.get(id)
       if (call !== undefined) abandon(call, new CancelledError('the caller cancelled'))
       endIfDrained()
     },
-    goneAway() {
+    onGoAway() {
       throw new RpcProtocolError('a client sent a shutdown frame')
     },
-    closed(error) {
+    onClose(error) {
       const reason = new CancelledError('the connection to the caller is gone', { cause: error })
       for (const call of calls.values()) abandon(call, reason)
       events.closed(error)

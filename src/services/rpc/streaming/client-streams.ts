@@ -53,13 +53,19 @@ export function clientStreams(
 
   function beginInput(source: AsyncIterable<unknown>, credit: Uint8Array): void {
     const itemBytesMax = options.inputBytesMax
-    const own = itemWriter(runtime, { connection, id, creditBytes: 0, itemBytesMax, encode })
-    writer = own
-    own.credit(credit)
+    const inputWriter = itemWriter(runtime, {
+      connection,
+      id,
+      creditBytes: 0,
+      itemBytesMax,
+      encode,
+    })
+    writer = inputWriter
+    inputWriter.credit(credit)
     plan.inputBegun = true
     plan.inCallerContext(() => {
-      own.write(source).then(
-        (whole) => whole && connection.send(frameKind.end, id, noBytes),
+      inputWriter.write(source).then(
+        (isComplete) => isComplete && connection.send(frameKind.end, id, noBytes),
         (error: unknown) => cancellation.abort(error),
       )
     })

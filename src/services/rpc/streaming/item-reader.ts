@@ -81,7 +81,7 @@ export function itemReader(runtime: Runtime, options: ItemReaderOptions): ItemRe
           throw new RpcProtocolError(`an item is over the limit of ${options.itemBytesMax} bytes`)
         }
         if (frame.kind === frameKind.itemPart) parts.push(frame.body)
-        else yield options.decode(joined(parts.splice(0), frame.body))
+        else yield options.decode(joinChunks(parts.splice(0), frame.body))
       }
       if (ended.error !== undefined) throw ended.error
     } finally {
@@ -118,7 +118,7 @@ export function itemReader(runtime: Runtime, options: ItemReaderOptions): ItemRe
   }
 }
 
-function joined(parts: readonly Uint8Array[], last: Uint8Array): Uint8Array {
+function joinChunks(parts: readonly Uint8Array[], last: Uint8Array): Uint8Array {
   if (parts.length === 0) return last
   const bytes = new Uint8Array(parts.length * chunkBytes + last.length)
   for (const [index, part] of [...parts, last].entries()) bytes.set(part, index * chunkBytes)

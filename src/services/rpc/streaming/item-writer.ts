@@ -7,7 +7,7 @@ import { DeadlineExceededError, isRefusal, LimitExceededError } from '../../../e
 import { getTimeSlice } from '../../../runtime/lifecycle/time-slice.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { Outgoing } from '../framing/frame-writer.ts'
+import type { OutgoingMessage } from '../framing/frame-writer.ts'
 import { chunkBytes, frameKind, readU32 } from '../framing/wire-format.ts'
 import { RpcProtocolError } from '../rpc-error.ts'
 import { costOf, type StreamAddress, streamWindowBytes } from './flow-control.ts'
@@ -37,13 +37,13 @@ export function itemWriter(runtime: Runtime, options: ItemWriterOptions): ItemWr
   const changed = notifier(runtime.timers)
   const slice = getTimeSlice(runtime)
   /** Frames that may still wait in this process, oldest first. */
-  const unsent: Outgoing[] = []
+  const unsent: OutgoingMessage[] = []
   let unsentBytes = 0
   let { creditBytes } = options
   let stopped = false
   let closeSource: (() => void) | undefined
 
-  async function untilCredit(): Promise<void> {
+  async function waitForCredit(): Promise<void> {
     while (creditBytes <= 0 && !stopped) {
       const before = creditBytes
       changed.clear()
@@ -74,7 +74,7 @@ export function itemWriter(runtime: Runtime, options: ItemWriterOptions): ItemWr
         unsent.push(connection.send(kind, id, body))
         unsentBytes += costOf(body)
         creditBytes -= costOf(body)
-        if (creditBytes <= 0) await untilCredit()
+        if (creditBytes <= 0) await waitForCredit()
       }
     }
     return false
@@ -86,9 +86,9 @@ export function itemWriter(runtime: Runtime, options: ItemWriterOptions): ItemWr
         const iterator = source[Symbol.asyncIterator]()
         closeSource = () => void close(source, iterator).then(() => resolve(false))
         if (stopped) return closeSource()
-        pump(iterator).then((whole) => {
-          if (whole) closeSource = undefined
-          resolve(whole)
+        pump(iterator).then((isComplete) => {
+          if (isComplete) closeSource = undefined
+          resolve(isComplete)
         }, reject)
       }),
     credit(body) {
