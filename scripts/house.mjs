@@ -266,7 +266,7 @@ export const packagesOf = {
   'src/drivers/kafka/compression/': /^(fzstd|hysnappy)$/, // src/drivers/kafka/README.md
   'src/runtime/reading/': /^fzstd$/, // Node 20 has no zstd
   'src/messaging/webhook/': /^standardwebhooks$/, // docs/internals/design/messaging.md
-  'src/services/doors/': /^@(noble\/hashes|connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/internals/design/services.md
+  'src/services/api-endpoints/': /^@(noble\/hashes|connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/internals/design/services.md
   'src/services/gateway/': /^@noble\/hashes\//,
   'src/observability/profiling/': /^pprof-format$/, // docs/internals/design/observability.md
   'src/data/cache/': /^lru-cache$/,

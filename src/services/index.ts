@@ -5,6 +5,7 @@ export {
   bearerTokens,
 } from './access/bearer-tokens.ts'
 export { type JwksIdentity, type JwksOptions, type JwksTokens, jwks } from './access/jwks.ts'
+export type { ServiceRoute } from './api-endpoints/service-route.ts'
 export type { Balancer, ConsistentHashOptions } from './balancing/balancer.ts'
 export {
   consistentHash,
@@ -26,7 +27,6 @@ export { registration } from './discovery/registration.ts'
 export { dns } from './dns/dns-endpoints.ts'
 export type { DnsServer, DnsServerOptions } from './dns/dns-server.ts'
 export { dnsServer } from './dns/dns-server.ts'
-export type { ServiceRoute } from './doors/service-route.ts'
 export type { Endpoint } from './endpoint.ts'
 export { type EndpointSource, fixedEndpoints } from './endpoint.ts'
 export type { Gateway } from './gateway/gateway.ts'

@@ -14,8 +14,8 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import type { Endpoint } from '../endpoint.ts'
 import { type InstanceRegistration, registerInstance } from './instance-registration.ts'
-import { registerWithUniqueName } from './own-name.ts'
 import { requireEndpoint, requireSegment } from './service-entry.ts'
+import { registerWithUniqueName } from './unique-name.ts'
 
 const names = optionNames<RegistrationOptions>(
   { address: true, ttlMs: true, weight: true, metadata: true },

@@ -6,7 +6,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireList, requireObject, requireText } from '../../ports/arguments.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import type { ServiceRoute } from '../doors/service-route.ts'
+import type { ServiceRoute } from '../api-endpoints/service-route.ts'
 import { type CorsOptions, corsNames, requireCors } from '../http/cors.ts'
 import { checkRouteNames, invalidValueError, type Route, requireRoutes } from './route-options.ts'
 

@@ -1,8 +1,9 @@
 /**
  * OpenAPI 3.1 for the HTTP endpoints: a JSON document, and an HTML page without scripts.
  */
+
+import { httpPath } from '../doors/http-endpoint.ts'
 import type { ExposedProcedure } from './exposed-procedure.ts'
-import { httpPath } from './http-door.ts'
 import type { JsonSchema } from './json-schema.ts'
 
 const failures =

@@ -5,19 +5,19 @@
 
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
-import { type Problem, problem } from '../http/problem.ts'
-import { registeredName } from '../rpc/service.ts'
-import { loadConnectPackages } from './connect-packages.ts'
+import { loadConnectPackages } from '../api-endpoints/connect-packages.ts'
 import {
   createAuthorizer,
   type ExposedProcedure,
   exposedProcedure,
   toEndpointProblem,
-} from './exposed-procedure.ts'
-import { handleHttpCall, httpPath } from './http-door.ts'
-import { openApiDocument, openApiPage } from './openapi.ts'
-import { protoFile, protoText } from './proto-file.ts'
-import type { ServiceRoute } from './service-route.ts'
+} from '../api-endpoints/exposed-procedure.ts'
+import { openApiDocument, openApiPage } from '../api-endpoints/openapi.ts'
+import { protoFile, protoText } from '../api-endpoints/proto-file.ts'
+import type { ServiceRoute } from '../api-endpoints/service-route.ts'
+import { type Problem, problem } from '../http/problem.ts'
+import { registeredName } from '../rpc/service.ts'
+import { handleHttpCall, httpPath } from './http-endpoint.ts'
 
 export interface EndpointOptions {
   /** The name of the gateway. */
@@ -111,7 +111,7 @@ export async function createServiceEndpoints(
     overProto.map(({ route: { service } }) => [registeredName(service), service]),
   )
   for (const [key, service] of services) {
-    const { connectMethods } = await import('./connect-door.ts')
+    const { connectMethods } = await import('./connect-endpoint.ts')
     const packages = await loadConnectPackages()
     const file = protoFile(
       service,
