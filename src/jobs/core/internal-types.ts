@@ -67,11 +67,6 @@ export interface JobClient {
   }
 
   /**
-   * Validates the options and encodes the input synchronously.
-   * @throws {InvalidArgumentError} an option is out of range, or the input cannot be stored.
-   */
-  prepare(input: unknown, options: JobBeginOptions, extras?: BeginExtras): NewJob
-  /**
    * Stores a job. Calls in the same tick share a round trip.
    * @throws {KeyReusedError} the id exists with another input.
    */

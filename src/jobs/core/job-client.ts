@@ -17,18 +17,17 @@ import type { JournalEntry, StoredStatus } from '../../ports/jobs/stored-job.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { sharedAbortController } from '../../runtime/lifecycle/shared-signal.ts'
 import { subscribers } from '../../runtime/notifier.ts'
-import { createNameClient } from './batches.ts'
-import { queryHistory } from './history/history.ts'
+import { queryHistory } from './history/reader.ts'
 import { getHistoryRecorder } from './history/recorder.ts'
 import type { JobClient, JobClientOptions } from './internal-types.ts'
 import { listMerged, toListedJob, toPageRequests, toSummary } from './listing.ts'
 import { requireAdmin, requireKey, resolveRetainMs } from './options.ts'
 import { resolveAlias } from './outbox/aliases.ts'
 import { createParentNotifier } from './parent-notifier.ts'
-import { prepareJob } from './prepare.ts'
 import { createRetention } from './retention.ts'
 import { isSameValue } from './same-value.ts'
 import { createPageSize, type PageSize } from './store/page-size.ts'
+import { createNameClient } from './store/store-client.ts'
 import type { Begun, JobStats } from './types.ts'
 import { createJobValues, encodeValue, encodeWithToJson, type JobValues } from './values.ts'
 import { createStatusPoller } from './waiting/status-poller.ts'
@@ -110,7 +109,6 @@ export function createJobClient(options: JobClientOptions): JobClient {
       closed: closed.signal,
       storeIfOpen: () => openStore.current,
     },
-    prepare: (input, begin, extras) => prepareJob(core, input, begin, extras),
     handleAddResult,
     async add(job) {
       if (closed.signal.aborted) throw closed.signal.reason

@@ -17,8 +17,7 @@ import { copyTags, isInvalidId, requireKey, requireTagSupport, requireTags } fro
 import { createPageSize, jobLengths } from './store/page-size.ts'
 import type { JobError, JobSummary, Listed, ListOptions, UnreadableValues } from './types.ts'
 import { type JobValues, parseMeta, toJobError } from './values.ts'
-import { decodeAttempt } from './worker/attempt-count.ts'
-import { parseProcessName } from './worker/lease-names.ts'
+import { decodeAttempt, parseProcessName } from './worker/lease-format.ts'
 
 const names = optionNames<ListOptions<unknown>>(
   {

@@ -8,8 +8,8 @@ import { errorFields } from '../../errors/describe-error.ts'
 import type { JobStore } from '../../ports/jobs/job-store.ts'
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { createNameClient, type NameClient } from './batches.ts'
 import { toStorableError } from './store/refusal.ts'
+import { createNameClient, type NameClient } from './store/store-client.ts'
 import {
   type ChildEntry,
   createJobValues,

@@ -4,6 +4,7 @@
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import { OutcomeUnknownError, outcomeOf } from '../../errors.ts'
+import { creationContext } from '../../observability/tracing/propagation.ts'
 import { requireList, requireObject, requireOptions } from '../../ports/arguments.ts'
 import type { JobKind, NewJob } from '../../ports/jobs/job-store.ts'
 import type { Waiting } from '../../ports/node.ts'
@@ -17,8 +18,20 @@ import type { Joined, Transaction } from '../../ports/transaction.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { type BegunInTransaction, createTransactionalProducer, isSynchronous } from './begin-in.ts'
 import type { BeginExtras, JobClient, Target } from './internal-types.ts'
-import { attemptAliases, attemptNames, beginAliases, beginNames } from './options.ts'
+import {
+  attemptAliases,
+  attemptNames,
+  beginAliases,
+  beginNames,
+  checkAttemptOptions,
+  checkBeginOptions,
+  copyTags,
+  durationMaxMs,
+  keyLengthMax,
+  retainMsToStore,
+} from './options.ts'
 import type { BeginOptions, Begun, JobBeginOptions, JobEnd } from './types.ts'
+import type { JobMeta } from './values.ts'
 
 /** The ways to begin a job or workflow. */
 export interface Beginning<Input, Result, Options = BeginOptions> {
@@ -88,7 +101,7 @@ export function createProducer(
     options: BeginOptions,
     extras = {},
   ): readonly [NewJob, unknown] {
-    const job = core.prepare(input, options, { version, timeoutMs, ...extras })
+    const job = prepareJob(core, input, options, { version, timeoutMs, ...extras })
     return [job, schema && parseMaybeAsync(schema, values.decodeInput(job), `input of ${subject}`)]
   }
   const prepare: Target['prepare'] = (input, options, extras) => {
@@ -164,4 +177,72 @@ async function addAll(core: JobClient, jobs: readonly NewJob[]): Promise<readonl
     `${failed.length} of ${jobs.length} of ${core.subject} may not be stored, and details.indexes lists them: ${errorMessage(first.error)}`,
     { cause: first.error, details },
   )
+}
+
+/**
+ * Turns an input and the options of `begin` into the job that the store adds. The input is encoded synchronously.
+ * @throws {InvalidArgumentError} an option is out of range, or the input cannot be stored.
+ */
+export function prepareJob(
+  core: JobClient,
+  input: unknown,
+  options: JobBeginOptions,
+  extras: BeginExtras = {},
+): NewJob {
+  const { node, name, kind } = core.options
+  const isRun = kind === 'workflow'
+  checkBeginOptions(node, core.subject, options)
+  if (!isRun) checkAttemptOptions(node, core.subject, options)
+  const { id = node.runtime.random.id('job'), group = '', priority = 0 } = options
+  const { dueAtMs, debounce, unique } = options
+  const { version = 1, parent, forkOf } = extras
+  const { attemptsMax, backoff }: JobBeginOptions = isRun ? {} : options
+  const { timeoutMs } = isRun ? extras : options
+  const nowMs = (): number => Math.floor(node.runtime.clock.wallMs())
+  const delayMs =
+    dueAtMs === undefined
+      ? (debounce?.delayMs ?? options.delayMs ?? 0)
+      : Math.max(0, dueAtMs - nowMs())
+  const encodedInput = core.values.encodeInput(debounce === undefined ? id : undefined, input)
+  const trace = creationContext(node.observer, name, id)
+  const hasAttemptOptions = (attemptsMax ?? backoff ?? timeoutMs) !== undefined
+  const meta = JSON.stringify({
+    traceparent: trace?.traceparent,
+    tracestate: trace?.tracestate,
+    version: hasAttemptOptions ? -version : version === 1 ? undefined : version,
+    isStrict: isRun || undefined,
+    attemptsMax,
+    backoff: backoff && { baseMs: backoff.baseMs, capMs: backoff.capMs, jitter: backoff.jitter },
+    timeoutMs,
+    deadlineAtMs: isRun ? timeoutMs && nowMs() + delayMs + timeoutMs : undefined,
+    salt: isRun ? node.runtime.runSalt?.() : undefined,
+    forkOf,
+    parent,
+    isDebounced: debounce && true,
+    retainMs: retainMsToStore(core.options),
+    retainFailedMs: isRun ? core.options.retainFailedMs : undefined,
+  } satisfies Record<Exclude<keyof JobMeta, 'delivery'>, unknown>)
+  return {
+    id,
+    input: encodedInput,
+    meta,
+    group,
+    priority,
+    delayMs,
+    dueAtMs,
+    hasParent: parent !== undefined,
+    debounce: debounce && {
+      key: debounce.key,
+      delayMaxMs: debounce.delayMaxMs ?? durationMaxMs,
+    },
+    unique: unique && { key: toStoredKey(core, unique.key), until: unique.until ?? 'ended' },
+    entry: extras.entry?.(id),
+    tags: copyTags(options.tags),
+  }
+}
+
+/** Stored format: a key that no store could index is replaced by its hash. */
+function toStoredKey({ options }: JobClient, key: string): string {
+  if (key.length <= keyLengthMax) return key
+  return `sha256:${options.node.runtime.cryptography.hmac(new Uint8Array(32), key)}`
 }

@@ -1,14 +1,17 @@
 /**
- * The second argument of a job's handler. Each attempt has its own, so the signal and the functions are created only on use.
+ * The two arguments of a job's handler: its input and its context. Each attempt has its own context, so the signal and the
+ * functions are created only on use.
  */
-import { errorFields, errorText } from '../../errors/describe-error.ts'
+import { errorFields, errorMessage, errorText } from '../../errors/describe-error.ts'
 import { redact } from '../../errors/redact.ts'
+import { isHoldfastError, type Outcome, outcomeOf, SchemaMismatchError } from '../../errors.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import type { Claim, JobClient } from '../core/internal-types.ts'
 import { durationMaxMs } from '../core/options.ts'
 import type { JobTags } from '../core/types.ts'
+import { versionOf } from '../core/values.ts'
 import { type JobEntry, logLinesMax } from './journal.ts'
-import type { JobContext, RunLater } from './types.ts'
+import type { JobContext, JobOptions, RunLater } from './types.ts'
 
 const runLaterKey = 'holdfast.runLater'
 const lineLengthMax = 2_000
@@ -127,3 +130,34 @@ export class AttemptContext implements JobContext {
 }
 
 function ignore(): void {}
+
+/** What a worker needs to decode an input and upgrade it to the current version. */
+export interface InputConfig {
+  readonly core: JobClient
+  readonly definition: JobOptions<unknown>
+  readonly upgrades: ReadonlyMap<number, (old: unknown) => unknown>
+}
+
+/** The decoded input, a reason to leave the job to another process, or an error that fails the job. */
+export type InputResult =
+  | { input: unknown }
+  | { skipReason: string; version?: number }
+  | { error: unknown; final: Outcome }
+
+export function readInput({ core, definition, upgrades }: InputConfig, claim: Claim): InputResult {
+  const version = versionOf(claim.meta)
+  const upgrade =
+    version === (definition.version ?? 1) ? (input: unknown) => input : upgrades.get(version)
+  if (upgrade === undefined)
+    return { skipReason: `this process does not know version ${version}`, version }
+  try {
+    return { input: upgrade(core.values.decodeInput(claim.job)) }
+  } catch (cause) {
+    if (outcomeOf(cause) === 'not-applied') return { skipReason: errorMessage(cause) }
+    const message = `input of ${core.subject} cannot be read: ${errorMessage(cause)}`
+    return {
+      error: isHoldfastError(cause) ? cause : new SchemaMismatchError(message, { cause }),
+      final: 'invalid',
+    }
+  }
+}

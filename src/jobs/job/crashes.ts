@@ -2,11 +2,13 @@
  * Before a worker retries a job, it records the job's last crash, and decides whether to isolate the job from others that have
  * crashed. A crash is called free if `crashesMax` exempts it from counting as an attempt.
  */
+
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
 import type { Claim, JobClient } from '../core/internal-types.ts'
 import { isolationMaxMs, isolationMsAfter } from '../core/worker/crash-isolation.ts'
-import { hasLostLease, parseProcessName } from '../core/worker/lease-names.ts'
-import { type ConsumerConfig, readInput } from './attempt-plan.ts'
+import { hasLostLease, parseProcessName } from '../core/worker/lease-format.ts'
+import type { ConsumerConfig } from './consumer-config.ts'
+import { readInput } from './context.ts'
 import { toAttemptEvent } from './events.ts'
 import { claimsWithFreeCrash, failExhaustedJob, lostAttemptError } from './failure.ts'
 import { entriesMax, type JobEntry } from './journal.ts'

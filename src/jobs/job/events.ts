@@ -1,12 +1,14 @@
 /**
  * The listeners of a job's `on`. They get inputs and results, which is why these events do not go through the node's observer.
  */
+
 import { errorFields, errorMessage } from '../../errors/describe-error.ts'
 import { closestWord } from '../../errors/suggestion.ts'
 import { requireFunction, requireText } from '../../ports/arguments.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import type { Claim, JobClient } from '../core/internal-types.ts'
-import type { ConsumerConfig, InputResult, JobEmitter } from './attempt-plan.ts'
+import type { ConsumerConfig, JobEmitter } from './consumer-config.ts'
+import type { InputResult } from './context.ts'
 import type { AttemptEvent } from './types.ts'
 
 const names: readonly string[] = ['started', 'completed', 'attemptFailed', 'failed', 'leaseLost']

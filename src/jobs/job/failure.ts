@@ -1,6 +1,7 @@
 /**
  * Stores a failed attempt: the job is retried after its backoff, or it fails.
  */
+
 import { errorFields } from '../../errors/describe-error.ts'
 import { retryAfterMsOf } from '../../errors/retry-after.ts'
 import { isRefusal, LeaseLostError, type Outcome } from '../../errors.ts'
@@ -12,8 +13,9 @@ import type { Claim, JobClient } from '../core/internal-types.ts'
 import { durationMaxMs } from '../core/options.ts'
 import type { JobError } from '../core/types.ts'
 import { toJobError } from '../core/values.ts'
-import { shortProcessName } from '../core/worker/lease-names.ts'
-import { type ConsumerConfig, readInput } from './attempt-plan.ts'
+import { shortProcessName } from '../core/worker/lease-format.ts'
+import type { ConsumerConfig } from './consumer-config.ts'
+import { readInput } from './context.ts'
 import { asError, toAttemptEvent } from './events.ts'
 import { crashError, entriesMax, type JobEntry } from './journal.ts'
 import type { FailedAttemptEvent } from './types.ts'

@@ -3,7 +3,7 @@
  */
 import type { StoredJob } from '../../ports/jobs/stored-job.ts'
 import type { JobError } from '../core/types.ts'
-import { decodeAttempt } from '../core/worker/attempt-count.ts'
+import { decodeAttempt } from '../core/worker/lease-format.ts'
 import type { JobAttempt, JobLogLine } from './types.ts'
 
 /**

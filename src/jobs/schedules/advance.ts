@@ -17,6 +17,7 @@ import {
 import type { DueTimes } from '../../primitives/cron/due-times.ts'
 import { type NextDue, nextDue } from '../../primitives/cron/next-due.ts'
 import { durationMaxMs } from '../core/options.ts'
+import { prepareJob } from '../core/producer.ts'
 import { decodeValue } from '../core/values.ts'
 import type { ScheduleSetConfig } from './config.ts'
 import { resolveOverlap } from './overlap.ts'
@@ -161,7 +162,7 @@ async function beginJob(
     // A job's worker upgrades an old input. A workflow begins on its present version.
     await core.add(
       core.options.kind === 'job'
-        ? core.prepare(input, options, { version })
+        ? prepareJob(core, input, options, { version })
         : await target.prepare(input, options),
     )
     const lagMs = Math.max(0, node.runtime.clock.wallMs() - parseDueMs(id))

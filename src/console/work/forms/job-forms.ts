@@ -1,9 +1,11 @@
 /**
  * The forms on jobs and runs: begin, reschedule and fork.
  */
+
 import { KeyReusedError } from '../../../errors.ts'
 import type { JobClient } from '../../../jobs/core/internal-types.ts'
 import { requireAdmin } from '../../../jobs/core/options.ts'
+import { prepareJob } from '../../../jobs/core/producer.ts'
 import { parseMeta, versionOf } from '../../../jobs/core/values.ts'
 import { forkRun } from '../../../jobs/workflow/client/fork.ts'
 import { findForkCall, selectForkEntries } from '../../../jobs/workflow/client/fork-history.ts'
@@ -62,7 +64,9 @@ export const begin: Form = {
       ...(tags && { tags }),
     }
     return withCore(node, known, async (core) => {
-      const job = await atField('input', () => core.prepare(input, options, { version, timeoutMs }))
+      const job = await atField('input', () =>
+        prepareJob(core, input, options, { version, timeoutMs }),
+      )
       await checkInput(known, version, core.values.decodeInput(job))
       const { isNew } = await core.add(job).catch((error: unknown) => {
         if (!(error instanceof KeyReusedError)) throw error

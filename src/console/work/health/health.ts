@@ -1,8 +1,8 @@
 /**
  * Reads the health of all names of a store. Workers and history take three calls, however many names there are.
  */
-import { bucketStartMs } from '../../../jobs/core/history/counts.ts'
-import { parseProcessName } from '../../../jobs/core/worker/lease-names.ts'
+import { bucketStartMs } from '../../../jobs/core/history/recorder.ts'
+import { parseProcessName } from '../../../jobs/core/worker/lease-format.ts'
 import { readAnnouncedWorkers } from '../../../jobs/core/worker/presence.ts'
 import type { JobAdmin } from '../../../ports/jobs/job-admin.ts'
 import { type HistoryBucket, minuteMs, quarterHourMs } from '../../../ports/jobs/job-history.ts'

@@ -1,7 +1,7 @@
 /**
  * Who holds or held a job, and whether its lease has expired. The store keeps such a job `running` until a worker takes it over.
  */
-import { parseProcessName } from '../../../jobs/core/worker/lease-names.ts'
+import { parseProcessName } from '../../../jobs/core/worker/lease-format.ts'
 import type { StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { WorkDetail, WorkEntry } from '../contract.ts'
 

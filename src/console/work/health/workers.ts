@@ -1,7 +1,7 @@
 /**
  * The workers of jobs and workflows: those that announce themselves, and those that only hold leases.
  */
-import { parseProcessName, parseWorkerId } from '../../../jobs/core/worker/lease-names.ts'
+import { parseProcessName, parseWorkerId } from '../../../jobs/core/worker/lease-format.ts'
 import { type ListedWorker, readAnnouncedWorkers } from '../../../jobs/core/worker/presence.ts'
 import type { JobLease } from '../../../ports/jobs/job-admin.ts'
 import type { JobName } from '../../../ports/jobs/job-store.ts'

@@ -2,7 +2,7 @@
  * One job with its attempts and its log.
  */
 import { readJournal } from '../../../jobs/core/job-client.ts'
-import { decodeAttempt } from '../../../jobs/core/worker/attempt-count.ts'
+import { decodeAttempt } from '../../../jobs/core/worker/lease-format.ts'
 import { type JobEntry, summarizeJournal } from '../../../jobs/job/journal.ts'
 import type { JournalEntry, StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { WorkAttempt, WorkDetail } from '../contract.ts'

@@ -2,7 +2,9 @@
  * Begins an ended job or run again under a new id, with its input or an edited one. The new id follows from the old one,
  * so a repeated request begins nothing more.
  */
+
 import type { JobClient } from '../../../jobs/core/internal-types.ts'
+import { prepareJob } from '../../../jobs/core/producer.ts'
 import { encodeValue, parseMeta, versionOf } from '../../../jobs/core/values.ts'
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -42,7 +44,7 @@ export async function runAgain(
     ...(timeoutMs && kind === 'job' && { timeoutMs }),
   }
   const extras = { version: versionOf(stored), timeoutMs }
-  const again = core.prepare(input, options, extras)
+  const again = prepareJob(core, input, options, extras)
   if (target.input !== undefined)
     await checkInput(await definition(), extras.version, core.values.decodeInput(again))
   return (await core.add(again)).isNew

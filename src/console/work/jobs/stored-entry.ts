@@ -4,7 +4,7 @@
 import { errorMessage, formatErrorText } from '../../../errors/describe-error.ts'
 import type { JobError } from '../../../jobs/core/types.ts'
 import { type JobValues, parseMeta, versionOf } from '../../../jobs/core/values.ts'
-import { decodeAttempt } from '../../../jobs/core/worker/attempt-count.ts'
+import { decodeAttempt } from '../../../jobs/core/worker/lease-format.ts'
 import type { JobEntry } from '../../../jobs/job/journal.ts'
 import type { Entry } from '../../../jobs/workflow/replay/entries.ts'
 import type { JobKind, JobStore } from '../../../ports/jobs/job-store.ts'

@@ -3,7 +3,7 @@
  * follows from the row of the run, and for a child from the child's row.
  */
 import { parseMeta, versionOf } from '../../../jobs/core/values.ts'
-import { decodeAttempt } from '../../../jobs/core/worker/attempt-count.ts'
+import { decodeAttempt } from '../../../jobs/core/worker/lease-format.ts'
 import { readAnnouncedWorkers } from '../../../jobs/core/worker/presence.ts'
 import { toCallView } from '../../../jobs/workflow/client/view.ts'
 import type { CallRecord } from '../../../jobs/workflow/replay/call-record.ts'

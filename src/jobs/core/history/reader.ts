@@ -1,6 +1,8 @@
 /**
  * Reads the stored history as evenly spaced points, oldest first. The last point is the interval that is not over yet.
  */
+
+import { requireOneOf, requireOptions } from '../../../ports/arguments.ts'
 import type { JobAdmin } from '../../../ports/jobs/job-admin.ts'
 import {
   type BucketWidthMs,
@@ -8,8 +10,11 @@ import {
   minuteMs,
   quarterHourMs,
 } from '../../../ports/jobs/job-history.ts'
-import { addCounts, bucketStartMs, emptyCounts } from './counts.ts'
-import type { HistoryPeriod, HistoryPoint } from './types.ts'
+import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
+import type { JobClient } from '../internal-types.ts'
+import { requireAdmin } from '../options.ts'
+import { addCounts, bucketStartMs, emptyCounts } from './recorder.ts'
+import type { HistoryOptions, HistoryPeriod, HistoryPoint } from './types.ts'
 
 interface Spacing {
   readonly widthMs: BucketWidthMs
@@ -75,4 +80,24 @@ function toPoints(
     waitMeanMs: counts.started === 0 ? 0 : Math.round(waitSumMs / counts.started),
     waitMaxMs,
   }))
+}
+
+const names = optionNames<HistoryOptions>({ period: true })
+
+/**
+ * `history()` of a job or workflow.
+ */
+export async function queryHistory(
+  core: JobClient,
+  options: HistoryOptions = {},
+): Promise<HistoryPoint[]> {
+  const { node, name } = core.options
+  const subject = `history() of ${core.subject}`
+  requireOptions(`options of ${subject}`, options)
+  checkOptionNames(node, subject, options, names)
+  const { period = 'hour' } = options
+  requireOneOf(`period of ${subject}`, period, historyPeriods)
+  const admin = requireAdmin(await core.open(), subject)
+  await core.internals.recorder.flush()
+  return readHistory(admin, name, period, node.runtime.clock.wallMs())
 }

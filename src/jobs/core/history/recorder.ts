@@ -5,13 +5,18 @@
  */
 import { errorFields } from '../../../errors/describe-error.ts'
 import { outcomeOf } from '../../../errors.ts'
-import { bucketWidthsMs, type HistoryBucket, minuteMs } from '../../../ports/jobs/job-history.ts'
+import {
+  bucketWidthsMs,
+  type HistoryBucket,
+  type HistoryCounts,
+  minuteMs,
+  summedCounts,
+} from '../../../ports/jobs/job-history.ts'
 import type { EndStatus, StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
-import { addCounts, bucketStartMs, type Counts, emptyCounts } from './counts.ts'
 
 export interface HistoryRecorder {
   countStart(name: string, job: StoredJob): void
@@ -143,3 +148,23 @@ function toBuckets(minutes: CountsByMinute): HistoryBucket[] {
     )
   })
 }
+
+export type Counts = { -readonly [Count in keyof HistoryCounts]: number }
+
+export const emptyCounts = (): Counts => ({
+  started: 0,
+  completed: 0,
+  failed: 0,
+  cancelled: 0,
+  failedAttempts: 0,
+  waitSumMs: 0,
+  waitMaxMs: 0,
+})
+
+export function addCounts(total: Counts, added: HistoryCounts): void {
+  for (const count of summedCounts) total[count] += added[count]
+  total.waitMaxMs = Math.max(total.waitMaxMs, added.waitMaxMs)
+}
+
+export const bucketStartMs = (timeMs: number, widthMs: number): number =>
+  Math.floor(timeMs / widthMs) * widthMs

@@ -17,7 +17,7 @@ import { abortedWaitError } from '../../../runtime/lifecycle/until-aborted.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { JobClient } from '../internal-types.ts'
 import type { JobEnd, JobUpdate } from '../types.ts'
-import { decodeAttempt } from '../worker/attempt-count.ts'
+import { decodeAttempt } from '../worker/lease-format.ts'
 import type { JobSnapshot, StatusListener, StatusPoller } from './status-poller.ts'
 
 export interface WaitContext

@@ -13,7 +13,7 @@ import type { JobClient } from '../internal-types.ts'
 import { listMerged, toListedJob } from '../listing.ts'
 import { requireAdmin } from '../options.ts'
 import type { JobChange, WatchAllOptions } from '../types.ts'
-import { decodeAttempt } from '../worker/attempt-count.ts'
+import { decodeAttempt } from '../worker/lease-format.ts'
 import { EndedJobReader, parseCursor } from './ended-job-reader.ts'
 
 type Change = JobChange<unknown, unknown>

@@ -16,8 +16,12 @@ import { resolveRetainMs } from '../options.ts'
 import { requestLengthMax } from '../store/isolated-batch.ts'
 import { writeLength } from '../store/store-client.ts'
 import { type JobMeta, parseMeta, type StoredEnd } from '../values.ts'
-import { decodeTakenAttempt, encodeAttempt, readJobAttemptsMax } from './attempt-count.ts'
-import { formatReceipt } from './lease-names.ts'
+import {
+  decodeTakenAttempt,
+  encodeAttempt,
+  formatReceipt,
+  readJobAttemptsMax,
+} from './lease-format.ts'
 
 interface PendingWrite {
   readonly write: ClaimWrite & Pick<JobWrite, 'move'>

@@ -9,7 +9,7 @@ import { currentKeyId } from '../../../primitives/encryption/keyring.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import type { AnnouncedDefinition, JobClient, SkippedJob } from '../internal-types.ts'
 import type { LiveWorker } from '../types.ts'
-import { parseWorkerId } from './lease-names.ts'
+import { parseWorkerId } from './lease-format.ts'
 
 /** Stored format. */
 export interface AnnouncedWorker {

@@ -20,7 +20,7 @@ import { getStoreClient } from '../store/store-client.ts'
 import { getDispatcher } from './dispatcher.ts'
 import { JobExecutor, type OutgoingWrites } from './executor.ts'
 import { createFetchPlanner, type FetchRequest, retryMaxMs } from './fetch-planner.ts'
-import { hasLostLease, newWorkerId } from './lease-names.ts'
+import { hasLostLease, newWorkerId } from './lease-format.ts'
 import { recoverLostTake } from './lost-take.ts'
 import { getPresence, type Presence } from './presence.ts'
 

@@ -3,11 +3,13 @@
  * run is added with the maximum delay and promoted once the copy is complete. A repeated call with the same id resumes the
  * copy.
  */
+
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, KeyReusedError, OutcomeUnknownError } from '../../../errors.ts'
 import type { JournalEntry, StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { JobClient } from '../../core/internal-types.ts'
 import { durationMaxMs } from '../../core/options.ts'
+import { prepareJob } from '../../core/producer.ts'
 import { parseMeta, versionOf } from '../../core/values.ts'
 import type { Entry } from '../replay/entries.ts'
 import type { ForkOptions } from '../types.ts'
@@ -41,7 +43,8 @@ export async function forkRun(core: JobClient, id: string, options: ForkOptions)
   const forkOf = `${id}@${origin.createdAtMs}:${cut}`
   const { group, priority } = origin
   const tags = tagsAt(history, cut) ?? origin.tags
-  const job = core.prepare(
+  const job = prepareJob(
+    core,
     core.values.decodeInput(origin),
     {
       priority,
