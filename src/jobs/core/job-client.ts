@@ -88,7 +88,7 @@ export function createJobClient(options: JobClientOptions): JobClient {
     const isQueued = result.state === 'waiting' || change.move?.to === 'reschedule'
     localNotifications.notify(isQueued ? 'ready' : 'interrupted')
     if (change.move?.to === 'end') {
-      retention.trimSoon(change.move.status)
+      retention.trimSoon?.(change.move.status)
       recorder.count(name, change.move.status)
     }
     waiters.pollSoon()

@@ -120,9 +120,9 @@ export function createProducer(
   ].map((method) => `${method}() of ${subject}`) as [string, string, string, string]
 
   const methods: Beginning<unknown, unknown, JobBeginOptions> = {
-    async begin(input, options = {}) {
-      checkNames(beginSubject, options, beginOptionNames)
-      const job = prepare(input, options)
+    async begin(input, options) {
+      if (options !== undefined) checkNames(beginSubject, options, beginOptionNames)
+      const job = prepare(input, options ?? {})
       return core.add(job instanceof Promise ? await job : job)
     },
     async beginAll(jobs) {

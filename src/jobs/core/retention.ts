@@ -13,10 +13,10 @@ import type { SharedOptions } from './types.ts'
 
 export interface Retention {
   /**
-   * Deletes the oldest jobs of this status soon, if there are too many.
+   * Deletes the oldest jobs of this status soon, if there are too many. Absent if their number is not limited.
    * @param keptForMs the job that has just ended must stay this long.
    */
-  trimSoon(status: EndStatus, keptForMs?: number): void
+  trimSoon?(status: EndStatus, keptForMs?: number): void
   /** Until the returned function is called, an expired job can be read with `includesExpired`. */
   keepExpired(store: JobStore): () => void
   close(): Promise<void>
@@ -122,16 +122,18 @@ export function createRetention(
     )
   }
 
+  function trimSoon(status: EndStatus, keptForMs = 0): void {
+    const limit = limitOf(status)
+    if (limit === undefined) return
+    endedShare += 1 / limit
+    if (keptForMs > 0 || protectedUntilMs.length > 0)
+      protectedUntilMs.push(clock.monotonicMs() + keptForMs)
+    untrimmed.add(status)
+    scheduleTrim()
+  }
+
   return {
-    trimSoon(status, keptForMs = 0) {
-      const limit = limitOf(status)
-      if (limit === undefined) return
-      endedShare += 1 / limit
-      if (keptForMs > 0 || protectedUntilMs.length > 0)
-        protectedUntilMs.push(clock.monotonicMs() + keptForMs)
-      untrimmed.add(status)
-      scheduleTrim()
-    },
+    ...((retainedMax ?? retainedFailedMax) !== undefined && { trimSoon }),
     keepExpired(store) {
       readers += 1
       if (renewTimer === undefined) renew(store)

@@ -48,23 +48,27 @@ export async function runAttempt(config: ConsumerConfig, claim: Claim): Promise<
   if (job.attempt === 1)
     observer.measure('jobWaitedMs', Math.max(0, startedAtMs - context.dueAtMs), { name })
 
+  const notifyProbe = (phase: string): void =>
+    runtime.probe.note('jobAttempt', { job: name, id: job.id, attempt: job.attempt, phase })
   // Each event gets a copy of the input, because a listener or the handler may change its own.
   const event = () => toAttemptEvent(config, claim, readInput(config, claim))
-  const stop = new StopListener(core, claim, context, (error) =>
-    events.emit('leaseLost', () => ({ ...event(), error })),
-  )
+  let stop: StopListener | undefined
+  const onClaimChange = (): void => {
+    stop ??= new StopListener(core, claim, context, (error) =>
+      events.emit('leaseLost', () => ({ ...event(), error })),
+    )
+    stop.onChange()
+  }
+  claim.onChange(onClaimChange)
+  // The claim may have changed between the take and this attempt.
+  if (claim.stopReason !== undefined || claim.journalLength > job.entries) onClaimChange()
   if ('input' in decoded) events.emit('started', event)
-  runtime.probe.note('jobAttempt', {
-    job: name,
-    id: job.id,
-    attempt: job.attempt,
-    phase: 'started',
-  })
+  notifyProbe('started')
   const outcome =
     'error' in decoded ? decoded : await runHandler(config, claim, context, decoded.input)
-  runtime.probe.note('jobAttempt', { job: name, id: job.id, attempt: job.attempt, phase: 'ran' })
+  notifyProbe('ran')
   AttemptContext.end(context)
-  if (stop.isRequested) await claim.end(core.values.encodeEnd(job.id, { status: 'cancelled' }))
+  if (stop?.isRequested) await claim.end(core.values.encodeEnd(job.id, { status: 'cancelled' }))
   else if ('laterMs' in outcome)
     await claim.release(outcome.laterMs, { attempt: job.attempt - 1 }, true)
   // The release leaves no journal entry, so the next worker counts a crash.
@@ -87,7 +91,7 @@ export async function runAttempt(config: ConsumerConfig, claim: Claim): Promise<
       )
     }
   }
-  runtime.probe.note('jobAttempt', { job: name, id: job.id, attempt: job.attempt, phase: 'stored' })
+  notifyProbe('stored')
 }
 
 /** A handler that obeys its signal after a lost lease must cost no more than one whose process was killed. */
@@ -116,7 +120,8 @@ function callHandler(
   context: AttemptContext,
   input: unknown,
 ): Promise<HandlerOutcome> {
-  const { core, definition } = config
+  const { core } = config
+  const { schema, resultSchema } = config.definition
   const { node, name } = core.options
   const { id, attempt, group } = context
   let final: Outcome | undefined
@@ -125,18 +130,16 @@ function callHandler(
     try {
       // `final` applies only to `invalid` errors, because an asynchronous schema can also fail transiently.
       final = 'invalid'
-      const parsed = parseMaybeAsync(definition.schema, input, `input of ${core.subject}`)
+      const parsed = schema ? parseMaybeAsync(schema, input, `input of ${core.subject}`) : input
       const payload = parsed instanceof Promise ? await parsed : parsed
       final = undefined
       const returned = await handler(payload, context)
       if (isRefusal(returned) || getRunLaterMs(returned) !== undefined) throw returned
       // An invalid result is not retried: the work is done, and would return the same kind of result again.
       final = 'unknown'
-      const validated = parseMaybeAsync(
-        definition.resultSchema,
-        returned,
-        `result of ${core.subject}`,
-      )
+      const validated = resultSchema
+        ? parseMaybeAsync(resultSchema, returned, `result of ${core.subject}`)
+        : returned
       const result = validated instanceof Promise ? await validated : validated
       return { end: core.values.encodeEnd(id, { status: 'completed', result }), result }
     } catch (error) {

@@ -23,7 +23,7 @@ export async function requestStop(core: JobClient, job: StoredJob): Promise<void
   await core.write({ id, from: ['running'], entries })
 }
 
-/** Aborts the handler's signal when its claim is stopped or its job is asked to stop. */
+/** Aborts the handler's signal when its claim is stopped or its job is asked to stop. Most attempts never need one. */
 export class StopListener {
   /** The job must end as `cancelled`. */
   isRequested = false
@@ -45,11 +45,9 @@ export class StopListener {
     this.#core = core
     this.#claim = claim
     this.#context = context
-    claim.onChange(() => this.#onChange())
-    this.#onChange()
   }
 
-  #onChange(): void {
+  onChange(): void {
     const { stopReason } = this.#claim
     if (stopReason !== undefined) AttemptContext.end(this.#context, stopReason)
     else if (this.#countForeignEntries() > this.#checkedCount) this.#readJournal()
@@ -86,7 +84,7 @@ export class StopListener {
       this.#isReading = false
       this.#checkedCount = Math.max(this.#checkedCount, foreignCount)
       if (this.#claim.hasLeaseEnded) return
-      if (!entries.some(({ key }) => key === stopKey(job))) return this.#onChange()
+      if (!entries.some(({ key }) => key === stopKey(job))) return this.onChange()
       this.isRequested = true
       const message = `"${job.id}" of ${this.#core.subject} was replaced by the next job of its schedule`
       AttemptContext.end(this.#context, new CancelledError(message, { details: { id: job.id } }))

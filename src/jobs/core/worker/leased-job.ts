@@ -271,7 +271,7 @@ export class LeasedJob implements Claim {
     if (move === undefined) return
     if (move.to === 'end') {
       options.node.observer.count(`${options.kind}sEnded`, { name: options.name, status })
-      internals.retention.trimSoon(move.status, this.#retainMinMs)
+      internals.retention.trimSoon?.(move.status, this.#retainMinMs)
       internals.recorder.count(options.name, move.status)
       if (move.status === 'failed') markFailure(options, id, move.inMs)
     }

@@ -111,7 +111,7 @@ export function createWorker(core: JobClient, options: WorkerOptions): Part & Jo
         node.observer.count(`${kind}sEnded`, { name, status: 'failed' }, 0)
         node.observer.count('jobLeasesExpired', { name }, 0)
         // `retainedMax` may have been lowered.
-        for (const status of endStatuses) core.internals.retention.trimSoon(status)
+        for (const status of endStatuses) core.internals.retention.trimSoon?.(status)
         presence = store.admin && getPresence(node, store.admin)
         if (presence) await settledWithin(timers, announceMs, presence.set(worker))
       })
