@@ -52,11 +52,13 @@ interface Route {
 
 export const isSynchronous = (tx: Transaction): boolean => statementRunner(tx).sync
 
-export function createTransactionalProducer(core: JobClient): TransactionalProducer {
-  const { node, name } = core.options
-  const wakes = commitWakes(node.runtime.timers, () => core.internals.storeIfOpen()?.notify?.(name))
+export function createTransactionalProducer(client: JobClient): TransactionalProducer {
+  const { node, name } = client.options
+  const wakes = commitWakes(node.runtime.timers, () =>
+    client.internals.storeIfOpen()?.notify?.(name),
+  )
   const route = openOnce(async (): Promise<Route> => {
-    const store = await core.open()
+    const store = await client.open()
     const outboxDatabase = await findOutboxDatabase(node, store)
     if (outboxDatabase !== undefined) await ensureSchema(node, outboxDatabase, outboxSchema)
     return { store, outboxDatabase }
@@ -83,8 +85,8 @@ export function createTransactionalProducer(core: JobClient): TransactionalProdu
       const added = join(
         tx,
         function* (): TransactionPart<BegunInTransaction> {
-          const begun = core.handleAddResult(job, yield* addIn(name, job, waitFor))
-          core.expectCommit(begun.id)
+          const begun = client.handleAddResult(job, yield* addIn(name, job, waitFor))
+          client.expectCommit(begun.id)
           wakes.onWrite()
           return begun
         },
@@ -94,11 +96,11 @@ export function createTransactionalProducer(core: JobClient): TransactionalProdu
     }
     if (outboxDatabase?.dialect !== dialect) {
       throw new CapabilityMissingError(
-        `beginIn() of ${core.subject} got a ${dialect} transaction, but the node has no such database; name it, as in holdfast({ database: postgres(pool) })`,
+        `beginIn() of ${client.subject} got a ${dialect} transaction, but the node has no such database; name it, as in holdfast({ database: postgres(pool) })`,
       )
     }
-    const [id, sent] = sendThroughOutbox(core, tx, job, hasCustomId)
-    core.expectCommit(id)
+    const [id, sent] = sendThroughOutbox(client, tx, job, hasCustomId)
+    client.expectCommit(id)
     const mayJoin = hasCustomId || (job.debounce ?? job.unique) !== undefined
     const begun = { id, isNew: mayJoin ? undefined : true }
     return sync ? begun : Promise.resolve(sent).then(() => begun)
@@ -119,7 +121,7 @@ export function createTransactionalProducer(core: JobClient): TransactionalProdu
       if (!isSynchronous(tx))
         return Promise.all([job, route()]).then((both) => write(tx, ...both, hasCustomId)) as never
       throw new ConfigurationError(
-        `beginIn() of ${core.subject} cannot open its store within a synchronous transaction; await node.start() first`,
+        `beginIn() of ${client.subject} cannot open its store within a synchronous transaction; await node.start() first`,
       )
     },
   }
@@ -131,12 +133,12 @@ const hashKey = new Uint8Array(32)
 
 /** @returns the id for the caller, and the outbox's promise if the transaction is asynchronous. */
 function sendThroughOutbox(
-  core: JobClient,
+  client: JobClient,
   tx: Transaction,
   job: NewJob,
   hasCustomId: boolean,
 ): readonly [string, unknown] {
-  const { node, name, kind } = core.options
+  const { node, name, kind } = client.options
   const { clock, cryptography } = node.runtime
   const message: RelayedJob = { name, kind, job, atMs: Math.round(clock.wallMs()) }
   const destination =
@@ -146,7 +148,9 @@ function sendThroughOutbox(
   const delivery = newAliasId(node)
   const id = hasCustomId ? job.id : delivery
   // The ciphertext of a unique job is bound to its id.
-  const input = job.unique ? core.values.encodeInput(id, core.values.decodeInput(job)) : job.input
+  const input = job.unique
+    ? client.values.encodeInput(id, client.values.decodeInput(job))
+    : job.input
   // The outbox relays messages with the same key in order, even after a failure, so the right input wins.
   const key = cryptography.hmac(hashKey, `${name}\0${deduplication.key}`)
   const aliased: RelayedJob = { ...message, job: { ...job, id, input }, delivery }

@@ -33,16 +33,16 @@ const passesMax = 10
  * @returns the number of jobs changed.
  */
 export async function applyToAll(
-  core: JobClient,
+  client: JobClient,
   filter: Filter | undefined = {},
   command: BulkCommand,
 ): Promise<number> {
-  const { node, name, kind } = core.options
-  const subject = `${command.method}() of ${core.subject}`
+  const { node, name, kind } = client.options
+  const subject = `${command.method}() of ${client.subject}`
   // Strict, because a misspelled condition would select every job.
   toPageRequests({ observer: node.observer, strict: true }, subject, statusesByKind[kind], filter)
-  const status = selectStatuses(core, subject, command, filter)
-  const store = await core.open()
+  const status = selectStatuses(client, subject, command, filter)
+  const store = await client.open()
   const { limit = Number.MAX_SAFE_INTEGER, signal, fromMs = 0 } = filter
   let count = 0
 
@@ -107,7 +107,7 @@ export async function applyToAll(
 }
 
 function selectStatuses(
-  core: JobClient,
+  client: JobClient,
   subject: string,
   { statuses, defaultStatuses = statuses }: BulkCommand,
   filter: Filter,
@@ -122,7 +122,7 @@ function selectStatuses(
   const requested = [filter.status ?? defaultStatuses].flat()
   const applicable = requested.filter((status) => statuses.includes(status))
   if (applicable.length === 0 && requested.length > 0) {
-    reportMisuse(core.options.node, {
+    reportMisuse(client.options.node, {
       event: 'optionUnknown',
       key: `${subject} status`,
       message: `${subject} changes nothing with the status ${requested.join(', ')}; it applies to ${statuses.join(', ')}`,
@@ -132,11 +132,11 @@ function selectStatuses(
   return applicable
 }
 
-export const discardCommand = (core: JobClient): BulkCommand => ({
+export const discardCommand = (client: JobClient): BulkCommand => ({
   method: 'discardAll',
   statuses: endStatuses,
   async apply(job, from) {
-    if (job.state === 'reporting') await core.internals.notifyParent(job)
-    return (await core.write({ id: job.id, from, move: { to: 'delete' } })).outcome === 'applied'
+    if (job.state === 'reporting') await client.internals.notifyParent(job)
+    return (await client.write({ id: job.id, from, move: { to: 'delete' } })).outcome === 'applied'
   },
 })

@@ -53,7 +53,7 @@ export interface JobClient {
   /** Opens the port and declares the name. */
   open(): Promise<JobStore>
   readonly internals: {
-    readonly waiters: StatusPoller
+    readonly poller: StatusPoller
     /** Notifications of changes made in this process. They reach its workers sooner than the store's do. */
     readonly localNotifications: Subscribers<'ready' | 'interrupted'>
     readonly notifyParent: ParentNotifier
@@ -232,7 +232,7 @@ export interface WorkerOptions {
 
 /** A job or workflow definition, as `flow.run` and `schedules` use it. Look it up with `getTarget`. */
 export interface Target {
-  readonly core: JobClient
+  readonly client: JobClient
   /** Validates the input, and prepares it as `begin` does. */
   prepare(input: unknown, options: JobBeginOptions, extras?: BeginExtras): NewJob | Promise<NewJob>
   /** As the public `cancel`. */

@@ -55,7 +55,7 @@ export function createJobClient(options: JobClientOptions): JobClient {
   const open = (): Promise<JobStore> =>
     closed.signal.aborted ? Promise.reject(closed.signal.reason) : openStore()
   const nameClient = createNameClient(node, openStore, name)
-  const waiters = createStatusPoller(node, name, subject, closed.signal)
+  const poller = createStatusPoller(node, name, subject, closed.signal)
   const localNotifications = subscribers<'ready' | 'interrupted'>()
   const notifyParent = createParentNotifier(node, name, openStore, {
     values,
@@ -91,17 +91,17 @@ export function createJobClient(options: JobClientOptions): JobClient {
       retention.trimSoon?.(change.move.status)
       recorder.count(name, change.move.status)
     }
-    waiters.pollSoon()
+    poller.pollSoon()
     return result
   }
 
-  const core: JobClient = {
+  const client: JobClient = {
     options,
     subject,
     values,
     open,
     internals: {
-      waiters,
+      poller,
       localNotifications,
       notifyParent,
       retention,
@@ -160,7 +160,7 @@ export function createJobClient(options: JobClientOptions): JobClient {
       }
     },
     stats: async () => readStats(await open(), name, kind),
-    history: (query) => queryHistory(core, query),
+    history: (query) => queryHistory(client, query),
     workers: async () =>
       listLiveWorkers(node, requireAdmin(await open(), `workers() of ${subject}`), name),
     async pause(isPaused) {
@@ -182,8 +182,8 @@ export function createJobClient(options: JobClientOptions): JobClient {
     pendingCommits.forMs
   const hasZeroRetention = options.retainMs === 0 || options.retainFailedMs === 0
   const waitContext: WaitContext = {
-    ...core,
-    waiters,
+    ...client,
+    poller,
     timers: runtime.timers,
     closed: closed.signal,
     isExpected,
@@ -196,9 +196,9 @@ export function createJobClient(options: JobClientOptions): JobClient {
       const ageMs = runtime.clock.monotonicMs() - (expectedSince.get(id) as number)
       return job.changedAtMs >= Math.floor(runtime.clock.wallMs() - ageMs) ? job : undefined
     },
-    resolveAlias: (id) => resolveAlias(core, id),
+    resolveAlias: (id) => resolveAlias(client, id),
   }
-  return core
+  return client
 }
 
 /** Declares the name, and publishes its counts as metrics until `closed` aborts. */

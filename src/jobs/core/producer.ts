@@ -85,12 +85,12 @@ function optionNamesFor(
 }
 
 export function createProducer(
-  core: JobClient,
+  client: JobClient,
   { schema, version, timeoutMs }: ProducerOptions,
 ): Producer {
-  const { subject, values } = core
-  const { node, kind } = core.options
-  const transactional = createTransactionalProducer(core)
+  const { subject, values } = client
+  const { node, kind } = client.options
+  const transactional = createTransactionalProducer(client)
   const beginOptionNames = optionNamesFor(kind)
   const runOptionNames = optionNamesFor(kind, { signal: true })
   const beginAllNames = optionNamesFor(kind, { input: true }, { data: 'input', payload: 'input' })
@@ -101,7 +101,7 @@ export function createProducer(
     options: BeginOptions,
     extras = {},
   ): readonly [NewJob, unknown] {
-    const job = prepareJob(core, input, options, { version, timeoutMs, ...extras })
+    const job = prepareJob(client, input, options, { version, timeoutMs, ...extras })
     return [job, schema && parseMaybeAsync(schema, values.decodeInput(job), `input of ${subject}`)]
   }
   const prepare: Target['prepare'] = (input, options, extras) => {
@@ -123,7 +123,7 @@ export function createProducer(
     async begin(input, options) {
       if (options !== undefined) checkNames(beginSubject, options, beginOptionNames)
       const job = prepare(input, options ?? {})
-      return core.add(job instanceof Promise ? await job : job)
+      return client.add(job instanceof Promise ? await job : job)
     },
     async beginAll(jobs) {
       if (Array.isArray(jobs) && jobs.length === 0) return []
@@ -136,7 +136,7 @@ export function createProducer(
         return job
       })
       const isReady = prepared.every((job) => !(job instanceof Promise))
-      return addAll(core, isReady ? (prepared as NewJob[]) : await Promise.all(prepared))
+      return addAll(client, isReady ? (prepared as NewJob[]) : await Promise.all(prepared))
     },
     beginIn(tx, input, options = {}) {
       const write = (): Joined<typeof tx, BegunInTransaction> => {
@@ -153,14 +153,14 @@ export function createProducer(
     async run(input, options = {}) {
       checkNames(runSubject, options, runOptionNames)
       const job = prepare(input, options)
-      return core.run(job instanceof Promise ? await job : job, options)
+      return client.run(job instanceof Promise ? await job : job, options)
     },
   }
   return { methods, prepare, start: transactional.start }
 }
 
-async function addAll(core: JobClient, jobs: readonly NewJob[]): Promise<readonly Begun[]> {
-  const results = await Promise.allSettled(jobs.map(core.add))
+async function addAll(client: JobClient, jobs: readonly NewJob[]): Promise<readonly Begun[]> {
+  const results = await Promise.allSettled(jobs.map(client.add))
   const failed = results.flatMap((result, index) =>
     result.status === 'rejected' ? [{ index, error: result.reason }] : [],
   )
@@ -174,7 +174,7 @@ async function addAll(core: JobClient, jobs: readonly NewJob[]): Promise<readonl
     ids: failed.map(({ index }) => jobs[index]?.id),
   }
   throw new OutcomeUnknownError(
-    `${failed.length} of ${jobs.length} of ${core.subject} may not be stored, and details.indexes lists them: ${errorMessage(first.error)}`,
+    `${failed.length} of ${jobs.length} of ${client.subject} may not be stored, and details.indexes lists them: ${errorMessage(first.error)}`,
     { cause: first.error, details },
   )
 }
@@ -184,15 +184,15 @@ async function addAll(core: JobClient, jobs: readonly NewJob[]): Promise<readonl
  * @throws {InvalidArgumentError} an option is out of range, or the input cannot be stored.
  */
 export function prepareJob(
-  core: JobClient,
+  client: JobClient,
   input: unknown,
   options: JobBeginOptions,
   extras: BeginExtras = {},
 ): NewJob {
-  const { node, name, kind } = core.options
+  const { node, name, kind } = client.options
   const isRun = kind === 'workflow'
-  checkBeginOptions(node, core.subject, options)
-  if (!isRun) checkAttemptOptions(node, core.subject, options)
+  checkBeginOptions(node, client.subject, options)
+  if (!isRun) checkAttemptOptions(node, client.subject, options)
   const { id = node.runtime.random.id('job'), group = '', priority = 0 } = options
   const { dueAtMs, debounce, unique } = options
   const { version = 1, parent, forkOf } = extras
@@ -203,7 +203,7 @@ export function prepareJob(
     dueAtMs === undefined
       ? (debounce?.delayMs ?? options.delayMs ?? 0)
       : Math.max(0, dueAtMs - nowMs())
-  const encodedInput = core.values.encodeInput(debounce === undefined ? id : undefined, input)
+  const encodedInput = client.values.encodeInput(debounce === undefined ? id : undefined, input)
   const trace = creationContext(node.observer, name, id)
   const hasAttemptOptions = (attemptsMax ?? backoff ?? timeoutMs) !== undefined
   const meta = JSON.stringify({
@@ -219,8 +219,8 @@ export function prepareJob(
     forkOf,
     parent,
     isDebounced: debounce && true,
-    retainMs: retainMsToStore(core.options),
-    retainFailedMs: isRun ? core.options.retainFailedMs : undefined,
+    retainMs: retainMsToStore(client.options),
+    retainFailedMs: isRun ? client.options.retainFailedMs : undefined,
   } satisfies Record<Exclude<keyof JobMeta, 'delivery'>, unknown>)
   return {
     id,
@@ -235,7 +235,7 @@ export function prepareJob(
       key: debounce.key,
       delayMaxMs: debounce.delayMaxMs ?? durationMaxMs,
     },
-    unique: unique && { key: toStoredKey(core, unique.key), until: unique.until ?? 'ended' },
+    unique: unique && { key: toStoredKey(client, unique.key), until: unique.until ?? 'ended' },
     entry: extras.entry?.(id),
     tags: copyTags(options.tags),
   }

@@ -35,16 +35,16 @@ type HandlerOutcome =
 const skipDelayMs = { min: 1_000, max: 60_000, share: 0.5 } as const
 
 export async function runAttempt(config: ConsumerConfig, claim: Claim): Promise<void> {
-  const { core, events } = config
-  const { node, name } = core.options
+  const { client, events } = config
+  const { node, name } = client.options
   const { runtime, observer } = node
   const { job, attemptsMax = config.attemptsMax } = claim
   const startedAtMs = Math.round(runtime.clock.wallMs())
   const decoded = readInput(config, claim)
-  if ('skipReason' in decoded) return skipJob(core, claim, decoded)
+  if ('skipReason' in decoded) return skipJob(client, claim, decoded)
   if (job.attempt > attemptsMax) return failExhaustedJob(config, claim)
-  const context = new AttemptContext(core, claim, attemptsMax)
-  core.internals.recorder.countStart(name, job)
+  const context = new AttemptContext(client, claim, attemptsMax)
+  client.internals.recorder.countStart(name, job)
   if (job.attempt === 1)
     observer.measure('jobWaitedMs', Math.max(0, startedAtMs - context.dueAtMs), { name })
 
@@ -54,7 +54,7 @@ export async function runAttempt(config: ConsumerConfig, claim: Claim): Promise<
   const event = () => toAttemptEvent(config, claim, readInput(config, claim))
   let stop: StopListener | undefined
   const onClaimChange = (): void => {
-    stop ??= new StopListener(core, claim, context, (error) =>
+    stop ??= new StopListener(client, claim, context, (error) =>
       events.emit('leaseLost', () => ({ ...event(), error })),
     )
     stop.onChange()
@@ -68,7 +68,7 @@ export async function runAttempt(config: ConsumerConfig, claim: Claim): Promise<
     'error' in decoded ? decoded : await runHandler(config, claim, context, decoded.input)
   notifyProbe('ran')
   AttemptContext.end(context)
-  if (stop?.isRequested) await claim.end(core.values.encodeEnd(job.id, { status: 'cancelled' }))
+  if (stop?.isRequested) await claim.end(client.values.encodeEnd(job.id, { status: 'cancelled' }))
   else if ('laterMs' in outcome)
     await claim.release(outcome.laterMs, { attempt: job.attempt - 1 }, true)
   // The release leaves no journal entry, so the next worker counts a crash.
@@ -120,9 +120,9 @@ function callHandler(
   context: AttemptContext,
   input: unknown,
 ): Promise<HandlerOutcome> {
-  const { core } = config
+  const { client } = config
   const { schema, resultSchema } = config.definition
-  const { node, name } = core.options
+  const { node, name } = client.options
   const { id, attempt, group } = context
   let final: Outcome | undefined
 
@@ -130,7 +130,7 @@ function callHandler(
     try {
       // `final` applies only to `invalid` errors, because an asynchronous schema can also fail transiently.
       final = 'invalid'
-      const parsed = schema ? parseMaybeAsync(schema, input, `input of ${core.subject}`) : input
+      const parsed = schema ? parseMaybeAsync(schema, input, `input of ${client.subject}`) : input
       const payload = parsed instanceof Promise ? await parsed : parsed
       final = undefined
       const returned = await handler(payload, context)
@@ -138,10 +138,10 @@ function callHandler(
       // An invalid result is not retried: the work is done, and would return the same kind of result again.
       final = 'unknown'
       const validated = resultSchema
-        ? parseMaybeAsync(resultSchema, returned, `result of ${core.subject}`)
+        ? parseMaybeAsync(resultSchema, returned, `result of ${client.subject}`)
         : returned
       const result = validated instanceof Promise ? await validated : validated
-      return { end: core.values.encodeEnd(id, { status: 'completed', result }), result }
+      return { end: client.values.encodeEnd(id, { status: 'completed', result }), result }
     } catch (error) {
       const laterMs = getRunLaterMs(error)
       if (laterMs === undefined) throw error
@@ -159,7 +159,7 @@ function callHandler(
 }
 
 function withTimeout(
-  { core, timeouts }: ConsumerConfig,
+  { client, timeouts }: ConsumerConfig,
   timeoutMs: number | undefined,
   context: AttemptContext,
   call: Promise<HandlerOutcome>,
@@ -167,7 +167,7 @@ function withTimeout(
   if (timeoutMs === undefined) return call
   return new Promise((resolve) => {
     const deadline = createDeadline(
-      core.options.node.runtime.clock.monotonicMs() + timeoutMs,
+      client.options.node.runtime.clock.monotonicMs() + timeoutMs,
       () => {
         const error = new DeadlineExceededError(
           'unknown',
@@ -187,16 +187,16 @@ function withTimeout(
 }
 
 async function skipJob(
-  core: JobClient,
+  client: JobClient,
   claim: Claim,
   { skipReason: reason, version }: { skipReason: string; version?: number },
 ): Promise<void> {
-  const { node, name } = core.options
+  const { node, name } = client.options
   const { id, createdAtMs } = claim.job
   const ageMs = node.runtime.clock.wallMs() - createdAtMs
   const targetMs = Math.min(skipDelayMs.max, Math.max(skipDelayMs.min, ageMs * skipDelayMs.share))
   const retryMs = Math.round(withJitterMs(targetMs, 0.2, node.runtime.random, 'job-unreadable'))
   node.observer.event('jobUnreadable', { name, id, reason, retryMs })
-  recordSkippedJob(core, id, version)
+  recordSkippedJob(client, id, version)
   await claim.releaseUnstarted(retryMs, true)
 }

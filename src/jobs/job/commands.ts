@@ -28,37 +28,39 @@ const rescheduleAllNames = optionNames<Omit<RescheduleOptions<unknown>, 'input'>
 )
 
 export async function cancelJob(
-  core: JobClient,
+  client: JobClient,
   id: string,
   options?: CancelOptions,
 ): Promise<boolean> {
-  const subject = `cancel() of ${core.subject}`
+  const subject = `cancel() of ${client.subject}`
   // `ids.map(job.cancel)` passes an index.
   const cancelOptions = typeof options === 'number' ? undefined : options
   requireOptions(`options of ${subject}`, cancelOptions)
-  checkOptionNames(core.options.node, subject, cancelOptions, cancelNames)
+  checkOptionNames(client.options.node, subject, cancelOptions, cancelNames)
   const from = [cancelOptions?.status ?? activeStatuses].flat()
   for (const status of from) requireOneOf(`status of ${subject}`, status, activeStatuses)
   if (from.length === 0) return false
-  const result = await core.cancel(id, from)
+  const result = await client.cancel(id, from)
   return result.outcome !== 'absent' && result.status === 'cancelled'
 }
 
-export async function retryJob(core: JobClient, id: string): Promise<boolean> {
-  const stored = await core.get(id)
-  return stored !== undefined && retriable.includes(stored.status) && retry(core, stored, retriable)
+export async function retryJob(client: JobClient, id: string): Promise<boolean> {
+  const stored = await client.get(id)
+  return (
+    stored !== undefined && retriable.includes(stored.status) && retry(client, stored, retriable)
+  )
 }
 
 async function retry(
-  core: JobClient,
+  client: JobClient,
   stored: StoredJob,
   from: readonly StoredStatus[],
 ): Promise<boolean> {
   const { id } = stored
-  if (stored.state === 'reporting') await core.internals.notifyParent(stored)
+  if (stored.state === 'reporting') await client.internals.notifyParent(stored)
   const retried: JobEntry = { type: 'retried', attempts: countFailedAttempts(stored) }
-  const entries = [core.values.encodeEntry(id, 'a retry', retried)]
-  const result = await core.write({
+  const entries = [client.values.encodeEntry(id, 'a retry', retried)]
+  const result = await client.write({
     id,
     from,
     entries,
@@ -71,70 +73,73 @@ async function retry(
 type Reschedule = Extract<JobMove, { to: 'reschedule' }>
 
 async function toRescheduleMove(
-  core: JobClient,
+  client: JobClient,
   method: string,
   changes: RescheduleOptions<unknown>,
 ): Promise<Reschedule> {
-  const subject = `${method}() of ${core.subject}`
+  const subject = `${method}() of ${client.subject}`
   requireObject(`changes of ${subject}`, changes)
   checkOptionNames(
-    core.options.node,
+    client.options.node,
     subject,
     changes,
     method === 'reschedule' ? rescheduleNames : rescheduleAllNames,
   )
-  checkTiming(core.subject, changes)
+  checkTiming(client.subject, changes)
   const { delayMs, dueAtMs, priority } = changes
-  requireAdmin(await core.open(), subject)
+  requireAdmin(await client.open(), subject)
   return { to: 'reschedule', inMs: delayMs, atMs: dueAtMs, priority }
 }
 
-const reschedule = async (core: JobClient, id: string, move: Reschedule): Promise<boolean> =>
-  (await core.write({ id, from: queuedStatuses, move })).outcome === 'applied'
+const reschedule = async (client: JobClient, id: string, move: Reschedule): Promise<boolean> =>
+  (await client.write({ id, from: queuedStatuses, move })).outcome === 'applied'
 
 export async function rescheduleJob(
-  { core, prepare }: Pick<Target, 'core' | 'prepare'>,
+  { client, prepare }: Pick<Target, 'client' | 'prepare'>,
   id: string,
   changes: RescheduleOptions<unknown>,
 ): Promise<boolean> {
-  requireKey(`id of ${core.subject}`, id)
+  requireKey(`id of ${client.subject}`, id)
   // Encode synchronously, so that the caller may change the input afterwards.
   const preparing = changes?.input === undefined ? undefined : prepare(changes.input, { id })
-  const [next, move] = await Promise.all([preparing, toRescheduleMove(core, 'reschedule', changes)])
-  if (next === undefined) return reschedule(core, id, move)
-  const stored = await core.get(id)
+  const [next, move] = await Promise.all([
+    preparing,
+    toRescheduleMove(client, 'reschedule', changes),
+  ])
+  if (next === undefined) return reschedule(client, id, move)
+  const stored = await client.get(id)
   if (stored === undefined) return false
   const { isDebounced: _, ...storedMeta } = parseMeta(stored.meta)
   const version = Math.sign(storedMeta.version ?? 1) * versionOf(parseMeta(next.meta))
   const meta = JSON.stringify({ ...storedMeta, version } satisfies JobMeta)
-  return reschedule(core, id, { ...move, input: next.input, meta })
+  return reschedule(client, id, { ...move, input: next.input, meta })
 }
 
 export function createBulkMethods(
-  core: JobClient,
+  client: JobClient,
 ): Pick<Job<unknown>, 'cancelAll' | 'retryAll' | 'discardAll' | 'rescheduleAll'> {
   return {
     cancelAll: (filter) =>
-      applyToAll(core, filter, {
+      applyToAll(client, filter, {
         method: 'cancelAll',
         statuses: activeStatuses,
         followsMoves: true,
-        apply: async ({ id }, from) => (await core.cancel(id, from)).outcome === 'applied',
+        apply: async ({ id }, from) => (await client.cancel(id, from)).outcome === 'applied',
       }),
     retryAll: (filter) =>
-      applyToAll(core, filter, {
+      applyToAll(client, filter, {
         method: 'retryAll',
         statuses: retriable,
         defaultStatuses: ['failed'],
-        apply: (job, from) => retry(core, job, from),
+        apply: (job, from) => retry(client, job, from),
       }),
-    discardAll: (filter) => applyToAll(core, filter, discardCommand(core)),
+    discardAll: (filter) => applyToAll(client, filter, discardCommand(client)),
     async rescheduleAll(filter, changes) {
-      const move = await toRescheduleMove(core, 'rescheduleAll', changes)
-      return applyToAll(core, filter, {
+      const move = await toRescheduleMove(client, 'rescheduleAll', changes)
+      return applyToAll(client, filter, {
         method: 'rescheduleAll',
         statuses: queuedStatuses,
-        apply: ({ id }) => reschedule(core, id, move),
+        apply: ({ id }) => reschedule(client, id, move),
       })
     },
   }

@@ -31,14 +31,14 @@ const names = optionNames<JobConsumeOptions>(
 
 /** @throws {InvalidArgumentError} */
 export function createConsumer(
-  core: JobClient,
+  client: JobClient,
   definition: JobOptions<unknown>,
   events: JobEmitter,
   handlerOrUrl: JobHandler<unknown, unknown> | URL,
   options: JobConsumeOptions = {},
 ): Part & JobWorker {
-  const { subject } = core
-  const { node } = core.options
+  const { subject } = client
+  const { node } = client.options
   const { clock, timers } = node.runtime
   if (typeof handlerOrUrl === 'string') {
     throw new InvalidArgumentError(
@@ -59,17 +59,17 @@ export function createConsumer(
   checkAttemptOptions(node, subject, { attemptsMax, timeoutMs, backoff: backoffOptions })
 
   const threads = isModule
-    ? createHandlerThreads(node, core.options.name, handlerOrUrl as URL)
+    ? createHandlerThreads(node, client.options.name, handlerOrUrl as URL)
     : undefined
   const handler = threads ?? (handlerOrUrl as JobHandler<unknown, unknown>)
   const timeouts = createDeadlines(clock, timers, { areFixed: true })
-  const upgrades = resolveUpgrades(core.options.node, `input of ${core.subject}`, definition)
+  const upgrades = resolveUpgrades(client.options.node, `input of ${client.subject}`, definition)
   const config: ConsumerConfig = {
-    core,
+    client,
     definition,
     upgrades,
     handler,
-    spanName: `process ${core.options.name}`,
+    spanName: `process ${client.options.name}`,
     events,
     crashesMax,
     attemptsMax,
@@ -77,7 +77,7 @@ export function createConsumer(
     timeoutMs,
     timeouts,
   }
-  return createWorker(core, {
+  return createWorker(client, {
     concurrency,
     ttlMs,
     attemptsMax,

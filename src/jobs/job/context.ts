@@ -42,7 +42,7 @@ export class AttemptContext implements JobContext {
   readonly createdAtMs: number
   readonly dueAtMs: number
   readonly runLater: JobContext['runLater'] = runLater
-  readonly #core: JobClient
+  readonly #client: JobClient
   readonly #claim: Claim
   #abort: AbortController | undefined
   #reason: Error | undefined
@@ -50,7 +50,7 @@ export class AttemptContext implements JobContext {
   #hasDroppedProgress = false
   #lineCount: number
 
-  constructor(core: JobClient, claim: Claim, attemptsMax: number) {
+  constructor(client: JobClient, claim: Claim, attemptsMax: number) {
     const { id, group, tags = noTags, attempt, entries, createdAtMs, readyAtMs } = claim.job
     this.id = id
     this.group = group === '' ? undefined : group
@@ -59,14 +59,16 @@ export class AttemptContext implements JobContext {
     this.attemptsMax = attemptsMax
     this.createdAtMs = createdAtMs
     this.dueAtMs = readyAtMs ?? createdAtMs
-    this.#core = core
+    this.#client = client
     this.#claim = claim
     this.#lineCount = entries
   }
 
   get lastProgress(): unknown {
     const { progress } = this.#claim.job
-    return progress === undefined ? undefined : this.#core.values.decodeProgress(this.id, progress)
+    return progress === undefined
+      ? undefined
+      : this.#client.values.decodeProgress(this.id, progress)
   }
 
   get signal(): AbortSignal {
@@ -80,7 +82,7 @@ export class AttemptContext implements JobContext {
   get progress(): JobContext['progress'] {
     return (value) => {
       try {
-        return this.#write({ progress: this.#core.values.encodeProgress(this.id, value) })
+        return this.#write({ progress: this.#client.values.encodeProgress(this.id, value) })
       } catch (error) {
         AttemptContext.reportDroppedProgress(this, error)
         return Promise.resolve()
@@ -96,9 +98,11 @@ export class AttemptContext implements JobContext {
       const line = isLast
         ? 'the log is full; later lines are dropped'
         : redact(message.slice(0, 2 * lineLengthMax)).slice(0, lineLengthMax)
-      const atMs = Math.round(this.#core.options.node.runtime.clock.wallMs())
+      const atMs = Math.round(this.#client.options.node.runtime.clock.wallMs())
       const entry: JobEntry = { type: 'log', attempt: this.attempt, atMs, line }
-      return this.#write({ entries: [this.#core.values.encodeEntry(this.id, 'a log line', entry)] })
+      return this.#write({
+        entries: [this.#client.values.encodeEntry(this.id, 'a log line', entry)],
+      })
     }
   }
 
@@ -106,7 +110,7 @@ export class AttemptContext implements JobContext {
   static reportDroppedProgress(context: AttemptContext, error: unknown): void {
     if (context.#hasDroppedProgress) return
     context.#hasDroppedProgress = true
-    const { node, name, kind } = context.#core.options
+    const { node, name, kind } = context.#client.options
     node.observer.event('jobProgressDropped', { kind, name, id: context.id, ...errorFields(error) })
   }
 
@@ -133,7 +137,7 @@ function ignore(): void {}
 
 /** What a worker needs to decode an input and upgrade it to the current version. */
 export interface InputConfig {
-  readonly core: JobClient
+  readonly client: JobClient
   readonly definition: JobOptions<unknown>
   readonly upgrades: ReadonlyMap<number, (old: unknown) => unknown>
 }
@@ -144,17 +148,20 @@ export type InputResult =
   | { skipReason: string; version?: number }
   | { error: unknown; final: Outcome }
 
-export function readInput({ core, definition, upgrades }: InputConfig, claim: Claim): InputResult {
+export function readInput(
+  { client, definition, upgrades }: InputConfig,
+  claim: Claim,
+): InputResult {
   const version = versionOf(claim.meta)
   const upgrade =
     version === (definition.version ?? 1) ? (input: unknown) => input : upgrades.get(version)
   if (upgrade === undefined)
     return { skipReason: `this process does not know version ${version}`, version }
   try {
-    return { input: upgrade(core.values.decodeInput(claim.job)) }
+    return { input: upgrade(client.values.decodeInput(claim.job)) }
   } catch (cause) {
     if (outcomeOf(cause) === 'not-applied') return { skipReason: errorMessage(cause) }
-    const message = `input of ${core.subject} cannot be read: ${errorMessage(cause)}`
+    const message = `input of ${client.subject} cannot be read: ${errorMessage(cause)}`
     return {
       error: isHoldfastError(cause) ? cause : new SchemaMismatchError(message, { cause }),
       final: 'invalid',

@@ -15,20 +15,20 @@ import { entriesMax, type JobEntry } from './journal.ts'
 
 /** @returns as `WorkerOptions.beforeRetry`. */
 export async function beforeRetry(config: ConsumerConfig, claim: Claim): Promise<number> {
-  const { core, crashesMax } = config
+  const { client, crashesMax } = config
   // Any write replaces the receipt that shows a lost lease, so with `crashesMax` the journal decides.
   if (crashesMax !== undefined || hasLostLease(claim.job)) await recordCrash(config, claim)
   const { job, attemptsMax = config.attemptsMax } = claim
   if (claim.hasLeaseEnded || job.attempt > attemptsMax) return 0
   if (crashesMax !== undefined) {
-    const crashes = countFreeCrashes(await readEntriesSinceRetry(core, job.id))
+    const crashes = countFreeCrashes(await readEntriesSinceRetry(client, job.id))
     if (crashes > 0) claimsWithFreeCrash.add(claim)
     // With `crashesMax: 1`, every deploy by SIGKILL would otherwise make its jobs run one after another.
     return chooseIsolationMs(crashes, crashes === crashesMax && crashes > 1)
   }
   const isLast = job.attempt === attemptsMax
   if (job.attempt <= (isLast ? 1 : 2)) return 0
-  return chooseIsolationMs(await countConsecutiveCrashes(core, job), isLast)
+  return chooseIsolationMs(await countConsecutiveCrashes(client, job), isLast)
 }
 
 /** A single crash is rarely the job's fault, so it causes no isolation unless another crash would fail the job. */
@@ -38,23 +38,23 @@ function chooseIsolationMs(crashes: number, isLast: boolean): number {
 }
 
 async function recordCrash(config: ConsumerConfig, claim: Claim): Promise<void> {
-  const { core, crashesMax } = config
+  const { client, crashesMax } = config
   const { id, receipt } = claim.job
   const attempt = claim.job.attempt - 1
   const decoded = readInput(config, claim)
   if (attempt === 0 || 'skipReason' in decoded || claim.journalLength >= entriesMax) return
-  const earlier = await readEntriesSinceRetry(core, id)
+  const earlier = await readEntriesSinceRetry(client, id)
   // The attempt failed with an ordinary error, or an earlier worker has recorded the crash.
   if (earlier.some((entry) => endsAttempt(entry) && entry.attempt === attempt)) return
   const isFree = crashesMax !== undefined && countFreeCrashes(earlier) < crashesMax
   const process = hasLostLease(claim.job) ? parseProcessName(receipt) : undefined
   const lost: JobEntry = { type: 'lost', attempt, process, isFree }
-  const entries = [core.values.encodeEntry(id, 'a crash', lost)]
+  const entries = [client.values.encodeEntry(id, 'a crash', lost)]
   const event = { ...toAttemptEvent(config, claim, decoded), attempt, error: lostAttemptError() }
   if (isFree) claim.refundAttempt()
   // A job that is past its attempts keeps its stored count, so that it cannot start again.
   await claim.write(isFree ? { entries, attempt } : { entries })
-  core.internals.recorder.count(core.options.name, 'failedAttempts')
+  client.internals.recorder.count(client.options.name, 'failedAttempts')
   config.events.emit('attemptFailed', () => event)
   if (crashesMax !== undefined && !isFree) await failExhaustedJob(config, claim)
 }
@@ -65,10 +65,14 @@ const endsAttempt = (entry: JobEntry): entry is Extract<JobEntry, { type: 'faile
 const countFreeCrashes = (entries: readonly JobEntry[]): number =>
   entries.filter((entry) => entry.type === 'lost' && entry.isFree).length
 
-async function readEntriesSinceRetry(core: JobClient, id: string, after = 0): Promise<JobEntry[]> {
-  const stored = await core.journal(id, after)
+async function readEntriesSinceRetry(
+  client: JobClient,
+  id: string,
+  after = 0,
+): Promise<JobEntry[]> {
+  const stored = await client.journal(id, after)
   try {
-    const entries = stored.map((entry) => core.values.decodeEntry(id, entry) as JobEntry)
+    const entries = stored.map((entry) => client.values.decodeEntry(id, entry) as JobEntry)
     return entries.slice(entries.findLastIndex(({ type }) => type === 'retried') + 1)
   } catch {
     return [] // the attempt reports that this process lacks the secret
@@ -80,12 +84,12 @@ const tailLength = 8
 
 /** A past attempt that left no error in the journal has crashed. */
 async function countConsecutiveCrashes(
-  core: JobClient,
+  client: JobClient,
   { id, attempt, entries }: StoredJob,
 ): Promise<number> {
   if (entries >= entriesMax) return 0
   const after = Math.max(0, entries - tailLength)
-  const tail = entries === 0 ? [] : await readEntriesSinceRetry(core, id, after)
+  const tail = entries === 0 ? [] : await readEntriesSinceRetry(client, id, after)
   // A log line of the current attempt means that it ran before and was released, which is no crash.
   if (tail.some((entry) => entry.type === 'log' && entry.attempt >= attempt)) return 0
   return attempt - 1 - (tail.findLast((entry) => entry.type === 'failed')?.attempt ?? 0)

@@ -39,8 +39,8 @@ export async function storeFailure(
   { error: thrown, final }: Failure,
   startedAtMs: number,
 ): Promise<void> {
-  const { core, events } = config
-  const { node, name } = core.options
+  const { client, events } = config
+  const { node, name } = client.options
   const { attemptsMax = config.attemptsMax } = claim
   const { id, attempt } = claim.job
   const error = toJobError(thrown, final)
@@ -53,7 +53,7 @@ export async function storeFailure(
     error,
   }
   const entries =
-    claim.journalLength < entriesMax ? [core.values.encodeEntry(id, 'an error', failed)] : []
+    claim.journalLength < entriesMax ? [client.values.encodeEntry(id, 'an error', failed)] : []
   const fields = { name, id, attempt, attemptsMax, ...errorFields(thrown) }
   const event = (): FailedAttemptEvent<unknown> => ({
     ...toAttemptEvent(config, claim, readInput(config, claim)),
@@ -61,8 +61,10 @@ export async function storeFailure(
   })
   if (final !== undefined || attempt >= attemptsMax) {
     const finalError = toFinalError(error, attempt > 1 || claimsWithFreeCrash.has(claim))
-    await claim.end(core.values.encodeEnd(id, { status: 'failed', error: finalError }), { entries })
-    core.internals.recorder.count(name, 'failedAttempts')
+    await claim.end(client.values.encodeEnd(id, { status: 'failed', error: finalError }), {
+      entries,
+    })
+    client.internals.recorder.count(name, 'failedAttempts')
     const ending = isRefusal(thrown) ? 'refused' : 'failed'
     node.observer.event('jobGivenUp', { ...fields, ending })
     events.emit('attemptFailed', event)
@@ -75,7 +77,7 @@ export async function storeFailure(
   node.observer.event('jobAttemptFailed', { ...fields, retryMs })
   node.observer.count('jobsRetried', { name })
   await claim.release(retryMs, { entries })
-  core.internals.recorder.count(name, 'failedAttempts')
+  client.internals.recorder.count(name, 'failedAttempts')
   events.emit('attemptFailed', () => ({ ...event(), retryMs }))
 }
 
@@ -84,7 +86,7 @@ function computeBackoffMs(
   { meta, job }: Claim,
   event: () => FailedAttemptEvent<unknown>,
 ): number {
-  const { node, name } = config.core.options
+  const { node, name } = config.client.options
   let backoff = meta.backoff ?? config.backoff
   if (typeof backoff === 'function') {
     try {
@@ -111,13 +113,13 @@ function validateDelay(delayMs: unknown): number {
 
 /** Fails a job that has no attempt left, because the last one crashed or `attemptsMax` was lowered after it failed. */
 export async function failExhaustedJob(config: ConsumerConfig, claim: Claim): Promise<void> {
-  const { core } = config
-  const { node, name } = core.options
+  const { client } = config
+  const { node, name } = client.options
   const { id } = claim.job
   const attempt = claim.job.attempt - 1
-  const stored = await readStoredError(core, id, attempt)
+  const stored = await readStoredError(client, id, attempt)
   const error = stored ?? crashError
-  await claim.end(core.values.encodeEnd(id, { status: 'failed', error }), { attempt })
+  await claim.end(client.values.encodeEnd(id, { status: 'failed', error }), { attempt })
   node.observer.event('jobGivenUp', { name, id, attempt, error: error.message })
   config.events.emit('failed', () => ({
     ...toAttemptEvent(config, claim, readInput(config, claim)),
@@ -127,11 +129,11 @@ export async function failExhaustedJob(config: ConsumerConfig, claim: Claim): Pr
   node.emit('jobFailed', { name, id, reason: error.message })
 }
 
-async function readStoredError(core: JobClient, id: string, attempt: number) {
-  const journal = await core.journal(id)
+async function readStoredError(client: JobClient, id: string, attempt: number) {
+  const journal = await client.journal(id)
   try {
     const last = journal
-      .map((entry) => core.values.decodeEntry(id, entry) as JobEntry)
+      .map((entry) => client.values.decodeEntry(id, entry) as JobEntry)
       .findLast(({ type }) => type !== 'log' && type !== 'stop')
     if (last?.type !== 'failed' || last.attempt !== attempt) return undefined
     return toFinalError(last.error, attempt > 1)

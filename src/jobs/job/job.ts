@@ -75,21 +75,21 @@ function createJob(
   name: string,
   options: JobOptions<unknown>,
 ): Job<unknown> & Part {
-  const core = createJobClient({ ...options, node, name, kind: 'job' })
-  const lifecycle = createLifecycle(core.subject, { close: core.close })
-  const { methods, prepare, start } = createProducer(core, options)
-  const events = createJobEmitter(core)
-  const cancel: Job<unknown>['cancel'] = (id, cancelOptions) => cancelJob(core, id, cancelOptions)
+  const client = createJobClient({ ...options, node, name, kind: 'job' })
+  const lifecycle = createLifecycle(client.subject, { close: client.close })
+  const { methods, prepare, start } = createProducer(client, options)
+  const events = createJobEmitter(client)
+  const cancel: Job<unknown>['cancel'] = (id, cancelOptions) => cancelJob(client, id, cancelOptions)
   let consumerCount = 0
   let upgrades: ReturnType<typeof resolveUpgrades> | undefined
 
   function upgrade(input: unknown, version: number): unknown {
     if (version === (options.version ?? 1)) return input
-    upgrades ??= resolveUpgrades(node, `input of ${core.subject}`, options)
+    upgrades ??= resolveUpgrades(node, `input of ${client.subject}`, options)
     const convert = upgrades.get(version)
     if (convert !== undefined) return convert(input)
     throw new SchemaMismatchError(
-      `input of ${core.subject} is stored in version ${version}, which this process does not know`,
+      `input of ${client.subject} is stored in version ${version}, which this process does not know`,
     )
   }
 
@@ -97,41 +97,44 @@ function createJob(
     name,
     ...methods,
     consume(handler, consumeOptions) {
-      const consumer = createConsumer(core, options, events, handler, consumeOptions)
+      const consumer = createConsumer(client, options, events, handler, consumeOptions)
       consumerCount += 1
       return node.part('job worker', `${name} ${consumerCount}`, {}, () => consumer)
     },
     on: events.on,
-    find: withAliasFallback(core, (id) => find(core, id)) as Job<unknown>['find'],
-    wait: core.wait,
-    watch: core.watch as Job<unknown>['watch'],
-    list: core.list as Job<unknown>['list'],
-    watchAll: (watchOptions) => watchAll(core, watchOptions),
-    stats: core.stats,
-    history: core.history,
-    workers: core.workers,
-    cancel: withAliasFallback(core, cancel),
-    retry: withAliasFallback(core, (id) => retryJob(core, id)),
-    discard: withAliasFallback(core, core.discard),
-    reschedule: withAliasFallback(core, (id, changes) =>
-      rescheduleJob({ core, prepare }, id, changes),
+    find: withAliasFallback(client, (id) => find(client, id)) as Job<unknown>['find'],
+    wait: client.wait,
+    watch: client.watch as Job<unknown>['watch'],
+    list: client.list as Job<unknown>['list'],
+    watchAll: (watchOptions) => watchAll(client, watchOptions),
+    stats: client.stats,
+    history: client.history,
+    workers: client.workers,
+    cancel: withAliasFallback(client, cancel),
+    retry: withAliasFallback(client, (id) => retryJob(client, id)),
+    discard: withAliasFallback(client, client.discard),
+    reschedule: withAliasFallback(client, (id, changes) =>
+      rescheduleJob({ client, prepare }, id, changes),
     ),
-    ...createBulkMethods(core),
-    pause: () => core.pause(true),
-    resume: () => core.pause(false),
+    ...createBulkMethods(client),
+    pause: () => client.pause(true),
+    resume: () => client.pause(false),
     ...lifecycle.running,
     start,
   }
-  targets.set(part, { core, prepare, cancel, upgrade })
+  targets.set(part, { client, prepare, cancel, upgrade })
   return part
 }
 
-async function find(core: JobClient, id: string): Promise<FoundJob<unknown, unknown> | undefined> {
-  const stored = isInvalidId(id) ? undefined : await core.get(id)
+async function find(
+  client: JobClient,
+  id: string,
+): Promise<FoundJob<unknown, unknown> | undefined> {
+  const stored = isInvalidId(id) ? undefined : await client.get(id)
   if (stored === undefined) return undefined
-  const journal = stored.entries === 0 ? [] : (await core.journal(id)).slice(0, stored.entries)
-  const entries = journal.map((entry) => core.values.decodeEntry(id, entry) as JobEntry)
-  return { ...core.toSummary(stored), ...summarizeJournal(stored, entries) } as FoundJob<
+  const journal = stored.entries === 0 ? [] : (await client.journal(id)).slice(0, stored.entries)
+  const entries = journal.map((entry) => client.values.decodeEntry(id, entry) as JobEntry)
+  return { ...client.toSummary(stored), ...summarizeJournal(stored, entries) } as FoundJob<
     unknown,
     unknown
   >

@@ -16,18 +16,18 @@ import type { JobEntry } from './journal.ts'
 const stopKey = ({ lease }: StoredJob): string => `stop:${lease}`
 
 /** Safe to repeat. @param job as it was read while it was running. */
-export async function requestStop(core: JobClient, job: StoredJob): Promise<void> {
+export async function requestStop(client: JobClient, job: StoredJob): Promise<void> {
   const { id, attempt } = job
   const entry: JobEntry = { type: 'stop', attempt }
-  const entries = [core.values.encodeEntry(id, 'a stop request', entry, stopKey(job))]
-  await core.write({ id, from: ['running'], entries })
+  const entries = [client.values.encodeEntry(id, 'a stop request', entry, stopKey(job))]
+  await client.write({ id, from: ['running'], entries })
 }
 
 /** Aborts the handler's signal when its claim is stopped or its job is asked to stop. Most attempts never need one. */
 export class StopListener {
   /** The job must end as `cancelled`. */
   isRequested = false
-  readonly #core: JobClient
+  readonly #client: JobClient
   readonly #claim: Claim
   readonly #context: AttemptContext
   /** How many entries from other writers have been read without finding a stop request. */
@@ -36,13 +36,13 @@ export class StopListener {
   #onLeaseLost: ((error: Error) => void) | undefined
 
   constructor(
-    core: JobClient,
+    client: JobClient,
     claim: Claim,
     context: AttemptContext,
     onLeaseLost: (error: Error) => void,
   ) {
     this.#onLeaseLost = onLeaseLost
-    this.#core = core
+    this.#client = client
     this.#claim = claim
     this.#context = context
   }
@@ -68,9 +68,9 @@ export class StopListener {
   #readJournal(): void {
     if (this.#isReading || this.isRequested) return
     this.#isReading = true
-    const { node, name, kind } = this.#core.options
+    const { node, name, kind } = this.#client.options
     const { job } = this.#claim
-    const task = `the worker of ${this.#core.subject}`
+    const task = `the worker of ${this.#client.subject}`
     const { signal } = this.#context
     const backoff = { baseMs: 200, capMs: 5_000 }
     const failures = trackOutage(node, { task, fields: { kind, name, id: job.id }, signal })
@@ -78,7 +78,7 @@ export class StopListener {
     node.runtime.tasks.spawn(task, async () => {
       const foreignCount = this.#countForeignEntries()
       const read = async () =>
-        this.#claim.hasLeaseEnded ? [] : this.#core.journal(job.id, job.entries)
+        this.#claim.hasLeaseEnded ? [] : this.#client.journal(job.id, job.entries)
       // It fails only when the signal has aborted for another reason.
       const entries = await retryUntilDone(node.runtime, options, read).catch(() => [])
       this.#isReading = false
@@ -86,7 +86,7 @@ export class StopListener {
       if (this.#claim.hasLeaseEnded) return
       if (!entries.some(({ key }) => key === stopKey(job))) return this.onChange()
       this.isRequested = true
-      const message = `"${job.id}" of ${this.#core.subject} was replaced by the next job of its schedule`
+      const message = `"${job.id}" of ${this.#client.subject} was replaced by the next job of its schedule`
       AttemptContext.end(this.#context, new CancelledError(message, { details: { id: job.id } }))
     })
   }

@@ -155,14 +155,14 @@ async function beginJob(
   schedule: StoredSchedule,
 ): Promise<void> {
   const { lastId: id = '', version } = schedule
-  const { core } = target
+  const { client } = target
   const options = { id, ...pickJobOptions(schedule) }
   try {
     const input = decodeValue(schedule.input)
     // A job's worker upgrades an old input. A workflow begins on its present version.
-    await core.add(
-      core.options.kind === 'job'
-        ? prepareJob(core, input, options, { version })
+    await client.add(
+      client.options.kind === 'job'
+        ? prepareJob(client, input, options, { version })
         : await target.prepare(input, options),
     )
     const lagMs = Math.max(0, node.runtime.clock.wallMs() - parseDueMs(id))

@@ -159,11 +159,11 @@ for (const drainMs of [0, 10_000]) {
 
 /** The job of the key `bad` cannot be begun. */
 function troubled(node, trouble) {
-  const core = getTarget('job', job(node, 'check')).core
-  const { add } = core
-  core.add = (one) => (one.id.includes('/bad@') ? trouble() : add(one))
+  const client = getTarget('job', job(node, 'check')).client
+  const { add } = client
+  client.add = (one) => (one.id.includes('/bad@') ? trouble() : add(one))
   return () => {
-    core.add = add
+    client.add = add
   }
 }
 

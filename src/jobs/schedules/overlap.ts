@@ -39,14 +39,14 @@ export async function resolveOverlap(
   const { lastId: id } = schedule
   if (overlap === 'allow' || id === undefined) return undefined
   const getUnfinishedJob = async (): Promise<StoredJob | undefined> => {
-    const job = await target.core.get(id)
+    const job = await target.client.get(id)
     return job === undefined || hasEnded(job.status) ? undefined : job
   }
   let last = await getUnfinishedJob()
   if (last !== undefined && overlap === 'replace' && !isTooEarlyToReplace(last, due)) {
-    if (target.core.options.kind === 'workflow') await target.cancel(id)
+    if (target.client.options.kind === 'workflow') await target.cancel(id)
     else if (last.status === 'running') return stopRunningJob(config, due, last)
-    else await target.core.cancel(id, ['delayed', 'waiting'])
+    else await target.client.cancel(id, ['delayed', 'waiting'])
     last = await getUnfinishedJob()
     if (last !== undefined) return waitAfterStop(config, due, toStopState(due, id))
   }
@@ -99,7 +99,7 @@ async function stopRunningJob(
   const waitedMs = due.nowMs - stopping.sinceMs
   const leftMs = Math.min(graceMs.max, Math.max(graceMs.min, due.intervalMs ?? 0)) - waitedMs
   if (leftMs > 0) {
-    await requestStop(target.core, job)
+    await requestStop(target.client, job)
     return { inMs: Math.min(leftMs, waitAfterStop(config, due, stopping).inMs), stopping }
   }
   if (await target.cancel(id))

@@ -116,7 +116,7 @@ export function schedules(
     overlap,
     timesOf: createDueTimesCache(subject),
   }
-  return node.part('schedules', name, { to: target.core.subject, missed, overlap }, () =>
+  return node.part('schedules', name, { to: target.client.subject, missed, overlap }, () =>
     createScheduleSet(config),
   )
 }
@@ -173,7 +173,7 @@ function createScheduleSet(config: ScheduleSetConfig): Schedules<unknown> & Part
       requireKey(`key of ${subject}`, key)
       return updateRecord(key, async (stored, records) => {
         if (stored === undefined) return false
-        if (!(await rememberLastJob(records, name, stored, config.target.core.get)))
+        if (!(await rememberLastJob(records, name, stored, config.target.client.get)))
           return undefined
         const version = await records.put({ space, key, expected: stored.version, expiresInMs: 0 })
         return version === undefined ? undefined : true
@@ -209,7 +209,7 @@ function createScheduleSet(config: ScheduleSetConfig): Schedules<unknown> & Part
 /** After a conflict, another process has registered the set. */
 async function register(config: ScheduleSetConfig, records: RecordStore): Promise<void> {
   const { name: key, missed, overlap } = config
-  const { kind, name } = config.target.core.options
+  const { kind, name } = config.target.client.options
   const value = JSON.stringify({ to: { kind, name }, missed, overlap } satisfies StoredSet)
   const stored = await records.get(setsSpace, key)
   if (stored?.value === value) return
@@ -258,7 +258,7 @@ async function toStoredSchedule(
   const input = encodeValue(`input of ${subject}`, entry.input, inputLengthMax)
   const options = pickJobOptions(entry)
   const attemptOption = Object.keys(attemptNames).find((name) => name in options)
-  if (attemptOption !== undefined && target.core.options.kind === 'workflow') {
+  if (attemptOption !== undefined && target.client.options.kind === 'workflow') {
     throw new InvalidArgumentError(
       `a schedule of ${subject} has ${attemptOption}, but it begins a workflow; set that on the workflow or its steps`,
     )

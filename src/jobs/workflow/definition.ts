@@ -25,14 +25,14 @@ export interface Definition extends Pick<FlowOptions, 'requireDeclared'> {
 
 /** The node's part `workflow`. All versions of a name share one client and one worker. */
 export interface WorkflowVersions extends Part {
-  readonly core: JobClient
+  readonly client: JobClient
   readonly definitions: Map<number, Definition>
 }
 
 /** A run as a replay needs it. */
 export interface ReplayedRun {
   readonly node: HoldfastNode
-  readonly core: JobClient
+  readonly client: JobClient
   readonly definition: Definition
   readonly about: { readonly workflow: string; readonly id: string }
   readonly meta: Pick<JobMeta, 'isStrict' | 'parent'>
@@ -61,14 +61,14 @@ export async function startReplay(
   history: History,
   host?: ReplayHost,
 ): Promise<Replay> {
-  const { node, core, definition, about, meta } = run
+  const { node, client, definition, about, meta } = run
   const { runtime } = node
   const stored = readCurrentInput(run, history)
   const checked = history.values.get(inputKey)?.value as CheckedInput | null | undefined
   // `null`: the schema's output cannot be stored. `undefined`: no worker has checked the input.
   const input =
     definition.schema !== undefined && !checked
-      ? await parseWith(definition.schema, stored, `input of ${core.subject}`)
+      ? await parseWith(definition.schema, stored, `input of ${client.subject}`)
       : checkedOutput(checked ?? {}, stored)
   const replay = new Replay(history, {
     runtime,
@@ -80,7 +80,7 @@ export async function startReplay(
   const flow = createFlow(replay, {
     node,
     parentId: meta.parent?.id ?? history.fork?.parentId,
-    effects: new Effects(replay, core.values, runtime.clock, host),
+    effects: new Effects(replay, client.values, runtime.clock, host),
     requireDeclared: definition.requireDeclared,
   })
   await replay.start(() => definition.run(input, flow))

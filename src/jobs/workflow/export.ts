@@ -33,18 +33,18 @@ const plainEntries = {
 }
 
 export async function exportRuns(
-  core: JobClient,
+  client: JobClient,
   options: ListOptions<StoredStatus> | undefined,
 ): Promise<ExportedRun[]> {
-  const { values } = core
+  const { values } = client
   const runs = new Map<string, ExportedRun>()
-  for await (const { id } of core.list(options)) {
-    const [job, journal] = await Promise.all([core.get(id), core.journal(id)])
+  for await (const { id } of client.list(options)) {
+    const [job, journal] = await Promise.all([client.get(id), client.journal(id)])
     if (job === undefined) continue
     const meta = parseMeta(job.meta)
     runs.set(id, {
       format: 1,
-      workflow: core.options.name,
+      workflow: client.options.name,
       id,
       version: versionOf(meta),
       status: job.status,
@@ -84,7 +84,7 @@ export async function checkExportedRun(
   }
   const run: ReplayedRun = {
     node,
-    core: versions.core,
+    client: versions.client,
     definition,
     about: { workflow, id },
     meta: { ...(isStrict && { isStrict }), ...(parent && { parent }) },

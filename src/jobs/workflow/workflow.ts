@@ -186,12 +186,12 @@ export function workflow(
     concurrency,
     ttlMs,
   }
-  const { core, definitions } = getOrCreateVersions(node, name, shared, definition)
+  const { client, definitions } = getOrCreateVersions(node, name, shared, definition)
   const versionOptions = { schema, signals, requests, timeoutMs, function: run }
   return node.part('workflow version', `${name} ${version}`, versionOptions, () => {
     definitions.set(version, definition)
-    const producer = createProducer(core, definition)
-    const methods = createWorkflowMethods(core, definition, producer, options)
+    const producer = createProducer(client, definition)
+    const methods = createWorkflowMethods(client, definition, producer, options)
     return { ...createLifecycle(subject).running, start: producer.start, made: methods }
   }).made
 }
@@ -215,12 +215,12 @@ function getOrCreateVersions(
     const definedLimits = Object.fromEntries(
       Object.entries(limits).filter(([, value]) => value !== undefined),
     )
-    const core = createJobClient({ ...definedLimits, node, name, kind: 'workflow' })
+    const client = createJobClient({ ...definedLimits, node, name, kind: 'workflow' })
     const definitions = new Map([[definition.version, definition]])
-    const runner = concurrency === 0 ? undefined : createRunner(core, definitions)
+    const runner = concurrency === 0 ? undefined : createRunner(client, definitions)
     if (runner !== undefined) {
       node.part('workflow worker', name, {}, () =>
-        createWorker(core, {
+        createWorker(client, {
           concurrency,
           ttlMs,
           work: runner.work,
@@ -230,13 +230,13 @@ function getOrCreateVersions(
         }),
       )
     }
-    const { running } = createLifecycle(core.subject, {
+    const { running } = createLifecycle(client.subject, {
       close(reason) {
         runner?.close()
-        return core.close(reason)
+        return client.close(reason)
       },
     })
-    return { ...running, core, definitions }
+    return { ...running, client, definitions }
   }
   try {
     return node.part('workflow', name, shared, create)

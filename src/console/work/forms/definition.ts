@@ -86,10 +86,12 @@ export async function definitionOf(
 
 function localDefinition(node: HoldfastNode, kind: JobKind, name: string) {
   const part = node.findPart(kind === 'job' ? 'background job' : 'workflow', name)
-  const core =
-    kind === 'job' ? part && targets.get(part)?.core : (part as WorkflowVersions | undefined)?.core
-  if (core === undefined) return undefined
-  const { retainMs, retainFailedMs, version = 1, schema } = core.options as JobOptions<unknown>
+  const client =
+    kind === 'job'
+      ? part && targets.get(part)?.client
+      : (part as WorkflowVersions | undefined)?.client
+  if (client === undefined) return undefined
+  const { retainMs, retainFailedMs, version = 1, schema } = client.options as JobOptions<unknown>
   const versions: Version[] =
     kind === 'job' ? [{ version, schema }] : [...(part as WorkflowVersions).definitions.values()]
   return { retainMs, retainFailedMs, versions }
@@ -190,20 +192,20 @@ export async function storedJob(
   throw refused(`${kind} "${name}" has no id "${id}": it was discarded, or is no longer retained`)
 }
 
-/** Gives `use` a core without a worker. */
-export async function withCore<Result>(
+/** Gives `use` a client without a worker. */
+export async function withJobClient<Result>(
   node: HoldfastNode,
   { kind, name, retainMs, retainFailedMs }: KnownDefinition,
-  use: (core: JobClient) => Promise<Result>,
+  use: (client: JobClient) => Promise<Result>,
 ): Promise<Result> {
-  const core = createJobClient({
+  const client = createJobClient({
     ...{ node, name, kind, isPublished: false },
     ...(retainMs !== undefined && { retainMs }),
     ...(retainFailedMs !== undefined && { retainFailedMs }),
   })
   try {
-    return await use(core)
+    return await use(client)
   } finally {
-    await core.close(new Error('the action has ended'))
+    await client.close(new Error('the action has ended'))
   }
 }

@@ -27,7 +27,7 @@ import {
   storedJob,
   suggestedVersion,
   versionHint,
-  withCore,
+  withJobClient,
 } from './definition.ts'
 import {
   atField,
@@ -63,12 +63,12 @@ export const begin: Form = {
       ...(group && { group }),
       ...(tags && { tags }),
     }
-    return withCore(node, known, async (core) => {
+    return withJobClient(node, known, async (client) => {
       const job = await atField('input', () =>
-        prepareJob(core, input, options, { version, timeoutMs }),
+        prepareJob(client, input, options, { version, timeoutMs }),
       )
-      await checkInput(known, version, core.values.decodeInput(job))
-      const { isNew } = await core.add(job).catch((error: unknown) => {
+      await checkInput(known, version, client.values.decodeInput(job))
+      const { isNew } = await client.add(job).catch((error: unknown) => {
         if (!(error instanceof KeyReusedError)) throw error
         throw refused(`the id "${id}" is taken, with another input; choose a new one`, 'id', error)
       })
@@ -91,7 +91,9 @@ export const reschedule: Form = {
     const values = { dueAtMs: job.dueAtMs, priority: job.priority }
     const version = versionOf(parseMeta(job.meta))
     try {
-      const input = await withCore(node, known, async (core) => core.values.decodeInput(job))
+      const input = await withJobClient(node, known, async (client) =>
+        client.values.decodeInput(job),
+      )
       return {
         values: { ...values, input: inputText(input), revision: revisionOfJob(node, job) },
         hints: { input: `It stays in version ${version}. ${inputHint(known, version)}` },
@@ -126,10 +128,10 @@ export const reschedule: Form = {
       return { input, meta }
     }
 
-    return withCore(node, known, async (core) => {
-      const change = text === undefined ? {} : await replaced(core)
+    return withJobClient(node, known, async (client) => {
+      const change = text === undefined ? {} : await replaced(client)
       const move = { to: 'reschedule', atMs, priority, ...change } as const
-      const written = await core.write({ id, from: queued, move })
+      const written = await client.write({ id, from: queued, move })
       if (written.outcome === 'applied') return { id, isApplied: true }
       throw notQueued(written.outcome === 'absent' ? 'gone' : written.status)
     })
@@ -148,11 +150,11 @@ export const fork: Form = {
     const known = await definitionOf(node, 'workflow', name)
     requireSameEncryption(node, known, true)
     const run = await storedJob(known, id)
-    await withCore(node, known, async (core) => {
-      const history = await readHistory(core, id)
+    await withJobClient(node, known, async (client) => {
+      const history = await readHistory(client, id)
       await atField('before', () =>
         selectForkEntries(
-          core,
+          client,
           run,
           history,
           findForkCall(`run "${id}"`, history, pointOf(fields)),
@@ -177,9 +179,9 @@ export const fork: Form = {
     const known = await definitionOf(node, 'workflow', name)
     requireSameEncryption(node, known, true)
     await storedJob(known, id)
-    return withCore(node, known, async (core) => {
-      const isNew = (await core.get(own)) === undefined
-      const forking = forkRun(core, id, { ...point, id: own }).catch((error: unknown) => {
+    return withJobClient(node, known, async (client) => {
+      const isNew = (await client.get(own)) === undefined
+      const forking = forkRun(client, id, { ...point, id: own }).catch((error: unknown) => {
         throw error instanceof KeyReusedError ? changedMeanwhile('the list of forks') : error
       })
       return { id: await atField('before', () => forking), isApplied: isNew }

@@ -1,5 +1,5 @@
 /**
- * The actions on jobs and workflow runs. They are the features' own commands, on a core that has no worker.
+ * The actions on jobs and workflow runs. They are the features' own commands, on a client that has no worker.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import type { JobClient } from '../../../jobs/core/internal-types.ts'
@@ -55,44 +55,44 @@ export function actionsOf(kind: JobKind, job: StoredJob): readonly WorkAction[] 
 
 /** @returns whether it changed the job. */
 type Command = (
-  core: JobClient,
+  client: JobClient,
   job: StoredJob,
   target: WorkTarget,
   definition: () => Promise<KnownDefinition>,
 ) => Promise<boolean>
 
 const shared: Partial<Record<WorkAction, Command>> = {
-  async discard(core, job) {
-    if (job.state === 'reporting') await core.internals.notifyParent(job)
-    return core.discard(job.id)
+  async discard(client, job) {
+    if (job.state === 'reporting') await client.internals.notifyParent(job)
+    return client.discard(job.id)
   },
   'run-again': runAgain,
-  'run-now': async (core, { id }) =>
-    (await core.write({ id, from: ['delayed'], move: { to: 'promote' } })).outcome === 'applied',
+  'run-now': async (client, { id }) =>
+    (await client.write({ id, from: ['delayed'], move: { to: 'promote' } })).outcome === 'applied',
 }
 
 const commands: Readonly<Record<JobKind, typeof shared>> = {
   job: {
     ...shared,
-    retry: (core, { id }) => retryJob(core, id),
-    async reschedule(core, { id }, { dueAtMs: atMs, priority }) {
+    retry: (client, { id }) => retryJob(client, id),
+    async reschedule(client, { id }, { dueAtMs: atMs, priority }) {
       const move = { to: 'reschedule', atMs, priority } as const
-      return (await core.write({ id, from: ['delayed', 'waiting'], move })).outcome === 'applied'
+      return (await client.write({ id, from: ['delayed', 'waiting'], move })).outcome === 'applied'
     },
-    cancel: async (core, { id }) =>
-      (await core.cancel(id, ['delayed', 'waiting', 'running'])).outcome === 'applied',
+    cancel: async (client, { id }) =>
+      (await client.cancel(id, ['delayed', 'waiting', 'running'])).outcome === 'applied',
   },
   workflow: {
     ...shared,
-    retry: (core, { id }) => retryRun(core, id),
-    cancel: async (core, { id, status }) => !hasEnded(status) && cancelRun(core, id),
-    skip: (core, { id }) => skipStep(core, id, undefined),
-    'roll-back': (core, { id }, { reason = '' }) => rollBackRun(core, id, reason),
-    force: (core, { id }, { reason = '' }) => forceRun(core, id, reason),
-    async signal(core, { id }, { signal }) {
+    retry: (client, { id }) => retryRun(client, id),
+    cancel: async (client, { id, status }) => !hasEnded(status) && cancelRun(client, id),
+    skip: (client, { id }) => skipStep(client, id, undefined),
+    'roll-back': (client, { id }, { reason = '' }) => rollBackRun(client, id, reason),
+    force: (client, { id }, { reason = '' }) => forceRun(client, id, reason),
+    async signal(client, { id }, { signal }) {
       const { name = '', payload } = signal ?? {}
-      const entry = encodeMessage(core, id, { kind: 'signal', name, payload, id: undefined })
-      return (await trySendSignal(core, id, entry)) === undefined
+      const entry = encodeMessage(client, id, { kind: 'signal', name, payload, id: undefined })
+      return (await trySendSignal(client, id, entry)) === undefined
     },
   },
 }
@@ -126,40 +126,40 @@ interface Order {
 export async function applyAction(order: Order, jobs: readonly StoredJob[]): Promise<number> {
   const { node, kind, name, action, target } = order
   const command = commands[kind][action] as Command
-  const cores = new Map<string, JobClient>()
+  const clients = new Map<string, JobClient>()
   const definition = openOnce(() => definitionOf(node, kind, name))
   const keyId = currentKeyId(node.encryption)
 
   /** Otherwise the action would write a value that the job's workers cannot read. */
-  async function requireSecret(core: JobClient, job: StoredJob): Promise<void> {
-    core.values.decodeInput(job)
+  async function requireSecret(client: JobClient, job: StoredJob): Promise<void> {
+    client.values.decodeInput(job)
     if (keyIdOf(job.input) === keyId) return
     const known = await definition()
     // During a rotation the workers differ, and each can read both secrets.
     if (!known.keyIds.includes(keyId)) requireSameEncryption(node, known, true)
   }
 
-  function coreOf(job: StoredJob): JobClient {
+  function getClient(job: StoredJob): JobClient {
     const { retainMs, retainFailedMs } = parseMeta(job.meta)
     const retention = {
       ...(retainMs !== undefined && { retainMs }),
       ...(retainFailedMs !== undefined && { retainFailedMs }),
     }
     const key = JSON.stringify(retention)
-    const core =
-      cores.get(key) ?? createJobClient({ node, name, kind, isPublished: false, ...retention })
-    cores.set(key, core)
-    return core
+    const client =
+      clients.get(key) ?? createJobClient({ node, name, kind, isPublished: false, ...retention })
+    clients.set(key, client)
+    return client
   }
 
   try {
     return await applyEach(jobs, async (job) => {
-      const core = coreOf(job)
+      const client = getClient(job)
       if (action !== 'run-now' && (action !== 'discard' || job.state === 'reporting'))
-        await requireSecret(core, job)
-      return command(core, job, target, definition)
+        await requireSecret(client, job)
+      return command(client, job, target, definition)
     })
   } finally {
-    for (const core of cores.values()) await core.close(new Error('the action has ended'))
+    for (const client of clients.values()) await client.close(new Error('the action has ended'))
   }
 }

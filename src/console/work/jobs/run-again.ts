@@ -20,18 +20,18 @@ export function idAgain({ runtime }: HoldfastNode, id: string): string {
 }
 
 export async function runAgain(
-  core: JobClient,
+  client: JobClient,
   job: StoredJob,
   target: WorkTarget,
   definition: () => Promise<KnownDefinition>,
 ): Promise<boolean> {
   const { id, status, group, priority, tags, meta } = job
   if (!hasEnded(status)) return false
-  let input = core.values.decodeInput(job)
+  let input = client.values.decodeInput(job)
   // Plain JSON may have `$` fields of its own.
   const isPlain = (): boolean => encodeValue('input', input) === JSON.stringify(plainJson(input))
   if (target.input !== undefined) input = isPlain() ? target.input : revived(target.input)
-  const { node, kind } = core.options
+  const { node, kind } = client.options
   const stored = parseMeta(meta)
   const { attemptsMax, backoff, timeoutMs } = stored
   const options = {
@@ -44,8 +44,8 @@ export async function runAgain(
     ...(timeoutMs && kind === 'job' && { timeoutMs }),
   }
   const extras = { version: versionOf(stored), timeoutMs }
-  const again = prepareJob(core, input, options, extras)
+  const again = prepareJob(client, input, options, extras)
   if (target.input !== undefined)
-    await checkInput(await definition(), extras.version, core.values.decodeInput(again))
-  return (await core.add(again)).isNew
+    await checkInput(await definition(), extras.version, client.values.decodeInput(again))
+  return (await client.add(again)).isNew
 }

@@ -88,16 +88,16 @@ const names = optionNames<HistoryOptions>({ period: true })
  * `history()` of a job or workflow.
  */
 export async function queryHistory(
-  core: JobClient,
+  client: JobClient,
   options: HistoryOptions = {},
 ): Promise<HistoryPoint[]> {
-  const { node, name } = core.options
-  const subject = `history() of ${core.subject}`
+  const { node, name } = client.options
+  const subject = `history() of ${client.subject}`
   requireOptions(`options of ${subject}`, options)
   checkOptionNames(node, subject, options, names)
   const { period = 'hour' } = options
   requireOneOf(`period of ${subject}`, period, historyPeriods)
-  const admin = requireAdmin(await core.open(), subject)
-  await core.internals.recorder.flush()
+  const admin = requireAdmin(await client.open(), subject)
+  await client.internals.recorder.flush()
   return readHistory(admin, name, period, node.runtime.clock.wallMs())
 }

@@ -51,15 +51,15 @@ const parseAlias = ({ value }: StoredRecord): Alias => JSON.parse(value)
  * Looks up an id that the store does not have.
  * @returns the id of the job that received its input.
  */
-export async function resolveAlias(core: JobClient, id: string): Promise<string | undefined> {
-  const { node, name } = core.options
+export async function resolveAlias(client: JobClient, id: string): Promise<string | undefined> {
+  const { node, name } = client.options
   if (isInvalidId(id) || !canStoreAliases(node)) return undefined
-  if (!isAliasId(id) && (await findOutboxDatabase(node, await core.open())) === undefined)
+  if (!isAliasId(id) && (await findOutboxDatabase(node, await client.open())) === undefined)
     return undefined
   const stored = await (await node.port('records')).get(space, aliasKey(name, id))
   const to = stored && parseAlias(stored).to
   // A caller's own id may have been given to another job since.
-  return to === undefined || to === id || (await core.get(id)) !== undefined ? undefined : to
+  return to === undefined || to === id || (await client.get(id)) !== undefined ? undefined : to
 }
 
 /**
@@ -67,7 +67,7 @@ export async function resolveAlias(core: JobClient, id: string): Promise<string 
  * throws `not-running`.
  */
 export function withAliasFallback<Rest extends unknown[], Result>(
-  core: JobClient,
+  client: JobClient,
   method: (id: string, ...rest: Rest) => Promise<Result>,
   isMiss: (result: Result) => boolean = (result) => !result,
 ): (id: string, ...rest: Rest) => Promise<Result> {
@@ -77,11 +77,11 @@ export function withAliasFallback<Rest extends unknown[], Result>(
       result = await method(id, ...rest)
     } catch (error) {
       const isAbsent = isHoldfastError(error) && error.code === 'not-running'
-      const to = isAbsent ? await resolveAlias(core, id) : undefined
+      const to = isAbsent ? await resolveAlias(client, id) : undefined
       if (to === undefined) throw error
       return method(to, ...rest)
     }
-    const to = isMiss(result) ? await resolveAlias(core, id) : undefined
+    const to = isMiss(result) ? await resolveAlias(client, id) : undefined
     return to === undefined ? result : method(to, ...rest)
   }
 }

@@ -44,19 +44,21 @@ export function getDestination(node: HoldfastNode): JobDestination {
     const clients = new Map<string, JobClient>()
     const aliases = createAliasWriter(node)
     const close = (reason: Error): unknown =>
-      Promise.all([...clients.values()].map((core) => core.close(reason)))
+      Promise.all([...clients.values()].map((client) => client.close(reason)))
     return registerDestination(node, {
       name: outboxName,
       ...createLifecycle('the relay of jobs', { close }).running,
       send(relayed) {
         const { name, kind, job, atMs } = relayed
-        const core = clients.get(name) ?? createJobClient({ node, name, kind })
-        clients.set(name, core)
-        if (job.debounce !== undefined) return addDeduplicated(core, aliases, relayed)
+        const client = clients.get(name) ?? createJobClient({ node, name, kind })
+        clients.set(name, client)
+        if (job.debounce !== undefined) return addDeduplicated(client, aliases, relayed)
         // A delay counts from `beginIn`. That of a debounced job starts again with each repeat anyway.
         const ageMs = Math.max(0, Math.round(node.runtime.clock.wallMs()) - atMs)
         const due = { ...job, delayMs: Math.max(0, job.delayMs - ageMs) }
-        return job.unique ? addDeduplicated(core, aliases, { ...relayed, job: due }) : core.add(due)
+        return job.unique
+          ? addDeduplicated(client, aliases, { ...relayed, job: due })
+          : client.add(due)
       },
     })
   })
@@ -88,14 +90,14 @@ function registerDestination(node: HoldfastNode, destination: JobDestination): J
  * reserved before the job is added, and completed afterwards.
  */
 async function addDeduplicated(
-  core: JobClient,
+  client: JobClient,
   aliases: AliasWriter,
   { name, job, atMs, delivery }: RelayedJob,
 ): Promise<{ readonly id: string }> {
-  const { node } = core.options
+  const { node } = client.options
   const hasAliases = canStoreAliases(node)
   if (delivery === undefined || !hasAliases) {
-    const { id } = await core.add(job)
+    const { id } = await client.add(job)
     if (id === job.id) return { id }
     if (hasAliases) await aliases.set(name, job.id, id)
     else node.observer.event('jobAliasNotStored', { name, id: job.id, into: id })
@@ -105,8 +107,8 @@ async function addDeduplicated(
   if (earlier?.to !== undefined) return { id: earlier.to }
   const meta = JSON.stringify({ ...parseMeta(job.meta), delivery } satisfies JobMeta)
   const id =
-    (earlier && (await findDelivered(core, delivery, atMs))) ??
-    (await core.add({ ...job, meta })).id
+    (earlier && (await findDelivered(client, delivery, atMs))) ??
+    (await client.add({ ...job, meta })).id
   if (job.id !== delivery && job.id !== id) await aliases.set(name, job.id, id)
   await aliases.set(name, delivery, id, version)
   return { id }
@@ -118,14 +120,14 @@ async function addDeduplicated(
  * nothing.
  */
 async function findDelivered(
-  core: JobClient,
+  client: JobClient,
   delivery: string,
   atMs: number,
 ): Promise<string | undefined> {
-  const { node, name, kind } = core.options
+  const { node, name, kind } = client.options
   const options = { fromMs: Math.max(0, atMs - search.skewMs), limit: search.jobsMax }
-  const pages = toPageRequests(node, core.subject, statusesByKind[kind], options)
-  for await (const { id, meta } of listMerged(await core.open(), name, pages, options)) {
+  const pages = toPageRequests(node, client.subject, statusesByKind[kind], options)
+  for await (const { id, meta } of listMerged(await client.open(), name, pages, options)) {
     if (meta.includes(`"delivery":"${delivery}"`)) return id
   }
   return undefined

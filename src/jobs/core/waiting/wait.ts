@@ -22,7 +22,7 @@ import type { JobSnapshot, StatusListener, StatusPoller } from './status-poller.
 
 export interface WaitContext
   extends Pick<JobClient, 'subject' | 'values' | 'open' | 'add' | 'get'> {
-  readonly waiters: StatusPoller
+  readonly poller: StatusPoller
   readonly timers: Timers
   /** Aborts when the feature has stopped. */
   readonly closed: AbortSignal
@@ -67,7 +67,7 @@ function subscribe(
   }
   let storedId = id
   const release = context.keepExpired(store)
-  let unsubscribe = context.waiters.subscribe(store, id, listener)
+  let unsubscribe = context.poller.subscribe(store, id, listener)
   closed.addEventListener('abort', change.notify, { once: true })
 
   /**
@@ -97,7 +97,7 @@ function subscribe(
     isAliasResolved = true
     storedId = jobOrId
     unsubscribe()
-    unsubscribe = context.waiters.subscribe(store, jobOrId, listener)
+    unsubscribe = context.poller.subscribe(store, jobOrId, listener)
     const stored = await context.get(jobOrId)
     if (!wasSeen) listener.onSnapshot(stored)
   }
@@ -188,7 +188,7 @@ export async function run(
   // Subscribe first, because a local worker may finish the job before `add` resolves.
   const subscription = subscribe(context, await context.open(), job.id, options?.signal)
   try {
-    const onAdded = context.waiters.beforeAdd(subscription.listener)
+    const onAdded = context.poller.beforeAdd(subscription.listener)
     const { id, isNew } = await context.add(job)
     if (isNew) {
       subscription.listener.onSnapshot({

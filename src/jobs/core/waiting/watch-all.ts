@@ -22,26 +22,26 @@ const names = optionNames<WatchAllOptions>({ after: true, signal: true }, { curs
 const pause = { minMs: 5, maxMs: 500, pollMaxMs: 1_000, afterFailureMs: 1_000 } as const
 
 /** @throws {InvalidArgumentError} */
-export function watchAll(core: JobClient, options: WatchAllOptions = {}): AsyncIterable<Change> {
-  const { node } = core.options
-  requireOptions(`options of watchAll() of ${core.subject}`, options)
-  checkOptionNames(node, `watchAll() of ${core.subject}`, options, names)
+export function watchAll(client: JobClient, options: WatchAllOptions = {}): AsyncIterable<Change> {
+  const { node } = client.options
+  requireOptions(`options of watchAll() of ${client.subject}`, options)
+  checkOptionNames(node, `watchAll() of ${client.subject}`, options, names)
   const cursor = options.after == null ? undefined : parseCursor(options.after)
-  return streamChanges(core, cursor ?? Math.floor(node.runtime.clock.wallMs()), options.signal)
+  return streamChanges(client, cursor ?? Math.floor(node.runtime.clock.wallMs()), options.signal)
 }
 
 /** @param start a cursor, or the time of the call. */
 async function* streamChanges(
-  core: JobClient,
+  client: JobClient,
   start: ReturnType<typeof parseCursor> | number,
   signal: AbortSignal | undefined,
 ): AsyncIterable<Change> {
-  const { node, name } = core.options
+  const { node, name } = client.options
   const { clock, timers } = node.runtime
-  const { closed, retention } = core.internals
-  const store = await core.open()
-  const admin = requireAdmin(store, `watchAll() of ${core.subject}`)
-  const health = trackOutage(node, { task: `watching ${core.subject}`, signal: closed })
+  const { closed, retention } = client.internals
+  const store = await client.open()
+  const admin = requireAdmin(store, `watchAll() of ${client.subject}`)
+  const health = trackOutage(node, { task: `watching ${client.subject}`, signal: closed })
   const [wake, cooldown] = [notifier(timers), notifier(timers)]
   const subscriptions = [retention.keepExpired(store), store.watch(name, 'changed', wake.notify)]
   const interrupt = (): void => void [wake.notify(), cooldown.notify()]
@@ -50,14 +50,14 @@ async function* streamChanges(
   let progress = new Map<string, string | undefined>()
 
   async function* pollOnce(): AsyncIterable<Change> {
-    reader ??= await createReader(core, store, start)
+    reader ??= await createReader(client, store, start)
     const before = progress
     const leases = await admin.leases(name, true)
     progress = new Map(leases.map((job) => [job.id, job.progress]))
     for (const job of leases)
-      if (job.progress !== before.get(job.id)) yield* toProgressChanges(core, job, reader.cursor)
+      if (job.progress !== before.get(job.id)) yield* toProgressChanges(client, job, reader.cursor)
     for await (const job of reader.read())
-      yield { ...toListedJob(core.values, job), cursor: reader.cursor } as Change
+      yield { ...toListedJob(client.values, job), cursor: reader.cursor } as Change
   }
 
   try {

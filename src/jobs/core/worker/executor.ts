@@ -20,7 +20,8 @@ import { tryIsolate } from './crash-isolation.ts'
 import { type HeartbeatOptions, Heartbeats } from './heartbeats.ts'
 import { LeasedJob, type LeaseHolder } from './leased-job.ts'
 
-export interface ExecutorContext extends Pick<HeartbeatOptions, 'store' | 'client' | 'signal'> {
+export interface ExecutorContext
+  extends Pick<HeartbeatOptions, 'store' | 'storeClient' | 'signal'> {
   /** Called when there is something to write, or a slot has become free. */
   onChange(): void
   onNotStarted(job: StoredJob): void
@@ -47,7 +48,7 @@ const reconnect = { tries: 10, pauseMs: 200 } as const
 const cleanupMs = 3_000
 
 export class JobExecutor implements LeaseHolder {
-  readonly core: JobClient
+  readonly client: JobClient
   /** The number of leased jobs that have neither started nor been released. */
   startingCount = 0
   readonly #options: WorkerOptions
@@ -64,12 +65,12 @@ export class JobExecutor implements LeaseHolder {
   readonly #writingSeparately = new Set<LeasedJob>()
   #isDraining = false
 
-  constructor(core: JobClient, options: WorkerOptions, context: ExecutorContext) {
-    this.core = core
+  constructor(client: JobClient, options: WorkerOptions, context: ExecutorContext) {
+    this.client = client
     this.#options = options
     this.#context = context
     const onExpired = (job: LeasedJob): void => this.#onExpired(job)
-    this.#heartbeats = new Heartbeats(core, { ...context, ttlMs: options.ttlMs, onExpired })
+    this.#heartbeats = new Heartbeats(client, { ...context, ttlMs: options.ttlMs, onExpired })
   }
 
   get slotsInUse(): number {
@@ -87,14 +88,14 @@ export class JobExecutor implements LeaseHolder {
   /** @param sentAtMs when the take was sent. */
   add(stored: StoredJob, sentAtMs: number): void {
     const job = new LeasedJob(this, stored, this.#options.attemptsMax)
-    const { waiters } = this.core.internals
-    this.#leased.set(job, waiters.markLeased(stored.id))
+    const { poller } = this.client.internals
+    this.#leased.set(job, poller.markLeased(stored.id))
     this.#usingSlot.add(job)
     this.#working.add(job)
     this.#heartbeats.add(job, sentAtMs)
     this.startingCount += 1
-    waiters.publish(job.job)
-    getHandlerScheduler(this.core.options.node.runtime)(() => void this.#run(job))
+    poller.publish(job.job)
+    getHandlerScheduler(this.client.options.node.runtime)(() => void this.#run(job))
   }
 
   onWriteQueued(job: LeasedJob): void {
@@ -172,7 +173,7 @@ export class JobExecutor implements LeaseHolder {
    * that steps were interrupted.
    */
   releaseAll(reason: Error): void {
-    const refund = this.core.options.kind === 'job' ? 1 : 0
+    const refund = this.client.options.kind === 'job' ? 1 : 0
     for (const job of [...this.#leased.keys()]) {
       this.#release(job, 0, job.job.attempt - refund)
       job.stop(reason)
@@ -207,12 +208,12 @@ export class JobExecutor implements LeaseHolder {
     this.#writing.delete(job)
     this.#writingSeparately.add(job)
     if (write.move !== undefined) this.#usingSlot.delete(job)
-    const { send, sendLocked } = this.#context.client.writes
+    const { send, sendLocked } = this.#context.storeClient.writes
     let isValueAtFault = false
     try {
       if (reason === 'refusal') await this.#requireWritable(job)
       isValueAtFault = reason === 'refusal'
-      const named = { name: this.core.options.name, write }
+      const named = { name: this.client.options.name, write }
       this.#onWritten(job, write, await (reason === 'lock' ? sendLocked(named) : send(named)))
     } catch (error) {
       if (isValueAtFault && isRefusedValue(error)) job.onValueRefused(error)
@@ -228,9 +229,12 @@ export class JobExecutor implements LeaseHolder {
    * server may disconnect when it refuses a value.
    */
   async #requireWritable(job: LeasedJob, triesLeft: number = reconnect.tries): Promise<void> {
-    const { node, name } = this.core.options
+    const { node, name } = this.client.options
     try {
-      await this.#context.client.writes.send({ name, write: this.#heartbeats.buildRenewal(job) })
+      await this.#context.storeClient.writes.send({
+        name,
+        write: this.#heartbeats.buildRenewal(job),
+      })
     } catch (error) {
       if (triesLeft === 1 || outcomeOf(error) === 'invalid') throw error
       await sleep(node.runtime.timers, reconnect.pauseMs)
@@ -239,7 +243,7 @@ export class JobExecutor implements LeaseHolder {
   }
 
   #onExpired(job: LeasedJob): void {
-    const { node, kind, name } = this.core.options
+    const { node, kind, name } = this.client.options
     this.#leased.get(job)?.()
     node.observer.event('jobLeaseLost', { kind, name, id: job.job.id })
     job.expire()
@@ -247,7 +251,7 @@ export class JobExecutor implements LeaseHolder {
   }
 
   #freeSlotLater(job: LeasedJob): void {
-    const { node, kind, name } = this.core.options
+    const { node, kind, name } = this.client.options
     const free = (): void => {
       if (!this.#working.has(job) || !this.#usingSlot.has(job)) return
       // The work may only be waiting for the store.
@@ -263,7 +267,7 @@ export class JobExecutor implements LeaseHolder {
   }
 
   async #run(job: LeasedJob): Promise<void> {
-    const { node, kind, name } = this.core.options
+    const { node, kind, name } = this.client.options
     const { id } = job.job
     let permit: { end(): void } | undefined
     let delayMs = 0
@@ -295,7 +299,7 @@ export class JobExecutor implements LeaseHolder {
 
   /** A crash that cost no attempt shows only as a journal entry. */
   #mayHaveRun({ job }: LeasedJob): boolean {
-    return job.attempt > 1 || (job.entries > 0 && this.core.options.kind === 'job')
+    return job.attempt > 1 || (job.entries > 0 && this.client.options.kind === 'job')
   }
 
   /**
@@ -314,7 +318,7 @@ export class JobExecutor implements LeaseHolder {
    * @returns a permit to end after the work, or `undefined` if the job was released or has ended.
    */
   async #prepareAttempt(job: LeasedJob): Promise<{ end(): void } | undefined> {
-    const { runtime } = this.core.options.node
+    const { runtime } = this.client.options.node
     const isolationMs = this.#mayHaveRun(job) ? await this.#options.beforeRetry(job) : 0
     if (job.hasLeaseEnded) return undefined
     const permit = isolationMs === 0 ? notIsolated : tryIsolate(runtime, isolationMs)

@@ -20,7 +20,7 @@ import type { LeasedJob } from './leased-job.ts'
 
 export interface HeartbeatOptions {
   readonly store: Pick<JobStore, 'pollMs'>
-  readonly client: StoreClient
+  readonly storeClient: StoreClient
   readonly ttlMs: number
   readonly signal: AbortSignal
   onExpired(job: LeasedJob): void
@@ -42,7 +42,7 @@ const probeEveryMs = 20
 const statementMaxMs = 6_000
 
 export class Heartbeats {
-  readonly #core: JobClient
+  readonly #client: JobClient
   readonly #options: HeartbeatOptions
   readonly #leases = new Map<LeasedJob, Lease>()
   readonly #deadlines: Deadlines
@@ -52,11 +52,11 @@ export class Heartbeats {
   #areRenewalsFailing = false
   #notifiedAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(core: JobClient, options: HeartbeatOptions) {
-    const { node, kind, name } = core.options
+  constructor(client: JobClient, options: HeartbeatOptions) {
+    const { node, kind, name } = client.options
     const { signal } = options
-    const task = `the heartbeat of ${core.subject}`
-    this.#core = core
+    const task = `the heartbeat of ${client.subject}`
+    this.#client = client
     this.#options = options
     this.#deadlines = createDeadlines(node.runtime.clock, node.runtime.timers)
     this.#outage = trackOutage(node, {
@@ -122,7 +122,7 @@ export class Heartbeats {
   }
 
   #nowMs(): number {
-    return this.#core.options.node.runtime.clock.monotonicMs()
+    return this.#client.options.node.runtime.clock.monotonicMs()
   }
 
   /**
@@ -188,11 +188,11 @@ export class Heartbeats {
 
   /** Never rejects. @returns whether the store has confirmed the lease. */
   async #send(job: LeasedJob, lease: Lease, isProbe: boolean): Promise<boolean> {
-    const { node, name } = this.#core.options
+    const { node, name } = this.#client.options
     const { id } = job.job
     const write = this.buildRenewal(job, isProbe)
     try {
-      const result = await this.#outage.watch(this.#options.client.renew({ name, write }))
+      const result = await this.#outage.watch(this.#options.storeClient.renew({ name, write }))
       if (result instanceof Error) throw result
       // A probe only reads, so it succeeds while a lock on the table holds renewals up.
       if (!isProbe) this.#areRenewalsFailing = false

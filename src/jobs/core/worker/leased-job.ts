@@ -32,7 +32,7 @@ interface PendingWrite {
 }
 
 export interface LeaseHolder {
-  readonly core: JobClient
+  readonly client: JobClient
   onWriteQueued(job: LeasedJob): void
   /** Stops the job if its lease has run out. */
   checkExpiry(job: LeasedJob): void
@@ -124,7 +124,7 @@ export class LeasedJob implements Claim {
   }
 
   async end(end: StoredEnd, write?: ClaimWrite, retainMinMs = 0): Promise<ClaimWriteResult> {
-    const { options, internals } = this.#holder.core
+    const { options, internals } = this.#holder.client
     const { status, result } = end
     this.#retainMinMs = retainMinMs
     const inMs = Math.max(retainMinMs, resolveRetainMs(options, status))
@@ -239,7 +239,7 @@ export class LeasedJob implements Claim {
       this.#pending.unshift(...parts.map((part) => ({ ...part, isSuspect: true as const })))
       return
     }
-    const { node, kind, name } = this.#holder.core.options
+    const { node, kind, name } = this.#holder.client.options
     for (const { reject } of parts) {
       node.observer.event('jobWriteRefused', { kind, name, id: this.job.id, ...errorFields(error) })
       reject(error)
@@ -263,11 +263,11 @@ export class LeasedJob implements Claim {
   }
 
   #onApplied({ progress, move }: JobWrite, status: StoredJob['status']): void {
-    const { options, internals } = this.#holder.core
+    const { options, internals } = this.#holder.client
     const { id, attempt } = this.job
     this.#progress = progress ?? this.#progress
     const result = move?.to === 'end' ? move.result : undefined
-    internals.waiters.publish({ id, status, attempt, progress: this.#progress, result })
+    internals.poller.publish({ id, status, attempt, progress: this.#progress, result })
     if (move === undefined) return
     if (move.to === 'end') {
       options.node.observer.count(`${options.kind}sEnded`, { name: options.name, status })
@@ -290,7 +290,7 @@ export class LeasedJob implements Claim {
   }
 
   #toStopReason(written: WriteResult): Error {
-    const { subject, options } = this.#holder.core
+    const { subject, options } = this.#holder.client
     const { id } = this.job
     // Without retention, a cancelled job is gone at once.
     const hasZeroRetention = options.retainMs === 0 && this.stopReason === undefined
@@ -306,7 +306,7 @@ export class LeasedJob implements Claim {
 
   #leaseLostError(reason: string): LeaseLostError {
     return new LeaseLostError(
-      `lost the lease on "${this.job.id}" of ${this.#holder.core.subject}: ${reason}`,
+      `lost the lease on "${this.job.id}" of ${this.#holder.client.subject}: ${reason}`,
     )
   }
 }

@@ -13,12 +13,12 @@ export interface LostTake extends Pick<RetryOptions, 'outage' | 'backoff' | 'sig
 
 /** Never rejects. It gives up when the worker has stopped, or when the lease has expired. */
 export async function recoverLostTake(
-  core: JobClient,
+  client: JobClient,
   store: JobStore,
   { ttlMs, attemptsMax = Number.POSITIVE_INFINITY }: WorkerOptions,
   { lease, sentAtMs, ...retry }: LostTake,
 ): Promise<readonly StoredJob[]> {
-  const { node, name } = core.options
+  const { node, name } = client.options
   const { runtime } = node
   const jobs: StoredJob[] = []
   let page: JobPage = {

@@ -46,10 +46,10 @@ const lastWritesMs = 2_000
 /** How long a start or stop waits until `workers()` shows it. */
 const announceMs = 500
 
-export function createWorker(core: JobClient, options: WorkerOptions): Part & JobWorker {
-  const { node, name, kind } = core.options
+export function createWorker(client: JobClient, options: WorkerOptions): Part & JobWorker {
+  const { node, name, kind } = client.options
   const { timers, clock } = node.runtime
-  const task = `the worker of ${core.subject}`
+  const task = `the worker of ${client.subject}`
   const worker = {
     id: '',
     name,
@@ -57,13 +57,13 @@ export function createWorker(core: JobClient, options: WorkerOptions): Part & Jo
     ttlMs: options.ttlMs,
     startedAtMs: 0,
     get definition() {
-      const { retainMs, retainFailedMs, permits, rate, groups } = core.options
+      const { retainMs, retainFailedMs, permits, rate, groups } = client.options
       const limits =
         (permits ?? rate ?? groups) === undefined ? undefined : { permits, rate, groups }
       return options.versions && { versions: options.versions(), retainMs, retainFailedMs, limits }
     },
     get passedOn() {
-      return core.internals.passedOn
+      return client.internals.passedOn
     },
   }
   let running: RunningWorker | undefined
@@ -92,12 +92,12 @@ export function createWorker(core: JobClient, options: WorkerOptions): Part & Jo
     role: kind === 'job' ? 'source' : 'worker',
     ...lifecycle.running,
     async start() {
-      const [store] = await Promise.all([core.open(), options.open?.()])
+      const [store] = await Promise.all([client.open(), options.open?.()])
       await withoutContext(timers, async () => {
         if (lifecycle.stopping.aborted || running !== undefined) return
         worker.id = newWorkerId(node.runtime)
         worker.startedAtMs = Math.floor(clock.wallMs())
-        running = runWorker(core, options, store, { task, signal: lifecycle.signal, worker })
+        running = runWorker(client, options, store, { task, signal: lifecycle.signal, worker })
         const { executor } = running
         const snapshot = () => ({
           kind,
@@ -111,13 +111,13 @@ export function createWorker(core: JobClient, options: WorkerOptions): Part & Jo
         node.observer.count(`${kind}sEnded`, { name, status: 'failed' }, 0)
         node.observer.count('jobLeasesExpired', { name }, 0)
         // `retainedMax` may have been lowered.
-        for (const status of endStatuses) core.internals.retention.trimSoon?.(status)
+        for (const status of endStatuses) client.internals.retention.trimSoon?.(status)
         presence = store.admin && getPresence(node, store.admin)
         if (presence) await settledWithin(timers, announceMs, presence.set(worker))
       })
     },
     resize(concurrency) {
-      requireInteger(`concurrency of ${core.subject}`, concurrency, 0, 10_000)
+      requireInteger(`concurrency of ${client.subject}`, concurrency, 0, 10_000)
       worker.concurrency = concurrency
       if (lifecycle.stopping.aborted) return
       running?.onResized()
@@ -133,20 +133,20 @@ interface WorkerIdentity {
 }
 
 function runWorker(
-  core: JobClient,
+  client: JobClient,
   options: WorkerOptions,
   store: JobStore,
   { task, signal, worker }: WorkerIdentity,
 ): RunningWorker {
-  const { node, name, kind } = core.options
+  const { node, name, kind } = client.options
   const { runtime } = node
   const { ttlMs } = options
   const storeClient = getStoreClient(node, store, name)
   const health = trackOutage(node, { task, fields: { kind, name }, answerWithinMs: 3_500, signal })
   const backoff = { baseMs: 50, capMs: retryMaxMs(ttlMs), jitter: 'equal' } as const
-  const planner = createFetchPlanner(core.options, options, store, worker.id)
-  const executor = new JobExecutor(core, options, {
-    ...{ store, client: storeClient, signal, onChange, onFailure },
+  const planner = createFetchPlanner(client.options, options, store, worker.id)
+  const executor = new JobExecutor(client, options, {
+    ...{ store, storeClient, signal, onChange, onFailure },
     onNotStarted: planner.onNotStarted,
     onReleased: planner.markJobsAvailable,
   })
@@ -178,7 +178,8 @@ function runWorker(
   async function recover(lease: string, sentAtMs: number): Promise<void> {
     isRecovering = true
     const lost = { lease, sentAtMs, outage: health, backoff, signal }
-    for (const job of await recoverLostTake(core, store, options, lost)) executor.add(job, sentAtMs)
+    for (const job of await recoverLostTake(client, store, options, lost))
+      executor.add(job, sentAtMs)
     isRecovering = false
     onChange()
   }
@@ -216,7 +217,7 @@ function runWorker(
         executor.add(job, sentAtMs)
       }
       for (const child of response.unreported)
-        runtime.tasks.spawn(task, () => core.internals.notifyParent(child))
+        runtime.tasks.spawn(task, () => client.internals.notifyParent(child))
       isInFlight = false
       if (onDrained) onChange()
     },
@@ -243,7 +244,7 @@ function runWorker(
   const subscriptions = [
     store.watch(name, 'ready', wakeAfter(planner.onNotification)),
     store.watch(name, 'interrupted', () => executor.probeSoon()),
-    core.internals.localNotifications.add((notification) =>
+    client.internals.localNotifications.add((notification) =>
       notification === 'ready' ? onLocalReady() : executor.probeSoon(),
     ),
   ]

@@ -16,31 +16,31 @@ import { readHistory } from './view.ts'
 const wake = { to: 'wake' } as const
 const unstarted: readonly StoredStatus[] = ['delayed', 'waiting']
 
-const wallMs = (core: JobClient): number => Math.floor(core.options.node.runtime.clock.wallMs())
+const wallMs = (client: JobClient): number => Math.floor(client.options.node.runtime.clock.wallMs())
 
-const encodeEntry = (core: JobClient, id: string, entry: Entry): JournalEntry =>
-  core.values.encodeEntry(id, 'a journal entry', entry)
+const encodeEntry = (client: JobClient, id: string, entry: Entry): JournalEntry =>
+  client.values.encodeEntry(id, 'a journal entry', entry)
 
-export async function cancelRun(core: JobClient, id: string): Promise<boolean> {
-  const { node, name: workflow } = core.options
-  const result = await core.cancel(id, unstarted)
+export async function cancelRun(client: JobClient, id: string): Promise<boolean> {
+  const { node, name: workflow } = client.options
+  const result = await client.cancel(id, unstarted)
   if (result.outcome === 'applied') reportEnd(node, { workflow, id }, 'cancelled')
   if (result.outcome !== 'refused') return result.outcome === 'applied'
   if (hasEnded(result.status)) return result.status === 'cancelled'
-  const before = await readHistory(core, id)
+  const before = await readHistory(client, id)
   if (before.stop !== undefined) return before.stop.error === undefined
   if (before.isPastPivot) return false
-  const entries = [encodeEntry(core, id, { type: 'cancel', atMs: wallMs(core) })]
+  const entries = [encodeEntry(client, id, { type: 'cancel', atMs: wallMs(client) })]
   const from = [...statusesAcceptingMessages, 'compensating'] as const
-  if ((await core.write({ id, from, entries, move: wake })).outcome !== 'applied') return false
+  if ((await client.write({ id, from, entries, move: wake })).outcome !== 'applied') return false
   // The journal decides whether the cancel came before a pivot or a failure.
-  const after = await readHistory(core, id)
+  const after = await readHistory(client, id)
   if (after.stop !== undefined) return after.stop.error === undefined
   const hasExpired = after.length === 0
   return hasExpired
 }
 
-export function cancelCommand(core: JobClient): BulkCommand {
+export function cancelCommand(client: JobClient): BulkCommand {
   // A run that has started keeps its status until a worker has seen the cancel, so it can be listed twice.
   const started = new Set<string>()
   return {
@@ -49,22 +49,23 @@ export function cancelCommand(core: JobClient): BulkCommand {
     followsMoves: true,
     async apply({ id }, from) {
       if (started.has(id)) return false
-      if (await cancelUnstarted(core, id, from)) return true
+      if (await cancelUnstarted(client, id, from)) return true
       if (from.every((status) => unstarted.includes(status))) return false
       started.add(id)
-      return cancelRun(core, id)
+      return cancelRun(client, id)
     },
   }
 }
 
 async function cancelUnstarted(
-  core: JobClient,
+  client: JobClient,
   id: string,
   from: readonly StoredStatus[],
 ): Promise<boolean> {
   const statuses = unstarted.filter((status) => from.includes(status))
-  if (statuses.length === 0 || (await core.cancel(id, statuses)).outcome !== 'applied') return false
-  reportEnd(core.options.node, { workflow: core.options.name, id }, 'cancelled')
+  if (statuses.length === 0 || (await client.cancel(id, statuses)).outcome !== 'applied')
+    return false
+  reportEnd(client.options.node, { workflow: client.options.name, id }, 'cancelled')
   return true
 }
 
@@ -73,14 +74,14 @@ async function cancelUnstarted(
  * @param write must set `seen`. It returns `undefined` to refuse the command.
  */
 async function updateParkedRun(
-  core: JobClient,
+  client: JobClient,
   id: string,
   command: string,
   write: (history: History) => ReturnType<JobClient['write']> | undefined,
 ): Promise<boolean> {
-  const { node, name: workflow } = core.options
+  const { node, name: workflow } = client.options
   for (;;) {
-    const history = await readHistory(core, id)
+    const history = await readHistory(client, id)
     const result = history.parked === undefined ? undefined : await write(history)
     if (result?.outcome === 'behind') continue
     if (result?.outcome !== 'applied') return false
@@ -90,29 +91,33 @@ async function updateParkedRun(
 }
 
 function resume(
-  core: JobClient,
+  client: JobClient,
   id: string,
   history: History,
   entry: Entry,
 ): ReturnType<JobClient['write']> {
   const status =
     history.stop === undefined && entry.type !== 'rollBack' ? 'running' : 'compensating'
-  const entries = [encodeEntry(core, id, entry)]
-  return core.write({ id, from: ['parked'], seen: history.length, entries, status, move: wake })
+  const entries = [encodeEntry(client, id, entry)]
+  return client.write({ id, from: ['parked'], seen: history.length, entries, status, move: wake })
 }
 
-export function retryRun(core: JobClient, id: string): Promise<boolean> {
-  return updateParkedRun(core, id, 'retry', (history) =>
-    resume(core, id, history, { type: 'retry', atMs: wallMs(core) }),
+export function retryRun(client: JobClient, id: string): Promise<boolean> {
+  return updateParkedRun(client, id, 'retry', (history) =>
+    resume(client, id, history, { type: 'retry', atMs: wallMs(client) }),
   )
 }
 
-export function skipStep(core: JobClient, id: string, step: string | undefined): Promise<boolean> {
-  return updateParkedRun(core, id, 'skip', (history) => {
+export function skipStep(
+  client: JobClient,
+  id: string,
+  step: string | undefined,
+): Promise<boolean> {
+  return updateParkedRun(client, id, 'skip', (history) => {
     const key = history.parked?.keys[0]
     if (key === undefined || parseCallKey(key).name !== (step ?? parseCallKey(key).name))
       return undefined
-    return resume(core, id, history, { type: 'skip', atMs: wallMs(core) })
+    return resume(client, id, history, { type: 'skip', atMs: wallMs(client) })
   })
 }
 
@@ -134,23 +139,23 @@ export function isParkedAtPivot(history: History): boolean {
   return pivot.end !== 'completed' && pivot.end !== 'skipped'
 }
 
-export function rollBackRun(core: JobClient, id: string, reason: string): Promise<boolean> {
-  return updateParkedRun(core, id, 'rollBack', (history) => {
+export function rollBackRun(client: JobClient, id: string, reason: string): Promise<boolean> {
+  return updateParkedRun(client, id, 'rollBack', (history) => {
     if (!isParkedAtPivot(history)) return undefined
     const error = operatorError(history, 'rolled-back', reason)
-    return resume(core, id, history, { type: 'rollBack', error, atMs: wallMs(core) })
+    return resume(client, id, history, { type: 'rollBack', error, atMs: wallMs(client) })
   })
 }
 
-export async function forceRun(core: JobClient, id: string, reason: string): Promise<boolean> {
-  const { node, name: workflow } = core.options
-  const retainMs = resolveRetainMs(core.options, 'failed')
-  const isForced = await updateParkedRun(core, id, 'force', (history) => {
-    const end = core.values.encodeEnd(id, {
+export async function forceRun(client: JobClient, id: string, reason: string): Promise<boolean> {
+  const { node, name: workflow } = client.options
+  const retainMs = resolveRetainMs(client.options, 'failed')
+  const isForced = await updateParkedRun(client, id, 'force', (history) => {
+    const end = client.values.encodeEnd(id, {
       status: 'failed',
       error: operatorError(history, 'forced', reason),
     })
-    return core.write({
+    return client.write({
       id,
       from: ['parked'],
       seen: history.length,
@@ -161,7 +166,7 @@ export async function forceRun(core: JobClient, id: string, reason: string): Pro
   reportEnd(node, { workflow, id }, 'failed', reason)
   node.observer.count('workflowsEnded', { name: workflow, status: 'failed' })
   // If this fails, a worker notifies the parent later.
-  const job = await core.get(id).catch(() => undefined)
-  if (job?.state === 'reporting') await core.internals.notifyParent(job)
+  const job = await client.get(id).catch(() => undefined)
+  if (job?.state === 'reporting') await client.internals.notifyParent(job)
   return true
 }

@@ -19,16 +19,20 @@ import { readHistory } from './view.ts'
 const chunkEntriesMax = 500
 const chunkLengthMax = 1_000_000
 
-export async function forkRun(core: JobClient, id: string, options: ForkOptions): Promise<string> {
-  const { node, name: workflow } = core.options
-  const origin = await core.get(id)
+export async function forkRun(
+  client: JobClient,
+  id: string,
+  options: ForkOptions,
+): Promise<string> {
+  const { node, name: workflow } = client.options
+  const origin = await client.get(id)
   if (origin === undefined) {
     throw new InvalidArgumentError(
-      `${core.subject} has no id "${id}": it was never begun, or is no longer retained`,
+      `${client.subject} has no id "${id}": it was never begun, or is no longer retained`,
     )
   }
-  const history = await readHistory(core, id)
-  const call = findForkCall(`run "${id}" of ${core.subject}`, history, options)
+  const history = await readHistory(client, id)
+  const call = findForkCall(`run "${id}" of ${client.subject}`, history, options)
   const cut = call.firstAt
   const meta = parseMeta(origin.meta)
   const { timeoutMs } = meta
@@ -39,13 +43,13 @@ export async function forkRun(core: JobClient, id: string, options: ForkOptions)
     isStrict: history.isStrict ?? meta.isStrict === true,
     deadlineAtMs: timeoutMs && Math.floor(node.runtime.clock.wallMs()) + timeoutMs,
   }
-  const copy = [...selectForkEntries(core, origin, history, call), { entry: forked }]
+  const copy = [...selectForkEntries(client, origin, history, call), { entry: forked }]
   const forkOf = `${id}@${origin.createdAtMs}:${cut}`
   const { group, priority } = origin
   const tags = tagsAt(history, cut) ?? origin.tags
   const job = prepareJob(
-    core,
-    core.values.decodeInput(origin),
+    client,
+    client.values.decodeInput(origin),
     {
       priority,
       delayMs: durationMaxMs,
@@ -56,16 +60,16 @@ export async function forkRun(core: JobClient, id: string, options: ForkOptions)
     { version: versionOf(meta), timeoutMs, forkOf },
   )
   const entries = copy.map(({ entry, key }) =>
-    core.values.encodeEntry(job.id, 'an entry', entry, key),
+    client.values.encodeEntry(job.id, 'an entry', entry, key),
   )
-  const existing = (await core.add(job)).isNew ? undefined : await core.get(job.id)
+  const existing = (await client.add(job)).isNew ? undefined : await client.get(job.id)
   if (existing !== undefined && parseMeta(existing.meta).forkOf !== forkOf) {
-    throw new KeyReusedError(`${core.subject} already has another run with the id "${job.id}"`, {
+    throw new KeyReusedError(`${client.subject} already has another run with the id "${job.id}"`, {
       details: { id: job.id },
     })
   }
   if (existing !== undefined && existing.status !== 'delayed') return job.id
-  await copyJournal(core, job.id, copy, entries, existing).catch((cause: unknown) => {
+  await copyJournal(client, job.id, copy, entries, existing).catch((cause: unknown) => {
     const message = `the fork "${job.id}" may be incomplete, and then does not start; fork again with this id: ${errorMessage(cause)}`
     throw new OutcomeUnknownError(message, { cause, details: { id: job.id } })
   })
@@ -75,7 +79,7 @@ export async function forkRun(core: JobClient, id: string, options: ForkOptions)
 
 /** @param existing the run, if an earlier call has added it. */
 async function copyJournal(
-  core: JobClient,
+  client: JobClient,
   id: string,
   copy: readonly CopiedEntry[],
   entries: readonly JournalEntry[],
@@ -84,18 +88,18 @@ async function copyJournal(
   const from = ['delayed'] as const
   let isShared = existing !== undefined
   for (let seen = existing?.entries ?? 0; seen < entries.length; ) {
-    const result = await core.write({ id, from, seen, entries: nextChunk(entries, seen) })
+    const result = await client.write({ id, from, seen, entries: nextChunk(entries, seen) })
     if (result.outcome === 'absent' || result.outcome === 'refused') return
     isShared ||= result.outcome !== 'applied'
     seen = result.entries
   }
   // Another call may have copied a part. Anything else in between would shift the positions.
-  const stored = isShared ? await core.journal(id) : []
+  const stored = isShared ? await client.journal(id) : []
   const typeAt = (at: number): string =>
-    (core.values.decodeEntry(id, stored[at] as JournalEntry) as Entry).type
+    (client.values.decodeEntry(id, stored[at] as JournalEntry) as Entry).type
   if (isShared && copy.some(({ entry }, at) => typeAt(at) !== entry.type))
     throw new Error('it got a signal before it was complete, so cancel and discard it first')
-  await core.write({ id, from, move: { to: 'promote' } })
+  await client.write({ id, from, move: { to: 'promote' } })
 }
 
 function nextChunk(entries: readonly JournalEntry[], from: number): readonly JournalEntry[] {

@@ -32,77 +32,81 @@ const endingMs = 25
 const hashKey = new Uint8Array(32)
 
 /** A name may have a NUL, which some engines cannot store in a key. */
-function toStorableKey(core: JobClient, key: string): string {
+function toStorableKey(client: JobClient, key: string): string {
   if (!key.includes('\0')) return key
-  const hash = core.options.node.runtime.cryptography.hmac(hashKey, key)
+  const hash = client.options.node.runtime.cryptography.hmac(hashKey, key)
   return `${key.slice(0, key.indexOf(':'))}:#${hash}`
 }
 
 /** Release 0.3 stored such a key as it is, on the engines that can. */
-async function isStoredUnhashed(core: JobClient, id: string, hashed: string): Promise<boolean> {
-  const journal = await core.journal(id)
-  return journal.some(({ key }) => key?.includes('\0') && toStorableKey(core, key) === hashed)
+async function isStoredUnhashed(client: JobClient, id: string, hashed: string): Promise<boolean> {
+  const journal = await client.journal(id)
+  return journal.some(({ key }) => key?.includes('\0') && toStorableKey(client, key) === hashed)
 }
 
 /** @throws {InvalidArgumentError} the payload cannot be stored. */
-export function encodeMessage(core: JobClient, id: string, message: Message): JournalEntry {
+export function encodeMessage(client: JobClient, id: string, message: Message): JournalEntry {
   const { kind, name, payload } = message
   const key =
     message.id === undefined
       ? undefined
-      : toStorableKey(core, `${kind}:${name.length}:${name}:${message.id}`)
-  const atMs = Math.floor(core.options.node.runtime.clock.wallMs())
+      : toStorableKey(client, `${kind}:${name.length}:${name}:${message.id}`)
+  const atMs = Math.floor(client.options.node.runtime.clock.wallMs())
   const entry: Entry = { type: kind, name, atMs, ...(payload === undefined ? {} : { payload }) }
-  return core.values.encodeEntry(id, `payload of ${kind} "${name}"`, entry, key)
+  return client.values.encodeEntry(id, `payload of ${kind} "${name}"`, entry, key)
 }
 
 export const appendMessage = (
-  core: JobClient,
+  client: JobClient,
   id: string,
   entry: JournalEntry,
 ): Promise<WriteResult> =>
-  core.write({ id, from: statusesAcceptingMessages, entries: [entry], move: { to: 'wake' } })
+  client.write({ id, from: statusesAcceptingMessages, entries: [entry], move: { to: 'wake' } })
 
 /** @returns the status that refused it, `unknown` if there is no such run, or `undefined` if it is stored. */
 export async function trySendSignal(
-  core: JobClient,
+  client: JobClient,
   id: string,
   entry: JournalEntry,
 ): Promise<StoredStatus | 'unknown' | undefined> {
-  if (entry.key?.startsWith('signal:#') && (await isStoredUnhashed(core, id, entry.key)))
+  if (entry.key?.startsWith('signal:#') && (await isStoredUnhashed(client, id, entry.key)))
     return undefined
-  const result = await appendMessage(core, id, entry)
+  const result = await appendMessage(client, id, entry)
   if (result.outcome === 'absent') return 'unknown'
   if (result.outcome === 'refused') return result.status
-  const { node, name } = core.options
+  const { node, name } = client.options
   if (result.outcome === 'applied') node.observer.count('workflowSignalsSent', { name })
   return undefined
 }
 
 export function notRunningError(
-  core: JobClient,
+  client: JobClient,
   id: string,
   status: string,
   kind: Message['kind'] = 'signal',
 ): HoldfastError {
   const state = status === 'unknown' ? 'does not exist' : `is ${status}`
-  const message = `run "${id}" of ${core.subject} ${state}, so the ${kind} was not stored`
+  const message = `run "${id}" of ${client.subject} ${state}, so the ${kind} was not stored`
   return new HoldfastError('not-running', 'not-applied', message, { details: { id, status } })
 }
 
-export async function sendSignal(core: JobClient, id: string, entry: JournalEntry): Promise<void> {
-  const refusingStatus = await trySendSignal(core, id, entry)
-  if (refusingStatus !== undefined) throw notRunningError(core, id, refusingStatus)
+export async function sendSignal(
+  client: JobClient,
+  id: string,
+  entry: JournalEntry,
+): Promise<void> {
+  const refusingStatus = await trySendSignal(client, id, entry)
+  if (refusingStatus !== undefined) throw notRunningError(client, id, refusingStatus)
 }
 
 /** @param job has the signal as its first entry. @returns whether it has begun a run. */
 export async function signalOrBegin(
-  core: JobClient,
+  client: JobClient,
   job: NewJob,
   entry: JournalEntry,
 ): Promise<boolean> {
   const { id } = job
-  const { values } = core
+  const { values } = client
   const orBegin = { input: values.decodeInput(job), version: versionOf(parseMeta(job.meta)) }
   const signal: Entry = { ...(values.decodeEntry(id, entry) as SignalEntry), orBegin }
   const signalEntry = values.encodeEntry(
@@ -112,19 +116,19 @@ export async function signalOrBegin(
     entry.key,
   )
   for (let tries = 1; ; tries++) {
-    const refusingStatus = await trySendSignal(core, id, signalEntry)
+    const refusingStatus = await trySendSignal(client, id, signalEntry)
     if (refusingStatus === undefined) return false
-    if (tries === beginTriesMax) throw notRunningError(core, id, refusingStatus)
+    if (tries === beginTriesMax) throw notRunningError(client, id, refusingStatus)
     if (refusingStatus === 'compensating') {
       // If the run was not cancelled and has not failed, this status only blocks signals while it completes.
-      if ((await readHistory(core, id)).stop !== undefined)
-        throw notRunningError(core, id, refusingStatus)
-      await sleep(core.options.node.runtime.timers, tries * endingMs)
+      if ((await readHistory(client, id)).stop !== undefined)
+        throw notRunningError(client, id, refusingStatus)
+      await sleep(client.options.node.runtime.timers, tries * endingMs)
       continue
     }
-    if (refusingStatus !== 'unknown') await core.discard(id)
+    if (refusingStatus !== 'unknown') await client.discard(id)
     try {
-      if ((await core.add(job)).isNew) return true
+      if ((await client.add(job)).isNew) return true
     } catch (error) {
       if (!(error instanceof KeyReusedError)) throw error // another caller has begun it first
     }

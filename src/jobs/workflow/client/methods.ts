@@ -63,14 +63,14 @@ function toBeginOptions(id: string, options: SignalOrBeginOptions): BeginOptions
 }
 
 export function createWorkflowMethods(
-  core: JobClient,
+  client: JobClient,
   { version, requireDeclared }: Definition,
   { methods, prepare }: Producer,
   { signals, requests }: WorkflowOptions,
 ): Workflow<unknown, unknown> {
-  const { node, name } = core.options
-  const { subject } = core
-  const ask = createAsk(core)
+  const { node, name } = client.options
+  const { subject } = client
+  const ask = createAsk(client)
 
   function checkOptions<Options extends object>(
     method: string,
@@ -108,31 +108,31 @@ export function createWorkflowMethods(
       message.payload,
       `payload of ${kind} "${messageName}" of ${subject}`,
     )
-    return andThen(parsed, (payload) => encodeMessage(core, id, { ...message, payload }))
+    return andThen(parsed, (payload) => encodeMessage(client, id, { ...message, payload }))
   }
 
   const workflow: Workflow<unknown, unknown> = {
     name,
     version,
     ...methods,
-    wait: (id, options) => core.wait(id, options),
-    find: (id) => findRun(core, id) as ReturnType<Workflow<unknown, unknown>['find']>,
-    watch: (id, options) => core.watch(id, options),
-    list: (options) => core.list(options),
-    stats: () => core.stats(),
-    history: (options) => core.history(options),
-    workers: () => core.workers(),
+    wait: (id, options) => client.wait(id, options),
+    find: (id) => findRun(client, id) as ReturnType<Workflow<unknown, unknown>['find']>,
+    watch: (id, options) => client.watch(id, options),
+    list: (options) => client.list(options),
+    stats: () => client.stats(),
+    history: (options) => client.history(options),
+    workers: () => client.workers(),
     async signal(id, signal, ...[payload, options]) {
       const signalId = checkOptions('signal', options, signalNames).id
       const entry = prepareMessage(id, { kind: 'signal', name: signal, payload, id: signalId })
-      await andThen(entry, (stored) => sendSignal(core, id, stored))
+      await andThen(entry, (stored) => sendSignal(client, id, stored))
     },
     async signalOrBegin(id, signal, payload, input, rawOptions) {
       const options = checkOptions('signalOrBegin', rawOptions, signalOrBeginNames)
       const message = { kind: 'signal', name: signal, payload, id: options.id } as const
       const isNew = await andThen(prepareMessage(id, message), (entry) =>
         andThen(prepare(input, toBeginOptions(id, options), { entry: () => entry }), (job) =>
-          signalOrBegin(core, job, entry),
+          signalOrBegin(client, job, entry),
         ),
       )
       return { id, isNew }
@@ -148,42 +148,42 @@ export function createWorkflowMethods(
       const options = checkOptions('stream', rawOptions, streamNames)
       checkAbortSignal(`signal of stream() of ${subject}`, options.signal)
       requireText(`name of a stream of ${subject}`, stream, nameLengthMax)
-      yield* readStream(core, checkId(id), stream, options) as AsyncIterable<never>
+      yield* readStream(client, checkId(id), stream, options) as AsyncIterable<never>
     },
     async fork(id, options) {
       requireObject(`options of fork() of ${subject}`, options)
       const { before, number = 1 } = checkOptions('fork', options, forkNames)
       requireText(`before in fork() of ${subject}`, before as string, nameLengthMax)
       requireInteger(`number in fork() of ${subject}`, number, 1, callsMax)
-      return { id: await forkRun(core, checkId(id), options) }
+      return { id: await forkRun(client, checkId(id), options) }
     },
     async export(options) {
       requireOptions(`options of export() of ${subject}`, options)
-      return exportRuns(core, options)
+      return exportRuns(client, options)
     },
-    cancel: async (id) => cancelRun(core, checkId(id)),
-    retry: async (id) => retryRun(core, checkId(id)),
+    cancel: async (id) => cancelRun(client, checkId(id)),
+    retry: async (id) => retryRun(client, checkId(id)),
     async skip(id, step) {
       if (step !== undefined) requireText('step', step, nameLengthMax)
-      return skipStep(core, checkId(id), step)
+      return skipStep(client, checkId(id), step)
     },
-    rollBack: async (id, reason) => rollBackRun(core, checkId(id), checkReason(reason)),
-    force: async (id, reason) => forceRun(core, checkId(id), checkReason(reason)),
-    discard: (id) => core.discard(id),
-    cancelAll: (filter) => applyToAll(core, filter, cancelCommand(core)),
+    rollBack: async (id, reason) => rollBackRun(client, checkId(id), checkReason(reason)),
+    force: async (id, reason) => forceRun(client, checkId(id), checkReason(reason)),
+    discard: (id) => client.discard(id),
+    cancelAll: (filter) => applyToAll(client, filter, cancelCommand(client)),
     retryAll: (filter) =>
-      applyToAll(core, filter, {
+      applyToAll(client, filter, {
         method: 'retryAll',
         statuses: ['parked'],
-        apply: ({ id }) => retryRun(core, id),
+        apply: ({ id }) => retryRun(client, id),
       }),
-    discardAll: (filter) => applyToAll(core, filter, discardCommand(core)),
-    pause: () => core.pause(true),
-    resume: () => core.pause(false),
+    discardAll: (filter) => applyToAll(client, filter, discardCommand(client)),
+    pause: () => client.pause(true),
+    resume: () => client.pause(false),
   }
-  const aliased = withAliases(core, workflow)
+  const aliased = withAliases(client, workflow)
   targets.set(aliased, {
-    core,
+    client,
     prepare,
     cancel: workflow.cancel,
     receiver: { requireAddress, signal: aliased.signal },
@@ -192,19 +192,19 @@ export function createWorkflowMethods(
 }
 
 function withAliases(
-  core: JobClient,
+  client: JobClient,
   workflow: Workflow<unknown, unknown>,
 ): Workflow<unknown, unknown> {
   return {
     ...workflow,
-    find: withAliasFallback(core, workflow.find),
-    signal: withAliasFallback(core, workflow.signal, () => false),
-    ask: withAliasFallback(core, workflow.ask, () => false) as typeof workflow.ask,
-    cancel: withAliasFallback(core, workflow.cancel),
-    retry: withAliasFallback(core, workflow.retry),
-    skip: withAliasFallback(core, workflow.skip),
-    rollBack: withAliasFallback(core, workflow.rollBack),
-    force: withAliasFallback(core, workflow.force),
-    discard: withAliasFallback(core, workflow.discard),
+    find: withAliasFallback(client, workflow.find),
+    signal: withAliasFallback(client, workflow.signal, () => false),
+    ask: withAliasFallback(client, workflow.ask, () => false) as typeof workflow.ask,
+    cancel: withAliasFallback(client, workflow.cancel),
+    retry: withAliasFallback(client, workflow.retry),
+    skip: withAliasFallback(client, workflow.skip),
+    rollBack: withAliasFallback(client, workflow.rollBack),
+    force: withAliasFallback(client, workflow.force),
+    discard: withAliasFallback(client, workflow.discard),
   }
 }

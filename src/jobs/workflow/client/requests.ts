@@ -43,7 +43,7 @@ const backoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
 /** A read that overlaps `continueAsNew` can miss a reply, so the whole journal is read again at doubling intervals from this one. */
 const rereadMs = 5_000
 
-export function createAsk(core: JobClient): Ask {
+export function createAsk(client: JobClient): Ask {
   const readers = new Map<string, ReplyReader>()
 
   function waitForReply(
@@ -54,7 +54,7 @@ export function createAsk(core: JobClient): Ask {
   ): Promise<ReplyResult> {
     const reader: ReplyReader =
       readers.get(id) ??
-      new ReplyReader(core, id, () => readers.get(id) === reader && readers.delete(id))
+      new ReplyReader(client, id, () => readers.get(id) === reader && readers.delete(id))
     readers.set(id, reader)
     return reader.wait(key, from, signal)
   }
@@ -68,20 +68,20 @@ export function createAsk(core: JobClient): Ask {
       const message = `the request may have been handled; ask again with the id "${requestId}": ${errorMessage(cause)}`
       throw new HoldfastError(code ?? 'outcome-unknown', 'unknown', message, { cause, details })
     }
-    const written = await appendMessage(core, id, request).catch((error: unknown) => {
+    const written = await appendMessage(client, id, request).catch((error: unknown) => {
       if (outcomeOf(error) !== 'unknown') throw error
       return throwUnknown(error)
     })
-    if (written.outcome === 'absent') throw notRunningError(core, id, 'unknown', 'request')
+    if (written.outcome === 'absent') throw notRunningError(client, id, 'unknown', 'request')
     const from =
       written.outcome === 'applied' ? { at: written.entries - 1, entry: request } : undefined
     // A run that refuses requests may still hold this one, from an earlier call with its id.
     const isStored =
-      written.outcome !== 'refused' || (await core.journal(id)).some((entry) => entry.key === key)
-    if (!isStored) throw notRunningError(core, id, written.status, 'request')
+      written.outcome !== 'refused' || (await client.journal(id)).some((entry) => entry.key === key)
+    if (!isStored) throw notRunningError(client, id, written.status, 'request')
     const result = await waitForReply(id, replyKey(key), from, signal).catch(throwUnknown)
-    if ('history' in result) throw noReplyError(core, result.history, key, details)
-    const { value, error } = core.values.decodeEntry(id, result.reply) as ReplyEntry
+    if ('history' in result) throw noReplyError(client, result.history, key, details)
+    const { value, error } = client.values.decodeEntry(id, result.reply) as ReplyEntry
     if (error === undefined) return value
     if (error.outcome !== 'unknown') throw restoreError(error)
     throw new HoldfastError('no-reply', 'unknown', error.message, { details })
@@ -109,7 +109,7 @@ function noReplyError(
 }
 
 class ReplyReader {
-  readonly #core: JobClient
+  readonly #client: JobClient
   readonly #id: string
   readonly #waiters = new Map<string, Set<Waiter>>()
   readonly #closed = new AbortController()
@@ -121,14 +121,14 @@ class ReplyReader {
   /** The run may have been cancelled or have failed since its history was read. */
   #mayHaveStopped = false
 
-  constructor(core: JobClient, id: string, onClose: () => void) {
-    const { tasks, timers } = core.options.node.runtime
-    this.#core = core
+  constructor(client: JobClient, id: string, onClose: () => void) {
+    const { tasks, timers } = client.options.node.runtime
+    this.#client = client
     this.#id = id
     this.#onClose = onClose
     this.#changed = notifier(timers)
     const both = () => Promise.all([this.#watch(), this.#readReplies()])
-    tasks.spawn(`replies of ${core.subject}`, async () => {
+    tasks.spawn(`replies of ${client.subject}`, async () => {
       await withoutContext(timers, both).catch((error: unknown) => this.#close({ error }))
     })
   }
@@ -157,7 +157,9 @@ class ReplyReader {
   }
 
   async #watch(): Promise<void> {
-    for await (const { status } of this.#core.changes(this.#id, { signal: this.#closed.signal })) {
+    for await (const { status } of this.#client.changes(this.#id, {
+      signal: this.#closed.signal,
+    })) {
       this.#mayHaveStopped ||= status !== this.#status
       this.#status = status
       // A later caller may ask a new run with this id.
@@ -167,10 +169,10 @@ class ReplyReader {
   }
 
   async #readReplies(): Promise<void> {
-    const { node } = this.#core.options
+    const { node } = this.#client.options
     const { signal } = this.#closed
     const health = trackOutage(node, {
-      task: `waiting for a reply of ${this.#core.subject}`,
+      task: `waiting for a reply of ${this.#client.subject}`,
       signal,
     })
     const isFinal = (error: unknown): boolean => outcomeOf(error) === 'invalid'
@@ -191,8 +193,8 @@ class ReplyReader {
 
   async #read(): Promise<void> {
     if (this.#status !== undefined && hasEnded(this.#status)) {
-      const history = await readHistory(this.#core, this.#id)
-      const { status = 'completed' } = (await this.#core.get(this.#id)) ?? {}
+      const history = await readHistory(this.#client, this.#id)
+      const { status = 'completed' } = (await this.#client.get(this.#id)) ?? {}
       this.#deliver(history.stored)
       this.#close(hasEnded(status) ? { history } : { error: new Error('the run was replaced') })
       return
@@ -202,21 +204,21 @@ class ReplyReader {
     const anchors = [...this.#anchors]
     const awaited = [...this.#waiters.keys()]
     let after = anchors.reduce((least, anchor) => Math.min(least, anchor?.at ?? 0), Infinity)
-    let entries = await this.#core.journal(this.#id, after)
+    let entries = await this.#client.journal(this.#id, after)
     const isInPlace = (anchor: Anchor | undefined): boolean => {
       const current = entries[(anchor?.at ?? 0) - after]
       return current?.value === anchor?.entry.value && current?.key === anchor?.entry.key
     }
     if (after > 0 && !anchors.every(isInPlace)) {
       after = 0
-      entries = await this.#core.journal(this.#id)
+      entries = await this.#client.journal(this.#id)
     }
     const entry = entries.at(-1)
     this.#anchors.splice(0, anchors.length, entry && { at: after + entries.length - 1, entry })
     this.#deliver(entries)
     if (after > 0 || this.#findLostRequests(awaited, entries).length === 0) return
     // Read again, because the pages of one read can overlap a continuation.
-    const history = await readHistory(this.#core, this.#id)
+    const history = await readHistory(this.#client, this.#id)
     this.#deliver(history.stored)
     for (const key of this.#findLostRequests(awaited, history.stored))
       this.#resolve(key, { history })
@@ -231,7 +233,7 @@ class ReplyReader {
   /** A run that has stopped reads no more requests, but may take long to end. */
   async #refuseUnread(): Promise<void> {
     this.#mayHaveStopped = false
-    const history = await readHistory(this.#core, this.#id).catch((error: unknown) => {
+    const history = await readHistory(this.#client, this.#id).catch((error: unknown) => {
       this.#mayHaveStopped = true
       throw error
     })

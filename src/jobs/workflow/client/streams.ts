@@ -12,12 +12,12 @@ import type { StreamItem, StreamOptions } from '../types.ts'
 const cursorPattern = /^([0-9a-z]{1,12})\.(\d{1,15})$/
 
 export async function* readStream(
-  core: JobClient,
+  client: JobClient,
   id: string,
   name: string,
   { after, signal }: StreamOptions,
 ): AsyncIterable<StreamItem<unknown>> {
-  const subject = `run "${id}" of ${core.subject}`
+  const subject = `run "${id}" of ${client.subject}`
   const [, cursorStamp, cursorPosition = 0] =
     (typeof after === 'string' && cursorPattern.exec(after)) || []
   const wrongCursor = (): Error =>
@@ -29,7 +29,7 @@ export async function* readStream(
   let stamp: string | undefined
 
   async function requireSameRun(storedId: string): Promise<void> {
-    const job = await core.get(storedId)
+    const job = await client.get(storedId)
     const currentStamp = job && Math.floor(job.createdAtMs).toString(36)
     stamp ??= currentStamp
     if (currentStamp === undefined || currentStamp !== stamp)
@@ -37,10 +37,10 @@ export async function* readStream(
     if (stamp !== (cursorStamp ?? stamp)) throw wrongCursor()
   }
 
-  for await (const run of core.changes(id, signal && { signal })) {
+  for await (const run of client.changes(id, signal && { signal })) {
     if (stamp === undefined) await requireSameRun(run.id)
     for (;;) {
-      const page = await core.output(run.id, position)
+      const page = await client.output(run.id, position)
       if (page.length === 0) break
       for (const stored of page) {
         if (signal?.aborted) return
@@ -49,7 +49,7 @@ export async function* readStream(
           name: streamName,
           value,
           ...origin
-        } = core.values.decodeEntry(run.id, {
+        } = client.values.decodeEntry(run.id, {
           value: stored,
         }) as StreamRecord
         if (streamName === name) yield { value, cursor: `${stamp}.${position}`, ...origin }

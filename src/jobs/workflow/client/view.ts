@@ -11,24 +11,24 @@ import { type ParkedEntry, parseCallKey, type SignalEntry, undoKey } from '../re
 import { History } from '../replay/history.ts'
 import type { WorkflowCall, WorkflowCallProgress, WorkflowParked, WorkflowView } from '../types.ts'
 
-export async function readHistory(core: JobClient, id: string): Promise<History> {
-  const history = new History(id, core.values)
-  for (const stored of await core.journal(id)) history.append(stored)
+export async function readHistory(client: JobClient, id: string): Promise<History> {
+  const history = new History(id, client.values)
+  for (const stored of await client.journal(id)) history.append(stored)
   return history
 }
 
 export async function findRun(
-  core: JobClient,
+  client: JobClient,
   id: string,
 ): Promise<WorkflowView<unknown, unknown> | undefined> {
-  const job = isInvalidId(id) ? undefined : await core.get(id)
+  const job = isInvalidId(id) ? undefined : await client.get(id)
   if (job === undefined) return undefined
-  const history = job.entries === 0 ? new History(id, core.values) : await readHistory(core, id)
+  const history = job.entries === 0 ? new History(id, client.values) : await readHistory(client, id)
   const { records, messages, parked, stop, continuations } = history
   const hasRunEnded = hasEnded(job.status)
   const { forkOf } = parseMeta(job.meta)
   return {
-    ...core.toSummary(job),
+    ...client.toSummary(job),
     version: versionOf(parseMeta(job.meta)),
     continuations,
     ...(forkOf !== undefined && { forkOf: forkOf.slice(0, forkOf.lastIndexOf('@')) }),

@@ -136,7 +136,7 @@ export function planChild(
   childOptions: ChildOptions<unknown> | undefined,
 ): CallPlan {
   const target = getTarget(subject, child)
-  if (target.core.options.node !== node) {
+  if (target.client.options.node !== node) {
     throw new InvalidArgumentError(`${subject} is defined on another node than its parent`)
   }
   const signal = checkCallOptions(node, subject, childOptions, childNames)
@@ -212,7 +212,7 @@ export function planSignal(
   const { receiver } = target
   if (receiver === undefined) {
     throw new InvalidArgumentError(
-      `receiver of ${subject} is ${target.core.subject}; expected a workflow`,
+      `receiver of ${subject} is ${target.client.subject}; expected a workflow`,
     )
   }
   receiver.requireAddress(id, signal)

@@ -115,7 +115,7 @@ export function createFlow(replay: Replay, options: FlowOptions): Flow {
       const encoded = record?.end === undefined ? encodeValue(`input of ${subject}`, input) : 'null'
       const plan = planChild(node, subject, target, encoded, callOptions as never)
       if (record === undefined) checkBeginOptions(node, subject, plan.child?.options ?? {})
-      const [stored, called] = [record?.child?.name, plan.child?.target.core.options.name]
+      const [stored, called] = [record?.child?.name, plan.child?.target.client.options.name]
       if (stored !== undefined && stored !== called && replay.isStrict && record?.skips === 0)
         replay.halt(mismatchedCall(key, `${subject} of "${stored}"`, `${subject} of "${called}"`))
       return method === 'begin' ? { ...plan, hasHandle: true } : plan

@@ -54,8 +54,8 @@ const conflictsMax = 20
 
 const planOf = (call: Call) => call.plan.transaction as NonNullable<CallPlan['transaction']>
 
-export function createTransactionSteps(core: JobClient): TransactionSteps {
-  const { node, name } = core.options
+export function createTransactionSteps(client: JobClient): TransactionSteps {
+  const { node, name } = client.options
   const { encryption, runtime } = node
   const scope = `${node.namespace}/${name}`
   const prepared = new WeakMap<object, OpenOnce<void>>()
@@ -89,7 +89,7 @@ export function createTransactionSteps(core: JobClient): TransactionSteps {
         listRowsBefore(scope, nowMs() - rowRetainMs, 2 * purgeEvery),
       )
       if (old.length === 0) return
-      const jobs = await (await core.open()).get(name, [...new Set(old.map(({ run }) => run))])
+      const jobs = await (await client.open()).get(name, [...new Set(old.map(({ run }) => run))])
       const open = new Set(jobs.flatMap(({ id, state }) => (state === 'ended' ? [] : [id])))
       const idsOf = (isOpen: boolean) =>
         old.flatMap(({ id, run }) => (open.has(run) === isOpen ? [id] : []))

@@ -29,7 +29,7 @@ async function inBatches(
 }
 
 export function createChildren(context: RunContext, history: History, journal: Journal): Children {
-  const { node, core, claim, about } = context
+  const { node, client, claim, about } = context
   const idOf = (call: Call): string => history.records.get(call.key)?.child?.id as string
   const planOf = (call: Call) => call.plan.child as NonNullable<CallPlan['child']>
 
@@ -39,7 +39,7 @@ export function createChildren(context: RunContext, history: History, journal: J
     const extras = { parent: { name: about.workflow, id: about.id, key: id } }
     try {
       const job = await target.prepare(decodeValue(input), { ...options, id }, extras)
-      if (claim.isHeld()) await retryWhileLeased(context, () => target.core.add(job))
+      if (claim.isHeld()) await retryWhileLeased(context, () => target.client.add(job))
     } catch (thrown) {
       if (outcomeOf(thrown) !== 'invalid') throw thrown
       const error = toJobError(thrown, 'invalid')
@@ -53,12 +53,14 @@ export function createChildren(context: RunContext, history: History, journal: J
     async beginIfAbsent(calls) {
       const absent = new Set(calls)
       await inBatches(calls, async (call) => {
-        const job = await retryWhileLeased(context, () => planOf(call).target.core.get(idOf(call)))
+        const job = await retryWhileLeased(context, () =>
+          planOf(call).target.client.get(idOf(call)),
+        )
         if (job !== undefined) absent.delete(call)
       })
       if (absent.size === 0) return
       // A child expires only after its end is in this journal, so a read after the lookup tells "gone" from "never added".
-      const later = await retryWhileLeased(context, () => core.journal(about.id, history.length))
+      const later = await retryWhileLeased(context, () => client.journal(about.id, history.length))
       const ended = new Set(later.map(({ key }) => key))
       const isOpen = (call: Call): boolean =>
         history.records.get(call.key)?.end === undefined && !ended.has(idOf(call))

@@ -46,11 +46,11 @@ export function buildContinuationJournal(
   { replay, input, signalAt }: Continuation,
   nowMs: number,
 ): readonly JournalEntry[] {
-  const { core, about, definition } = context
+  const { client, about, definition } = context
   const { history } = replay
   const unread = findUnreadMessages(replay)
   const encode = (entry: Entry, key?: string): JournalEntry =>
-    core.values.encodeEntry(about.id, 'input of continueAsNew', entry, key)
+    client.values.encodeEntry(about.id, 'input of continueAsNew', entry, key)
   const readKeys = (prefix: string): string[] =>
     history.stored.flatMap(({ key }, at) => (key?.startsWith(prefix) && !unread.has(at) ? key : []))
 

@@ -46,8 +46,8 @@ interface Budget {
 
 const budgets = new WeakMap<HoldfastNode, Budget>()
 
-export function createExecutionCache(core: JobClient): ExecutionCache {
-  const { node, name } = core.options
+export function createExecutionCache(client: JobClient): ExecutionCache {
+  const { node, name } = client.options
   const { timers, random } = node.runtime
   const byId = new Map<string, CacheEntry>()
   const budget = budgets.get(node) ?? { all: new Set(), sizeBytes: 0 }
@@ -84,8 +84,8 @@ export function createExecutionCache(core: JobClient): ExecutionCache {
       // `continueAsNew` in another process replaces the first entry, and a failover can lose the last ones.
       const [[first], [last, ...later]] = await retryWhileLeased(context, async () =>
         Promise.all([
-          (await core.open()).journal(name, job.id, 0, 1),
-          core.journal(job.id, history.length - 1),
+          (await client.open()).journal(name, job.id, 0, 1),
+          client.journal(job.id, history.length - 1),
         ]),
       )
       const { stored } = history

@@ -76,7 +76,7 @@ export async function startExecution(
   if (schema !== undefined && !history.values.has(inputKey)) {
     // Validate once for each run: a schema's default must not change, and a rule such as "in the future" must not fail a
     // replay.
-    const subject = `input of ${context.core.subject}`
+    const subject = `input of ${context.client.subject}`
     const input = readCurrentInput(context, history)
     const { checked } = await checkInput(schema, input, subject, valueLengthMax)
     journal.add({ type: 'value', key: inputKey, value: checked ?? null })

@@ -60,7 +60,7 @@ export async function storeExit(
   exit: Exit,
   options: ExitOptions,
 ): Promise<boolean> {
-  const { node, core, claim, about } = context
+  const { node, client, claim, about } = context
   const { progress, conflicts, turn = history.lastExecutedTurn } = options
   const nowMs = node.runtime.clock.wallMs()
   const seen = history.length
@@ -70,7 +70,7 @@ export async function storeExit(
     // A child's entry does not show whether the function has received it, which `flow.patched` needs to know.
     const entries =
       turn > history.lastExecutedTurn
-        ? [core.values.encodeEntry(about.id, 'a marker', { type: 'read' })]
+        ? [client.values.encodeEntry(about.id, 'a marker', { type: 'read' })]
         : []
     return release(context, history, inMs, { entries }, options, exit.isYielding)
   }
@@ -164,7 +164,7 @@ async function park(
   parking: Parking,
   options: ExitOptions,
 ): Promise<boolean> {
-  const { node, core, about } = context
+  const { node, client, about } = context
   const atMs = Math.floor(node.runtime.clock.wallMs())
   const { cause, reason, keys } = parking
   const { parked, parkedSince } = history
@@ -172,7 +172,7 @@ async function park(
   const inMs = cause === 'code' ? Math.min(recheckMaxMs, Math.max(recheckMinMs, parkedMs)) : neverMs
   const isNewReason = parked?.reason !== reason
   const entry: Entry = { type: 'parked', ...parking, seen: history.length, atMs }
-  const entries = isNewReason ? [core.values.encodeEntry(about.id, 'a journal entry', entry)] : []
+  const entries = isNewReason ? [client.values.encodeEntry(about.id, 'a journal entry', entry)] : []
   if (!(await release(context, history, inMs, { status: 'parked', entries }, options))) return false
   if (!isNewReason) return true
   const step = keys[0] === undefined ? {} : { step: parseCallKey(keys[0]).name }

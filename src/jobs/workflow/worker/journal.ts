@@ -78,7 +78,7 @@ export class Journal {
       else this.#queue.push(write)
       return
     }
-    if (this.#context.core.internals.storeIfOpen()?.output === undefined)
+    if (this.#context.client.internals.storeIfOpen()?.output === undefined)
       throw new CapabilityMissingError('the driver of jobs keeps neither streams nor tags')
     if ('output' in write) {
       this.#markExtended(true)
@@ -102,9 +102,11 @@ export class Journal {
   }
 
   async read(): Promise<void> {
-    const { core, about } = this.#context
+    const { client, about } = this.#context
     const history = this.#history
-    this.append(await retryWhileLeased(this.#context, () => core.journal(about.id, history.length)))
+    this.append(
+      await retryWhileLeased(this.#context, () => client.journal(about.id, history.length)),
+    )
   }
 
   /** @param entries read from the store, from the end of the history on. */
@@ -117,8 +119,8 @@ export class Journal {
   }
 
   #encode(entry: Entry, subject = 'a journal entry', key?: string): JournalEntry {
-    const { core, about } = this.#context
-    return core.values.encodeEntry(about.id, subject, entry, key)
+    const { client, about } = this.#context
+    return client.values.encodeEntry(about.id, subject, entry, key)
   }
 
   #markExtended(hasOutput: boolean): void {

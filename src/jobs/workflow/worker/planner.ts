@@ -226,7 +226,7 @@ export class Planner {
     const record = this.#recordOf(call)
     if (plan.child !== undefined) {
       const id = buildCallId(this.#context, history, key, record?.retries)
-      const child = { name: plan.child.target.core.options.name, id }
+      const child = { name: plan.child.target.client.options.name, id }
       const undo = plan.compensate === undefined ? {} : { undo: true as const }
       this.#journal.add({ type: 'started', key, atMs, child, ...undo })
     } else if (plan.isPivot && (record === undefined || !history.pivots.has(record))) {

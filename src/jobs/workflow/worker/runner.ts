@@ -38,14 +38,14 @@ const blockedMax = 100_000
 
 /** @param definitions by version. More may be added later. */
 export function createRunner(
-  core: JobClient,
+  client: JobClient,
   definitions: ReadonlyMap<number, Definition>,
 ): Runner {
-  const { node, name: workflow } = core.options
+  const { node, name: workflow } = client.options
   const { observer, runtime } = node
   const deadlines = deadlinesOf(runtime.clock, runtime.timers)
-  const transactions = createTransactionSteps(core)
-  const cache = createExecutionCache(core)
+  const transactions = createTransactionSteps(client)
+  const cache = createExecutionCache(client)
   /** Runs in which a step has made a flow call. Each check would run that step again, and this process has the same code. */
   const blocked = new Set<string>()
   const reportedAtMs = new Map<string, number>()
@@ -72,7 +72,7 @@ export function createRunner(
     const { claim } = context
     const cached = cache.has(claim.job.id) ? await cache.take(context) : undefined
     const resumed = cached?.execution
-    const history = resumed?.replay.history ?? new History(claim.job.id, core.values)
+    const history = resumed?.replay.history ?? new History(claim.job.id, client.values)
     const journal = new Journal(context, history)
     if (cached !== undefined) journal.append(cached.later)
     if (claim.journalLength > history.length) await journal.read()
@@ -109,12 +109,12 @@ export function createRunner(
       const definition = definitions.get(version)
       if (definition === undefined) {
         const report = (): void => observer.event('workflowVersionMissing', { ...about, version })
-        recordSkippedJob(core, job.id, version)
+        recordSkippedJob(client, job.id, version)
         return skipRun(claim, `version ${version}`, false, report)
       }
       const readInput = (): unknown => {
         try {
-          return core.values.decodeInput(job)
+          return client.values.decodeInput(job)
         } catch (cause) {
           throw new UnreadableRun('its input cannot be read', { cause })
         }
@@ -122,7 +122,7 @@ export function createRunner(
       const wasInterrupted = job.attempt > 1
       const context = {
         node,
-        core,
+        client,
         deadlines,
         transactions,
         claim,
@@ -132,7 +132,7 @@ export function createRunner(
         wasInterrupted,
         readInput,
       }
-      core.internals.recorder.countStart(workflow, job)
+      client.internals.recorder.countStart(workflow, job)
       const options = childSpanOptions(claim.meta, 'consumer', { workflow, id: job.id, version })
       try {
         await observer.span(`run ${workflow}`, options, () => execute(context))
@@ -142,7 +142,7 @@ export function createRunner(
         if (!(error instanceof UnreadableRun)) throw error
         const fields = { ...about, ...errorFields(error.cause) }
         const report = (): void => observer.event('workflowUnreadable', fields)
-        recordSkippedJob(core, job.id)
+        recordSkippedJob(client, job.id)
         await skipRun(claim, 'unreadable', error.hadStarted, report)
       }
     },
@@ -206,7 +206,7 @@ async function parkAfterRefusal(
   context: RunContext,
   { message: reason }: RefusedEntry,
 ): Promise<void> {
-  const history = new History(context.claim.job.id, context.core.values)
+  const history = new History(context.claim.job.id, context.client.values)
   const journal = new Journal(context, history)
   const exit: Exit = { kind: 'park', parking: { cause: 'failed', keys: [], reason } }
   await journal.read()
@@ -214,14 +214,14 @@ async function parkAfterRefusal(
 }
 
 /** If the schema has changed under a run that has done work, that work cannot be compensated without the function. */
-function exitForInvalidInput({ core, about }: RunContext, history: History, thrown: Error): Exit {
+function exitForInvalidInput({ client, about }: RunContext, history: History, thrown: Error): Exit {
   const error = toJobError(thrown, 'invalid')
   const reason = errorText(thrown)
   if (history.records.size > 0)
     return { kind: 'park', parking: { cause: 'code', keys: [], reason, error } }
   return {
     kind: 'end',
-    end: core.values.encodeEnd(about.id, { status: 'failed', error }),
+    end: client.values.encodeEnd(about.id, { status: 'failed', error }),
     error: reason,
   }
 }

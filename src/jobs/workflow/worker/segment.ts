@@ -256,7 +256,7 @@ export class Segment {
   }
 
   #onEnd(): void {
-    const { core, about } = this.#context
+    const { client, about } = this.#context
     const { end, stop } = this.#execution.replay
     if (end === undefined || stop !== undefined || this.#hasSeenEnd) return
     this.#hasSeenEnd = true
@@ -264,7 +264,10 @@ export class Segment {
     if (end.kind === 'threw') this.#failure = { thrown: end.error }
     try {
       if (end.kind === 'returned')
-        this.#result = core.values.encodeEnd(about.id, { status: 'completed', result: end.result })
+        this.#result = client.values.encodeEnd(about.id, {
+          status: 'completed',
+          result: end.result,
+        })
     } catch (thrown) {
       this.#failure = { thrown }
     }
@@ -334,7 +337,7 @@ export class Segment {
   }
 
   #compensate(error: JobError | undefined, nowMs: number): Exit | undefined | Promise<undefined> {
-    const { core, about } = this.#context
+    const { client, about } = this.#context
     const { replay, children } = this.#execution
     for (const call of children) {
       const isOpen = this.#history.records.get(call.key)?.end === undefined
@@ -350,7 +353,7 @@ export class Segment {
     const next = this.#compensations.next(nowMs, () => this.#unpark(nowMs))
     if (next !== 'done') return next
     if (error !== undefined) {
-      const end = core.values.encodeEnd(about.id, { status: 'failed', error })
+      const end = client.values.encodeEnd(about.id, { status: 'failed', error })
       return { kind: 'end', end, error: errorText(restoreError(error)) }
     }
     if (replay.cancelHandlers.length === 0 && !this.#history.hasCleanup)
@@ -362,8 +365,8 @@ export class Segment {
   }
 
   #cancelledExit(): Exit {
-    const { core, about } = this.#context
-    return { kind: 'end', end: core.values.encodeEnd(about.id, { status: 'cancelled' }) }
+    const { client, about } = this.#context
+    return { kind: 'end', end: client.values.encodeEnd(about.id, { status: 'cancelled' }) }
   }
 
   /**

@@ -122,12 +122,12 @@ export class StepAttempt {
 
   /** An attempt that has timed out emits nothing more, so the values of two attempts never alternate. */
   emit(name: string, value: unknown): void {
-    const { core, about } = this.#context
+    const { client, about } = this.#context
     try {
       if (this.#isOver) throw new InvalidArgumentError(`this attempt at ${this.#subject()} is over`)
       const { name: step, number } = parseCallKey(this.key)
       const record = { name, value, step, number, attempt: this.#stepContext.attempt }
-      this.#host.store({ output: encodeStreamRecord(core.values, about.id, record) })
+      this.#host.store({ output: encodeStreamRecord(client.values, about.id, record) })
     } catch (error) {
       this.#host.onDropped('a value of a stream', error)
     }
@@ -177,7 +177,7 @@ export class StepAttempt {
     if (this.#context.claim.stopReason !== undefined) return
     failure ??= this.#recordSuccess(result)
     if (failure === undefined) return
-    this.#context.core.internals.recorder.count(about.workflow, 'failedAttempts')
+    this.#context.client.internals.recorder.count(about.workflow, 'failedAttempts')
     span.set('error.type', toJobError(failure.thrown).name ?? 'Error')
     await this.#recordFailure(failure.thrown)
   }
