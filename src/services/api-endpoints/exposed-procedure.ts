@@ -78,7 +78,7 @@ const unauthenticated = {
   headers: { ...noToken.headers, 'www-authenticate': 'Bearer' },
 }
 
-/** @throws {RequestRejectedError} */
+/** @throws {Rejected} */
 type Admit = (
   procedure: string,
   exchange: HttpExchange,

@@ -4,41 +4,41 @@
 import type { Endpoint } from '../endpoint.ts'
 import type { CallResult, Choice } from './picker.ts'
 
-export interface Candidate<Own> {
+export interface Candidate<State> {
   endpoint: Endpoint
   /** Choices not yet finished: 0 or more. This client's own calls only. */
   active: number
-  readonly state: Own
+  readonly state: State
 }
 
 /** Maintains an algorithm's state for one endpoint. */
-export interface StateTracker<Own> {
-  create(): Own
-  onFinished(state: Own, result: CallResult, tookMs: number): void
+export interface StateTracker<State> {
+  create(): State
+  onFinished(state: State, result: CallResult, tookMs: number): void
   /** The endpoint is on the list, perhaps with another weight or other metadata. */
-  onListed?(state: Own, endpoint: Endpoint): void
+  onListed?(state: State, endpoint: Endpoint): void
 }
 
-export interface InFlightCalls<Own> {
+export interface InFlightCalls<State> {
   /**
    * Keeps the state of endpoints that stay.
    * @returns the endpoints with a weight above 0.
    */
-  update(endpoints: readonly Endpoint[]): readonly Candidate<Own>[]
-  choose(candidate: Candidate<Own>): Choice
+  update(endpoints: readonly Endpoint[]): readonly Candidate<State>[]
+  choose(candidate: Candidate<State>): Choice
   /** The calls in flight on all endpoints, including those no longer listed. */
   total(): number
   /** The calls in flight on one endpoint, or 0 if it is not listed. */
   of(id: string): number
 }
 
-export function inFlightCalls<Own>(tracker: StateTracker<Own>): InFlightCalls<Own> {
-  let candidates = new Map<string, Candidate<Own>>()
+export function inFlightCalls<State>(tracker: StateTracker<State>): InFlightCalls<State> {
+  let candidates = new Map<string, Candidate<State>>()
   let total = 0
 
   return {
     update(endpoints) {
-      const next = new Map<string, Candidate<Own>>()
+      const next = new Map<string, Candidate<State>>()
       for (const endpoint of endpoints) {
         const candidate = candidates.get(endpoint.id) ?? {
           endpoint,

@@ -9,16 +9,16 @@ import { decayPenalty, type Penalty, penalties } from './failure-penalty.ts'
 import { type Candidate, inFlightCalls, type StateTracker } from './in-flight-calls.ts'
 import type { Picker } from './picker.ts'
 
-export interface CostModel<Own> extends StateTracker<Own> {
+export interface CostModel<State> extends StateTracker<State> {
   /** The name of the algorithm. */
   readonly name: string
   /**
    * The cost of one more call.
    * @param weightMin the smallest weight in the list.
    */
-  cost(candidate: Candidate<Own>, weightMin: number): number
+  cost(candidate: Candidate<State>, weightMin: number): number
   /** Called for each of the two candidates. */
-  onCompared?(state: Own): void
+  onCompared?(state: State): void
 }
 
 export interface TwoChoicesPicker extends Picker {
@@ -41,12 +41,12 @@ export const callsInFlight: CostModel<Penalty> = {
 }
 
 /** Picks cost the same for ten endpoints and a hundred thousand. */
-export function powerOfTwoPicker<Own>(
+export function powerOfTwoPicker<State>(
   random: RandomSource,
-  model: CostModel<Own>,
+  model: CostModel<State>,
 ): TwoChoicesPicker {
   const calls = inFlightCalls(model)
-  let candidates: readonly Candidate<Own>[] = []
+  let candidates: readonly Candidate<State>[] = []
   /** Absent while all weights are equal, the common case, which is cheaper. */
   let byWeight: AliasTable | undefined
   let weightMin = 1
@@ -85,7 +85,7 @@ export function powerOfTwoPicker<Own>(
     return (taken + 1 + Math.floor(random.fraction('balancing') * others)) % candidates.length
   }
 
-  function better(first: Candidate<Own>, second: Candidate<Own>): Candidate<Own> {
+  function better(first: Candidate<State>, second: Candidate<State>): Candidate<State> {
     const difference = model.cost(second, weightMin) - model.cost(first, weightMin)
     model.onCompared?.(first.state)
     model.onCompared?.(second.state)
@@ -94,7 +94,7 @@ export function powerOfTwoPicker<Own>(
   }
 
   /** The common case, from one draw: its first part is one candidate, the rest the other. */
-  function chooseEvenly(): Candidate<Own> | undefined {
+  function chooseEvenly(): Candidate<State> | undefined {
     const count = candidates.length
     const place = random.fraction('balancing') * count
     const index = Math.floor(place)
@@ -103,7 +103,7 @@ export function powerOfTwoPicker<Own>(
     return first && second ? better(first, second) : first
   }
 
-  function choose(exclude: ReadonlySet<string> | undefined): Candidate<Own> | undefined {
+  function choose(exclude: ReadonlySet<string> | undefined): Candidate<State> | undefined {
     if (candidates.length < 2) return candidates[0]
     if (exclude === undefined && byWeight === undefined) return chooseEvenly()
     const index = drawAllowed(exclude)
@@ -117,7 +117,7 @@ export function powerOfTwoPicker<Own>(
   function drawSecond(
     first: number,
     exclude: ReadonlySet<string> | undefined,
-  ): Candidate<Own> | undefined {
+  ): Candidate<State> | undefined {
     for (let attempt = 0; attempt < 4; attempt++) {
       const index = drawOther(first)
       if (!isExcluded(index, exclude)) return candidates[index]

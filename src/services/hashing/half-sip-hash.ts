@@ -65,7 +65,7 @@ const bufferBytes = 512
 /** `holdfast`, read as two words. */
 const defaultKey: Hash64 = { high: 0x74736166, low: 0x646c6f68 }
 
-/** @param seed any text, the same in all processes that must agree. Without it, a public key is used. */
+/** @param seed any text, the same in all processes that must agree. Without it, a fixed key is used. */
 export function textHash(seed?: string): TextHash {
   const encoder = new TextEncoder()
   const buffer = new Uint8Array(bufferBytes)
