@@ -60,7 +60,7 @@ export interface JobClient {
     readonly retention: Retention
     readonly recorder: HistoryRecorder
     /** Set by `recordSkippedJob`, and announced by the workers of this process. */
-    passedOn?: SkippedJob
+    lastSkipped?: SkippedJob
     /** Aborts when the feature has stopped. */
     readonly closed: AbortSignal
     storeIfOpen(): JobStore | undefined

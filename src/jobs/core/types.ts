@@ -171,7 +171,7 @@ export interface ListOptions<Status> extends Waiting {
 }
 
 /**
- * What `list` and `find` tell about a job or workflow. Times are milliseconds since 1970, by the store's clock. `attemptsMax`,
+ * What `list` and `find` return for a job or workflow. Times are milliseconds since 1970, by the store's clock. `attemptsMax`,
  * `backoff` and `timeoutMs` are present if they are stored with it.
  */
 export interface JobSummary<Input, Result, Status = JobStatus> extends AttemptOptions {

@@ -122,7 +122,7 @@ export interface JobContext {
   readonly createdAtMs: number
   /** Since when this attempt has been due: the end of the job's delay or backoff, or else when it was begun. */
   readonly dueAtMs: number
-  /** The last `progress` of an earlier attempt, from which this one can go on. `retry` clears it. */
+  /** The last `progress` of an earlier attempt, from which this one can continue. `retry` clears it. */
   readonly lastProgress: unknown
   /** Aborts when the job is cancelled, the attempt times out, the lease is lost, or a shutdown has used up its drain time. */
   readonly signal: AbortSignal

@@ -67,7 +67,7 @@ export interface Schedules<Input> {
    */
   set(key: string, schedule: ScheduleEntry<Input>): Promise<void>
   find(key: string): Promise<FoundSchedule<Input> | undefined>
-  /** Jobs that it has begun go on, and `overlap` applies to them if the key is set again. @returns `false` if there was none. */
+  /** Jobs that it has begun continue, and `overlap` applies to them if the key is set again. @returns `false` if there was none. */
   delete(key: string): Promise<boolean>
   /** Lists schedules by key. `after` is a key. A record that cannot be read is left out, with the event `scheduleUnreadable`. */
   list(page?: Page): AsyncIterable<FoundSchedule<Input>>

@@ -87,7 +87,7 @@ export async function startReplay(
   return replay
 }
 
-/** Whether the run must be parked for this difference. A stopping run goes on if it can still undo all that it has done. */
+/** Whether the run must be parked for this difference. A stopping run continues if it can still undo all that it has done. */
 export async function mustPark(
   run: ReplayedRun,
   replay: Replay,

@@ -126,7 +126,7 @@ export type Cleanup = Omit<
 
 export interface ChildOptions<Result> extends FlowCallOptions, CompensationOption<Result> {
   /**
-   * The child goes on when this run ends or is cancelled. Not together with `compensate`.
+   * The child continues when this run ends or is cancelled. Not together with `compensate`.
    * @defaultValue false
    */
   readonly detached?: boolean

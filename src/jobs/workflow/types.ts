@@ -93,7 +93,7 @@ export interface StreamOptions extends Waiting {
 
 export interface StreamItem<Value> {
   readonly value: Value
-  /** Pass it as `after` to go on from here. */
+  /** Pass it as `after` to continue from here. */
   readonly cursor: string
   /** If a step emitted it: the step's name, its number among the steps of that name, and its attempt. A later attempt emits its values from the beginning. */
   readonly step?: string
@@ -330,7 +330,7 @@ export interface Workflow<Input, Result, Signals = AnySignals, Requests = AnySig
   retryAll(filter?: ListOptions<WorkflowStatus>): Promise<number>
   discardAll(filter?: ListOptions<WorkflowStatus>): Promise<number>
 
-  /** No process starts or resumes a run until `resume`, also after restarts. Runs that are executing go on until they wait. */
+  /** No process starts or resumes a run until `resume`, also after restarts. Runs that are executing continue until they wait. */
   pause(): Promise<void>
   resume(): Promise<void>
 }

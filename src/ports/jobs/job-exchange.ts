@@ -73,7 +73,7 @@ export interface JobWrite {
   readonly clears?: boolean | undefined
   /**
    * With `clears` and `seen`: the journal may be longer than `seen`. Only the first `seen` entries are removed, and `entries` go
-   * before the later ones, whose keys they do not repeat. A store that ignores this option answers `behind`.
+   * before the later ones, whose keys they do not repeat. A store that ignores this option returns `behind`.
    */
   readonly keepsLater?: boolean | undefined
   /** Only the first may have a key that is in the journal already. */

@@ -10,7 +10,7 @@
  * | `delayed` | becomes `waiting` when it is due | when; `neverMs` for a job that only a write wakes |
  * | `waiting` | can be leased | since when |
  * | `running` | is leased | when the lease expires and the job becomes `waiting` |
- * | `reporting` | has ended, and its parent may not know | when a worker is asked to tell the parent |
+ * | `reporting` | has ended, and its parent may not know | when a worker is asked to notify the parent |
  * | `ended` | | when it is deleted |
  */
 export type JobState = 'delayed' | 'waiting' | 'running' | 'reporting' | 'ended'

@@ -44,7 +44,7 @@ export interface OutgoingWrites {
 /** A job whose work threw is tried again after this time. */
 const retryAfterErrorMs = 5_000
 const reconnect = { tries: 10, pauseMs: 200 } as const
-/** Work that goes on after its job was cancelled or lost keeps its slot for this long. */
+/** Work that continues after its job was cancelled or lost keeps its slot for this long. */
 const cleanupMs = 3_000
 
 export class JobExecutor implements LeaseHolder {
@@ -189,7 +189,7 @@ export class JobExecutor implements LeaseHolder {
   }
 
   #onWritten(job: LeasedJob, write: JobWrite, result: WriteResult): void {
-    // Work that goes on after it has ended its lease, as after a timeout, takes no slot.
+    // Work that continues after it has ended its lease, as after a timeout, takes no slot.
     if (write.move !== undefined && result.outcome !== 'behind') this.#usingSlot.delete(job)
     if (write.move?.to === 'release') this.#context.onReleased()
     job.onWritten(result)

@@ -114,10 +114,10 @@ export function recordSkippedJob(
   version?: number,
 ): void {
   const atMs = Math.floor(options.node.runtime.clock.wallMs())
-  const last = internals.passedOn
+  const last = internals.lastSkipped
   const sinceMs =
     last !== undefined && atMs - last.atMs < skippedAgainWithinMs ? last.sinceMs : atMs
-  internals.passedOn = { id, atMs, sinceMs, version }
+  internals.lastSkipped = { id, atMs, sinceMs, version }
 }
 
 export type ListedWorker = AnnouncedWorker & Omit<AnnouncedNode, 'workers'>

@@ -50,6 +50,7 @@ export function createWorker(client: JobClient, options: WorkerOptions): Part & 
   const { node, name, kind } = client.options
   const { timers, clock } = node.runtime
   const task = `the worker of ${client.subject}`
+  // Stored as an `AnnouncedWorker`. The getters keep each announcement current.
   const worker = {
     id: '',
     name,
@@ -63,7 +64,7 @@ export function createWorker(client: JobClient, options: WorkerOptions): Part & 
       return options.versions && { versions: options.versions(), retainMs, retainFailedMs, limits }
     },
     get passedOn() {
-      return client.internals.passedOn
+      return client.internals.lastSkipped
     },
   }
   let running: RunningWorker | undefined
@@ -132,6 +133,10 @@ interface WorkerIdentity {
   readonly worker: { readonly id: string; readonly concurrency: number }
 }
 
+/**
+ * Registers the worker with the dispatcher, which drives it: when `dueAtMs` has come, the dispatcher calls `nextRequest`, and
+ * then either `onResponse` or `onError`. After an error, the worker backs off and sends the same writes again.
+ */
 function runWorker(
   client: JobClient,
   options: WorkerOptions,
@@ -157,6 +162,7 @@ function runWorker(
   let retryAtMs = 0
   /** Set while the worker searches for the jobs of a take whose response was lost. It fetches nothing meanwhile. */
   let isRecovering = false
+  /** Set from the start of a graceful shutdown. The worker then only sends the writes of its remaining jobs. */
   let onDrained: (() => void) | undefined
 
   const mayFetch = (): boolean =>
@@ -199,6 +205,7 @@ function runWorker(
     },
     nextRequest(nowMs) {
       const outgoing = executor.collectWrites(nowMs)
+      // The store applies the writes before the take, so the slots that they free are refilled in the same round trip.
       const freeSlots = mayFetch()
         ? worker.concurrency - executor.slotsInUse + outgoing.freedSlots
         : 0

@@ -74,13 +74,13 @@ export function selectForkEntries(
   })
   // Entries refer to each other by position, so one that is left out keeps its place.
   const kept = before.stored.map((_, at): CopiedEntry => {
-    const one = copyEntry(at)
-    return isKept(one.entry, at) ? one : { entry: { type: 'extended' } }
+    const copy = copyEntry(at)
+    return isKept(copy.entry, at) ? copy : { entry: { type: 'extended' } }
   })
   const concurrentPositions = concurrent.flatMap(({ firstAt, endAt = firstAt }) =>
     firstAt < cut || firstAt === endAt ? [endAt] : [firstAt, endAt],
   )
-  return [...kept, ...concurrentPositions.sort((one, other) => one - other).map(copyEntry)]
+  return [...kept, ...concurrentPositions.sort((a, b) => a - b).map(copyEntry)]
 }
 
 /** Steps and children that were under way at the cut, do not depend on the call, and have got a result since. */
@@ -93,7 +93,7 @@ function findConcurrentWork(
   // Work that had started by the first completion after the cut depends only on earlier completions.
   const nextAt = history.completions.find(({ at }) => at >= call.firstAt)?.at
   const nextMs = nextAt === undefined ? Infinity : (history.read(nextAt) as { atMs: number }).atMs
-  // A short step is first stored when it ends, so only its time tells that it had started.
+  // A short step is first stored when it ends, so only its time shows that it had started.
   const hadStarted = ({ kind, firstAt, startedAtMs }: CallRecord): boolean =>
     firstAt <= (nextAt ?? Infinity) || (kind === 'step' && startedAtMs < nextMs)
   const handles = new Set<unknown>()

@@ -180,7 +180,7 @@ export type Entry =
   | { readonly type: 'cancel'; readonly atMs: number }
   /** The workflow function has failed, and compensation begins. */
   | { readonly type: 'failing'; readonly error: JobError; readonly atMs: number }
-  /** A run that was parked because of its code goes on by itself. */
+  /** A run that was parked because of its code continues by itself. */
   | { readonly type: 'resumed'; readonly atMs: number }
   /** The first entry after `continueAsNew`. */
   | {

@@ -59,7 +59,7 @@ export function createChildren(context: RunContext, history: History, journal: J
         if (job !== undefined) absent.delete(call)
       })
       if (absent.size === 0) return
-      // A child expires only after its end is in this journal, so a read after the lookup tells "gone" from "never added".
+      // A child expires only after its end is in this journal, so a read after the lookup distinguishes "gone" from "never added".
       const later = await retryWhileLeased(context, () => client.journal(about.id, history.length))
       const ended = new Set(later.map(({ key }) => key))
       const isOpen = (call: Call): boolean =>

@@ -1,6 +1,6 @@
 /**
  * Keeps a `History` equal to the stored journal while a worker holds the run. An entry reaches the history only after the store
- * has it, and at the position that the store gave it. Tags and the values of streams travel in the same writes, in order.
+ * has it, and at the position that the store gave it. Tags and the values of streams are sent in the same writes, in order.
  */
 import { isRefusedValue } from '../../../drivers/shared/batcher.ts'
 import { CapabilityMissingError } from '../../../errors.ts'

@@ -70,7 +70,7 @@ export class Segment {
     if (isRunning && context.claim.job.status !== 'running') journal.status = 'running'
   }
 
-  /** @returns the execution, if the run was suspended and can go on from it. */
+  /** @returns the execution, if the run was suspended and can continue from it. */
   async run(): Promise<Execution | undefined> {
     const { claim } = this.#context
     const activities = this.#activities

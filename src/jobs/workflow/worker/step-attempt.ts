@@ -1,6 +1,6 @@
 /**
  * One attempt at a step or its compensation: it calls the user's code, and adds how that ended to the journal. Code cannot be
- * stopped, so an attempt that has timed out may go on, and its outcome is unknown.
+ * stopped, so an attempt that has timed out may continue, and its outcome is unknown.
  */
 import { errorFields, errorMessage } from '../../../errors/describe-error.ts'
 import { innerOutcomeOf, throwIfRefusal } from '../../../errors/inner-outcome.ts'
