@@ -1,10 +1,10 @@
 /**
- * Choreography: a saga without an orchestrator. Services answer each other's events; this reads those events,
- * correlates them by id, and raises an alarm where no end comes in time.
+ * A choreography is a saga without an orchestrator, in which services react to each other's events. This module correlates
+ * those events by id, and reports transactions that do not end in time.
  *
- * Promised: each id that had an event ends, or is parked and announced; all who ask get the same end, that of the first
- * ending event that was read; a repeated message counts once.
- * Not promised: any compensation, which is up to the services. An end can be on its way while `overdue` is called.
+ * Guaranteed: every id that has an event either ends, or is parked and reported. The first ending event that is read decides
+ * the result, and duplicates are ignored. Not guaranteed: compensation, which is up to the services. An ending event may be in
+ * flight while `overdue` is called.
  */
 
 import { LimitExceededError } from '../../errors.ts'
@@ -201,7 +201,10 @@ function correlator<Event>(
   }
 }
 
-/** Needs no definition. @returns `false`: it is not parked. */
+/**
+ * Ends a parked choreography without needing its definition.
+ * @returns `false` if it is not parked.
+ */
 export async function forceChoreography(
   node: HoldfastNode,
   name: string,

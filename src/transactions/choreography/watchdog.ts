@@ -17,7 +17,7 @@ import type { BehindMs } from './backlog.ts'
 export const choreographyPrefix: string = 'choreography/'
 
 export interface SeenEvent {
-  /** Of its message. */
+  /** The message id. */
   readonly id: string
   readonly step: string
   readonly atMs: number
@@ -30,9 +30,9 @@ export interface Watched {
   readonly id: string
   /** Wall time: `timeoutMs` after the first event was seen. */
   readonly deadlineMs: number
-  /** The last `eventsMax`. */
+  /** The latest events, up to `eventsMax`. */
   readonly events: readonly SeenEvent[]
-  /** There once it is overdue. */
+  /** Set once the transaction is overdue. */
   readonly parked?: { readonly isHandled: boolean; readonly error?: string }
 }
 
@@ -75,12 +75,12 @@ export async function watch(watchdog: Watchdog, own: Ownership<Watched, End>): P
         dueInMs: Math.ceil(Math.min(backlogAgainMs, 200 + behindMs / 10)),
       })
     }
-    // The write finds the events that were read since this look began.
+    // The write picks up any events that have arrived since this check began.
     await own.save(state, answered)
     if (own.requests.length > 0) return watch(watchdog, own)
     await own.save({ ...state, parked: { isHandled: false } }, answered)
   }
-  // After a crash it may be announced twice, but never not at all.
+  // The timeout is reported at least once. A crash can repeat it.
   if (parked?.error === undefined) {
     node.observer.event('choreographyTimedOut', { choreography: name, id })
     node.emit('transactionParked', { name, id, step: events.at(-1)?.step ?? '' })

@@ -1,9 +1,8 @@
 /**
- * Optimistic concurrency control: changes a row only if it still has the version that was read.
+ * Optimistic concurrency control: updates a row only if it still has the version that was read.
  *
- * Promised: of all who read one version of a row, at most one changes it. The version is compared by the very statement
- * that writes, so nothing comes in between; and it only grows, so a row that was changed there and back is noticed.
- * Not promised: anything about writers that leave `version` as it is.
+ * Of all transactions that read one version, at most one changes the row, because the update itself compares the version.
+ * Versions only grow, so there is no ABA problem. Writers that do not increment `version` are not detected.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import {

@@ -15,7 +15,7 @@ export function requireRowId(id: RowId): void {
   }
 }
 
-/** A name of a table or a column comes from code, and still never ends its quotes. */
+/** Checks that a table or column name cannot break out of its quotes, although it should come from code. */
 export function requireName(subject: string, name: string): void {
   requireText(subject, name, 200)
   if (!/["`?\0]/.test(name)) return

@@ -1,6 +1,6 @@
 /**
- * The transaction coordinator of a node: it gives TCC, two-phase and three-phase commits to the runner of decisions,
- * which finds what is due and keeps one owner for each.
+ * The transaction coordinator of a node. It runs TCC, two-phase and three-phase commits on the decision runner, which finds
+ * due transactions and gives each one owner.
  */
 
 import { ClosedError, KeyReusedError } from '../../errors.ts'
@@ -32,7 +32,7 @@ import {
   type Verdict,
 } from './state.ts'
 
-/** Of each list in the snapshot. */
+/** The maximum length of each list in the snapshot. */
 const shownMax = 50
 
 /** As it is stored: each waiter decodes its own copy of the results. */
@@ -52,7 +52,7 @@ export class Coordinator {
   /** By name, the highest version first. */
   readonly #plans = new Map<string, readonly CommitPlan[]>()
   readonly #rounds = new Set<Round>()
-  /** As they were left here. Those that ended do not push out those that wait. */
+  /** The last local state of recent transactions. There are two maps, so that ended ones do not evict waiting ones. */
   readonly #ended = new Map<string, Round['own']>()
   readonly #waiting = new Map<string, Round['own']>()
   readonly #parked: ParkedWatch<CommitState | null, Verdict>
@@ -119,7 +119,10 @@ export class Coordinator {
     }
   }
 
-  /** @param input as it comes back from JSON. @throws {KeyReusedError} */
+  /**
+   * @param input in its stored JSON form.
+   * @throws {KeyReusedError}
+   */
   async begin(
     plan: CommitPlan,
     id: string,

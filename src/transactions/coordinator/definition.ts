@@ -1,5 +1,6 @@
 /**
- * The definition of a coordinated transaction: its steps, the five verbs and the operator's actions.
+ * Builds the public object of a TCC, two-phase or three-phase commit: its steps, the `Durable` methods and the operator
+ * actions.
  */
 
 import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
@@ -41,11 +42,11 @@ export interface CoordinatedDefinition {
   readonly way: Way
   readonly name: string
   readonly options: RetainedOptions<unknown>
-  /** Of `options`, and of a step. */
+  /** The known option names of the transaction and of a step. */
   readonly names: { readonly options: OptionNames; readonly step: OptionNames }
 }
 
-/** @param protocolOf is called when the other arguments are checked. */
+/** @param createProtocol is called after the other arguments have been validated. */
 export function coordinated<Step extends object>(
   node: HoldfastNode,
   { way, name, options, names }: CoordinatedDefinition,
@@ -89,7 +90,7 @@ export function coordinated<Step extends object>(
       checkOptionNames(node, ofCall, given, runOptionNames)
       const { id = node.runtime.random.id('commit-id') } = given ?? {}
       requireText('id', id, 200)
-      // Now, since the caller may change its input while this call waits.
+      // Copy the input now, because the caller may change it while this call waits.
       const newest = part.newest(name)
       const stored: unknown = JSON.parse(
         canonicalJson(`input of ${whole}`, newest.inputValues.encode(input), inputLengthMax),
@@ -124,7 +125,7 @@ export function coordinated<Step extends object>(
   return made
 }
 
-/** @returns its subject in messages. */
+/** @returns the description of the step for error messages. */
 function requireStep(plan: CommitPlan, name: string, step: object): string {
   const whole = `${plan.way} "${plan.name}"`
   requireName(`name of a step of ${whole}`, name)

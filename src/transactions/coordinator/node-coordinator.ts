@@ -16,10 +16,10 @@ export interface NodeCoordinator extends Part {
   /** @throws {InvalidArgumentError} this version of the name is there already. */
   define(plan: CommitPlan): void
   opened(): Promise<Coordinator>
-  /** Of a name that is defined. */
+  /** Returns the highest version of a name, which must be defined. */
   newest(name: string): CommitPlan
   planOf(name: string, version: number | undefined): CommitPlan | undefined
-  /** Completes the name in all its versions, and lets this process work on it. */
+  /** Freezes all versions of the name, and starts running its transactions in this process. */
   working(name: string): Promise<Coordinator>
 }
 
@@ -79,7 +79,7 @@ function coordinatorPart(node: HoldfastNode): NodeCoordinator {
     define(plan) {
       requireNew(plans, plan)
       plans.push(plan)
-      // A module that was loaded after the start: its steps follow in the same turn.
+      // For a definition after the node's start. Its steps are added in the same tick, before this task runs.
       if (isStarted) node.runtime.tasks.spawn('commit-defined-late', () => start(plan))
     },
     async start() {
@@ -101,7 +101,7 @@ function requireNew(
   )
 }
 
-/** A log that forgets a commit presumes an abort, when some participants have committed already. */
+/** If the log lost a commit decision, recovery would presume an abort although some participants have committed. */
 function requireLog(records: RecordStore): void {
   const feature = 'TCC, two-phase and three-phase commit'
   requireDueTimes(records, feature)

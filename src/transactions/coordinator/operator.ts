@@ -51,13 +51,13 @@ export function commitOperator(
     const answer = await (await log()).request(key, { id: requestId, body })
     if (answer === 'full')
       throw new LimitExceededError(`too many operator requests are pending for "${key}"`)
-    // The owner sees it at its next write; if that is this process, let it be now.
+    // The owner sees the request at its next write. If the owner is this process, trigger one now.
     const own = (await decisionRunnerOf(node).runner()).owned(key)
     await own?.extend().catch(() => {}) // the request is stored, and the heartbeat reports an outage
     return answer === 'stored'
   }
 
-  /** Without its definition it can only be ended. */
+  /** A transaction whose definition has changed can only be forced. */
   async function ifParked(id: string, body: CommitRequest): Promise<boolean> {
     const found = await read(id)
     const canAct = isBlocked(found) ? body.kind === 'force' : found?.state?.parked !== undefined
@@ -82,7 +82,7 @@ export function commitOperator(
     async skip(id, step) {
       if (step !== undefined) requireText('step', step, 100)
       const found = await read(id)
-      // Without a decision there is nothing that the step could have heard.
+      // A step can be skipped only after the commit decision has been made.
       const parked = isBlocked(found) ? undefined : found?.outcome && found.state?.parked
       if (parked === undefined || parked.step !== (step ?? parked.step)) return false
       return ask(id, { kind: 'skip', step: parked.step })

@@ -1,9 +1,10 @@
 /**
- * Atomic commitment with presumed abort: vote, store the decision, tell every participant. A new owner that finds a vote
- * without a decision rolls back. A round that cannot tell everybody gives the transaction back to the runner.
+ * Atomic commitment with presumed abort: collect the votes, store the decision, and send it to every participant. A new owner
+ * that finds a started vote without a decision rolls back. A round that cannot reach every participant releases the
+ * transaction for a retry.
  *
- * After C. Mohan, B. Lindsay and R. Obermarck, *Transaction Management in the R\* Distributed Database Management
- * System* (1986).
+ * After C. Mohan, B. Lindsay and R. Obermarck, *Transaction Management in the R\* Distributed Database Management System*
+ * (1986).
  */
 import type { BranchOutcome } from '../../ports/database-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
@@ -13,17 +14,17 @@ import type { Round } from './round.ts'
 import { type CommitRequest, rolledBack, type Verdict } from './state.ts'
 
 const backoff = { baseMs: 100, capMs: 30_000, jitter: 'equal' } as const
-/** Rounds before it is parked: about eight minutes. */
+/** The number of failed rounds before the transaction is parked, which takes about eight minutes. */
 const failuresMax = 30
 const coordinatorLost = 'its coordinator was lost before the decision'
 
-/** Wall time, chance and the epoch of the owner who holds the vote. */
+/** Builds a transaction id from the wall time, a random part, and the epoch of the owner that runs the vote. */
 export function newXid({ clock, random }: Runtime, epoch: number): string {
   const chance = random.id('commit-xid').replaceAll(/\W/g, '').slice(0, 20)
   return `${Math.floor(clock.wallMs()).toString(36)}-${chance}-${epoch}`
 }
 
-/** Ends when the transaction is settled or given up. What it throws leaves it to the next owner. */
+/** Runs one round, until the transaction is settled or released. If it throws, the next owner takes over. */
 export async function coordinate(
   round: Round,
   protocol: CommitProtocol<never>,
@@ -67,7 +68,7 @@ export async function block(round: Round): Promise<void> {
   node.emit('transactionParked', { name, id, step })
 }
 
-/** `undefined`: the arbiter has the decision, and does not answer. */
+/** @returns `undefined` if the arbiter holds the decision and is unavailable. */
 async function decide(
   round: Round,
   participants: Participants,
@@ -107,7 +108,7 @@ async function arbitrate(
   }
 }
 
-/** All at once: a participant that is down holds up no other. */
+/** Sends the decision to all participants concurrently, so that one that is down does not delay the others. */
 async function finish(
   round: Round,
   participants: Participants,

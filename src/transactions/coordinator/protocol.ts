@@ -1,6 +1,6 @@
 /**
- * The contract between the coordinator and a way to commit. The coordinator owns the log and the order of the phases;
- * the way says how its participants vote and how they hear the decision.
+ * The interface between the coordinator and a commit protocol. The coordinator owns the log and the order of the phases. The
+ * protocol defines how participants vote and how they receive the decision.
  */
 
 import type { BranchOutcome } from '../../ports/database-store.ts'
@@ -11,20 +11,20 @@ import type { Round, RoundPlan } from './round.ts'
 export interface CommitProtocol<Step> {
   /** Checks a step and adds it. @returns how long one of its calls may take. @throws {InvalidArgumentError} */
   add(subject: string, step: Step): number
-  /** Preconditions. Called at the start and before each first write, so it remembers a success. */
+  /** Checks preconditions. It is called at startup and before every transaction, so it should cache a success. */
   check?(): Promise<void>
   /** How long an ended transaction is remembered. Default 7 days. */
   readonly retainMs?: number | undefined
   participants(round: Round): Participants
-  /** Called every `ttlMs`, one call at a time, for what the log alone does not lead to. */
+  /** Recovers what the log alone does not show. It is called every `ttlMs`, one call at a time. */
   recover?(log: Decisions): Promise<void>
 }
 
-/** Of one transaction, while this process owns it. */
+/** The participants of one transaction, while this process owns it. */
 export interface Participants {
   /** The first phase, by `round.vote`. It happens at most once for a transaction. */
   vote(): Promise<void>
-  /** There if the databases decide, and the log only records it. */
+  /** Present if the databases make the decision, and the log only records it. */
   readonly arbiter?: Arbiter | undefined
   /** The second phase for one step. It is repeated until it returns. @returns how the step really ended. */
   finish(
@@ -36,15 +36,18 @@ export interface Participants {
 }
 
 export interface Arbiter {
-  /** Stored before the first proposal. */
+  /** Returns the arbiter's identity, which is stored before the first proposal. */
   identify(): Promise<string>
-  /** The first proposal wins. @throws nobody knows yet. */
+  /**
+   * The first proposal wins.
+   * @throws if the decision is not known yet.
+   */
   propose(outcome: BranchOutcome): Promise<BranchOutcome>
 }
 
 export interface CommitPlan extends RoundPlan {
   readonly protocol: CommitProtocol<never>
-  /** The coordinator works with it, so it takes no more steps. */
+  /** The plan is registered with the coordinator, so no more steps can be added. */
   isComplete: boolean
 }
 

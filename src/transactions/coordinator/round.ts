@@ -1,5 +1,6 @@
 /**
- * One owner's round of a transaction: its copy of the state, and calls of participants with a deadline and a span.
+ * A round is one owner's attempt to finish a transaction. It holds a working copy of the state, and calls participants with a
+ * deadline and a span.
  */
 
 import { retryAfterMsOf } from '../../errors/retry-after.ts'
@@ -53,7 +54,7 @@ export class Round {
   /** The first vote against. */
   #veto: string | undefined
   readonly #deadlines: Deadlines
-  /** Monotonic: when the vote is over. */
+  /** The monotonic deadline of the vote. */
   readonly #voteEndMs: number
   /** Calls in flight. The ownership itself has only one listener. */
   readonly #listeners = new Map<object, () => void>()
@@ -72,7 +73,7 @@ export class Round {
     own.heed(() => this.#notify())
   }
 
-  /** Why it must not commit, if there is a reason by now. */
+  /** Returns why the transaction must not commit, if there is a reason yet. */
   objection(): string | undefined {
     if (this.#veto !== undefined) return this.#veto
     for (const { body } of this.own.requests) {
@@ -169,7 +170,7 @@ export class Round {
     this.state.mixed ??= `step "${this.step(index).name}" ended its own transaction, so a part of its work may have committed`
   }
 
-  /** The arbiter did not answer. The last step shows it. */
+  /** Records the arbiter's failure on the last step. */
   undecided(error: unknown): void {
     this.#failed(
       this.step(this.state.steps.length - 1),
@@ -178,7 +179,7 @@ export class Round {
     )
   }
 
-  /** The state for a write: the ownership keeps what it is given. */
+  /** Returns a copy for a write, because the ownership keeps a reference to it. */
   written(): CommitState {
     return copyOf(this.state)
   }

@@ -12,7 +12,7 @@ import { parkedSince, type TransactionListing } from '../steps/listing.ts'
 
 export type Way = 'TCC' | 'two-phase commit' | 'three-phase commit'
 
-/** Its owner changes a copy, and writes that. */
+/** The stored state. The owner changes a copy, and writes that. */
 export interface CommitState {
   readonly format: 1
   readonly way: Way
@@ -25,28 +25,31 @@ export interface CommitState {
   readonly traceparent?: string | undefined
   readonly tracestate?: string | undefined
   readonly steps: readonly BranchState[]
-  /** Names the one vote of this transaction. It is stored before any participant is called. */
+  /** The id of the transaction's only vote. It is stored before any participant is called. */
   xid?: string | undefined
-  /** All have voted yes, and the decision is left to the databases that this names: no abort is presumed any more. */
+  /** Set when all have voted yes. It identifies the databases that make the decision, so an abort is no longer presumed. */
   arbiter?: string
-  /** Rounds in a row that did not end it. */
+  /** The number of consecutive rounds that failed to finish the transaction. */
   failures?: number
   parked?: { readonly step: string; readonly reason: string; readonly sinceMs: number } | undefined
   /** Its definition was changed without a new version. As in a saga, it holds only while `epoch` is that of the record. */
   blocked?: { readonly step: string; readonly reason: string; readonly epoch: number } | undefined
   /** Why it did not end as decided everywhere. */
   mixed?: string
-  /** There exactly when it is settled. */
+  /** Set if and only if the transaction is settled. */
   endedAtMs?: number
 }
 
 export interface BranchState {
   readonly name: string
-  /** `prepared`: it voted yes. `done`, `undone`: it has the decision. `skipped`: an operator vouched for it. */
+  /**
+   * `prepared` means that it voted yes, `done` and `undone` that it applied the decision, and `skipped` that an operator
+   * resolved it.
+   */
   status: 'waiting' | 'running' | 'prepared' | 'failed' | 'done' | 'undone' | 'skipped'
-  /** Of the second phase; the first has only one. */
+  /** The attempts of the second phase. The first phase is never retried. */
   attempts: number
-  /** It holds something, or may: it must hear the decision. */
+  /** The branch is in doubt: it may hold a reservation or locks, and must receive the decision. */
   doubt?: boolean | undefined
   startedAtMs?: number
   endedAtMs?: number
@@ -56,10 +59,9 @@ export interface BranchState {
   failed?: readonly FailedAttempt[]
 }
 
-/** The decision. */
 export interface Verdict {
   readonly status: BranchOutcome
-  /** Of a rollback. */
+  /** Set for a rollback. */
   readonly reason?: string
 }
 
@@ -71,7 +73,7 @@ export type CommitRequest =
 /** Without a state if it was cancelled before it began. */
 export type StoredCommit = Decision<CommitState | null, Verdict>
 
-/** The three ways share their keys: an id takes effect once, also when a new version changes the way. */
+/** The three protocols share their keys, so that an id takes effect once even if a new version changes the protocol. */
 export const commitPrefix: string = 'commit/'
 
 export const commitKey = (name: string, id: string): string => `${commitPrefix}${name}/${id}`
@@ -147,7 +149,7 @@ const consoleEnds = {
   mixed: 'mixed',
 } as const
 
-/** For the console, in the words that it knows from sagas. Inputs and results stay out. */
+/** A summary for the console, with the status names of sagas. It omits inputs and results. */
 export function snapshotOf(
   id: string,
   epoch: number,

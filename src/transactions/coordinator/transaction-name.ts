@@ -4,7 +4,7 @@
  */
 import type { HoldfastNode } from '../../ports/node.ts'
 
-/** @throws {InvalidArgumentError} the other way has this name. */
+/** @throws {InvalidArgumentError} another kind of transaction has this name. */
 export function claimName(
   node: HoldfastNode,
   name: string,

@@ -1,5 +1,5 @@
 /**
- * Routing by value: a request with much at stake takes a way to commit with isolation, and all others take a saga.
+ * Routing by value: high-risk requests use a commit protocol with isolation, and all others use a saga.
  */
 import { requireFunction, requireObject, requireOptions } from '../../ports/arguments.ts'
 import type { BeginOptions, Durable } from '../../ports/durable.ts'

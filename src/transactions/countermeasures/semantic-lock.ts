@@ -1,8 +1,8 @@
 /**
- * Semantic lock: a saga marks a row as pending in its column `locked_by`, and others respect the mark.
+ * Semantic lock: a saga marks a row as pending in its column `locked_by`.
  *
- * Promised: a row has one holder at a time, and only that one clears the mark. It has no time limit, since a saga
- * ends or is parked. Not promised: anything about those who do not look at the column.
+ * A row has one holder at a time, and only that holder clears the mark. The mark does not expire, because a saga always ends
+ * or is parked. The lock is advisory, so it does not stop code that ignores the column.
  */
 import { requireObject, requireText } from '../../ports/arguments.ts'
 import type { Joined, SqlDialect, Transaction, TransactionPart } from '../../ports/transaction.ts'

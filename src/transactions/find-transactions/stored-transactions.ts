@@ -28,7 +28,7 @@ export const storedKinds: readonly {
 
 const pageLength = 200
 
-/** Reads all that is remembered, or all of one name: kind after kind, in order of name and id. */
+/** Yields all retained transactions, or those of one name, ordered by kind, name and id. */
 export async function* storedTransactions(
   node: HoldfastNode,
   name?: string,
@@ -48,7 +48,7 @@ export async function* storedTransactions(
   }
 }
 
-/** A large input of a saga is kept apart: then only its length is given. Neither, if the transaction is not stored. */
+/** Returns the input, or only its length for a large saga input that is stored separately. An unknown transaction has neither. */
 export async function storedInput(
   node: HoldfastNode,
   { name, id }: Pick<OperatorRequest, 'name' | 'id'>,

@@ -1,6 +1,6 @@
 /**
- * Answers in the user's transactions, for one idempotency: keeps them, finds them for later attempts, and deletes them when
- * no attempt can ask for them any more.
+ * Implements `attempt.keep`: stores responses in the user's transactions, finds them for later attempts, and deletes them when
+ * they expire.
  */
 import { errorText } from '../../errors/describe-error.ts'
 import { outcomeOf } from '../../errors.ts'
@@ -41,9 +41,9 @@ export interface AnswerKeeperOptions {
   /** The database of the user's transactions. Default: the node's. */
   readonly database: Driver<'database'> | undefined
   readonly values: Serializer
-  /** Longer than an attempt at the same request can come. */
+  /** The retention, which exceeds the time in which the request can be retried. */
   readonly keepMs: number
-  /** Ends the deleting. */
+  /** Stops the cleanup. */
   readonly over: AbortSignal
 }
 
@@ -62,7 +62,7 @@ export function answerKeeper(options: AnswerKeeperOptions): AnswerKeeper {
   let isUsed = database !== undefined
   let isForgetting = false
 
-  /** If the transactions are of another database, the answers pile up there, and this says so. */
+  /** If the user's transactions use a different database, the cleanup's failures reveal that responses pile up there. */
   function startForgetting(): void {
     if (isForgetting) return
     isForgetting = true

@@ -1,5 +1,6 @@
 /**
- * How one attempt concludes: with its own answer, with one that another attempt has committed, or with a free key.
+ * Runs one attempt at an idempotency key. It stores its own response, replays one that another attempt has committed, or
+ * releases the key.
  */
 import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import {
@@ -13,12 +14,12 @@ import type { Serializer } from '../../ports/values/serializer.ts'
 import type { KeyAttempt } from './key-attempt.ts'
 import { isAnswer, type KeptAnswer, keptError, keptResponse } from './key-record.ts'
 
-/** Answers that attempts have committed together with their effects. They win over every later attempt. */
+/** Responses that were committed together with their effects. They take precedence over every later attempt. */
 export interface KeptAnswers {
   find(key: string, attempt: KeyAttempt): Promise<KeptAnswer | undefined>
   /**
-   * Makes sure that no other attempt has committed an answer, or still can.
-   * @returns the answer that wins instead. `unknown`: this attempt may have committed one, and it cannot be read.
+   * Ensures that no other attempt has committed a response, or still can.
+   * @returns the response that wins instead, or `unknown` if this attempt may have committed one that cannot be read.
    */
   settle(
     key: string,
@@ -37,14 +38,14 @@ export interface ConclusionTerms {
 export interface Conclusion {
   readonly status: 'executed' | 'replayed'
   readonly answer: KeptAnswer
-  /** What the work threw here, with its stack, if that is the answer. */
+  /** The original error with its stack, if this attempt's stored response is an error. */
   readonly error?: HoldfastError
 }
 
-/** A newer attempt has the key: its answer is the answer. */
+/** A newer attempt has taken over the key, and its response counts. */
 export const superseded = 'superseded'
 
-/** @throws what leaves the key free. */
+/** @throws errors that are not stored, after which the key is released. */
 async function conclusion<Response>(
   { kept, values, refusalIsFinal, answerOf = keptResponse }: ConclusionTerms,
   key: string,
@@ -65,7 +66,7 @@ async function conclusion<Response>(
   } catch (thrown) {
     if (attempt.committed !== undefined) return { status: 'replayed', answer: attempt.committed }
     if (!isAnswer(thrown)) throw thrown
-    // A refusal speaks for its own attempt.
+    // A refusal proves only that its own attempt had no effect.
     const isCertain = isRefusal(thrown) && (!isRetry || refusalIsFinal === true)
     const error = (isCertain ? thrown : withUnknownOutcome(thrown)) as HoldfastError
     own = { status: 'executed', answer: keptError(error), error }
@@ -76,7 +77,7 @@ async function conclusion<Response>(
   throw own.error ?? new OutcomeUnknownError(`the answer that "${key}" has kept cannot be read`)
 }
 
-/** Runs the work and stores its answer, or frees the key and throws. */
+/** Runs the work and stores its response, or releases the key and throws. */
 export async function perform<Response>(
   terms: ConclusionTerms,
   key: string,
@@ -95,7 +96,7 @@ export async function perform<Response>(
   return concluded
 }
 
-/** Then the hold runs out by itself. */
+/** If the key cannot be released, its lease expires. */
 function outOfReach(error: unknown): true {
   if (!isHoldfastError(error)) throw error
   return true

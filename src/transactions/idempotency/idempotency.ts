@@ -1,5 +1,5 @@
 /**
- * Idempotency: a request that comes twice takes effect once, and both callers get the same answer.
+ * Idempotency keys: a request that arrives twice takes effect once, and both callers get the same response.
  */
 
 import { CancelledError, CapabilityMissingError, type Refusal } from '../../errors.ts'
@@ -251,7 +251,7 @@ function idempotencyPart(
     })
     if (signal?.aborted)
       throw new CancelledError('aborted before it began', { cause: signal.reason })
-    // Of its own for each call: a thousand listeners on one signal would be a warning.
+    // Each call gets its own signal, because Node.js warns about many listeners on one.
     const ends =
       waitMs === 0 ? undefined : AbortSignal.any([lifecycle.stopping, signal].flatMap(given))
     const key = `${name.length}:${name}/${id}` // the length keeps "a/b"+"c" from "a"+"b/c"
@@ -271,7 +271,7 @@ function idempotencyPart(
   }
 }
 
-/** Its signal is made when somebody reads it: most work never does. */
+/** The signal is created lazily, because most work never reads it. */
 function handle(
   id: string,
   attempt: KeyAttempt,

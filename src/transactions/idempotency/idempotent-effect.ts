@@ -1,8 +1,6 @@
 /**
- * Idempotent effects: the effect and the note that it happened are written in one batch: either
- * both are there or neither, so a message that comes twice finds the note and changes nothing. The
- * note goes in first and by insertion, never "look, then insert": two deliveries at the same
- * instant would both look and see nothing.
+ * Idempotent effects. An effect and its marker row are written in one atomic batch, so a duplicate finds the marker and
+ * changes nothing. The marker is inserted without reading first, because two concurrent deliveries would both read nothing.
  */
 import { CapabilityMissingError, CorruptDataError, InvalidArgumentError } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
@@ -10,10 +8,7 @@ import type { SqlDatabase } from '../../ports/sql-database.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
 import type { SqlOutcome, SqlStatement } from '../../runtime/sql.ts'
 
-/**
- * The migration that makes the table; a name of your own goes to `effectTables(name)`.
- * `at_ms` is the caller's wall clock and serves retention only.
- */
+/** Creates the table under its default name. `at_ms` is the caller's wall time, and is used only for retention. */
 export const effectOnceTables: string = effectTables('holdfast_effects')
 
 const defaultTable = 'holdfast_effects'
@@ -34,7 +29,7 @@ export function effectTables(table: string): string {
     CREATE INDEX IF NOT EXISTS ${table}_age ON ${table} (scope, at_ms);`
 }
 
-/** `undone`: undone after it was applied, or before, and then the original is refused for ever. */
+/** `undone` can also precede the effect, which is then refused. */
 export type EffectState = 'applied' | 'confirmed' | 'refused' | 'undone'
 
 export interface EffectKey {
@@ -52,11 +47,11 @@ export interface EffectKey {
 }
 
 export interface EffectOnceOptions extends EffectKey {
-  /** JSON to keep with the note, so that a duplicate can be given the first answer. */
+  /** JSON that is stored with the marker, so that a duplicate gets the first result. */
   readonly result?: unknown
   /**
-   * A statement did not meet its `expect`: should that be remembered, so that a repeat gets the same
-   * refusal even if it would now succeed? Default: no trace, a repeat tries again.
+   * Records a refusal when a statement fails its `expect`, so that a repeat is refused even if it would now succeed. By
+   * default nothing is recorded, and a repeat tries again.
    */
   readonly onRefused?: { readonly result: unknown }
 }
@@ -68,13 +63,13 @@ export type EffectOnce =
       /** `duplicate`: applied before. `refused`: an expectation was not met, now or the first time. */
       readonly reason: 'duplicate' | 'refused' | 'undone'
       readonly result: unknown
-      /** Of the caller's statements; there if the refusal is fresh. */
+      /** The index of the caller's statement that failed. It is absent for a replayed refusal. */
       readonly refusedAt?: number
     }
 
 /**
- * Applies the statements unless this id was noted before. Errors as in `SqlDatabase.run`; after an
- * unknown outcome call it again with the same id.
+ * Applies the statements unless this id is already recorded. Errors are as in `SqlDatabase.run`. After an unknown outcome,
+ * call it again with the same id.
  */
 export async function effectOnce(
   db: SqlDatabase,
@@ -106,9 +101,9 @@ export async function effectOnce(
 }
 
 export interface EffectNotes {
-  /** Expects one row: refuses the batch if there is a note already. */
+  /** Returns a statement that fails the batch if the marker already exists. */
   insert(state: EffectState, result: unknown): SqlStatement
-  /** Expects one row: refuses the batch unless the note says `from`. */
+  /** Returns a statement that fails the batch unless the marker is in the state `from`. */
   change(from: EffectState, to: EffectState): SqlStatement
   read(): Promise<{ readonly state: EffectState; readonly result: unknown } | undefined>
 }

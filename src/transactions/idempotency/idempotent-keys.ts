@@ -1,10 +1,9 @@
 /**
- * Idempotency keys: the same request, sent again because no answer came, gets the first answer and not a second
- * charge. Who comes first with a key does the work; the others wait for that answer, or hear that it is under way;
- * afterwards all read the stored answer.
+ * Idempotency keys on a record store. The first caller with a key runs the work. Concurrent callers wait for its response or
+ * get `in-progress`, and later ones read the stored response.
  *
- * Without trouble a key costs two writes, one to begin and one for the answer. Whoever meets a key at which somebody
- * is at work asks the store for those that gave no sign of life: dead attempts are found when their keys are wanted.
+ * A key normally costs two writes: one to claim it, and one for the response. Crashed attempts are reclaimed lazily, when a
+ * caller finds its key in progress.
  */
 
 import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
@@ -35,17 +34,15 @@ import {
 } from './key-record.ts'
 
 /**
- * Guaranteed: at most one answer per key is ever stored, and it is the one everybody gets; after a
- * takeover the old owner's answer is refused.
- * Not guaranteed: that the work runs once. An owner who dies or is paused beyond `holdMs` is taken over,
- * and the work begins again, from what was last saved. After `retainMs` a key is forgotten.
+ * Guaranteed: at most one response is stored for a key, and every caller gets it. After a takeover, the old owner's response
+ * is rejected. Not guaranteed: that the work runs once. If its owner crashes or is paused beyond `holdMs`, the work restarts
+ * from its last saved progress. Keys expire after `retainMs`.
  */
 export interface IdempotentKeys {
   /**
-   * @throws {KeyReusedError} the key came before with another request.
-   * What `work` throws passes through, with the outcome `unknown` unless it is a refusal. A refusal and an error about
-   * the request are answers: they are stored and thrown again for every repeat, with the same code. After any other
-   * error the key is free at once for the next attempt.
+   * Errors from `work` pass through, with the outcome `unknown` unless they are refusals. A refusal or an error about the
+   * request is stored, and thrown again with the same code for every repeat. Any other error releases the key at once.
+   * @throws {KeyReusedError} the key was used with a different request.
    */
   run<Response>(
     key: string,
@@ -60,9 +57,9 @@ export interface IdempotentKeysOptions {
   /** For messages and metrics. */
   readonly name: string
   readonly observer?: Observer
-  /** How long an answer is kept. Longer than any client repeats. */
+  /** How long a response is kept. It should exceed the time for which clients retry. */
   readonly retainMs: number
-  /** Time without a sign of life after which another may take over. 100 to 3_600_000. */
+  /** How long after the last heartbeat another attempt may take over. 100 to 3_600_000. */
   readonly holdMs: number
   /** What is stored for a response. The API of 0.1 has other limits and error codes. */
   readonly answerOf?: typeof keptResponse
@@ -74,10 +71,10 @@ export interface IdempotentKeysOptions {
 }
 
 export interface KeyRequest {
-  /** Stands for what was asked: a hash. */
+  /** The hash of the request. */
   readonly request: string
   readonly exact?: string | undefined
-  /** How long to wait for another's answer. */
+  /** How long to wait for the response of a concurrent attempt. */
   readonly waitMs: number
   readonly signal?: AbortSignal | undefined
 }
@@ -92,13 +89,13 @@ interface Done<Response> {
   readonly response: Response
 }
 
-/** What a caller finds: the right to do the work, the answer, or (`undefined`) somebody at work. */
+/** A new attempt, the stored response, or `undefined` if another attempt is in progress. */
 type Found = { readonly attempt: KeyAttempt } | { readonly answer: KeptAnswer } | undefined
 
 const space = 'idempotency'
-/** Between two looks for the answer of another process. */
+/** For polling the response of another process. */
 const poll = { baseMs: 25, capMs: 250 }
-/** Writes by others that one look may meet: each means that somebody else got on. */
+/** The number of write conflicts after which a claim gives up. Each means that another writer made progress. */
 const conflictsMax = 20
 const deadMax = 100
 export function idempotentKeys(
@@ -124,13 +121,13 @@ export function idempotentKeys(
   }
   const terms = { ...options, values }
   const working = new Set<KeyAttempt>()
-  /** Of this process, by key: who waits beside the work need not poll. */
+  /** Notifies local waiters when an attempt in this process ends. */
   const ended = topicSubscribers()
   let isLookingAfter = false
-  /** By the monotonic clock: before, no key of ours can have run out. */
+  /** No lease can expire before this monotonic time. */
   let noneDeadBeforeMs = 0
 
-  /** One timer for all: most work is done before it could ask anything of it. */
+  /** All attempts share one timer, because most end before they need a heartbeat. */
   function lookAfterAll(): void {
     if (isLookingAfter || working.size === 0) return
     isLookingAfter = true
@@ -142,7 +139,10 @@ export function idempotentKeys(
     timers.schedule(lookEveryMs(holdMs), look, { background: true })
   }
 
-  /** Makes keys free whose owner gave no sign of life. @returns `false`: there was none. */
+  /**
+   * Releases keys whose owner has missed its heartbeats.
+   * @returns `false` if there were none.
+   */
   async function freeDead(): Promise<boolean> {
     const nowMs = clock.monotonicMs()
     if (nowMs < noneDeadBeforeMs) return false
@@ -155,7 +155,7 @@ export function idempotentKeys(
     return dead.length > 0
   }
 
-  /** Refused: the owner is alive after all, or another was faster. What fails becomes due again. */
+  /** A conflict means that the owner is alive, or that another caller was faster. After an error the record becomes due again. */
   async function free({ key, value, version }: StoredRecord): Promise<void> {
     try {
       const { owner: _, ...rest } = decodeKey(key, value)
@@ -167,7 +167,7 @@ export function idempotentKeys(
     }
   }
 
-  /** Takes the key if it is fresh or free: a fresh one in one write. */
+  /** Claims the key if it is new or released. A new key takes one write. */
   async function find(
     key: string,
     asked: KeyRequest,
@@ -205,7 +205,10 @@ export function idempotentKeys(
     return undefined
   }
 
-  /** Until something changed, or it is time to look anyway. @throws {CancelledError} */
+  /**
+   * Waits until a local attempt at the key ends, or for `pauseMs`.
+   * @throws {CancelledError}
+   */
   async function change(key: string, pauseMs: number, signal?: AbortSignal): Promise<void> {
     const changes = notifier(timers)
     const stopListening = ended.add(key, changes.notify)
@@ -259,7 +262,7 @@ export function idempotentKeys(
       const concluded = await answerOf(key, asked, work, () => {
         hasRun = true
       }).catch((error: unknown) => {
-        // Once the work has begun, no error of one call, its own or the store's, speaks for the request.
+        // Once the work has begun, no single call's error proves that the request had no effect.
         throw hasRun ? withUnknownOutcome(error) : error
       })
       if (concluded === undefined)

@@ -1,6 +1,6 @@
 /**
- * One attempt at the work of an idempotency key: the right to write its record, for as long as it gives signs of
- * life. Its version is the fence: once another attempt has begun, no write of this one is accepted.
+ * One attempt at an idempotency key: a lease on its record, which heartbeats renew. The record's version acts as a fencing
+ * token, so no write of this attempt is accepted once another has begun.
  */
 
 import { LeaseLostError, outcomeOf } from '../../errors.ts'
@@ -16,11 +16,11 @@ export interface KeySettings {
   readonly runtime: Pick<Runtime, 'clock' | 'tasks'>
   readonly records: RecordStore
   readonly space: string
-  /** Time without a sign of life after which another may take over. */
+  /** How long after the last heartbeat another attempt may take over. */
   readonly holdMs: number
   readonly retainMs: number
   readonly values: Serializer
-  /** Of the heartbeats. */
+  /** Tracks failing heartbeats. */
   readonly outage: Outage
 }
 
@@ -30,30 +30,36 @@ export interface KeyAttempt {
   readonly signal: AbortSignal
   /** @throws {LeaseLostError} another attempt has taken over: stop. */
   save(progress: unknown): Promise<void>
-  /** Ends it for good. @returns `false`: another attempt has taken over, and its answer counts. */
+  /**
+   * Stores the final response.
+   * @returns `false` if another attempt has taken over.
+   */
   answer(answer: KeptAnswer): Promise<boolean>
-  /** An earlier attempt has committed this answer together with its effect: it is the answer. */
+  /** Records the response that an earlier attempt has committed together with its effect. */
   answeredBefore(answer: KeptAnswer): void
   readonly committed: KeptAnswer | undefined
-  /** Leaves the key to the next attempt. @returns `false`: it has begun already. */
+  /**
+   * Releases the key for the next attempt.
+   * @returns `false` if another attempt has taken over.
+   */
   giveUp(): Promise<boolean>
-  /** Gives a sign of life if it is time, or gives up hope. To be called every `lookEveryMs`. */
+  /** Sends a heartbeat if one is due, or aborts if the lease is about to expire. Call it every `heartbeatCheckMs`. */
   look(): void
   abort(reason: unknown): void
 }
 
 const triesMax = 5
 
-/** A sixth: a sign of life leaves before half of the hold is over, and has a third of it to arrive. */
+/** With a sixth of the lease, a heartbeat is sent before half of it is over, and has a third of it to arrive. */
 export const lookEveryMs = (holdMs: number): number => holdMs / 6
 
-/** The end of a key at which somebody works: a long hold must not outlive it. */
+/** The expiry of a key that is in progress, which must outlast its lease. */
 export const openExpiryMs = ({ retainMs, holdMs }: KeySettings): number =>
   Math.max(retainMs, 2 * holdMs)
 
 /**
- * Writes a record and settles a lost answer by reading. The text names its attempt, so that one's own is recognised.
- * @returns the new version, or what is there instead.
+ * Writes a record, and resolves an unknown outcome by reading it back. The value identifies its attempt.
+ * @returns the new version, or the conflicting record.
  */
 export async function putOrFind(
   records: RecordStore,
@@ -75,7 +81,10 @@ export async function putOrFind(
   }
 }
 
-/** @param version of the write with which it began. @param sentMs when that write left. */
+/**
+ * @param version the version of the write that claimed the key.
+ * @param sentMs when that write was sent.
+ */
 export function keyAttempt(
   settings: KeySettings,
   key: string,
@@ -91,7 +100,7 @@ export function keyAttempt(
   let current = version
   let aliveMs = sentMs
   let isRenewing = false
-  /** Made when somebody asks: most work is done before it could abort. */
+  /** Created lazily, because most work never reads the signal. */
   let over: AbortController | undefined
   let reason: unknown
   let last: Promise<unknown> = Promise.resolve()
@@ -118,13 +127,13 @@ export function keyAttempt(
         return true
       }
       if (put.found?.value !== text) return lose()
-      // Somebody looked for dead attempts, but none has begun since; or a sign of life came late.
+      // Only the version has changed, through a scan for expired attempts or a late heartbeat.
       current = put.found.version
     }
     return lose()
   }
 
-  /** One after the other: each needs the version that the one before got. */
+  /** Writes are serialized, because each needs the version of the previous one. */
   function writeNext(change: Partial<RecordWrite>): Promise<boolean> {
     const next = last.then(() => write(change))
     last = next.catch(() => {}) // its caller gets the failure
@@ -136,7 +145,7 @@ export function keyAttempt(
     try {
       await settings.outage.track(writeNext(open))
     } catch {
-      // `track` has reported it, and the next look tries again.
+      // `track` has reported it, and the next check tries again.
     } finally {
       isRenewing = false
     }
@@ -175,7 +184,7 @@ export function keyAttempt(
     },
     look() {
       const ageMs = clock.monotonicMs() - aliveMs
-      // At the next look it could be too late.
+      // The lease could expire before the next check.
       if (ageMs + lookEveryMs(holdMs) > holdMs * (1 - leaseDriftMargin)) lose()
       else if (ageMs >= holdMs / 4 && !isRenewing) tasks.spawn('idempotency-sign-of-life', renew)
     },

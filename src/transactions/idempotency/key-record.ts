@@ -1,5 +1,5 @@
 /**
- * The stored form of an idempotency key: who is at it, how far the work is, and at last its answer.
+ * The stored form of an idempotency key: its owner, its progress, and finally its response.
  */
 import { boundedDetails } from '../../errors/bounded-details.ts'
 import { errorMessage } from '../../errors/describe-error.ts'
@@ -17,17 +17,17 @@ import {
 import type { Serializer } from '../../ports/values/serializer.ts'
 
 export interface KeyRecord {
-  /** Stands for what was asked. */
+  /** The hash of the request. */
   readonly request: string
   /** Covers what JSON loses of the request; empty if it loses nothing. Absent in records of 0.2. */
   readonly exact?: string | undefined
-  /** How many have begun the work, the present one included. */
+  /** The number of attempts so far, including the current one. */
   readonly attempts: number
-  /** Names the attempt that is at it, and no other. Absent: nobody is. */
+  /** The unique id of the running attempt, if there is one. */
   readonly owner?: string | undefined
   /** What the last attempt saved, as JSON. */
   readonly saved?: unknown
-  /** Once here it never changes. */
+  /** The final response, which never changes. */
   readonly answer?: KeptAnswer
 }
 
@@ -37,9 +37,9 @@ export type KeptAnswer =
       readonly kind: 'error'
       readonly code: string
       readonly message: string
-      /** Of a refusal: an earlier attempt may have taken effect. */
+      /** Set on a refusal if an earlier attempt may have taken effect. */
       readonly isInDoubt?: true
-      /** Of a refusal. */
+      /** Set on a refusal. */
       readonly details?: Readonly<Record<string, unknown>>
     }
 
@@ -75,8 +75,8 @@ export function requireSameRequest(
 const requestCodes: readonly string[] = ['invalid-argument', 'schema-mismatch', 'id-reused']
 
 /**
- * Does the error lie in the request, so that every process would answer a repeat the same way? One with a cause comes
- * from an engine or a library, such as a database that lacks a column during a deployment.
+ * Whether the request itself causes the error, so that every process would respond the same way. An error with a cause does
+ * not count: it comes from an engine or a library, such as a database that lacks a column during a deployment.
  */
 export function isAnswer(error: unknown): error is HoldfastError {
   if (!isHoldfastError(error)) return false
@@ -98,7 +98,7 @@ export function keptResponse(key: string, response: unknown, values: Serializer)
   }
 }
 
-/** @throws an error whose message goes on from "it". */
+/** @throws an error whose message is a predicate, such as "is not JSON". */
 function encoded(value: unknown, values: Serializer, lengthMax: number): unknown {
   let text: string | undefined
   try {
@@ -133,7 +133,7 @@ export function keptProgress(key: string, progress: unknown, values: Serializer)
   }
 }
 
-/** @throws {HoldfastError} the answer was an error. Only a refusal says that the work had no effect. */
+/** @throws {HoldfastError} the stored response is an error. Only a refusal says that the work had no effect. */
 export function openedAnswer<Response>(answer: KeptAnswer, values: Serializer): Response {
   if (answer.kind === 'response') {
     try {

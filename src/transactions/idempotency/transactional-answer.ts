@@ -1,7 +1,6 @@
 /**
- * Transactional answers: the answer to a request is kept in the user's own transaction, beside its effect. Then the
- * effect cannot happen twice, even if the process dies between the commit and its report: the next attempt finds the
- * answer when it wants to keep its own, is rolled back, and gives the first one.
+ * Stores the response to a request in the user's transaction, together with its effect. The effect then commits only once,
+ * even if the process crashes right after the commit: a later attempt finds the stored response, rolls back, and returns it.
  */
 
 import { InvalidArgumentError, isRefusal, LeaseLostError } from '../../errors.ts'
@@ -63,9 +62,9 @@ export const answerSchema: SqlSchema = {
 }
 
 export interface AnswerPlace {
-  /** With the namespace: others may keep theirs in the same database. */
+  /** Includes the namespace, because several may share the database. */
   readonly id: string
-  /** Stands for what was asked: an answer to something else does not count. */
+  /** The hash of the request. A response to a different request does not match. */
   readonly request: string
   readonly forgetAtMs: number
   readonly encryption: Encryption
@@ -73,22 +72,22 @@ export interface AnswerPlace {
 
 export interface KeepingPlace extends AnswerPlace {
   readonly values: Serializer
-  /** Of the table, on Postgres. */
+  /** The Postgres schema of the table. */
   readonly schema?: string | undefined
-  /** Called with the answer that another attempt has committed, before `keepAnswer` throws. */
+  /** Called with the response that another attempt has committed, before `keepResponse` throws. */
   answeredBefore(answer: KeptAnswer): void
 }
 
 /**
  * @returns the response as repeats will get it.
- * @throws {LeaseLostError} an earlier attempt has committed its answer: roll back.
+ * @throws {LeaseLostError} an earlier attempt has committed its response, so roll back.
  */
 export function keepAnswer<Tx extends Transaction, Response>(
   tx: Tx,
   place: KeepingPlace,
   response: Response,
 ): Joined<Tx, Response> {
-  // Thrown, so that the transaction rolls back. Kept, it would be stored as a response.
+  // A refusal is thrown, so that the transaction rolls back instead of storing it as a response.
   if (isRefusal(response)) throw response
   const kept = keptResponse(place.id, response, place.values)
   if (kept.kind === 'error') throw new InvalidArgumentError(kept.message)
@@ -105,7 +104,7 @@ export function keepAnswer<Tx extends Transaction, Response>(
 const takenBy = ({ id }: AnswerPlace): LeaseLostError =>
   new LeaseLostError(`another attempt at "${id}" has committed its answer; roll back`)
 
-/** Stores the answer unless there is one. @returns the one that was there. */
+/** @returns the existing response, or `undefined` if this one was stored. */
 export function* firstAnswer(
   dialect: SqlDialect,
   place: AnswerPlace,
@@ -134,7 +133,7 @@ export function* readAnswer(
   return row && JSON.parse(encryption.decrypt(String(row.answer), ['answer', id, request]))
 }
 
-/** Insertion first, never "look, then insert": two attempts at once would both look and see nothing. */
+/** It inserts without reading first, because two concurrent attempts would both read nothing. */
 function* insertFirst(
   dialect: SqlDialect,
   values: readonly (string | number)[],
@@ -148,10 +147,9 @@ function* insertFirst(
   return (yield { text, values }).rows.length === 1
 }
 
-/** Deleted in one statement: small enough to hold up nobody. */
+/** The rows that one statement deletes: few enough not to block other transactions. */
 const forgottenMax = 1_000
 
-/** Deletes the answers whose time is over. */
 export async function forgetAnswers(database: DatabaseStore, nowMs: number): Promise<void> {
   const old = 'FROM holdfast_answer WHERE forget_at < ?'
   const text =

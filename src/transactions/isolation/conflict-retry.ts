@@ -1,5 +1,5 @@
 /**
- * Retry after a conflict: runs a transaction again as a whole, with a random pause that grows.
+ * Retries a whole transaction after a conflict, with exponential backoff and jitter.
  */
 import { CancelledError, ClosedError, StoreBusyError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'

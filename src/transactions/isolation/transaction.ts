@@ -1,9 +1,8 @@
 /**
- * A transaction runner: runs work in one transaction of your database, and again as a whole after a serialization
- * failure, a deadlock or a lock timeout.
+ * Runs work in a database transaction, and retries it as a whole after a serialization failure, a deadlock or a lock timeout.
  *
- * Promised: at most one attempt commits; a commit without an answer is never repeated.
- * Not promised: more isolation than the engine gives at that level (docs/guides/isolation.md), nor that the work runs once.
+ * Guaranteed: at most one attempt commits, because a commit with an unknown outcome is never retried. Not guaranteed: more
+ * isolation than the engine provides at that level (docs/guides/isolation.md), or that the work runs only once.
  */
 
 import { hasErrorCode, messagesOf } from '../../errors/client-error.ts'

@@ -1,5 +1,5 @@
 /**
- * The participant's way on a `SqlDatabase`: the effect and its note are one batch of statements.
+ * The participant on a `SqlDatabase`, where the effect and its marker are one batch of statements.
  */
 import { errorText } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
@@ -13,8 +13,9 @@ export type Applied = 'applied' | 'refused' | 'undone'
 
 export interface DatabaseParticipant {
   /**
-   * The same for `sqliteDatabase`: statements and note are one batch. `refused`: a statement did not meet the rows that
-   * it expects, now or the first time. `undone`: it was undone before it came, or since.
+   * For a `sqliteDatabase`: runs the statements and records the id in one batch.
+   * @returns `refused` if a statement did not affect the expected rows, now or the first time, and `undone` if the id has been
+   * undone.
    */
   apply(database: SqlDatabase, id: string, statements: readonly SqlStatement[]): Promise<Applied>
   /** @throws {InvalidArgumentError} a statement did not meet the rows that it expects; nothing was undone. */
@@ -23,7 +24,7 @@ export interface DatabaseParticipant {
   confirm(database: SqlDatabase, id: string, statements: readonly SqlStatement[]): Promise<void>
 }
 
-/** Two for each new one. */
+/** Each write purges up to two old markers. */
 const oldest = `(scope, id) IN (SELECT scope, id FROM holdfast_effects
   WHERE scope = ?1 AND at_ms > ?2 AND at_ms < ?3 ORDER BY at_ms LIMIT 2)`
 const purge = `DELETE FROM holdfast_effects WHERE ${oldest}`

@@ -49,7 +49,7 @@ export const participantSchema: SqlSchema = {
 const insert = `INSERT INTO holdfast_effects (scope, id, state, result, at_ms)
   VALUES (?, ?, 'new', 'null', ?)`
 
-/** Locks the note of this id until the transaction ends, and makes it if there is none. */
+/** Locks the marker of this id until the transaction ends, and creates it if needed. */
 export function* lockNote(
   dialect: SqlDialect,
   { scope, id }: NoteKey,
@@ -75,8 +75,8 @@ export function* isRefusedIn({ scope, id }: NoteKey): TransactionPart<boolean> {
 }
 
 /**
- * Added to `at_ms` of an applied note, which a compensation or confirm may still need. That moves it out of the range that
- * the purge scans, also the purge of 0.2.
+ * Added to `at_ms` of an applied marker, which a compensation or confirm may still need. That moves it out of the range that
+ * the purge scans, including the purge of 0.2.
  */
 export const heldMs = 4_000_000_000_000_000
 
@@ -97,8 +97,8 @@ export function* changeNote(
 }
 
 /**
- * Deletes old notes, but holds the applied ones that 0.2 wrote. Notes of 0.1 have no time (0), and stay. It finds them
- * first: deleting a range would lock its gaps in MariaDB.
+ * Deletes old markers, but keeps the applied ones that 0.2 wrote. Those of 0.1 have the time 0, and stay. It selects the rows
+ * first, because a range delete would take gap locks in MariaDB.
  */
 export function* purgeNotes(
   scope: string,

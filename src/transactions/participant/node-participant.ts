@@ -1,6 +1,6 @@
 /**
- * Participant of a saga or TCC: it does a thing and undoes it, once each, while requests come late, twice and in the
- * wrong order. A note in the caller's own transaction remembers each id, so effect and note commit together.
+ * A participant of a saga or TCC applies and undoes an effect once each, although requests arrive late, twice or out of order.
+ * A marker row for each id commits in the caller's transaction, together with the effect.
  */
 
 import { errorText } from '../../errors/describe-error.ts'
@@ -85,8 +85,9 @@ export interface AsyncParticipant {
 
 export interface SyncParticipant {
   /**
-   * Does the work once for this id. A repeat gets the first result, as JSON. If the work returns a refusal, its writes
-   * are rolled back to a savepoint, and the refusal is remembered. What the work throws passes through: roll back, and nothing is noted.
+   * Runs the work once for this id. A repeat gets the first result, as JSON. If the work returns a refusal, its writes are
+   * rolled back to a savepoint, and the refusal is recorded. An error from the work passes through: roll back, and nothing is
+   * recorded.
    * @throws {Refusal} the id has been undone.
    */
   apply<Result>(
@@ -126,7 +127,7 @@ export interface ParticipantOptions {
 
 const dayMs = 86_400_000
 const resultLengthMax = 65_536
-/** On a server a look for old notes is a round trip, so only one call in so many makes it. */
+/** On a server a purge costs a round trip, so only one call in this many makes one. */
 const purgeEvery = 16
 const names = optionNames<ParticipantOptions>(
   { retainMs: true, appliedRetainMs: true, database: true },
@@ -183,13 +184,13 @@ function participantPart(
   const schema = database === undefined ? node.databaseSchema : database.schema
   let calls = 0
 
-  /** Purges two notes for each new one, so that the finished ones cannot pile up. */
+  /** Also purges two old markers for each call, so that finished ones cannot pile up. */
   function* lock(dialect: SqlDialect, id: string): TransactionPart<Note> {
     const nowMs = wallMs()
     const every = dialect === 'sqlite' ? 1 : purgeEvery
     if (calls++ % every === 0) yield* purgeNotes(scope, retention, nowMs, 2 * every)
     const note = yield* lockNote(dialect, { scope, id }, nowMs)
-    // New notes, and those of `databaseParticipant`, have no result.
+    // New markers, and those of `databaseParticipant`, have no result.
     if (note.result === 'null') return note
     return { ...note, result: encryption.decrypt(String(note.result), ['effect', scope, id]) }
   }
@@ -235,7 +236,7 @@ function participantPart(
     })
   }
 
-  /** After the rollback of the transaction that held the note. A duplicate request may have come in between. */
+  /** Records a refusal again after its transaction was rolled back. A duplicate request may have arrived in between. */
   function noteAgain(tx: Transaction, id: string, refusal: Refusal): unknown {
     function* steps(): Steps {
       try {
@@ -250,7 +251,7 @@ function participantPart(
     return statementRunner(tx).sync ? runSync(steps()) : runAsync(steps())
   }
 
-  /** The first argument says which way it goes; the compiler cannot follow. Drizzle has a `dialect`, too. */
+  /** Dispatches on the first argument, which the compiler cannot narrow. Drizzle has a `dialect`, too. */
   const either =
     (verb: Verb) =>
     (place: Partial<SqlDatabase>, id: string, work: never): unknown =>
@@ -309,7 +310,7 @@ const verbs: Readonly<Record<Verb, Transition>> = {
   },
 }
 
-/** A confirm or undo that refuses has failed, and must not be noted. */
+/** A confirm or undo that refuses has failed, and must not be recorded. */
 function requireDone(answer: unknown): void {
   if (isRefusal(answer)) throw answer
 }

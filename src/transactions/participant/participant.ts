@@ -1,7 +1,7 @@
 /**
- * The other side of a saga or TCC: somebody who can do a thing and undo it, while messages come late,
- * twice and in the wrong order. A note per key decides: applied once, undone once, and what is undone
- * before it ever came leaves a tombstone, at which the late original fails.
+ * A saga or TCC participant over SQL batches. A marker for each id ensures that the effect is applied once and undone once,
+ * although requests arrive late, twice or out of order. An undo that arrives first leaves a tombstone, which rejects the late
+ * apply.
  */
 import { InvalidArgumentError, OutcomeUnknownError } from '../../errors.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
@@ -23,7 +23,7 @@ export interface Participant {
 
 export type Applied =
   | { readonly status: 'applied'; readonly first: boolean; readonly result: unknown }
-  /** `refusedAt`: the statement, if the refusal is fresh. */
+  /** `refusedAt` is the index of the failed statement. It is absent for a replayed refusal. */
   | { readonly status: 'refused'; readonly refusedAt?: number }
   /** It was undone before it came, or after: do not treat it as done. */
   | { readonly status: 'undone' }
@@ -33,10 +33,10 @@ export type Undone =
   /** The undoing statements did not meet their `expect`: nothing was changed. */
   | { readonly status: 'refused'; readonly refusedAt: number; readonly outcome: SqlOutcome }
 
-/** How often an undo may find that the original slipped in between its two batches: once is the rule. */
+/** How often an undo retries when the apply arrives between its two batches. Once is normally enough. */
 const racesMax = 5
 
-/** `scope` keeps participants that share a table apart. `nowMs` dates the notes. */
+/** `scope` separates participants that share a table. `nowMs` timestamps the markers. */
 export function participant(
   db: SqlDatabase,
   options: { readonly scope: string; readonly table?: string; readonly nowMs?: () => number },

@@ -9,7 +9,7 @@ import type { Savepoint, StatementRunner } from '../../primitives/join/runner.ts
 import { openSavepoint } from '../../primitives/join/savepoint.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 
-/** Yields what may be a promise and gets its value, so that one text serves synchronous and asynchronous clients. */
+/** Yields values that may be promises, so that the same code serves synchronous and asynchronous clients. */
 export type Steps = Generator<unknown, unknown, unknown>
 
 /** MySQL replaces a savepoint of the same name, and clients cache each text: so names are unique while in use, and few. */
@@ -47,7 +47,7 @@ function* close(savepoint: Savepoint, answer: unknown): Steps {
   }
 }
 
-/** Concurrent calls on one transaction take turns: a rollback to one savepoint would undo the writes of the other. */
+/** Serializes concurrent calls on one transaction, because a rollback to one savepoint would undo the other's writes. */
 export function inTurn<Result>(tx: object, call: () => Promise<Result>): Promise<Result> {
   const queue = queues.get(tx) ?? { last: Promise.resolve() }
   const result = queue.last.then(call)

@@ -1,8 +1,8 @@
 /**
- * Parallel branches of a saga: each goes on at its own pace, and one loop stores what they begin and how it ends.
+ * Runs the parallel branches of a saga. They advance independently, and one loop stores their intents and results.
  *
- * The rule of single steps holds: an intent is durable before its call. Nothing is undone, parked or answered here.
- * That is left to the executor, when no call is in flight any more.
+ * As for single steps, an intent is durable before its call. Compensation, parking and operator requests are left to the
+ * executor, once no call is in flight.
  */
 import { ClosedError } from '../../errors.ts'
 import { notifier, subscribers } from '../../runtime/notifier.ts'
@@ -23,8 +23,8 @@ import {
 import { begun, readyBranches } from './transitions.ts'
 
 /**
- * @param first its intent is stored.
- * @returns the state when nothing is in flight; it is not stored yet.
+ * @param first a call whose intent is already stored.
+ * @returns the unsaved state once nothing is in flight.
  */
 export async function runBranches(
   execution: Execution,
@@ -80,7 +80,7 @@ export async function runBranches(
 /** `undefined`: a pause is over. */
 type Landing = AttemptEnding | undefined
 
-/** Calls and pauses by step. The ownership has one listener, so this passes on what it hears. */
+/** Tracks the running call or backoff of each step, and fans out the ownership's single listener to them. */
 function inFlight({ runtime }: Execution, own: SagaOwnership) {
   const listeners = subscribers()
   const changes = notifier(runtime.timers)
@@ -119,7 +119,7 @@ function inFlight({ runtime }: Execution, own: SagaOwnership) {
       busy.add(index)
       flight.then(land, land)
     },
-    /** Waits for at least one. */
+    /** Waits until at least one task has finished. */
     async next(): Promise<ReadonlyMap<number, Landing>> {
       while (landed.length === 0) await changes.wait()
       const all = new Map<number, Landing>()

@@ -1,6 +1,6 @@
 /**
- * The contract of the saga engine. An executor stores the intent of each call before it makes it, and the ending before
- * the next. After a crash another executor resumes at the last write, and the record fences the first one off.
+ * The interface of the saga engine. An executor stores the intent of each call before making it, and its result before the
+ * next. After a crash another executor resumes from the last write, and the record's version fences off the first.
  */
 import type { Observer } from '../../observability/observer.ts'
 import type { StopOptions } from '../../ports/node.ts'
@@ -16,24 +16,27 @@ import type {
 } from './state.ts'
 
 /**
- * Guaranteed: a saga whose `begin` returned ends, or is parked and announced; each step's intent is
- * durable before it is called and its ending before the next call; when it turns back, every step that
- * took effect or may have is undone in reverse; one outcome per id while it is retained; at most one
- * executor's writes are accepted.
- * Not guaranteed: isolation (others see the steps one by one; see the README), nor that a step runs once:
- * it must be idempotent by its id and refuse it after its compensation, as `participant` does.
+ * Guaranteed:
+ * - A saga whose `begin` has returned either ends, or is parked and reported.
+ * - A step's intent is durable before it is called, and its result before the next call.
+ * - A rollback compensates, in reverse order, every step that took effect or may have.
+ * - An id has one outcome while it is retained, and only one executor's writes are accepted.
+ *
+ * Not guaranteed:
+ * - Isolation. Others see each step as it happens.
+ * - That a step runs once. It must be idempotent by its id, and refuse that id after its compensation, as `participant` does.
  */
 export interface SagaEngine extends AsyncDisposable {
   /**
-   * Makes a definition known; several versions of one name may stand side by side. New instances begin
-   * on the highest. An instance whose version is not registered here is left to other processes.
+   * Registers a definition. Several versions of a name can coexist, and new instances use the highest. An instance whose
+   * version is not registered here is left to other processes.
    */
   register<Input, Results>(definition: SagaDefinition<Input, Results>): SagaHandle<Input, Results>
-  /** Begins to take up instances, those of dead processes too. */
+  /** Starts running instances, including those of crashed processes. */
   start(): void
-  /** An instance with its steps, open or ended, or `undefined` if nothing is known (any more). */
+  /** Returns an instance with its steps, or `undefined` if it is unknown or has expired. */
   inspect(name: string, id: string): Promise<SagaView | undefined>
-  /** Waits for the end of a saga that may run anywhere, and for its beginning if need be. */
+  /** Waits for the outcome of a saga in any process, even if it has not started yet. */
   wait(
     name: string,
     id: string,
@@ -43,17 +46,17 @@ export interface SagaEngine extends AsyncDisposable {
   ): Promise<SagaOutcome<unknown>>
   /** Instances in order of name and id, after `after` (a `cursor`). `limit` 1 to 1_000. */
   list(page: { readonly after?: string; readonly limit: number }): Promise<readonly SagaView[]>
-  /** Turns the saga back, unless the pivot has begun. An id never seen is ended before it starts. */
+  /** Rolls the saga back, unless its pivot has begun. Cancelling an unknown id prevents it from starting. */
   cancel(name: string, id: string, reason: string): Promise<OperatorAnswer>
   /** Lets a parked saga try again. */
   retry(name: string, id: string): Promise<OperatorAnswer>
-  /** Lets a parked saga go on as if the step it is parked at were settled; only if it is this one, if `step` says. */
+  /** Continues a parked saga as if its parked step had succeeded. If `step` is given, the saga must be parked there. */
   skip(name: string, id: string, step?: string): Promise<OperatorAnswer>
   /** Rolls back a saga that is parked at its pivot, which the operator knows not to have taken effect. */
   rollBack(name: string, id: string, reason: string): Promise<OperatorAnswer>
-  /** Ends a parked saga as it is. What is undone or missing is the operator's to put right. */
+  /** Ends a parked saga in its current state. The operator must repair any inconsistency. */
   force(name: string, id: string, reason: string): Promise<OperatorAnswer>
-  /** Takes no more, and hands running sagas over at their next step. */
+  /** Stops taking sagas, and releases the running ones at their next step. */
   drain(): Promise<void>
   /**
    * Drains for `drainMs`, default 0, then cuts running steps short: another executor repeats them under the same
@@ -63,8 +66,8 @@ export interface SagaEngine extends AsyncDisposable {
 }
 
 /**
- * `asked`: recorded; the executor acts on it, or finds it too late. `done`: it is so.
- * `not-parked`: refused, it is not parked (at that step). `full`: too many requests wait.
+ * `asked`: the request is stored for the executor, which may find it too late. `done`: it has taken effect. `not-parked`: the
+ * saga is not parked, or not at that step. `full`: too many requests are pending.
  */
 export type OperatorAnswer = 'asked' | 'done' | 'not-parked' | 'ended' | 'absent' | 'full'
 
@@ -76,9 +79,9 @@ export interface SagaHandle<Input, Results> {
    * @throws {KeyReusedError} the id was used with other input.
    */
   run(input: Input, options?: RunOptions): Promise<SagaOutcome<Results>>
-  /** The same without the wait: once it returns, the saga will end. */
+  /** Starts the saga without waiting. Once this resolves, the saga will run to its end. */
   begin(input: Input, options?: RunOptions): Promise<{ readonly id: string }>
-  /** Waits for the end of a saga that may run anywhere, and for its beginning if need be. */
+  /** Waits for the outcome of a saga in any process, even if it has not started yet. */
   wait(id: string, signal?: AbortSignal): Promise<SagaOutcome<Results>>
   /** The outcome, or `undefined` while it is open or if the id is unknown. */
   result(id: string): Promise<SagaOutcome<Results> | undefined>
@@ -117,15 +120,15 @@ export interface SagaView {
 
 export interface SagaEngineOptions {
   readonly observer?: Observer
-  /** Of the process, shared with other kinds of decisions. Default: one of its own. */
+  /** The process's shared runner. By default the engine creates its own. */
   readonly runner?: DecisionRunner
-  /** A saga is parked at this step, and waits for an operator. */
+  /** Called when a saga is parked. */
   readonly parked?: (saga: string, id: string, step: string) => void
-  /** `concurrency` of definitions that do not say. 1 to 1_000. Default 16. */
+  /** The default `concurrency` of definitions. 1 to 1_000. Default 16. */
   readonly concurrency?: number
-  /** `ttlMs` of definitions that do not say. 100 to 3_600_000. Default 10_000. */
+  /** The default `ttlMs` of definitions. 100 to 3_600_000. Default 10_000. */
   readonly ttlMs?: number
-  /** How often to look for due instances when no hint came. 10 to 600_000. Default 5_000. */
+  /** The poll interval for due instances. 10 to 600_000. Default 5_000. */
   readonly pollMs?: number
   /** How long an ended saga is remembered, against late repeats. Default 7 days. */
   readonly retainMs?: number

@@ -1,10 +1,9 @@
 /**
- * The definition of a saga: steps in order, each with a way back where there is something to undo, up to the
- * *pivot*, the step that decides. Before the pivot everything can be undone; after it there is only forward. The
- * order is checked here, when the program starts, and not when the money has already moved.
+ * A saga is a sequence of steps with optional compensations. Steps before the *pivot* can be rolled back; after it the saga
+ * only goes forward. The order is validated here, at definition time, before any step has had an effect.
  *
- * After H. Garcia-Molina and K. Salem, *Sagas* (1987); the names of the three kinds of step are from
- * C. Richardson, *Microservices Patterns*, chapter 4.
+ * After H. Garcia-Molina and K. Salem, *Sagas* (1987). The names of the three kinds of step are from C. Richardson,
+ * *Microservices Patterns*, chapter 4.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
@@ -62,12 +61,12 @@ export interface NestedOptions {
   readonly input?: (input: unknown, context: { readonly results: unknown }) => unknown
 }
 
-/** The definition without the types of its author: what the engine works with. */
+/** The untyped form of a definition, which the engine runs. */
 export interface SagaPlan {
   readonly name: string
   readonly version: number
   readonly timeoutMs: number | undefined
-  /** Absent: as the engine says. */
+  /** `undefined` means the engine's default. */
   readonly concurrency: number | undefined
   readonly ttlMs: number | undefined
   readonly retainMs?: number | undefined
@@ -302,7 +301,7 @@ function kindOf(
 
 function checkedRetry(subject: string, retry: StepRetry, kind: StepKind): Required<StepRetry> {
   const { attemptsMax = 5, baseMs = 100, capMs = 30_000 } = retry
-  // A compensation has patience of its own; a step without one has only this.
+  // From the pivot on, `attemptsMax` is also the default of `parkAfter`. Before it, `parkAfter` limits only the compensation.
   const { parkAfter = (kind === 'compensatable' ? undefined : retry.attemptsMax) ?? 30 } = retry
   requireInteger(`attemptsMax of ${subject}`, attemptsMax, 1, 1_000)
   requireInteger(`parkAfter of ${subject}`, parkAfter, 1, 100_000)

@@ -28,9 +28,9 @@ export interface Definitions {
   /** `undefined`: this process lacks the version that the instance began with. */
   fitOf(state: SagaState | null, record: Progress): Fit | undefined
   readerOf(state: SagaState | null): ResultReader
-  /** Notes what was due and could not be executed here at the last look. */
+  /** Records the due instances that this process could not run in the last poll. */
   passedOver(instances: readonly { readonly state: SagaState }[]): void
-  /** How many instances were passed over at the last look, by `name@version`. */
+  /** Counts those instances by `name@version`. */
   unclaimable(): Readonly<Record<string, number>>
 }
 
@@ -88,12 +88,12 @@ function tagOf(name: string, version: number): string {
   return `${name}@${version}`
 }
 
-/** One whose definition has changed is claimed once, to record that. */
+/** An instance whose definition has changed is claimed once, to record that it is blocked. */
 export function isClaimable(fit: Fit | undefined, state: SagaState, epoch: number): boolean {
   return fit !== undefined && (fit.change === undefined || state.blocked?.epoch !== epoch)
 }
 
-/** By name: the plan may be of another version. */
+/** Looks steps up by name, because the plan may be of another version. */
 export function resultReader(plan: SagaPlan | undefined): ResultReader {
   return (stored, name) => {
     const values = plan?.steps.find((step) => step.name === name)?.resultValues ?? plan?.inputValues
@@ -101,7 +101,10 @@ export function resultReader(plan: SagaPlan | undefined): ResultReader {
   }
 }
 
-/** Would a cancellation roll it back? @param plan of its version, if this process has it. */
+/**
+ * Whether a cancellation would roll the saga back.
+ * @param plan the plan of its version, if this process has it.
+ */
 export function isCancellable(plan: SagaPlan | undefined, state: SagaState): boolean {
   if (plan !== undefined && changeOf(plan, state) !== undefined) {
     return rollbackPlan(plan, state) !== undefined
@@ -131,8 +134,8 @@ function changeOf(plan: SagaPlan, { steps, shape = plan.shape }: SagaState): Cha
 }
 
 /**
- * The stored steps with the compensations that have their names now. It can only roll back.
- * @returns `undefined`: the saga is past its pivot, or a compensation that it needs is gone.
+ * Builds a rollback-only plan from the stored steps and the current compensations with the same names.
+ * @returns `undefined` if the saga is past its pivot, or a needed compensation is gone.
  */
 function rollbackPlan(plan: SagaPlan, stored: SagaState): SagaPlan | undefined {
   const [first] = plan.steps

@@ -1,6 +1,6 @@
 /**
- * The saga engine: definitions on one side, stored instances on the other, and the runner of decisions in between,
- * which executes here what this process can. See `contract.ts` for what it promises.
+ * The saga engine matches stored instances to registered definitions, and runs them on the decision runner. `SagaEngine`
+ * states its guarantees.
  */
 
 import { errorFields } from '../../errors/describe-error.ts'
@@ -68,7 +68,6 @@ export function sagaEngine(
   const known = definitions(observer)
   const kinds = new Map<string, SagaKind>()
   let closed = false
-  /** Sagas that were begun here without an id. */
   let born = 0
 
   const runner =
@@ -90,7 +89,7 @@ export function sagaEngine(
     read: readEnd,
   })
 
-  /** In order of birth: those that run at the same time lie side by side in the store. */
+  /** Ids sort by time, so that concurrent sagas are adjacent in the store. */
   function newId(): string {
     born += 1
     const atMs = Math.floor(runtime.clock.wallMs()).toString(36)
@@ -126,7 +125,7 @@ export function sagaEngine(
       )
       if (kind === 'ended' || kind === 'parked') snapshots.left(own)
     } catch (cause) {
-      // Lost to another executor, or the store is out of reach: the record says where to go on.
+      // The ownership was lost or the store is unavailable. The next owner resumes from the stored state.
       observer.event('sagaInterrupted', { saga: plan.name, id, ...errorFields(cause) })
       observer.count('sagasInterrupted', { saga: plan.name })
     }
@@ -160,7 +159,7 @@ export function sagaEngine(
           { ...kept, ...(checked && { checked }), ...traceHeaders(span) },
           nowMs,
         )
-        // Who owns it from the start has its first intent stored with it.
+        // If this process owns the saga from the start, the first intent goes into the same write.
         const stateOf = (isOwned: boolean): SagaState =>
           isOwned ? begun(state, { kind: 'run', index: 0 }, nowMs) : state
         return runner.open(kind, id, stateOf)

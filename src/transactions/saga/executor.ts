@@ -1,7 +1,7 @@
 /**
- * Drives one saga while it is owned: do what was noted, and store how it ended together with what comes next, N + 1
- * writes for N steps. A crash between any two of these resumes at the last intent, and an executor that lost the
- * ownership is refused at its next write.
+ * Executes one saga while this process owns it. Each write stores the result of one step and the intent of the next, so N
+ * steps take N + 1 writes. After a crash the saga resumes from the last intent, and an executor that has lost its ownership
+ * fails at its next write.
  */
 
 import { errorMessage } from '../../errors/describe-error.ts'
@@ -31,7 +31,7 @@ import {
   unparked,
 } from './transitions.ts'
 
-/** How the execution here came to an end; the saga itself may go on. */
+/** Why the execution in this process stopped. The saga itself may continue. */
 export type Stop =
   | { readonly kind: 'ended'; readonly end: SagaEnd }
   | { readonly kind: 'later' | 'parked' | 'handed-over' }
@@ -166,7 +166,7 @@ async function conclude(
   outcome: SagaEnd['outcome'],
 ): Promise<Stop> {
   const mine: SagaEnd = { outcome, endedAtMs: runtime.clock.wallMs() }
-  // A large input is forgotten with its saga: work that follows, and is taken up again if this process dies.
+  // Expiring a large input is follow-up work, which another process resumes after a crash.
   if (state.inputLength !== undefined) {
     if (own.outcome === undefined) {
       const { outcome: end, won } = await own.resolve(mine, state)
@@ -202,7 +202,7 @@ function asked(plan: SagaPlan, state: SagaState, body: unknown): SagaState {
     case 'skip':
       return skipped(state, request.step)
     default:
-      return state // written by a newer version: it asks for what we cannot do
+      return state // an unknown request from a newer version
   }
 }
 

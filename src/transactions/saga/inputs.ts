@@ -1,6 +1,6 @@
 /**
- * Large inputs of sagas, each in a record of its own, so that it is not written again with every step. It is stored
- * before its saga begins, and forgotten with it.
+ * Stores each large saga input in its own record, so that it is not rewritten with every step. It is written before its saga
+ * begins, and expires with it.
  */
 
 import { CorruptDataError, KeyReusedError } from '../../errors.ts'
@@ -14,7 +14,7 @@ import type { SagaPlan } from './definition.ts'
 import type { SagaState } from './state.ts'
 import type { StoredSaga } from './view.ts'
 
-/** Longer ones are kept apart. */
+/** Longer inputs are stored separately. */
 const inlineLengthMax = 4_096
 export const inputLengthMax = 262_144
 const space = 'saga-input'
@@ -72,7 +72,7 @@ export function sagaInputs(
   }
 }
 
-/** Are they the same value, in whatever order their members come? */
+/** Compares two inputs, ignoring the order of properties. */
 export function isSameInput(one: unknown, other: unknown): boolean {
   const text = (input: unknown): string => canonicalJson('input', input, inputLengthMax)
   return text(one) === text(other)
@@ -108,10 +108,10 @@ export async function joined(
 ): Promise<void> {
   const isApart = given.inputLength !== undefined
   const wasApart = state?.inputLength !== undefined
-  // Kept a moment ago, for a saga that does not need it.
+  // The input was just stored for a saga that does not need it.
   if (isApart && (!wasApart || outcome !== undefined)) await inputs.forget(key, retainMs)
   if (state === null) return // cancelled before it was started, whatever the input
-  // Large ones were compared when this one was to be kept.
+  // `store` has already compared large inputs.
   if (isApart && wasApart) return
   if (!isApart && !wasApart && isSameInput(state.input, given.input)) return
   throw new KeyReusedError(

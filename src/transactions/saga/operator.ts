@@ -1,6 +1,6 @@
 /**
- * What people may do to a saga from outside. Nothing here touches the steps: a request is left in the
- * record, and whoever owns the saga acts on it, so there is still one writer.
+ * Operator actions on a saga. They never change the steps directly. A request is stored in the record and the owner acts on
+ * it, so the state keeps a single writer.
  */
 
 import { requireText } from '../../ports/arguments.ts'
@@ -25,14 +25,14 @@ export function operator(
     const answer = await stored.request(key, { id: requestId, body })
     if (answer === 'settled') return 'ended'
     if (answer !== 'stored') return answer
-    // The owner sees it at the next write or sign of life; if that is here, let it be now.
+    // The owner sees the request at its next write or heartbeat. If the owner is this process, trigger one now.
     await runningHere(key)
       ?.extend()
       .catch(() => {}) // the request is stored, and the heartbeat reports an outage
     return 'asked'
   }
 
-  /** @param isEnding also if its definition has changed: then no executor would act on a request. */
+  /** @param allowsBlocked also acts on a saga whose definition has changed, for which no executor would handle a request. */
   async function ifParked(
     key: string,
     act: (parked: Parked, state: SagaState) => Answer,
@@ -56,7 +56,7 @@ export function operator(
         const asked = await ask(key, 'cancel', { kind: 'cancel', reason })
         if (asked !== 'absent') return asked
         const end: SagaEnd = { outcome, endedAtMs: runtime.clock.wallMs() }
-        // Only if it is still unseen: one that has begun must be turned back and not cut off.
+        // Only if the saga still does not exist. One that has begun must be rolled back.
         const early = await stored.decide(key, end, { when: (found) => found === undefined })
         if (early) return early.won ? 'done' : 'ended'
       }
@@ -87,7 +87,7 @@ export function operator(
       const key = keyOf(name, id)
       const outcome = { status: 'forced', reason } as const
       const force = async (_: Parked, { inputLength }: SagaState): Answer => {
-        // An executor forgets a large input, and announces the end after that.
+        // With a large input, an executor expires it and then reports the end.
         const followUp = inputLength !== undefined
         const end: SagaEnd = { outcome, endedAtMs: runtime.clock.wallMs() }
         const forced = await stored.decide<SagaState | null, SagaEnd>(key, end, {

@@ -1,8 +1,8 @@
 /**
- * Saga: a long transaction of steps, each with a compensation, that another process finishes if this one dies. Others
- * see every step as soon as it is done.
+ * A saga is a long-running transaction of steps with compensations, which another process finishes after a crash. Others see
+ * each step as soon as it is done. `SagaEngine` states the guarantees.
  *
- * After H. Garcia-Molina and K. Salem, *Sagas* (1987). What is promised stands in `contract.ts`.
+ * After H. Garcia-Molina and K. Salem, *Sagas* (1987).
  */
 
 import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
@@ -187,7 +187,7 @@ export function saga(node: HoldfastNode, name: string, options: RetainedOptions<
   return made
 }
 
-/** By saga: completes it, and gives its definition. */
+/** Maps each saga to a function that freezes its steps and returns its definition, for nesting. */
 const nestings = processWide('saga.nestings', () => new WeakMap<object, () => Definition>())
 
 type Verbs = Omit<Saga<unknown, Record<never, never>>, 'step' | 'parallel'>
@@ -275,7 +275,7 @@ function requireBegin(options: BeginOptions | undefined): void {
   if (id !== undefined) requireText('id', id, 200)
 }
 
-/** What is no step is refused by the definition. */
+/** The definition validates ordinary steps. */
 function planned(step: object): SagaStep<unknown, unknown, unknown> | NestedOptions {
   requireObject('step', step)
   return 'saga' in step ? nested(step) : (step as SagaStep<unknown, unknown, unknown>)

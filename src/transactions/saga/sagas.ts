@@ -16,15 +16,15 @@ import { sagaEngine } from './engine.ts'
 
 export interface Sagas extends Part {
   engine(): Promise<SagaEngine>
-  /** @param current the definition with the steps that it has by now. */
+  /** @param current returns the definition with the steps added so far. */
   define(current: () => Definition): DefinedSaga
   definitionOf(name: string, version: number): Definition | undefined
 }
 
 export interface DefinedSaga {
-  /** Does the engine know it? Then it takes no more steps. */
+  /** Whether it is registered with the engine, so that no more steps can be added. */
   isComplete(): boolean
-  /** Completes the name in all its versions, lets this process work on sagas, and begins one. */
+  /** Registers all versions of the name, starts the engine, and begins a saga. */
   begin(input: unknown, options: RunOptions): Promise<{ readonly id: string }>
 }
 
@@ -61,7 +61,7 @@ function sagasPart(node: HoldfastNode): Sagas {
     return sagaEngine(runtime, await node.port('records'), { observer, parked, runner })
   }
 
-  /** Lets this process work on all sagas, or on those of one name. */
+  /** Registers all sagas, or those of one name, and starts the engine. */
   async function work(name?: string): Promise<void> {
     const opened = await engine()
     for (const one of known.values()) {
@@ -101,7 +101,7 @@ function sagasPart(node: HoldfastNode): Sagas {
       const { name } = current()
       claimName(node, name, 'saga')
       const own = add(current)
-      // A module that was loaded after the start: its steps follow in the same turn.
+      // For a definition after the node's start. Its steps are added in the same tick, before this task runs.
       if (started) node.runtime.tasks.spawn('saga-defined-late', () => work(name))
       return {
         isComplete: () => own.handle !== undefined,

@@ -1,6 +1,6 @@
 /**
- * What is known about one saga, as it is stored: which way it goes, how far each step is, and what is in
- * doubt. It is also the history that people see, so each step keeps its times and its last error.
+ * The stored state of a saga: its direction, the progress of each step, and which outcomes are unknown. Operators also see it
+ * as the saga's history, so each step keeps its times and its last error.
  */
 
 import { describeError, errorFields, errorMessage } from '../../errors/describe-error.ts'
@@ -32,17 +32,17 @@ export interface SagaState {
   /** Wall time of the process that opened it. */
   readonly startedAtMs: number
   readonly direction: 'forward' | 'back'
-  /** Why it turned back; there exactly when `direction` is `back`. */
+  /** Why the saga is rolling back. Set if and only if `direction` is `back`. */
   readonly cause?: TurnCause
   readonly steps: readonly StepState[]
-  /** There while only an operator can move it. */
+  /** Set while the saga waits for an operator. */
   readonly parked?: Parked
   /** W3C trace context of the call that began it. Absent if nobody traced, and in older records. */
   readonly traceparent?: string
   readonly tracestate?: string
 }
 
-/** What is 0, `false` or never happened is left out: the document is written again with every step. */
+/** Fields with default values are omitted, because the document is rewritten with every step. */
 export interface StepState {
   readonly name: string
   readonly status: StepStatus
@@ -52,7 +52,7 @@ export interface StepState {
   readonly failures?: number
   /** Times the executor was lost while the step ran, since then. */
   readonly crashes?: number
-  /** May an attempt have taken effect, or yet take effect, without our knowing? Never unset. */
+  /** An attempt had an unknown outcome: it may have taken effect, or still may. It is never cleared. */
   readonly doubt?: true
   readonly startedAtMs?: number
   readonly endedAtMs?: number
@@ -69,17 +69,14 @@ export interface StepState {
 export interface FailedAttempt {
   readonly attempt: number
   readonly atMs: number
-  /** Of a compensation, or of the second phase of a commit. */
+  /** Set for a compensation, or for a phase of a commit. */
   readonly phase?: string
   /** A stack is left out if the next attempt has the same one. */
   readonly error: StepError
   readonly hasNextStack?: true
 }
 
-/**
- * `failed` is final for the way forward; it is undone only if in doubt. `skipped`: an operator vouched
- * for it.
- */
+/** A `failed` step is not run again, and is compensated only if it has `doubt`. An operator has resolved a `skipped` one. */
 export type StepStatus =
   | 'waiting'
   | 'running'
@@ -92,7 +89,7 @@ export type StepStatus =
 export interface StepError {
   readonly code: string
   readonly message: string
-  /** Of the whole attempt. In records of 0.2: of the call that threw. */
+  /** The outcome of the whole attempt. In records of 0.2 it is that of the call that threw. */
   readonly outcome: 'not-applied' | 'unknown' | 'invalid'
   /** The stack traces of the error and its causes. */
   readonly stack?: string
@@ -125,12 +122,12 @@ export type StoredOutcome =
   | { readonly status: 'compensated'; readonly cause: TurnCause }
   /** Cancelled before it was started: a later start does nothing. */
   | { readonly status: 'cancelled'; readonly reason: string }
-  /** Ended by an operator; what is undone or missing is his to know. */
+  /** Ended by an operator, who is responsible for any inconsistency. */
   | { readonly status: 'forced'; readonly reason: string }
 
 export type SagaOwnership = Ownership<SagaState, SagaEnd>
 
-/** What an outsider may ask; see `transitions.ts` for what each does. */
+/** A request to the saga's owner. `transitions.ts` has the effect of each. */
 export type SagaRequest =
   | { readonly kind: 'cancel'; readonly reason: string }
   | { readonly kind: 'roll-back'; readonly reason: string }
@@ -154,7 +151,7 @@ export function stepError(error: unknown, outcome: StepError['outcome']): StepEr
 }
 
 const failedMax = 10
-/** Of all attempts of a step together, since the record is written again with every step. */
+/** The limit for all attempts of a step together, because the record is rewritten with every step. */
 const stacksLengthMax = 3 * stackMax
 
 /** Adds a failure to the history of a step, and drops the oldest attempts and stacks that exceed its limits. */
@@ -186,7 +183,7 @@ export function stepErrorFields({ message, code, stack }: StepError): Record<str
   }
 }
 
-/** Why only an operator or another deployment can move it. */
+/** Returns why the saga is parked or blocked, if it is. */
 export function parkedOf(state: SagaState | null, epoch: number): Parked | undefined {
   return state?.blocked?.epoch === epoch ? state.blocked : state?.parked
 }
@@ -196,7 +193,7 @@ export type ResultReader = (stored: unknown, step: string, index: number) => unk
 
 const withResult: readonly StepStatus[] = ['done', 'undoing', 'undone', 'skipped']
 
-/** Of the steps that are done. */
+/** Returns the results of the steps that have finished. */
 export function results({ steps }: SagaState, read: ResultReader): Record<string, unknown> {
   const all: Record<string, unknown> = {}
   for (const [index, { name, status, result = null }] of steps.entries()) {

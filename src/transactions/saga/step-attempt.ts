@@ -1,7 +1,6 @@
 /**
- * One attempt at a saga step: a call of the user's code with a deadline, and its ending in the terms of the saga: done,
- * refused, cut short, or failed with what is known about the effect. The call may go on after its time is up: nobody
- * can stop running code. That is why its outcome is then unknown.
+ * One attempt at a step: calls the user's code with a deadline, and classifies the result as done, refused, interrupted or
+ * failed. The code may keep running after its deadline, so a timeout has an unknown outcome.
  */
 
 import { errorMessage } from '../../errors/describe-error.ts'
@@ -21,7 +20,7 @@ import type { Ending } from './transitions.ts'
 const resultLengthMax = 16_384
 /** Input and results together, in bytes of JSON. A record holds at least 1_000_000. */
 const stateBytesMax = 786_432
-/** So many steps of shorter results cannot fill the record. */
+/** Results below this length cannot fill the record, so they skip the size check. */
 const smallResultLength = 200
 
 export interface AttemptOptions {
@@ -31,18 +30,18 @@ export interface AttemptOptions {
   readonly own: Pick<SagaOwnership, 'heed' | 'stopped'>
   /** Encodes the result. Absent: the result is one of our own, and is plain JSON. */
   readonly values?: Serializer | undefined
-  /** Was it asked for that this attempt be cut short? Looked at when the owner hears of something. */
+  /** Whether the attempt should be interrupted. It is checked whenever the ownership reports a change. */
   isCancelled(): boolean
 }
 
-/** `cut`: stopped for reasons that are not the step's own; it may have taken effect. */
+/** `cut` means that the attempt was interrupted from outside. It may have taken effect. */
 export type AttemptEnding = (Ending & { readonly thrown?: unknown }) | { readonly kind: 'cut' }
 
 export async function attempt(
   work: (limit: AttemptLimit) => unknown,
   options: AttemptOptions,
 ): Promise<AttemptEnding> {
-  // The process closes, or the right is lost: what has not left yet need not leave.
+  // Do not start a call if the process is stopping or the ownership is lost.
   if (options.own.stopped !== undefined) return { kind: 'cut' }
   const limit = new AttemptLimit(options)
   try {
@@ -62,12 +61,11 @@ function refused({ message, outcome }: Refusal): Ending {
   return { kind: 'refused', reason: message, isInDoubt: outcome === 'unknown' }
 }
 
-/** One for each attempt, hence a class: a closure for each of its parts would cost more than an empty step. */
+/** The deadline and abort signal of one attempt. It is a class because closures would cost more than an empty step. */
 export class AttemptLimit implements Deadline {
   before: Deadline | undefined = undefined
   after: Deadline | undefined = undefined
   atMs: number
-  /** Why it was cut short. */
   over: Error | undefined
   isCut = false
   readonly #options: AttemptOptions
@@ -81,7 +79,7 @@ export class AttemptLimit implements Deadline {
     this.over = undefined
   }
 
-  /** Made for those who look. */
+  /** Created lazily. */
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
       this.#controller = new AbortController()
@@ -131,7 +129,7 @@ export class AttemptLimit implements Deadline {
     this.#controller?.abort(reason)
   }
 
-  /** Once only: after that, the next attempt listens. */
+  /** It runs only once, because afterwards the listener belongs to the next attempt. */
   #settle(): void {
     if (this.#isSettled) return
     this.#isSettled = true
@@ -141,7 +139,7 @@ export class AttemptLimit implements Deadline {
   }
 }
 
-/** One for all: nobody looks where it was made. */
+/** Shared by all attempts, because its stack is irrelevant. */
 const cancelled = new Error('the saga was cancelled')
 
 function isPromise(value: unknown): value is PromiseLike<unknown> {
@@ -163,10 +161,7 @@ function done(value: unknown, values: Serializer | undefined): Ending {
   return unkept(`its result is ${text.length} characters long; at most ${resultLengthMax} are kept`)
 }
 
-/**
- * Refuses a result that would make the saga outgrow its record. There must be room left for what is still to be
- * noted when all is undone.
- */
+/** Rejects a result that would make the saga outgrow its record. The limit leaves room to record a full rollback. */
 export function withinRecord(state: SagaState, ending: AttemptEnding): AttemptEnding {
   if (ending.kind !== 'done' || typeof ending.result === 'number') return ending
   const result = JSON.stringify(ending.result)
@@ -179,7 +174,7 @@ export function withinRecord(state: SagaState, ending: AttemptEnding): AttemptEn
 
 const bytesOf = (text: string): number => new TextEncoder().encode(text).length
 
-/** The effect has happened, and another attempt would end the same way: there is no going on from here. */
+/** The failure is final, because the effect has happened and another attempt would return the same result. */
 function unkept(why: string): Ending & { readonly thrown: unknown } {
   const thrown = new InvalidArgumentError(`the step is done, but ${why}`)
   return { kind: 'failed', error: stepError(thrown, 'unknown'), isFinal: true, thrown }

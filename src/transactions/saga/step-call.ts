@@ -1,6 +1,6 @@
 /**
- * The call of a step's `run` or `compensate`, with what it may know, as one span of the trace; and what follows a
- * call: the next state, the pause before another attempt, and the event of a failure.
+ * Calls a step's `run` or `compensate` in a span, and derives the next state, the retry delay and the failure event from its
+ * result.
  */
 
 import { retryAfterMsOf } from '../../errors/retry-after.ts'
@@ -43,11 +43,11 @@ export interface Execution {
   readonly id: string
   /** The inputs of nested sagas that were validated in this execution. They are stored with the next write. */
   readonly nested: Map<string, CheckedInput>
-  /** Longer pauses give the instance back until it is due. */
+  /** For a longer backoff, the saga is released until it is due. */
   readonly pauseHereMs: number
-  /** Should the instance be handed over at the next step? */
+  /** Whether to release the saga at the next step. */
   isDraining(): boolean
-  /** It waits for an operator. */
+  /** Called when the saga is parked. */
   readonly parked: (saga: string, id: string, step: string) => void
 }
 
@@ -57,11 +57,11 @@ export type CallOwner = Pick<SagaOwnership, 'epoch' | 'requests' | 'stopped' | '
 export interface StepCall {
   readonly state: SagaState
   readonly move: Move & { readonly index: number }
-  /** As it is stored. */
+  /** The input in its stored form. */
   readonly input: unknown
 }
 
-/** Each is written again with every step. */
+/** The limit for a nested saga's validated input, which is rewritten with every step. */
 const nestedLengthMax = 4_096
 
 interface StepArguments {
@@ -221,7 +221,7 @@ export function after(
   return moved(plan, state, index, ending, nowMs)
 }
 
-/** The saga's own timeout, by wall clocks: it spans processes. */
+/** Rolls back if the saga's timeout has passed. It uses wall clocks, because a saga spans processes. */
 export function timedOut({ runtime, plan }: Execution, state: SagaState): SagaState {
   const { timeoutMs } = plan
   if (timeoutMs === undefined) return state
@@ -229,7 +229,7 @@ export function timedOut({ runtime, plan }: Execution, state: SagaState): SagaSt
   return cancelled(plan, state, { kind: 'timeout', afterMs: timeoutMs })
 }
 
-/** Until the saga's own timeout has surely passed. */
+/** Returns the time after which the saga's timeout has certainly passed. */
 function leftMs({ runtime, plan }: Execution, { startedAtMs }: SagaState): number {
   if (plan.timeoutMs === undefined) return Number.POSITIVE_INFINITY
   return Math.max(0, Math.ceil(startedAtMs + plan.timeoutMs - runtime.clock.wallMs())) + 1

@@ -1,9 +1,9 @@
 /**
- * The state transitions of a saga as pure functions: what is known → what comes next, and what
- * happened → what is known now. No clock, no chance, no I/O, so every turn can be tried by hand.
- *
- * Three rules carry it. Only a refusal proves that an attempt changed nothing, and only for that attempt. A step whose
- * outcome is unknown counts as done when the saga rolls back. The direction changes at most once, before the pivot.
+ * The saga's state machine, as pure functions. `nextMove` picks the next action, and the others return the state after an
+ * event. They follow three rules:
+ * - Only a refusal proves that an attempt had no effect, and only for that attempt.
+ * - A step with an unknown outcome counts as done when the saga rolls back.
+ * - The direction changes at most once, and only before the pivot.
  */
 import type { PlannedStep, SagaPlan } from './definition.ts'
 import {
@@ -15,7 +15,7 @@ import {
   withFailure,
 } from './state.ts'
 
-/** A step that ends its process each time is found out after this many crashes. */
+/** A step is given up after it has lost its executor more often than this. */
 const crashesMax = 10
 
 export type Move =
@@ -61,7 +61,7 @@ function isAhead({ status }: StepState): boolean {
   return status !== 'done' && status !== 'skipped'
 }
 
-/** The steps of parallel branches that may run now: all before them are done, but for those beside them. */
+/** Returns the parallel steps that may run now: every earlier step is done or is in a sibling branch. */
 export function readyBranches(plan: SagaPlan, { steps, direction, parked }: SagaState): number[] {
   if (direction === 'back' || parked !== undefined) return []
   return steps.flatMap((step, index) => {
@@ -98,7 +98,7 @@ export function isCommitted(plan: Pick<SagaPlan, 'shape'>, state: SagaState): bo
   )
 }
 
-/** The intent, to be stored before the call leaves. */
+/** The result must be stored before the call is made. */
 export function begun(
   state: SagaState,
   { kind, index }: Move & { index: number },
@@ -124,7 +124,7 @@ function withoutFailures({ failures: _, crashes: __, ...step }: StepState): Step
   return step
 }
 
-/** 0.2 took a step that threw a `not-applied` or `invalid` error for one without an effect. */
+/** Corrects records of 0.2, which assumed that a step had no effect if it threw a `not-applied` or `invalid` error. */
 export function withDoubts(state: SagaState): SagaState {
   const steps = state.steps.map((step): StepState => {
     const { error } = step
@@ -134,7 +134,7 @@ export function withDoubts(state: SagaState): SagaState {
   return { ...state, steps }
 }
 
-/** After a change of executor: what was running may have taken effect. */
+/** A step that was running under the previous executor may have taken effect. */
 export function resumed(
   plan: SagaPlan,
   { blocked: _, ...before }: SagaState,
@@ -147,7 +147,6 @@ export function resumed(
   return state
 }
 
-/** One call was cut short. */
 export function interrupted(
   plan: SagaPlan,
   before: SagaState,
@@ -187,7 +186,7 @@ export function runEnded(
   if (ending.kind === 'done') {
     const { result } = ending
     return withStep(before, index, (step) => {
-      // Most have nothing to be forgotten, and leaving members out is slow.
+      // Most steps have no failure to clear, and omitting properties is slow.
       const hadTrouble = step.error !== undefined || step.failures !== undefined
       return { ...(hadTrouble ? recovered(step) : step), status: 'done', endedAtMs: nowMs, result }
     })
@@ -226,7 +225,7 @@ export function runEnded(
   return hopeless ? givenUp(state, planned, index, error, nowMs) : state
 }
 
-/** Is there no way back, whatever becomes of this step? */
+/** Whether a rollback is impossible, whatever the result of this step. */
 export function mustGoForward({ kind }: PlannedStep, doubt: boolean): boolean {
   return kind === 'retriable' || (kind === 'pivot' && doubt)
 }
@@ -284,7 +283,7 @@ export function undoEnded(
   return hopeless ? park(state, planned.name, error.message, nowMs) : state
 }
 
-/** Ends the way forward, if there is still a way back; else changes nothing. */
+/** Starts a rollback if one is still possible. */
 export function cancelled(plan: SagaPlan, state: SagaState, cause: TurnCause): SagaState {
   if (state.direction === 'back' || isCommitted(plan, state)) return state
   return turnBack(state, cause)
@@ -300,7 +299,7 @@ function park(state: SagaState, step: string, reason: string, nowMs: number): Sa
   return { ...state, parked: { step, direction, reason, sinceMs: nowMs } }
 }
 
-/** The operator says: try again. */
+/** Unparks the saga, and resets the failures of its parked step. */
 export function unparked(state: SagaState): SagaState {
   const { parked, ...rest } = state
   if (parked === undefined) return state
@@ -312,7 +311,7 @@ export function unparked(state: SagaState): SagaState {
   return { ...rest, steps }
 }
 
-/** The operator says: take this step as settled. Only the step that the saga is parked at. */
+/** Marks the step as skipped, if the saga is parked at it. */
 export function skipped(state: SagaState, name: string): SagaState {
   if (state.parked?.step !== name) return state
   const { parked: _, ...rest } = state
@@ -326,7 +325,7 @@ export function isParkedAtPivot({ parked, shape, steps }: SagaState): boolean {
   return parked?.direction === 'forward' && steps[shape?.indexOf('p') ?? -1]?.name === parked.step
 }
 
-/** The operator says: the pivot has not taken effect, and never will. */
+/** Rolls back from the pivot, after an operator has confirmed that it did not and will not take effect. */
 export function rolledBack(state: SagaState, reason: string): SagaState {
   if (!isParkedAtPivot(state)) return state
   const { parked, ...rest } = state

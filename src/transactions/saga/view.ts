@@ -20,7 +20,6 @@ import {
   type TurnCause,
 } from './state.ts'
 
-/** Before the key of every saga. */
 export const sagaPrefix: string = 'saga/'
 
 /** `null` if it was cancelled before it was ever started. */
@@ -30,7 +29,7 @@ export function prefixOf(name: string): string {
   return `${sagaPrefix}${name}/`
 }
 
-/** The record's key: names have no slash, so the second one parts name and id. */
+/** Names contain no slash, so the second slash of a key separates the name from the id. */
 export function keyOf(name: string, id: string): string {
   return prefixOf(name) + id
 }
@@ -43,7 +42,7 @@ export function nameOf(key: string): string {
   return key.slice(sagaPrefix.length, key.indexOf('/', sagaPrefix.length))
 }
 
-/** As it is stored, or as its executor knows it. */
+/** Accepts a stored decision or a live ownership. */
 export function viewOf(
   saga: Pick<StoredSaga, 'key' | 'epoch' | 'state' | 'owner'> & {
     readonly outcome?: StoredSaga['outcome'] | undefined
@@ -110,7 +109,7 @@ export function durableViewOf<Results>(
   return { name, id, status: 'ended', steps: shown, end }
 }
 
-/** The ending in the words that all ways to commit share. */
+/** Converts an outcome to the result type that all kinds of transaction share. */
 export function endOf<Results>(outcome: SagaOutcome<Results>): End<Results> {
   switch (outcome.status) {
     case 'completed':
@@ -207,7 +206,7 @@ export function sagaSnapshots(
   }
 }
 
-/** As it was left here, for the console. */
+/** The last local state of a saga, for the console. */
 function lastOf({ key, epoch, state, outcome }: SagaOwnership): StoredSaga {
   const status = outcome === undefined ? 'open' : 'settled'
   const last = { key, status, epoch, state, requests: [] } as const

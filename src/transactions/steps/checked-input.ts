@@ -6,7 +6,7 @@ import { lossless } from '../../codecs/lossless.ts'
 import { parseWith, type Schema } from '../../ports/schema.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
 
-/** Stored. */
+/** The stored result of the validation. */
 export interface CheckedInput {
   /** What the schema returned, in the lossless encoding. Absent: it returned its input. */
   readonly output?: unknown

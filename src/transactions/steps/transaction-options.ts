@@ -77,7 +77,10 @@ export const runOptionNames: OptionNames = optionNames<
 
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]*$/
 
-/** Name and options, as all ways to commit take them. @throws {InvalidArgumentError} */
+/**
+ * Validates the name and the options that all kinds of transaction share.
+ * @throws {InvalidArgumentError}
+ */
 export function requireTransaction(
   way: string,
   name: string,

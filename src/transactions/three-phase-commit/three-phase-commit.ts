@@ -1,9 +1,9 @@
 /**
- * Three-phase commit: between the vote (CanCommit) and the commit (DoCommit) every database notes that all have voted
- * yes (PreCommit). So any process can end the transaction from the databases alone, without the coordinator's log.
+ * Three-phase commit. Between the vote (CanCommit) and the commit (DoCommit), every database records that all have voted yes
+ * (PreCommit). Any process can then finish the transaction from the databases alone, without the coordinator's log.
  *
- * It takes a database that does not answer for dead. **If the network splits, one side can commit while the other rolls
- * back**, and the end is `mixed`. After D. Skeen, *Nonblocking Commit Protocols* (1981).
+ * It assumes that an unresponsive database is dead. **If the network splits, one side can commit while the other rolls back**,
+ * and the result is `mixed`. After D. Skeen, *Nonblocking Commit Protocols* (1981).
  */
 
 import { errorText } from '../../errors/describe-error.ts'
@@ -105,9 +105,9 @@ export function threePhaseCommit(
 }
 
 /**
- * PreCommit when the coordinator proposes to commit; the termination protocol when a successor proposes to roll back.
- * The first living database leads: if it is uncertain it takes the proposal, and its state is carried to the next.
- * Notes are written once and in one order, so rivals that reach the same databases agree.
+ * Runs PreCommit when the coordinator proposes to commit, and the termination protocol when a successor proposes to roll back.
+ * The first reachable database accepts the proposal if it has no state yet, and its state is carried to the next. The records
+ * are write-once and written in a fixed order, so concurrent proposers that reach the same databases agree.
  */
 async function agree(
   resources: Resources,

@@ -48,7 +48,7 @@ const schedulers = {
   snapshot: (table: Table) => scheduler(table, false),
 }
 
-/** Commits that are kept for old snapshots. An older snapshot begins again. */
+/** The number of commits that are kept for old snapshots. A transaction with an older snapshot restarts. */
 const historyMax = 10_000
 
 interface Commit {

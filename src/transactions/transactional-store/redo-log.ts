@@ -19,7 +19,7 @@ export interface LogSite {
 }
 
 export interface RedoLog {
-  /** Memory may differ from what is stored: recover anew. */
+  /** Memory may differ from the stored state, so the store must be recovered. */
   readonly isBroken: boolean
   /**
    * Resolves when these writes and all before them are durable, and no other process has written in between.
@@ -28,9 +28,12 @@ export interface RedoLog {
   append(writes: Writes): Promise<void>
 }
 
-/** Of one commit and of one group, as `storedLength` counts. With the log before it, it fits every record. */
+/**
+ * The limit for one commit and for one group, as `storedLength` counts. Together with the existing log, it fits a record on
+ * every engine.
+ */
 export const writesLengthMax = 262_144
-/** A longer log is worth a checkpoint. */
+/** A longer log triggers a checkpoint. */
 const logLengthMax = 16_384
 /** A deleted key is remembered for so long, against the late checkpoint of a paused process. */
 const tombstoneMs = 2_592_000_000
@@ -49,7 +52,7 @@ export interface StoredLog {
 }
 
 interface StoredValue {
-  /** Of the log that it was copied from. */
+  /** The sequence of the log that it was copied from. */
   readonly sequence: number
   readonly text: string | null
 }
@@ -178,7 +181,7 @@ async function writeHead(site: LogSite, head: Head, writes: Writes): Promise<Hea
   }
 }
 
-/** Safe to repeat, and to come late: a value only gives way to one of a later log. */
+/** It is safe to repeat or to run late, because a value is replaced only by one from a later log. */
 async function checkpoint(
   { records, name }: LogSite,
   { sequence, redo }: StoredLog,

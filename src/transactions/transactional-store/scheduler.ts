@@ -22,7 +22,7 @@ export type Table = Map<string, string>
 export type Writes = ReadonlyMap<string, string | undefined>
 
 export interface Scheduler {
-  /** @param birth smaller for older transactions, and the same for all attempts of one. */
+  /** @param startOrder is lower for older transactions, and the same for all attempts of one. */
   begin(birth: number): Scheduled
 }
 

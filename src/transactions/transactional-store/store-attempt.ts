@@ -49,7 +49,7 @@ export async function storeAttempt<Value, Result>(
     const [answer] = await Promise.race([interrupted, Promise.allSettled([worked])])
     await Promise.race([interrupted, finished()])
     if (answer.status === 'rejected' || isRefusal(answer.value)) {
-      // A "no" is an answer, too: it counts only if what it has read is current and durable.
+      // An error or a refusal is also a result, and counts only if what the work read is current and durable.
       durable = log.append(new Map())
     } else {
       requireInteger('length of the writes as JSON', storedLength(writes), 0, writesLengthMax)
@@ -104,7 +104,7 @@ function workspace<Value>(scheduled: Scheduled, table: Table, check: AttemptTerm
         return text === undefined ? undefined : JSON.parse(text)
       }),
     set(key, value) {
-      // Now, since the work may change the value before its turn comes.
+      // Serialize now, because the work may change the value before the queued call runs.
       let text: string
       try {
         text = canonicalJson(`value of "${key}"`, value, valueLengthMax)

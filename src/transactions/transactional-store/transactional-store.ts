@@ -66,7 +66,7 @@ const names = optionNames<TransactionalStoreOptions>(
   { isolation: 'control', retries: 'attemptsMax' },
 )
 const runningMax = 1_000
-/** Against starvation: from this attempt on, no other attempt begins until the transaction has ended. */
+/** To prevent starvation, a transaction runs alone from this attempt on. */
 const aloneFrom = 4
 /** Other processes wait this long, and twice its longest attempt, for a transaction that has reserved the log. */
 const reserveMsMin = 1_000

@@ -15,7 +15,7 @@ interface OpenBranch {
 }
 
 export function branchParticipants(resources: Resources, round: Round): Participants {
-  /** By step. Empty unless this round holds the vote. */
+  /** By step. It is empty unless this round ran the vote. */
   const open: OpenBranch[] = []
   const idOf = (index: number) => resources.branchOf(round.state.xid, index, round.id)
 

@@ -1,6 +1,6 @@
 /**
- * The last resource optimisation, with logging: when all others are prepared, one database that cannot prepare commits
- * its work together with a note. That note is the decision; a recovery that finds none writes the contrary.
+ * The logging last resource optimisation. When all others are prepared, one database that cannot prepare commits its work
+ * together with a decision record. A recovery that finds no such record writes one for a rollback.
  */
 
 import { isEndedByWork } from '../../errors/ended-transaction.ts'
@@ -54,7 +54,7 @@ export function lastResourceArbiter(resources: Resources, round: Round): Arbiter
           `step "${step.name}" ran on another SQLite file, and only that one knows the decision`,
         )
       }
-      // The note of a commit is the result as JSON, which this word is not.
+      // The record of a commit is the step's result as JSON, so it cannot equal this word.
       const note = await store.note(key(), 'rolled-back')
       if (note === 'rolled-back') return note
       step.result = JSON.parse(encryption.decrypt(note, ['branch', key()]))

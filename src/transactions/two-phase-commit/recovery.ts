@@ -53,7 +53,7 @@ export function recoveryScan(
     return Math.min(...prepared.flatMap((id) => Resources.startOf(id) ?? []))
   }
 
-  // A note may be the only record of a decision, so none is deleted while a database cannot be scanned.
+  // A database may hold the only record of a decision, so no records are deleted while one cannot be scanned.
   return async (log) => {
     let oldestMs = clock.wallMs()
     await allOf(resources.stores(), async (store, index) => {

@@ -1,6 +1,6 @@
 /**
  * The resource managers of one definition: its databases, and the ids of their branches. An id is
- * `hf-<definition>-<time>-<chance>-<epoch>-<step>`, labelled with the beginning of the transaction's own id.
+ * `hf-<definition>-<time>-<random>-<epoch>-<step>`, and its label is the start of the transaction's id.
  */
 
 import { sha256 } from '@noble/hashes/sha2.js'
@@ -101,7 +101,7 @@ export class Resources {
     await Promise.all(this.stores().map((store) => store.check()))
   }
 
-  /** Of the notes about the whole transaction. */
+  /** Returns the key of the records about the whole transaction. */
   keyOf(xid: string | undefined): string {
     return `${this.#prefix}${xid}`
   }
