@@ -6,9 +6,9 @@ import process from 'node:process'
 import { shownValue } from '../../ports/arguments.ts'
 import { findTransactions } from '../../transactions/find-transactions/find-transactions.ts'
 import {
+  listStoredTransactions,
   type OperatorRequest,
-  operate,
-  storedTransactions,
+  runOperatorAction,
   type TransactionView,
 } from '../../transactions/find-transactions/stored-transactions.ts'
 import { type EngineChoice, withNode } from '../engine-choice.ts'
@@ -35,7 +35,7 @@ const withRecords: typeof withNode = (place, work) => {
 export function list({ name, status, limit, json, ...place }: ListRequest): Promise<number> {
   return withRecords(place, async (node) => {
     let count = 0
-    for await (const view of storedTransactions(node, name)) {
+    for await (const view of listStoredTransactions(node, name)) {
       if (view.status !== (status ?? view.status)) continue
       if (count++ === limit) return remark(`there are more than ${limit}; raise --limit`, 0)
       print(json ? JSON.stringify(view) : headline(view))
@@ -60,7 +60,7 @@ export function show(place: Place & { readonly json: boolean }, id: string): Pro
 export function act(request: Place & OperatorRequest): Promise<number> {
   const { action, name, id, step } = request
   return withRecords(request, async (node) => {
-    if (!(await operate(node, request))) {
+    if (!(await runOperatorAction(node, request))) {
       const where = step === undefined ? '' : ` at step ${step}`
       return remark(`${name} ${id} is not parked${where}; nothing was changed`, 1)
     }

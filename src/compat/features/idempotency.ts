@@ -6,10 +6,10 @@ import { HoldfastError, isHoldfastError } from '../../errors.ts'
 import { requireInteger, requireText } from '../../ports/arguments.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import {
+  createIdempotentKeys,
   type IdempotentAnswer,
-  idempotentKeys,
 } from '../../transactions/idempotency/idempotent-keys.ts'
-import type { KeptAnswer } from '../../transactions/idempotency/key-record.ts'
+import type { StoredResponse } from '../../transactions/idempotency/key-record.ts'
 import { rethrow } from '../errors.ts'
 import { currentObserver, type Observer } from '../observer.ts'
 import { type AnyRecordStore, currentRecords } from '../stores/current-stores.ts'
@@ -82,9 +82,9 @@ export function idempotency(
   requireInteger('holdMs', holdMs, 100, 3_600_000)
   requireInteger('responseLengthMax', responseLengthMax, 1, 524_288)
   const observer = currentObserver(options.observer)
-  const keys = idempotentKeys(runtime, currentRecords(records), {
+  const keys = createIdempotentKeys(runtime, currentRecords(records), {
     ...{ name: 'idempotency', holdMs, retainMs },
-    answerOf: (_key, answer) => answer as KeptAnswer,
+    answerOf: (_key, answer) => answer as StoredResponse,
   })
 
   async function run<Response>(
@@ -102,7 +102,7 @@ export function idempotency(
     const asked = { request: JSON.stringify([operation, fingerprint]), waitMs, signal }
     let epoch: string | undefined
     let invalid: Error | undefined
-    const answering = keys.run<unknown>(id, asked, async (attempt): Promise<KeptAnswer> => {
+    const answering = keys.run<unknown>(id, asked, async (attempt): Promise<StoredResponse> => {
       const { attempts, saved: recoveryPoint } = attempt.record
       epoch = String(attempts)
       if (attempts > 1) observer.event('idempotentTakeover', { operation, epoch })
@@ -142,7 +142,7 @@ export function idempotency(
 }
 
 /** The work is done, so a response that cannot be stored must not make it run again. */
-function kept(id: string, response: unknown, lengthMax: number): KeptAnswer {
+function kept(id: string, response: unknown, lengthMax: number): StoredResponse {
   let size = 'not JSON'
   try {
     const { length } = JSON.stringify(response ?? null)

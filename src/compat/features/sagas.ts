@@ -7,7 +7,7 @@ import { createSerializer } from '../../ports/values/serializer.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type * as current from '../../transactions/saga/contract.ts'
 import * as plans from '../../transactions/saga/definition.ts'
-import { sagaEngine as currentEngine } from '../../transactions/saga/engine.ts'
+import { createSagaEngine as currentEngine } from '../../transactions/saga/engine.ts'
 import { sagaPrefix } from '../../transactions/saga/view.ts'
 import type { CompensateContext } from '../../transactions/steps/step.ts'
 import { callOf } from '../../transactions/steps/step-context.ts'
@@ -36,7 +36,12 @@ export function sagaEngine(
       const { name } = definition
       const steps = definition.steps.map((step) => currentStep({ observer }, name, step))
       const inputValues = createSerializer({ observer }, `input of saga "${name}"`)
-      const plan = { ...definition, steps, inputValues, shape: steps.map(plans.letterOf).join('') }
+      const plan = {
+        ...definition,
+        steps,
+        inputValues,
+        shape: steps.map(plans.shapeLetter).join(''),
+      }
       const handle = engine.register(plan as unknown as plans.SagaDefinition<Input, Results>)
       return {
         ...handle,

@@ -23,7 +23,7 @@ const transactions = () => import('../../transactions/find-transactions/stored-t
 
 /** They show the user's data. */
 const reading: Commands = {
-  'transactions/input': async (node, input) => (await transactions()).storedInput(node, input),
+  'transactions/input': async (node, input) => (await transactions()).readStoredInput(node, input),
   async 'dead-letters/body'(node, input: LetterPage & { readonly position: string }) {
     for await (const { position, payload, headers } of pageOf(node, input)) {
       if (position === input.position) return { payload, headers }
@@ -65,7 +65,7 @@ const changing: Commands = {
     node.observer.event('leaseEvicted', { name })
   },
   async 'transactions/operate'(node, input) {
-    if (await (await transactions()).operate(node, input)) return
+    if (await (await transactions()).runOperatorAction(node, input)) return
     throw refuse('it is not parked at this step; nothing was changed')
   },
   async 'rollouts/operate'(node, input) {

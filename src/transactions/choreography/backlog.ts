@@ -9,27 +9,27 @@ import type { Clock } from '../../runtime/clock.ts'
 export type BehindMs = (deadlineMs: number) => Promise<number>
 
 /** Many transactions become due together, and the engine may have to count the backlog. */
-const askEveryMs = 200
+const refreshEveryMs = 200
 
-export function backlogOf(clock: Clock, group: Pick<Group<unknown>, 'stats'>): BehindMs {
+export function trackBacklog(clock: Clock, group: Pick<Group<unknown>, 'stats'>): BehindMs {
   let readUntilMs = Number.NEGATIVE_INFINITY
-  let askedMs = Number.NEGATIVE_INFINITY
-  let asking: Promise<void> | undefined
+  let refreshedAtMs = Number.NEGATIVE_INFINITY
+  let refreshing: Promise<void> | undefined
 
-  async function ask(): Promise<void> {
+  async function refresh(): Promise<void> {
     const nowMs = clock.wallMs()
     const { waiting, oldestMs } = await group.stats()
     // The age is measured at some moment after `nowMs`, which errs towards waiting.
     readUntilMs = waiting === 0 ? nowMs : nowMs - oldestMs - 1
-    askedMs = waiting === 0 ? Number.NEGATIVE_INFINITY : clock.monotonicMs()
+    refreshedAtMs = waiting === 0 ? Number.NEGATIVE_INFINITY : clock.monotonicMs()
   }
 
   return async (deadlineMs) => {
-    if (readUntilMs < deadlineMs && clock.monotonicMs() - askedMs >= askEveryMs) {
-      asking ??= ask().finally(() => {
-        asking = undefined
+    if (readUntilMs < deadlineMs && clock.monotonicMs() - refreshedAtMs >= refreshEveryMs) {
+      refreshing ??= refresh().finally(() => {
+        refreshing = undefined
       })
-      await asking
+      await refreshing
     }
     return Math.max(0, deadlineMs - readUntilMs)
   }

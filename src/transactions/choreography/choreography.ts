@@ -28,15 +28,15 @@ import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { claimName } from '../coordinator/transaction-name.ts'
 import { requireName, runOptionNames } from '../steps/transaction-options.ts'
-import { backlogOf } from './backlog.ts'
+import { trackBacklog } from './backlog.ts'
 import {
+  type ChoreographyState,
   choreographyListing,
   choreographyPrefix,
-  choreographyViewOf,
+  runWatchdog,
   type SeenEvent,
+  toChoreographyView,
   type Watchdog,
-  type Watched,
-  watch,
 } from './watchdog.ts'
 
 export interface ChoreographyOptions<Event> {
@@ -95,21 +95,21 @@ export function choreography<Event>(
 ): Choreography {
   requireNode(node)
   requireName('name of the choreography', name)
-  const of = `of the choreography "${name}"`
-  requireObject(`options ${of}`, options)
+  const suffix = `of the choreography "${name}"`
+  requireObject(`options ${suffix}`, options)
   checkOptionNames(node, `choreography "${name}"`, options, names)
   const { from, id, end, step, overdue, timeoutMs } = options
-  requireFunction(`from.group ${of}`, from?.group)
-  requireFunction(`id ${of}`, id)
-  requireFunction(`end ${of}`, end)
-  if (step !== undefined) requireFunction(`step ${of}`, step)
-  if (overdue !== undefined) requireFunction(`overdue ${of}`, overdue)
-  requireInteger(`timeoutMs ${of}`, timeoutMs, 1, 365 * 86_400_000)
+  requireFunction(`from.group ${suffix}`, from?.group)
+  requireFunction(`id ${suffix}`, id)
+  requireFunction(`end ${suffix}`, end)
+  if (step !== undefined) requireFunction(`step ${suffix}`, step)
+  if (overdue !== undefined) requireFunction(`overdue ${suffix}`, overdue)
+  requireInteger(`timeoutMs ${suffix}`, timeoutMs, 1, 365 * 86_400_000)
   claimName(node, name, 'choreography')
-  return node.part('choreography', name, options, () => choreographyPart(node, name, options))
+  return node.part('choreography', name, options, () => createChoreography(node, name, options))
 }
 
-function choreographyPart<Event>(
+function createChoreography<Event>(
   node: HoldfastNode,
   name: string,
   options: ChoreographyOptions<Event>,
@@ -117,41 +117,48 @@ function choreographyPart<Event>(
   const { runtime } = node
   const { overdue = () => {} } = options
   const subject = `choreography "${name}"`
-  const lifecycle = createLifecycle(subject, { close: () => waits.close() })
+  const lifecycle = createLifecycle(subject, { close: () => waiters.close() })
   const shared = decisionRunnerOf(node)
   const prefix = `${choreographyPrefix}${name}/`
-  const read = async (key: string) => (await storedOf(node)).find<Watched, End>(key)
-  const waits = completionWaiters<End>({
+  const read = async (key: string) => (await openDecisions(node)).find<ChoreographyState, End>(key)
+  const waiters = completionWaiters<End>({
     runtime,
     isLocal: () => false,
     read: async (key) => (await read(key))?.outcome,
   })
   const group = options.from.group(`choreography-${name}`)
-  const behindMs = backlogOf(runtime.clock, group)
-  const kind: DecisionKind<Watched, End> = {
+  const behindMs = trackBacklog(runtime.clock, group)
+  const kind: DecisionKind<ChoreographyState, End> = {
     prefix,
     concurrency,
     ttlMs,
     accepts: (state) => state?.format === 1,
     listingOf: choreographyListing,
-    work: async (own) =>
-      watch({ node, overdue, behindMs, deadlines: (await shared.runner()).deadlines }, own),
-    left: ({ key, outcome }) => waits.onFinished(key, outcome),
+    work: async (ownership) =>
+      runWatchdog(
+        { node, overdue, behindMs, deadlines: (await shared.runner()).deadlines },
+        ownership,
+      ),
+    left: ({ key, outcome }) => waiters.onFinished(key, outcome),
   }
-  group.consume(correlator(node, name, options, kind), { concurrency, ttlMs, attemptsMax: 30 })
+  group.consume(createCorrelator(node, name, options, kind), {
+    concurrency,
+    ttlMs,
+    attemptsMax: 30,
+  })
   function keyOf(id: string): string {
     requireText('id', id, 200)
     return prefix + id
   }
   return {
-    async wait(id, waiting) {
-      requireOptions('options', waiting)
-      checkOptionNames(node, subject, waiting, runOptionNames)
-      return waits.wait(keyOf(id), waiting?.signal)
+    async wait(id, waitOptions) {
+      requireOptions('options', waitOptions)
+      checkOptionNames(node, subject, waitOptions, runOptionNames)
+      return waiters.wait(keyOf(id), waitOptions?.signal)
     },
     async find(id) {
-      const found = await read(keyOf(id))
-      return found && choreographyViewOf(found)
+      const decision = await read(keyOf(id))
+      return decision && toChoreographyView(decision)
     },
     force: (id, reason) => forceChoreography(node, name, id, reason),
     role: 'worker',
@@ -165,14 +172,15 @@ function choreographyPart<Event>(
   }
 }
 
-const storedOf = async (node: HoldfastNode) => decisions(node.runtime, await node.port('records'))
+const openDecisions = async (node: HoldfastNode) =>
+  decisions(node.runtime, await node.port('records'))
 
 /** Stores each event with its transaction before the message counts as handled. */
-function correlator<Event>(
+function createCorrelator<Event>(
   node: HoldfastNode,
   name: string,
   options: ChoreographyOptions<Event>,
-  kind: DecisionKind<Watched, End>,
+  kind: DecisionKind<ChoreographyState, End>,
 ): (event: Event, message: { readonly id: string }) => Promise<void> {
   return async (event, message) => {
     const id = options.id(event)
@@ -184,7 +192,7 @@ function correlator<Event>(
     if (end !== undefined) requireOneOf('end of the event', end, ['committed', 'rolled-back'])
     const atMs = node.runtime.clock.wallMs()
     const seen: SeenEvent = { id: message.id, step, atMs, ...(end && { end }) }
-    const first: Watched = {
+    const first: ChoreographyState = {
       format: 1,
       name,
       id,
@@ -193,11 +201,11 @@ function correlator<Event>(
     }
     const runner = await decisionRunnerOf(node).runner()
     if ((await runner.open(kind, id, () => first)).status === 'created') return
-    const answer = await (await storedOf(node)).request(kind.prefix + id, {
+    const result = await (await openDecisions(node)).request(kind.prefix + id, {
       id: seen.id,
       body: seen,
     })
-    if (answer === 'full') throw new LimitExceededError(`too many events are pending for "${id}"`)
+    if (result === 'full') throw new LimitExceededError(`too many events are pending for "${id}"`)
   }
 }
 
@@ -213,10 +221,10 @@ export async function forceChoreography(
 ): Promise<boolean> {
   requireText('id', id, 200)
   requireText('reason', reason, 500)
-  const forced = await (await storedOf(node)).decide<Watched, End>(
+  const forced = await (await openDecisions(node)).decide<ChoreographyState, End>(
     `${choreographyPrefix}${name}/${id}`,
     { status: 'mixed', reason },
-    { when: (found) => found?.state.parked !== undefined },
+    { when: (decision) => decision?.state.parked !== undefined },
   )
   return forced?.won === true
 }

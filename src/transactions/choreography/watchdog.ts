@@ -10,7 +10,7 @@ import type { Listable } from '../../primitives/decision/status-index/format.ts'
 import type { Decision, Ownership } from '../../primitives/decision/types.ts'
 import type { Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import { stepErrorFields } from '../saga/state.ts'
-import { attempt } from '../saga/step-attempt.ts'
+import { attemptStep } from '../saga/step-attempt.ts'
 import { parkedSince, type TransactionListing } from '../steps/listing.ts'
 import type { BehindMs } from './backlog.ts'
 
@@ -24,7 +24,7 @@ export interface SeenEvent {
   readonly end?: 'committed' | 'rolled-back'
 }
 
-export interface Watched {
+export interface ChoreographyState {
   readonly format: 1
   readonly name: string
   readonly id: string
@@ -45,14 +45,17 @@ export interface Watchdog {
 
 const eventsMax = 100
 const overdueTimeoutMs = 30_000
-const overdueAgainMs = 10_000
-const backlogAgainMs = 5_000
+const overdueRetryMs = 10_000
+const backlogRecheckMs = 5_000
 
-export async function watch(watchdog: Watchdog, own: Ownership<Watched, End>): Promise<void> {
+export async function runWatchdog(
+  watchdog: Watchdog,
+  ownership: Ownership<ChoreographyState, End>,
+): Promise<void> {
   const { node, deadlines, overdue } = watchdog
   const { clock } = node.runtime
-  const answered = own.requests.map(({ id }) => id)
-  const state = withEvents(own.state, own.requests)
+  const answered = ownership.requests.map(({ id }) => id)
+  const state = withEvents(ownership.state, ownership.requests)
   const { name, id, events, parked } = state
   const last = events.find(({ end }) => end !== undefined)
   if (last !== undefined) {
@@ -60,52 +63,61 @@ export async function watch(watchdog: Watchdog, own: Ownership<Watched, End>): P
       last.end === 'committed'
         ? { status: 'committed', results: undefined }
         : { status: 'rolled-back', reason: last.step }
-    await own.settle(end, state)
+    await ownership.settle(end, state)
     return
   }
-  if (parked?.isHandled) return own.giveUp({ state, answered })
+  if (parked?.isHandled) return ownership.giveUp({ state, answered })
   if (parked === undefined) {
     const dueInMs = Math.ceil(state.deadlineMs - clock.wallMs())
-    if (dueInMs > 0) return own.giveUp({ state, answered, dueInMs })
+    if (dueInMs > 0) return ownership.giveUp({ state, answered, dueInMs })
     const behindMs = await watchdog.behindMs(state.deadlineMs)
     if (behindMs > 0) {
-      return own.giveUp({
+      return ownership.giveUp({
         state,
         answered,
-        dueInMs: Math.ceil(Math.min(backlogAgainMs, 200 + behindMs / 10)),
+        dueInMs: Math.ceil(Math.min(backlogRecheckMs, 200 + behindMs / 10)),
       })
     }
     // The write picks up any events that have arrived since this check began.
-    await own.save(state, answered)
-    if (own.requests.length > 0) return watch(watchdog, own)
-    await own.save({ ...state, parked: { isHandled: false } }, answered)
+    await ownership.save(state, answered)
+    if (ownership.requests.length > 0) return runWatchdog(watchdog, ownership)
+    await ownership.save({ ...state, parked: { isHandled: false } }, answered)
   }
   // The timeout is reported at least once. A crash can repeat it.
   if (parked?.error === undefined) {
     node.observer.event('choreographyTimedOut', { choreography: name, id })
     node.emit('transactionParked', { name, id, step: events.at(-1)?.step ?? '' })
   }
-  const limits = { clock, deadlines, own, timeoutMs: overdueTimeoutMs, isCancelled: () => false }
-  const ending = await attempt(async ({ signal }) => {
-    const answer = await overdue(id, { signal })
-    return isRefusal(answer) ? answer : undefined
+  const limits = {
+    clock,
+    deadlines,
+    own: ownership,
+    timeoutMs: overdueTimeoutMs,
+    isCancelled: () => false,
+  }
+  const ending = await attemptStep(async ({ signal }) => {
+    const result = await overdue(id, { signal })
+    return isRefusal(result) ? result : undefined
   }, limits)
   if (ending.kind === 'done')
-    return own.giveUp({ state: { ...state, parked: { isHandled: true } }, answered })
+    return ownership.giveUp({ state: { ...state, parked: { isHandled: true } }, answered })
   const reason = ending.kind === 'refused' ? ending.reason : ending.kind
   const error = ending.kind === 'failed' ? ending.error.message : reason
   if (ending.kind !== 'cut') {
     const fields = ending.kind === 'failed' ? stepErrorFields(ending.error) : { error }
     node.observer.event('transactionStepFailed', { name, id, step: 'overdue', ...fields })
   }
-  await own.giveUp({
+  await ownership.giveUp({
     state: { ...state, parked: { isHandled: false, error } },
     answered,
-    dueInMs: overdueAgainMs,
+    dueInMs: overdueRetryMs,
   })
 }
 
-function withEvents(state: Watched, requests: Decision<Watched, End>['requests']): Watched {
+function withEvents(
+  state: ChoreographyState,
+  requests: Decision<ChoreographyState, End>['requests'],
+): ChoreographyState {
   const fresh = requests
     .map(({ body }) => body as SeenEvent | null)
     .filter((event): event is SeenEvent => event?.atMs !== undefined)
@@ -113,11 +125,11 @@ function withEvents(state: Watched, requests: Decision<Watched, End>['requests']
   return { ...state, events: [...state.events, ...fresh].slice(-eventsMax) }
 }
 
-export function choreographyViewOf({
+export function toChoreographyView({
   state,
   requests,
   outcome,
-}: Decision<Watched, End>): DurableView<End> {
+}: Decision<ChoreographyState, End>): DurableView<End> {
   const { name, id, events, parked } = withEvents(state, requests)
   const steps: DurableView<End>['steps'][number][] = events.map(({ step, atMs }) => ({
     name: step,
@@ -134,7 +146,7 @@ export function choreographyViewOf({
 export function choreographyListing({
   state,
   outcome,
-}: Listable<Watched, End>): TransactionListing {
+}: Listable<ChoreographyState, End>): TransactionListing {
   const { events, parked, deadlineMs } = state
   if (outcome !== undefined)
     return { status: outcome.status, atMs: events.at(-1)?.atMs ?? deadlineMs }

@@ -13,7 +13,7 @@ import {
 } from '../../ports/arguments.ts'
 import type { Joined, PartValue, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
-import { quotedName, requireName, requireRowId } from './row-arguments.ts'
+import { quoteIdentifier, requireIdentifier, requireRowId } from './row-arguments.ts'
 
 export interface VersionedRow {
   /** The column `id`. */
@@ -38,7 +38,7 @@ export function compareAndSet<Tx extends Transaction>(
   row: VersionedRow,
   changes: Readonly<Record<string, PartValue>>,
 ): Joined<Tx, number | undefined> {
-  requireName('table', table)
+  requireIdentifier('table', table)
   requireObject('row', row)
   const { id, version } = row
   requireRowId(id)
@@ -48,7 +48,7 @@ export function compareAndSet<Tx extends Transaction>(
   requireInteger('number of changes', columns.length, 1, columnsMax)
   for (const column of columns) requireChange(column, changes[column])
   return join(tx, function* (dialect): TransactionPart<number | undefined> {
-    const quoted = (name: string): string => quotedName(dialect, name)
+    const quoted = (name: string): string => quoteIdentifier(dialect, name)
     const set = columns.map((column) => `${quoted(column)} = ?, `).join('')
     const { changed } = yield {
       text: `UPDATE ${quoted(table)} SET ${set}${quoted('version')} = ?
@@ -60,7 +60,7 @@ export function compareAndSet<Tx extends Transaction>(
 }
 
 function requireChange(column: string, value: unknown): void {
-  requireName('column', column)
+  requireIdentifier('column', column)
   if (column === 'id' || column === 'version') {
     throw new InvalidArgumentError(`changes have "${column}"; expected other columns`)
   }

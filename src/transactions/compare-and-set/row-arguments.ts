@@ -16,7 +16,7 @@ export function requireRowId(id: RowId): void {
 }
 
 /** Checks that a table or column name cannot break out of its quotes, although it should come from code. */
-export function requireName(subject: string, name: string): void {
+export function requireIdentifier(subject: string, name: string): void {
   requireText(subject, name, 200)
   if (!/["`?\0]/.test(name)) return
   throw new InvalidArgumentError(
@@ -24,7 +24,7 @@ export function requireName(subject: string, name: string): void {
   )
 }
 
-export function quotedName(dialect: SqlDialect, name: string): string {
+export function quoteIdentifier(dialect: SqlDialect, name: string): string {
   const quote = dialect === 'mysql' ? '`' : '"'
   return name
     .split('.')

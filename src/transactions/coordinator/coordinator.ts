@@ -18,34 +18,34 @@ import { type Outage, trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { isSameInput } from '../saga/inputs.ts'
 import { checkInput, type InputCheck } from '../steps/checked-input.ts'
-import { block, coordinate, newXid } from './phases.ts'
+import { blockOnChangedDefinition, coordinate, newXid } from './phases.ts'
 import { type CommitPlan, ttlMsDefault } from './protocol.ts'
 import { Round } from './round.ts'
 import {
+  type CommitDecision,
   type CommitState,
   commitKey,
   commitListing,
   commitPrefix,
-  endOf,
   idOf,
-  snapshotOf,
-  type Verdict,
+  toEnd,
+  toSnapshot,
 } from './state.ts'
 
 /** The maximum length of each list in the snapshot. */
 const shownMax = 50
 
 /** As it is stored: each waiter decodes its own copy of the results. */
-export interface Settled {
+export interface SettledCommit {
   readonly state: CommitState | null
-  readonly outcome: Verdict | undefined
+  readonly outcome: CommitDecision | undefined
 }
 
-const settledOf = ({ state, outcome }: Settled): Settled | undefined =>
-  endOf(state, outcome) && { state, outcome }
+const ifSettled = ({ state, outcome }: SettledCommit): SettledCommit | undefined =>
+  toEnd(state, outcome) && { state, outcome }
 
 export class Coordinator {
-  readonly waiters: CompletionWaiters<Settled>
+  readonly waiters: CompletionWaiters<SettledCommit>
   readonly #node: HoldfastNode
   readonly #runner: DecisionRunner
   readonly #log: Decisions
@@ -55,15 +55,15 @@ export class Coordinator {
   /** The last local state of recent transactions. There are two maps, so that ended ones do not evict waiting ones. */
   readonly #ended = new Map<string, Round['own']>()
   readonly #waiting = new Map<string, Round['own']>()
-  readonly #parked: ParkedWatch<CommitState | null, Verdict>
-  readonly #withdraw: () => void
+  readonly #parked: ParkedWatch<CommitState | null, CommitDecision>
+  readonly #removeSnapshot: () => void
   #unclaimable: Record<string, number> = {}
 
   constructor(node: HoldfastNode, runner: DecisionRunner, log: Decisions) {
     this.#node = node
     this.#runner = runner
     this.#log = log
-    this.#parked = parkedWatch<CommitState | null, Verdict>(
+    this.#parked = parkedWatch<CommitState | null, CommitDecision>(
       log,
       commitPrefix,
       ({ state }) => state?.parked !== undefined && state.endedAtMs === undefined,
@@ -72,14 +72,14 @@ export class Coordinator {
       runtime: node.runtime,
       isLocal: (key) => runner.owned(key) !== undefined,
       async read(key) {
-        const found = await log.find<CommitState | null, Verdict>(key)
-        return found && settledOf({ state: found.state, outcome: found.outcome })
+        const decision = await log.find<CommitState | null, CommitDecision>(key)
+        return decision && ifSettled({ state: decision.state, outcome: decision.outcome })
       },
     })
     runner.hearOfForeign(commitPrefix, (due) =>
-      this.#passedOver(due.map(({ state }) => state as CommitState)),
+      this.#reportUnclaimable(due.map(({ state }) => state as CommitState)),
     )
-    this.#withdraw = node.observer.snapshot('commits', () => this.#snapshot())
+    this.#removeSnapshot = node.observer.snapshot('commits', () => this.#snapshot())
   }
 
   register(plan: CommitPlan): void {
@@ -88,17 +88,17 @@ export class Coordinator {
     const versions = [...(this.#plans.get(name) ?? []), plan]
     this.#plans.set(
       name,
-      versions.sort((one, other) => other.options.version - one.options.version),
+      versions.sort((a, b) => b.options.version - a.options.version),
     )
-    this.#runner.add(this.#kindOf(this.newest(name)))
+    this.#runner.add(this.#decisionKind(this.newest(name)))
     if (plan.protocol.recover === undefined) return
     const task = `recovery of ${plan.way} "${name}"`
-    const failing = trackOutage(this.#node, {
+    const outage = trackOutage(this.#node, {
       task,
       fields: { name },
       failedEvent: 'branchRecoveryFailed',
     })
-    this.#recoverLater(plan, failing, 0)
+    this.#scheduleRecovery(plan, outage, 0)
   }
 
   newest(name: string): CommitPlan {
@@ -106,15 +106,19 @@ export class Coordinator {
   }
 
   /** A repeat joins its transaction even if a rule of the schema, such as "in the future", no longer holds. */
-  async validated(plan: CommitPlan, id: string, input: unknown): Promise<InputCheck['checked']> {
+  async validateInput(
+    plan: CommitPlan,
+    id: string,
+    input: unknown,
+  ): Promise<InputCheck['checked']> {
     const { way, name, options, inputValues } = plan
     if (options.input === undefined) return undefined
     try {
       const subject = `input of ${way} "${name}"`
       return (await checkInput(options.input, inputValues.decode(input), subject)).checked
     } catch (error) {
-      const found = await this.#log.find<CommitState | null, Verdict>(commitKey(name, id))
-      if (found?.state && isSameInput(found.state.input, input)) return undefined
+      const decision = await this.#log.find<CommitState | null, CommitDecision>(commitKey(name, id))
+      if (decision?.state && isSameInput(decision.state.input, input)) return undefined
       throw error
     }
   }
@@ -137,7 +141,7 @@ export class Coordinator {
     const span = { kind: 'producer', attributes: { name, id, version } } as const
     const opened = await observer.span(`begin ${name}`, span, ({ traceparent, tracestate }) =>
       this.#runner.open(
-        this.#kindOf(plan),
+        this.#decisionKind(plan),
         id,
         (isOwned): CommitState => ({
           format: 1,
@@ -161,11 +165,15 @@ export class Coordinator {
   async close(drainMs: number): Promise<void> {
     await settledWithin(this.#node.runtime.timers, drainMs, this.#runner.drain())
     this.waiters.close()
-    this.#withdraw()
+    this.#removeSnapshot()
     await this.#runner.close(new ClosedError('the node was stopped'))
   }
 
-  #kindOf({ name, options, protocol }: CommitPlan): DecisionKind<CommitState, Verdict> {
+  #decisionKind({
+    name,
+    options,
+    protocol,
+  }: CommitPlan): DecisionKind<CommitState, CommitDecision> {
     return {
       prefix: commitKey(name, ''),
       concurrency: options.concurrency ?? 16,
@@ -173,95 +181,98 @@ export class Coordinator {
       retainMs: protocol.retainMs,
       listingOf: commitListing,
       accepts: (state, { epoch, requests }) => {
-        const plan = this.#planOf(state)
+        const plan = this.#findPlan(state)
         if (plan === undefined) return false
         // One whose definition has changed is taken once to record that, and again to end it by force.
         const isForced = requests.some(({ body }) => Object(body).kind === 'force')
-        return fits(plan, state) || state.blocked?.epoch !== epoch || isForced
+        return matchesPlan(plan, state) || state.blocked?.epoch !== epoch || isForced
       },
-      work: (own, isNew) => this.#work(own, isNew),
-      left: (own) => this.#left(own),
+      work: (ownership, isNew) => this.#work(ownership, isNew),
+      left: (ownership) => this.#onFinished(ownership),
     }
   }
 
-  #planOf(state: CommitState | null): CommitPlan | undefined {
+  #findPlan(state: CommitState | null): CommitPlan | undefined {
     if (state?.format !== 1) return undefined
     return this.#plans.get(state.name)?.find(({ options }) => options.version === state.version)
   }
 
-  async #work(own: Round['own'], isNew: boolean): Promise<void> {
-    const { name, version } = own.state
-    const plan = this.#planOf(own.state) as CommitPlan
-    if (!isNew && fits(plan, own.state)) requireCodecOf(plan, own.state)
-    const round = new Round(this.#node, plan, own, this.#runner.deadlines)
-    const span = childSpanOptions(own.state, 'consumer', { name, id: round.id, version })
+  async #work(ownership: Round['own'], isNew: boolean): Promise<void> {
+    const { name, version } = ownership.state
+    const plan = this.#findPlan(ownership.state) as CommitPlan
+    if (!isNew && matchesPlan(plan, ownership.state)) requireReadableValues(plan, ownership.state)
+    const round = new Round(this.#node, plan, ownership, this.#runner.deadlines)
+    const span = childSpanOptions(ownership.state, 'consumer', { name, id: round.id, version })
     this.#rounds.add(round)
     try {
       await this.#node.observer.span(`run ${name}`, span, () =>
-        fits(plan, own.state) ? coordinate(round, plan.protocol, isNew) : block(round),
+        matchesPlan(plan, ownership.state)
+          ? coordinate(round, plan.protocol, isNew)
+          : blockOnChangedDefinition(round),
       )
     } finally {
       this.#rounds.delete(round)
     }
   }
 
-  #left(own: Round['own']): void {
-    const end = settledOf(own)
-    this.waiters.onFinished(own.key, end)
-    this.#waiting.delete(own.key)
+  #onFinished(ownership: Round['own']): void {
+    const end = ifSettled(ownership)
+    this.waiters.onFinished(ownership.key, end)
+    this.#waiting.delete(ownership.key)
     const list = end === undefined ? this.#waiting : this.#ended
-    list.set(own.key, own)
+    list.set(ownership.key, ownership)
     if (list.size > shownMax) list.delete(list.keys().next().value as string)
   }
 
   async #snapshot(): Promise<object> {
     // Another process may have taken them up since. A log that does not answer must not hold up the snapshot.
-    const checks = [...this.#waiting].map(async ([key, own]) => {
-      const found = await this.#log.find(key)
-      if (found?.epoch !== own.epoch && this.#waiting.get(key) === own) this.#waiting.delete(key)
+    const checks = [...this.#waiting].map(async ([key, ownership]) => {
+      const decision = await this.#log.find(key)
+      if (decision?.epoch !== ownership.epoch && this.#waiting.get(key) === ownership)
+        this.#waiting.delete(key)
     })
     await settledWithin(this.#node.runtime.timers, 100, Promise.allSettled(checks))
-    const shown = (own: Round['own'], state = own.state) =>
-      snapshotOf(idOf(own.key), own.epoch, state, own.outcome)
-    const here = [...this.#ended.values(), ...this.#waiting.values()]
+    const summarize = (ownership: Round['own'], state = ownership.state) =>
+      toSnapshot(idOf(ownership.key), ownership.epoch, state, ownership.outcome)
+    const local = [...this.#ended.values(), ...this.#waiting.values()]
     const others = this.#parked
       .snapshot()
       .filter(({ key }) => !this.#ended.has(key) && !this.#waiting.has(key))
       .map(({ key, epoch, state, outcome }) =>
-        snapshotOf(idOf(key), epoch, state as CommitState, outcome),
+        toSnapshot(idOf(key), epoch, state as CommitState, outcome),
       )
     return {
-      running: [...this.#rounds].slice(0, shownMax).map(({ own, state }) => shown(own, state)),
-      recent: [...here.map((own) => shown(own)).reverse(), ...others],
+      running: [...this.#rounds].slice(0, shownMax).map(({ own, state }) => summarize(own, state)),
+      recent: [...local.map((ownership) => summarize(ownership)).reverse(), ...others],
       unclaimable: this.#unclaimable,
     }
   }
 
-  #passedOver(states: readonly CommitState[]): void {
-    const counted: Record<string, number> = {}
+  #reportUnclaimable(states: readonly CommitState[]): void {
+    const counts: Record<string, number> = {}
     for (const { name, version } of states) {
       const definition = `${name}@${version}`
-      counted[definition] = (counted[definition] ?? 0) + 1
+      counts[definition] = (counts[definition] ?? 0) + 1
     }
-    for (const [definition, waiting] of Object.entries(counted)) {
+    for (const [definition, waiting] of Object.entries(counts)) {
       if (definition in this.#unclaimable) continue
       this.#node.observer.event('transactionUnclaimable', { definition, waiting })
     }
-    this.#unclaimable = counted
+    this.#unclaimable = counts
   }
 
   /** On the runner's timer, and not as a due record: a three-phase commit must end while the log is out of reach. */
-  #recoverLater(plan: CommitPlan, failing: Outage, delayMs: number): void {
+  #scheduleRecovery(plan: CommitPlan, outage: Outage, delayMs: number): void {
     const { runtime } = this.#node
     const { deadlines, isDraining } = this.#runner
     const due = createDeadline(runtime.clock.monotonicMs() + delayMs, () => {
       deadlines.remove(due)
       runtime.tasks.spawn('commit-recovery', async () => {
         const scan = plan.protocol.recover?.(this.#log) ?? Promise.resolve()
-        await failing.watch(scan).then(failing.recovered, (error: unknown) => {
-          if (!this.#runner.isDraining) failing.failed(error)
+        await outage.watch(scan).then(outage.recovered, (error: unknown) => {
+          if (!this.#runner.isDraining) outage.failed(error)
         })
-        this.#recoverLater(plan, failing, plan.options.ttlMs ?? ttlMsDefault)
+        this.#scheduleRecovery(plan, outage, plan.options.ttlMs ?? ttlMsDefault)
       })
     })
     if (!isDraining) deadlines.add(due)
@@ -269,7 +280,7 @@ export class Coordinator {
 }
 
 /** If this throws, no attempt is used: the lease expires, and a process with the codec takes over. */
-function requireCodecOf(plan: CommitPlan, state: CommitState): void {
+function requireReadableValues(plan: CommitPlan, state: CommitState): void {
   // Prepared branches hold locks, and ending them needs no values.
   if (plan.protocol.recover !== undefined && state.xid !== undefined) return
   plan.inputValues.requireReadable(state.input)
@@ -278,7 +289,7 @@ function requireCodecOf(plan: CommitPlan, state: CommitState): void {
 }
 
 /** A definition that was changed without a new version must not run on the old one's state. */
-function fits(plan: CommitPlan, state: CommitState): boolean {
+function matchesPlan(plan: CommitPlan, state: CommitState): boolean {
   const names = ({ steps }: CommitPlan | CommitState): string =>
     steps.map(({ name }) => name).join()
   return plan.way === state.way && names(plan) === names(state)

@@ -24,22 +24,24 @@ import {
   requireTransaction,
   runOptionNames,
 } from '../steps/transaction-options.ts'
-import { coordinatorOf } from './node-coordinator.ts'
+import { getCoordinator } from './node-coordinator.ts'
 import { commitOperator, type OperatorActions } from './operator.ts'
 import type { CommitPlan, CommitProtocol } from './protocol.ts'
-import { type CommitState, commitKey, endOf, type Way } from './state.ts'
+import { type CommitState, commitKey, type ProtocolName, toEnd } from './state.ts'
 import { claimName } from './transaction-name.ts'
 
 /** With results of 16_384 characters each, a transaction still fits its record. */
 const stepsMax = 12
 const inputLengthMax = 65_536
 
-export interface Coordinated<Step> extends Durable<unknown, End<unknown>>, OperatorActions {
-  step(name: string, step: Step): Coordinated<Step>
+export interface CoordinatedTransaction<Step>
+  extends Durable<unknown, End<unknown>>,
+    OperatorActions {
+  step(name: string, step: Step): CoordinatedTransaction<Step>
 }
 
 export interface CoordinatedDefinition {
-  readonly way: Way
+  readonly way: ProtocolName
   readonly name: string
   readonly options: RetainedOptions<unknown>
   /** The known option names of the transaction and of a step. */
@@ -47,35 +49,35 @@ export interface CoordinatedDefinition {
 }
 
 /** @param createProtocol is called after the other arguments have been validated. */
-export function coordinated<Step extends object>(
+export function defineCoordinated<Step extends object>(
   node: HoldfastNode,
   { way, name, options, names }: CoordinatedDefinition,
-  protocolOf: () => CommitProtocol<Step>,
-): Coordinated<Step> {
+  createProtocol: () => CommitProtocol<Step>,
+): CoordinatedTransaction<Step> {
   requireNode(node)
   requireTransaction(way, name, options)
-  const whole = `${way} "${name}"`
-  const ofCall = `a call of ${whole}`
-  checkOptionNames(node, whole, options, names.options)
+  const label = `${way} "${name}"`
+  const callSubject = `a call of ${label}`
+  checkOptionNames(node, label, options, names.options)
   const codec = names.options.known.has('codec') ? options.codec : undefined
-  requireCodec(`codec of the ${whole}`, codec)
+  requireCodec(`codec of the ${label}`, codec)
   const plan: CommitPlan = {
     way,
     name,
     options: { ...options },
-    inputValues: createSerializer(node, `input of ${whole}`, codec),
+    inputValues: createSerializer(node, `input of ${label}`, codec),
     steps: [],
-    protocol: protocolOf(),
+    protocol: createProtocol(),
     isComplete: false,
   }
   claimName(node, name, 'coordinator')
-  const part = coordinatorOf(node)
+  const part = getCoordinator(node)
   part.define(plan)
   const readerOf = (state: CommitState | null): ResultReader => {
     const { inputValues } = part.planOf(name, state?.version) ?? plan
     return (stored) => inputValues.decode(inputValues.requireReadable(stored)) // results have the codec of the input
   }
-  const made: Coordinated<Step> = {
+  const transaction: CoordinatedTransaction<Step> = {
     ...commitOperator(node, name, readerOf),
     step(stepName, step) {
       const subject = requireStep(plan, stepName, step)
@@ -83,57 +85,57 @@ export function coordinated<Step extends object>(
       const timeoutMs = plan.protocol.add(subject, step as never)
       const values = createSerializer(node, `the result of ${subject}`, codec)
       plan.steps.push({ name: stepName, timeoutMs, values })
-      return made
+      return transaction
     },
-    async begin(input, given) {
-      requireOptions('options', given)
-      checkOptionNames(node, ofCall, given, runOptionNames)
-      const { id = node.runtime.random.id('commit-id') } = given ?? {}
+    async begin(input, callOptions) {
+      requireOptions('options', callOptions)
+      checkOptionNames(node, callSubject, callOptions, runOptionNames)
+      const { id = node.runtime.random.id('commit-id') } = callOptions ?? {}
       requireText('id', id, 200)
       // Copy the input now, because the caller may change it while this call waits.
       const newest = part.newest(name)
       const stored: unknown = JSON.parse(
-        canonicalJson(`input of ${whole}`, newest.inputValues.encode(input), inputLengthMax),
+        canonicalJson(`input of ${label}`, newest.inputValues.encode(input), inputLengthMax),
       )
-      const coordinator = await part.working(name)
-      const checked = await coordinator.validated(newest, id, stored)
+      const coordinator = await part.activate(name)
+      const checked = await coordinator.validateInput(newest, id, stored)
       await newest.protocol.check?.()
       await coordinator.begin(newest, id, { input: stored, checked })
       return { id }
     },
-    async run(input, given) {
-      requireOptions('options', given)
-      if (given?.signal?.aborted) {
-        throw new CancelledError('aborted before it began', { cause: given.signal.reason })
+    async run(input, callOptions) {
+      requireOptions('options', callOptions)
+      if (callOptions?.signal?.aborted) {
+        throw new CancelledError('aborted before it began', { cause: callOptions.signal.reason })
       }
-      const { id } = await made.begin(input, given)
-      return made.wait(id, given).catch((cause: unknown) => {
+      const { id } = await transaction.begin(input, callOptions)
+      return transaction.wait(id, callOptions).catch((cause: unknown) => {
         if (outcomeOf(cause) === 'invalid') throw withUnknownOutcome(cause)
         const message = `${way} "${name}" with id "${id}" has started and continues in the background; call wait(id) for its result`
         throw new OutcomeUnknownError(message, { cause, details: { name, id } })
       })
     },
-    async wait(id, waiting) {
+    async wait(id, waitOptions) {
       requireText('id', id, 200)
-      requireOptions('options', waiting)
-      checkOptionNames(node, ofCall, waiting, runOptionNames)
-      const { waiters } = await part.opened()
-      const { state, outcome } = await waiters.wait(commitKey(name, id), waiting?.signal)
-      return endOf(state, outcome, readerOf(state)) as End<unknown>
+      requireOptions('options', waitOptions)
+      checkOptionNames(node, callSubject, waitOptions, runOptionNames)
+      const { waiters } = await part.open()
+      const { state, outcome } = await waiters.wait(commitKey(name, id), waitOptions?.signal)
+      return toEnd(state, outcome, readerOf(state)) as End<unknown>
     },
   }
-  return made
+  return transaction
 }
 
 /** @returns the description of the step for error messages. */
 function requireStep(plan: CommitPlan, name: string, step: object): string {
-  const whole = `${plan.way} "${plan.name}"`
-  requireName(`name of a step of ${whole}`, name)
-  const subject = `step "${name}" of ${whole}`
+  const label = `${plan.way} "${plan.name}"`
+  requireName(`name of a step of ${label}`, name)
+  const subject = `step "${name}" of ${label}`
   requireObject(subject, step)
   if (plan.isComplete) {
     throw new InvalidArgumentError(
-      `cannot add step "${name}" to ${whole} after the node's start or its first run; add all steps first`,
+      `cannot add step "${name}" to ${label} after the node's start or its first run; add all steps first`,
     )
   }
   if (plan.steps.length === stepsMax) {
@@ -141,7 +143,7 @@ function requireStep(plan: CommitPlan, name: string, step: object): string {
       `${subject} exceeds the limit; expected at most ${stepsMax} steps`,
     )
   }
-  if (plan.steps.some((known) => known.name === name))
+  if (plan.steps.some((existing) => existing.name === name))
     throw new InvalidArgumentError(`${subject} is defined twice`)
   return subject
 }

@@ -15,19 +15,19 @@ import type { CommitPlan } from './protocol.ts'
 export interface NodeCoordinator extends Part {
   /** @throws {InvalidArgumentError} this version of the name is there already. */
   define(plan: CommitPlan): void
-  opened(): Promise<Coordinator>
+  open(): Promise<Coordinator>
   /** Returns the highest version of a name, which must be defined. */
   newest(name: string): CommitPlan
   planOf(name: string, version: number | undefined): CommitPlan | undefined
   /** Freezes all versions of the name, and starts running its transactions in this process. */
-  working(name: string): Promise<Coordinator>
+  activate(name: string): Promise<Coordinator>
 }
 
-export function coordinatorOf(node: HoldfastNode): NodeCoordinator {
-  return node.part('coordinator', 'commits', {}, () => coordinatorPart(node))
+export function getCoordinator(node: HoldfastNode): NodeCoordinator {
+  return node.part('coordinator', 'commits', {}, () => createCoordinatorPart(node))
 }
 
-function coordinatorPart(node: HoldfastNode): NodeCoordinator {
+function createCoordinatorPart(node: HoldfastNode): NodeCoordinator {
   const lifecycle = createLifecycle('the coordinator', {
     drain: (drainMs) => coordinator?.close(drainMs),
   })
@@ -36,29 +36,29 @@ function coordinatorPart(node: HoldfastNode): NodeCoordinator {
   let coordinator: Coordinator | undefined
   let isStarted = false
 
-  async function opened(): Promise<Coordinator> {
+  async function open(): Promise<Coordinator> {
     if (coordinator !== undefined) return coordinator
     const records = await node.port('records')
-    requireLog(records)
+    requireDurableLog(records)
     const runner = await shared.runner()
     coordinator ??= new Coordinator(node, runner, decisions(node.runtime, records))
     return coordinator
   }
 
-  async function working(name: string): Promise<Coordinator> {
-    const open = await opened()
+  async function activate(name: string): Promise<Coordinator> {
+    const instance = await open()
     for (const plan of plans) {
       if (plan.isComplete || plan.name !== name) continue
       if (plan.steps.length === 0)
         throw new InvalidArgumentError(`${plan.way} "${name}" has no steps; expected at least one`)
-      open.register(plan)
+      instance.register(plan)
       plan.isComplete = true
     }
-    return open
+    return instance
   }
 
   async function start({ name, protocol }: CommitPlan): Promise<void> {
-    await working(name)
+    await activate(name)
     await protocol.check?.().catch((error: unknown) => {
       // A database that is down must not keep this process from freeing the locks in the others. The recovery
       // scan reports it.
@@ -67,13 +67,13 @@ function coordinatorPart(node: HoldfastNode): NodeCoordinator {
   }
 
   return {
-    ...{ opened, working },
+    ...{ open, activate },
     role: 'worker',
     ...lifecycle.running,
     newest: (name) =>
       plans
         .filter((plan) => plan.name === name)
-        .reduce((one, other) => (one.options.version > other.options.version ? one : other)),
+        .reduce((a, b) => (a.options.version > b.options.version ? a : b)),
     planOf: (name, version) =>
       plans.find((plan) => plan.name === name && plan.options.version === version),
     define(plan) {
@@ -93,16 +93,16 @@ function requireNew(
   plans: readonly CommitPlan[],
   { name, options: { version } }: CommitPlan,
 ): void {
-  const known = plans.find((plan) => plan.name === name && plan.options.version === version)
-  if (known === undefined) return
+  const existing = plans.find((plan) => plan.name === name && plan.options.version === version)
+  if (existing === undefined) return
   throw new InvalidArgumentError(
-    `${known.way} "${name}" is defined already in version ${version}; define it once and import it`,
+    `${existing.way} "${name}" is defined already in version ${version}; define it once and import it`,
     { details: { name, version } },
   )
 }
 
 /** If the log lost a commit decision, recovery would presume an abort although some participants have committed. */
-function requireLog(records: RecordStore): void {
+function requireDurableLog(records: RecordStore): void {
   const feature = 'TCC, two-phase and three-phase commit'
   requireDueTimes(records, feature)
   const { forgets } = records.capabilities

@@ -14,10 +14,10 @@ import {
   type CommitRequest,
   type CommitState,
   commitKey,
-  commitView,
   isBlocked,
-  rolledBack,
+  rollbackDecision,
   type StoredCommit,
+  toCommitView,
 } from './state.ts'
 
 /** Actions on a parked transaction. Each stores a request; `wait` gives the result. */
@@ -38,58 +38,64 @@ export function commitOperator(
   name: string,
   readerOf?: (state: CommitState | null) => ResultReader,
 ): OperatorActions & Pick<Durable<never, End<unknown>>, 'find' | 'cancel'> {
-  const log = async () => decisions(node.runtime, await node.port('records'))
+  const openLog = async () => decisions(node.runtime, await node.port('records'))
 
   async function read(id: string): Promise<StoredCommit | undefined> {
     requireText('id', id, 200)
-    return (await log()).find(commitKey(name, id))
+    return (await openLog()).find(commitKey(name, id))
   }
 
-  async function ask(id: string, body: CommitRequest): Promise<boolean> {
+  async function sendRequest(id: string, body: CommitRequest): Promise<boolean> {
     const key = commitKey(name, id)
     const requestId = body.kind === 'cancel' ? 'cancel' : node.runtime.random.id('commit-request')
-    const answer = await (await log()).request(key, { id: requestId, body })
-    if (answer === 'full')
+    const result = await (await openLog()).request(key, { id: requestId, body })
+    if (result === 'full')
       throw new LimitExceededError(`too many operator requests are pending for "${key}"`)
     // The owner sees the request at its next write. If the owner is this process, trigger one now.
-    const own = (await decisionRunnerOf(node).runner()).owned(key)
-    await own?.extend().catch(() => {}) // the request is stored, and the heartbeat reports an outage
-    return answer === 'stored'
+    const ownership = (await decisionRunnerOf(node).runner()).owned(key)
+    await ownership?.extend().catch(() => {}) // the request is stored, and the heartbeat reports an outage
+    return result === 'stored'
   }
 
   /** A transaction whose definition has changed can only be forced. */
-  async function ifParked(id: string, body: CommitRequest): Promise<boolean> {
-    const found = await read(id)
-    const canAct = isBlocked(found) ? body.kind === 'force' : found?.state?.parked !== undefined
-    return canAct && ask(id, body)
+  async function requestIfParked(id: string, body: CommitRequest): Promise<boolean> {
+    const decision = await read(id)
+    const canAct = isBlocked(decision)
+      ? body.kind === 'force'
+      : decision?.state?.parked !== undefined
+    return canAct && sendRequest(id, body)
   }
 
   return {
     async find(id) {
-      const found = await read(id)
-      return found && commitView(found, readerOf?.(found.state))
+      const decision = await read(id)
+      return decision && toCommitView(decision, readerOf?.(decision.state))
     },
     async cancel(id, reason) {
       requireText('reason', reason, 500)
-      const found = await read(id)
-      if (found?.outcome !== undefined || found?.state?.arbiter !== undefined) return false
-      if (isBlocked(found)) return false
-      const unseen = { when: (there: unknown) => there === undefined }
-      const early = await (await log()).decide(commitKey(name, id), rolledBack(reason), unseen)
-      return early?.won ?? ask(id, { kind: 'cancel', reason })
+      const decision = await read(id)
+      if (decision?.outcome !== undefined || decision?.state?.arbiter !== undefined) return false
+      if (isBlocked(decision)) return false
+      const ifAbsent = { when: (existing: unknown) => existing === undefined }
+      const early = await (await openLog()).decide(
+        commitKey(name, id),
+        rollbackDecision(reason),
+        ifAbsent,
+      )
+      return early?.won ?? sendRequest(id, { kind: 'cancel', reason })
     },
-    retry: (id) => ifParked(id, { kind: 'retry' }),
+    retry: (id) => requestIfParked(id, { kind: 'retry' }),
     async skip(id, step) {
       if (step !== undefined) requireText('step', step, 100)
-      const found = await read(id)
+      const decision = await read(id)
       // A step can be skipped only after the commit decision has been made.
-      const parked = isBlocked(found) ? undefined : found?.outcome && found.state?.parked
+      const parked = isBlocked(decision) ? undefined : decision?.outcome && decision.state?.parked
       if (parked === undefined || parked.step !== (step ?? parked.step)) return false
-      return ask(id, { kind: 'skip', step: parked.step })
+      return sendRequest(id, { kind: 'skip', step: parked.step })
     },
     async force(id, reason) {
       requireText('reason', reason, 500)
-      return ifParked(id, { kind: 'force', reason })
+      return requestIfParked(id, { kind: 'force', reason })
     },
   }
 }

@@ -11,7 +11,7 @@ import { backoffMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { CommitProtocol, Participants } from './protocol.ts'
 import type { Round } from './round.ts'
-import { type CommitRequest, rolledBack, type Verdict } from './state.ts'
+import { type CommitDecision, type CommitRequest, rollbackDecision } from './state.ts'
 
 const backoff = { baseMs: 100, capMs: 30_000, jitter: 'equal' } as const
 /** The number of failed rounds before the transaction is parked, which takes about eight minutes. */
@@ -20,8 +20,8 @@ const coordinatorLost = 'its coordinator was lost before the decision'
 
 /** Builds a transaction id from the wall time, a random part, and the epoch of the owner that runs the vote. */
 export function newXid({ clock, random }: Runtime, epoch: number): string {
-  const chance = random.id('commit-xid').replaceAll(/\W/g, '').slice(0, 20)
-  return `${Math.floor(clock.wallMs()).toString(36)}-${chance}-${epoch}`
+  const randomPart = random.id('commit-xid').replaceAll(/\W/g, '').slice(0, 20)
+  return `${Math.floor(clock.wallMs()).toString(36)}-${randomPart}-${epoch}`
 }
 
 /** Runs one round, until the transaction is settled or released. If it throws, the next owner takes over. */
@@ -33,14 +33,15 @@ export async function coordinate(
   const { own, state } = round
   state.blocked = undefined
   const answered = ['cancel', ...own.requests.map(({ id }) => id)]
-  if (obeyOperator(round) === 'forced') return settle(round, own.outcome ?? rolledBack('forced'))
-  if (state.parked !== undefined) return own.giveUp({ state: round.written(), answered })
+  if (applyOperatorRequests(round) === 'forced')
+    return settle(round, own.outcome ?? rollbackDecision('forced'))
+  if (state.parked !== undefined) return own.giveUp({ state: round.copyState(), answered })
   const participants = protocol.participants(round)
   try {
     const verdict = own.outcome ?? (await decide(round, participants, isNew))
     if (verdict === undefined) return await postpone(round, answered)
-    if (own.outcome === undefined && !(await own.resolve(verdict, round.written())).won) return
-    await finish(round, participants, verdict.status)
+    if (own.outcome === undefined && !(await own.resolve(verdict, round.copyState())).won) return
+    await runSecondPhase(round, participants, verdict.status)
     await (state.steps.some(({ doubt }) => doubt)
       ? postpone(round, answered)
       : settle(round, verdict))
@@ -50,20 +51,20 @@ export async function coordinate(
 }
 
 /** Its definition has changed: records that and leaves it due for a process with the original one, or ends it by force. */
-export async function block(round: Round): Promise<void> {
+export async function blockOnChangedDefinition(round: Round): Promise<void> {
   const { own, state, node, id, plan } = round
   const force = own.requests
     .map(({ body }) => body as CommitRequest)
     .find(({ kind }) => kind === 'force')
   if (force?.kind === 'force') {
     state.mixed = force.reason
-    return settle(round, own.outcome ?? rolledBack('forced'))
+    return settle(round, own.outcome ?? rollbackDecision('forced'))
   }
   const { name, version, steps } = state
-  const step = steps.find((one, index) => one.name !== plan.steps[index]?.name)?.name ?? ''
-  const reason = `the definition of version ${version} has changed: it was a ${state.way} with the steps ${steps.map((one) => one.name).join(', ')}. Deploy the original steps under this version and the new ones under a higher one, or force the transaction`
+  const step = steps.find((entry, index) => entry.name !== plan.steps[index]?.name)?.name ?? ''
+  const reason = `the definition of version ${version} has changed: it was a ${state.way} with the steps ${steps.map((entry) => entry.name).join(', ')}. Deploy the original steps under this version and the new ones under a higher one, or force the transaction`
   state.blocked = { step, reason, epoch: own.epoch }
-  await own.giveUp({ state: round.written(), dueInMs: 0 })
+  await own.giveUp({ state: round.copyState(), dueInMs: 0 })
   node.observer.event('commitParked', { name, id, step, error: reason })
   node.emit('transactionParked', { name, id, step })
 }
@@ -73,22 +74,22 @@ async function decide(
   round: Round,
   participants: Participants,
   isNew: boolean,
-): Promise<Verdict | undefined> {
+): Promise<CommitDecision | undefined> {
   const { own, state, node } = round
   if (state.arbiter !== undefined) return arbitrate(round, participants, 'rolled-back')
   if (state.xid === undefined) {
     state.xid = newXid(node.runtime, own.epoch)
-    await own.save(round.written())
+    await own.save(round.copyState())
   } else if (!isNew) {
     for (const step of state.steps) step.doubt = true
-    return rolledBack(round.objection() ?? coordinatorLost)
+    return rollbackDecision(round.abortReason() ?? coordinatorLost)
   }
   await participants.vote()
-  const objection = round.objection()
-  if (objection !== undefined) return rolledBack(objection)
+  const abortReason = round.abortReason()
+  if (abortReason !== undefined) return rollbackDecision(abortReason)
   if (participants.arbiter === undefined) return { status: 'committed' }
   state.arbiter = await participants.arbiter.identify()
-  await own.save(round.written())
+  await own.save(round.copyState())
   return arbitrate(round, participants, 'committed')
 }
 
@@ -96,25 +97,27 @@ async function arbitrate(
   round: Round,
   { arbiter }: Participants,
   proposal: BranchOutcome,
-): Promise<Verdict | undefined> {
+): Promise<CommitDecision | undefined> {
   try {
     if (arbiter === undefined)
       throw new Error('the databases of its steps were changed without a new version')
     const status = await arbiter.propose(proposal)
-    return status === 'committed' ? { status } : rolledBack(round.objection() ?? coordinatorLost)
+    return status === 'committed'
+      ? { status }
+      : rollbackDecision(round.abortReason() ?? coordinatorLost)
   } catch (error) {
-    round.undecided(error)
+    round.recordArbiterError(error)
     return undefined
   }
 }
 
 /** Sends the decision to all participants concurrently, so that one that is down does not delay the others. */
-async function finish(
+async function runSecondPhase(
   round: Round,
   participants: Participants,
   decided: BranchOutcome,
 ): Promise<void> {
-  const told = round.state.steps.map(async (step, index) => {
+  const calls = round.state.steps.map(async (step, index) => {
     if (!step.doubt) return
     step.attempts += 1
     const ending = await round.call(index, 'finish', (context) =>
@@ -126,14 +129,14 @@ async function finish(
     if (ending.result === decided) return
     round.state.mixed ??= `the decision is ${decided}, but step "${step.name}" is ${ending.result}`
   })
-  await Promise.all(told)
+  await Promise.all(calls)
 }
 
-async function settle(round: Round, verdict: Verdict): Promise<void> {
+async function settle(round: Round, verdict: CommitDecision): Promise<void> {
   const { own, state, node, id } = round
   const { name, mixed } = state
   state.endedAtMs = node.runtime.clock.wallMs()
-  if (!(await own.settle(verdict, round.written())).won) return
+  if (!(await own.settle(verdict, round.copyState())).won) return
   const status = mixed === undefined ? verdict.status : 'mixed'
   if (mixed !== undefined) node.observer.event('transactionMixed', { name, id, reason: mixed })
   node.observer.event('transactionEnded', { name, id, status })
@@ -143,24 +146,25 @@ async function settle(round: Round, verdict: Verdict): Promise<void> {
 /** Makes it due again after a pause, or parks it. */
 async function postpone(round: Round, answered: readonly string[]): Promise<void> {
   const { own, state, node, id } = round
-  if (own.stopped !== undefined) return own.giveUp({ state: round.written(), answered, dueInMs: 0 })
+  if (own.stopped !== undefined)
+    return own.giveUp({ state: round.copyState(), answered, dueInMs: 0 })
   state.failures = (state.failures ?? 0) + 1
   if (state.failures < failuresMax) {
     const pauseMs = backoffMs(backoff, node.runtime.random, 'commit-backoff', state.failures)
     const dueInMs = Math.ceil(Math.max(pauseMs, round.retryAfterMs))
-    return own.giveUp({ state: round.written(), answered, dueInMs })
+    return own.giveUp({ state: round.copyState(), answered, dueInMs })
   }
   const stuck = own.outcome && state.steps.find(({ doubt }) => doubt)
   const { name: step, error } = stuck ?? round.step(state.steps.length - 1)
   const reason = error?.message ?? 'no answer'
   state.parked = { step, reason, sinceMs: node.runtime.clock.wallMs() }
-  await own.giveUp({ state: round.written(), answered })
+  await own.giveUp({ state: round.copyState(), answered })
   node.observer.event('commitParked', { name: state.name, id, step, error: reason })
   node.emit('transactionParked', { name: state.name, id, step })
 }
 
 /** An operator acts only on what is parked, and never changes a decision. */
-function obeyOperator({ own, state }: Round): 'forced' | undefined {
+function applyOperatorRequests({ own, state }: Round): 'forced' | undefined {
   for (const { body } of own.requests) {
     const request = body as CommitRequest
     if (state.parked === undefined || request.kind === 'cancel') continue

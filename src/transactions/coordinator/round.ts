@@ -10,24 +10,24 @@ import { parseWith } from '../../ports/schema.ts'
 import type { Serializer } from '../../ports/values/serializer.ts'
 import type { Ownership } from '../../primitives/decision/types.ts'
 import type { Deadlines } from '../../runtime/lifecycle/deadlines.ts'
-import { type StepError, stepError, stepErrorFields, withFailure } from '../saga/state.ts'
-import { type AttemptEnding, attempt } from '../saga/step-attempt.ts'
+import { type StepError, stepErrorFields, toStepError, withFailure } from '../saga/state.ts'
+import { type AttemptResult, attemptStep } from '../saga/step-attempt.ts'
 import { checkedOutput } from '../steps/checked-input.ts'
 import type { StepContext } from '../steps/step.ts'
 import type { RetainedOptions } from '../steps/transaction-options.ts'
 import {
   type BranchState,
+  type CommitDecision,
   type CommitRequest,
   type CommitState,
+  collectResults,
   idOf,
-  resultsOf,
-  type Verdict,
-  type Way,
+  type ProtocolName,
 } from './state.ts'
 
 /** What a round needs of the definition. */
 export interface RoundPlan {
-  readonly way: Way
+  readonly way: ProtocolName
   readonly name: string
   readonly options: RetainedOptions<unknown>
   readonly inputValues: Serializer
@@ -46,7 +46,7 @@ type Phase = 'try' | 'run' | 'prepare' | 'finish'
 export class Round {
   readonly node: HoldfastNode
   readonly plan: RoundPlan
-  readonly own: Ownership<CommitState, Verdict>
+  readonly own: Ownership<CommitState, CommitDecision>
   readonly id: string
   readonly state: CommitState
   /** The longest delay that an error of a call asked for, among the calls that the next round repeats. */
@@ -59,22 +59,22 @@ export class Round {
   /** Calls in flight. The ownership itself has only one listener. */
   readonly #listeners = new Map<object, () => void>()
 
-  constructor(node: HoldfastNode, plan: RoundPlan, own: Round['own'], deadlines: Deadlines) {
+  constructor(node: HoldfastNode, plan: RoundPlan, ownership: Round['own'], deadlines: Deadlines) {
     const { clock } = node.runtime
     const { timeoutMs = Number.POSITIVE_INFINITY } = plan.options
     this.node = node
     this.plan = plan
-    this.own = own
-    this.id = idOf(own.key)
-    this.state = copyOf(own.state)
+    this.own = ownership
+    this.id = idOf(ownership.key)
+    this.state = cloneState(ownership.state)
     this.#deadlines = deadlines
     this.#voteEndMs =
-      clock.monotonicMs() + timeoutMs - Math.max(0, clock.wallMs() - own.state.startedAtMs)
-    own.heed(() => this.#notify())
+      clock.monotonicMs() + timeoutMs - Math.max(0, clock.wallMs() - ownership.state.startedAtMs)
+    ownership.heed(() => this.#notify())
   }
 
   /** Returns why the transaction must not commit, if there is a reason yet. */
-  objection(): string | undefined {
+  abortReason(): string | undefined {
     if (this.#veto !== undefined) return this.#veto
     for (const { body } of this.own.requests) {
       const request = body as CommitRequest
@@ -99,8 +99,8 @@ export class Round {
   }
 
   /** A call of the first phase. Anything but success is a vote against, and cuts the other calls short. */
-  async vote(index: number, phase: Phase, work: Work): Promise<AttemptEnding['kind']> {
-    this.#veto = this.objection()
+  async vote(index: number, phase: Phase, work: Work): Promise<AttemptResult['kind']> {
+    this.#veto = this.abortReason()
     if (this.#veto !== undefined) return 'cut'
     const step = this.step(index)
     step.startedAtMs ??= this.node.runtime.clock.wallMs()
@@ -115,31 +115,33 @@ export class Round {
     step.status = 'failed'
     if (ending.kind === 'refused') this.#veto ??= ending.reason
     const failure = ending.kind === 'failed' ? ending.error.message : 'its coordinator stopped'
-    this.#veto = this.objection() ?? `step "${step.name}" failed: ${failure}`
+    this.#veto = this.abortReason() ?? `step "${step.name}" failed: ${failure}`
     this.#notify()
     return ending.kind === 'refused' && ending.isInDoubt ? 'failed' : ending.kind
   }
 
-  async call(index: number, phase: Phase, work: Work): Promise<AttemptEnding> {
+  async call(index: number, phase: Phase, work: Work): Promise<AttemptResult> {
     const { node, plan, id, state } = this
     const { clock } = node.runtime
     const step = this.step(index)
     const isVote = phase !== 'finish'
-    const leftMs = isVote
+    const remainingMs = isVote
       ? Math.ceil(this.#voteEndMs - clock.monotonicMs())
       : Number.POSITIVE_INFINITY
     const limits = {
       clock,
       deadlines: this.#deadlines,
-      timeoutMs: Math.min(plan.steps[index]?.timeoutMs ?? callMsDefault, leftMs),
-      own: this.#watched(),
+      timeoutMs: Math.min(plan.steps[index]?.timeoutMs ?? callMsDefault, remainingMs),
+      own: this.#ownershipView(),
       values: isVote ? plan.steps[index]?.values : undefined,
-      isCancelled: () => isVote && this.objection() !== undefined,
+      isCancelled: () => isVote && this.abortReason() !== undefined,
     }
-    const contextOf = (limit: { readonly signal: AbortSignal }): StepContext<unknown> => ({
+    const createContext = (limit: { readonly signal: AbortSignal }): StepContext<unknown> => ({
       id: `${plan.name}/${id}/${step.name}${node.runtime.idSuffix ?? ''}`,
       attempt: isVote ? 1 : step.attempts,
-      results: resultsOf(state.steps, (stored, _, at) => plan.steps[at]?.values.decode(stored)),
+      results: collectResults(state.steps, (stored, _, at) =>
+        plan.steps[at]?.values.decode(stored),
+      ),
       get signal() {
         return limit.signal
       },
@@ -149,42 +151,42 @@ export class Round {
       `${phase} ${plan.name}.${step.name}`,
       { attributes },
       async (span) => {
-        const ending = await attempt((limit) => work(contextOf(limit)), limits)
+        const ending = await attemptStep((limit) => work(createContext(limit)), limits)
         span.set('ending', ending.kind)
         step.endedAtMs = clock.wallMs()
-        if (ending.kind === 'failed') this.#failed(step, phase, ending.error)
+        if (ending.kind === 'failed') this.#recordFailure(step, phase, ending.error)
         if (ending.kind === 'failed' && !isVote)
           this.retryAfterMs = Math.max(this.retryAfterMs, retryAfterMsOf(ending.thrown))
         if (ending.kind !== 'refused') return ending
-        const error = { ...stepError(ending.reason, 'not-applied'), code: 'refused' }
+        const error = { ...toStepError(ending.reason, 'not-applied'), code: 'refused' }
         // A confirm or cancel that refuses has failed.
         if (isVote) step.error = error
-        else this.#failed(step, phase, error)
+        else this.#recordFailure(step, phase, error)
         return ending
       },
     )
   }
 
   /** The step has ended its own transaction, so the outcome is mixed whatever the decision is. */
-  endedByStep(index: number): void {
+  markEndedByStep(index: number): void {
     this.state.mixed ??= `step "${this.step(index).name}" ended its own transaction, so a part of its work may have committed`
   }
 
   /** Records the arbiter's failure on the last step. */
-  undecided(error: unknown): void {
-    this.#failed(
+  recordArbiterError(error: unknown): void {
+    this.#recordFailure(
       this.step(this.state.steps.length - 1),
       'decide',
-      stepError(error, outcomeOf(error)),
+      toStepError(error, outcomeOf(error)),
     )
   }
 
   /** Returns a copy for a write, because the ownership keeps a reference to it. */
-  written(): CommitState {
-    return copyOf(this.state)
+  copyState(): CommitState {
+    return cloneState(this.state)
   }
 
-  #failed(step: BranchState, phase: string, error: StepError): void {
+  #recordFailure(step: BranchState, phase: string, error: StepError): void {
     step.error = error
     const atMs = this.node.runtime.clock.wallMs()
     step.failed = withFailure(step.failed, {
@@ -203,7 +205,7 @@ export class Round {
     this.node.observer.event('transactionStepFailed', fields)
   }
 
-  #watched(): Pick<Round['own'], 'heed' | 'stopped'> {
+  #ownershipView(): Pick<Round['own'], 'heed' | 'stopped'> {
     const { own } = this
     const listeners = this.#listeners
     return {
@@ -222,6 +224,6 @@ export class Round {
   }
 }
 
-function copyOf(state: CommitState): CommitState {
+function cloneState(state: CommitState): CommitState {
   return { ...state, steps: state.steps.map((step) => ({ ...step })) }
 }

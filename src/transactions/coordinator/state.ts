@@ -10,12 +10,12 @@ import type { FailedAttempt, ResultReader, StepError } from '../saga/state.ts'
 import type { CheckedInput } from '../steps/checked-input.ts'
 import { parkedSince, type TransactionListing } from '../steps/listing.ts'
 
-export type Way = 'TCC' | 'two-phase commit' | 'three-phase commit'
+export type ProtocolName = 'TCC' | 'two-phase commit' | 'three-phase commit'
 
 /** The stored state. The owner changes a copy, and writes that. */
 export interface CommitState {
   readonly format: 1
-  readonly way: Way
+  readonly way: ProtocolName
   readonly name: string
   readonly version: number
   readonly input: unknown
@@ -59,7 +59,7 @@ export interface BranchState {
   failed?: readonly FailedAttempt[]
 }
 
-export interface Verdict {
+export interface CommitDecision {
   readonly status: BranchOutcome
   /** Set for a rollback. */
   readonly reason?: string
@@ -71,7 +71,7 @@ export type CommitRequest =
   | { readonly kind: 'skip'; readonly step: string }
 
 /** Without a state if it was cancelled before it began. */
-export type StoredCommit = Decision<CommitState | null, Verdict>
+export type StoredCommit = Decision<CommitState | null, CommitDecision>
 
 /** The three protocols share their keys, so that an id takes effect once even if a new version changes the protocol. */
 export const commitPrefix: string = 'commit/'
@@ -80,7 +80,7 @@ export const commitKey = (name: string, id: string): string => `${commitPrefix}$
 
 export const idOf = (key: string): string => key.slice(key.indexOf('/', commitPrefix.length) + 1)
 
-export const rolledBack = (reason: string): Verdict => ({
+export const rollbackDecision = (reason: string): CommitDecision => ({
   status: 'rolled-back',
   reason: reason.slice(0, 700).toWellFormed(),
 })
@@ -91,7 +91,7 @@ export const isBlocked = (stored: Pick<StoredCommit, 'state' | 'epoch'> | undefi
 /** For callers that have no definition. Each reads the record anew, so nothing is shared. */
 const asStored: ResultReader = (stored) => stored
 
-export function resultsOf(
+export function collectResults(
   steps: readonly BranchState[],
   read: ResultReader,
 ): Record<string, unknown> {
@@ -103,20 +103,20 @@ export function resultsOf(
 }
 
 /** `undefined` until every participant has the decision. */
-export function endOf(
+export function toEnd(
   state: CommitState | null,
-  verdict: Verdict | undefined,
+  decision: CommitDecision | undefined,
   read: ResultReader = asStored,
 ): End<unknown> | undefined {
-  if (verdict === undefined || (state !== null && state.endedAtMs === undefined)) return undefined
+  if (decision === undefined || (state !== null && state.endedAtMs === undefined)) return undefined
   if (state?.mixed !== undefined) return { status: 'mixed', reason: state.mixed }
-  const { status, reason = '' } = verdict
+  const { status, reason = '' } = decision
   return status === 'committed'
-    ? { status, results: resultsOf(state?.steps ?? [], read) }
+    ? { status, results: collectResults(state?.steps ?? [], read) }
     : { status, reason }
 }
 
-export function commitView(
+export function toCommitView(
   stored: StoredCommit,
   read: ResultReader = asStored,
 ): DurableView<End<unknown>> {
@@ -127,14 +127,16 @@ export function commitView(
       ? step
       : { ...step, error: error.message, ...(error.stack && { errorStack: error.stack }) },
   )
-  const end = endOf(state, outcome, read)
+  const end = toEnd(state, outcome, read)
   if (end !== undefined) return { name, id: idOf(key), status: 'ended', steps, end }
   const parked = isBlocked(stored) ? state?.blocked : state?.parked
   if (parked === undefined) return { name, id: idOf(key), status: 'running', steps }
   return { name, id: idOf(key), status: 'parked', steps, reason: parked.reason }
 }
 
-export function commitListing(stored: Listable<CommitState | null, Verdict>): TransactionListing {
+export function commitListing(
+  stored: Listable<CommitState | null, CommitDecision>,
+): TransactionListing {
   const { state, outcome } = stored
   const { startedAtMs = 0, endedAtMs, parked, mixed } = state ?? {}
   if (outcome !== undefined && (state === null || endedAtMs !== undefined))
@@ -150,17 +152,17 @@ const consoleEnds = {
 } as const
 
 /** A summary for the console, with the status names of sagas. It omits inputs and results. */
-export function snapshotOf(
+export function toSnapshot(
   id: string,
   epoch: number,
   state: CommitState,
-  verdict: Verdict | undefined,
+  decision: CommitDecision | undefined,
 ): object {
   const { way, name, version, startedAtMs, endedAtMs, parked } = state
-  const end = endOf(state, verdict)
-  const direction = verdict?.status === 'rolled-back' ? 'back' : 'forward'
+  const end = toEnd(state, decision)
+  const direction = decision?.status === 'rolled-back' ? 'back' : 'forward'
   const open = parked ? 'parked' : direction
-  const reason = state.mixed ?? verdict?.reason
+  const reason = state.mixed ?? decision?.reason
   return {
     ...{ way, name, id, version, startedAtMs, endedAtMs, parked },
     epoch: String(epoch),

@@ -21,15 +21,15 @@ export function byValue<Input, Risky, Other>(
   requireFunction('risky.begin', risky?.begin)
   requireFunction('otherwise.begin', otherwise?.begin)
 
-  async function wayOf(input: Input, call: BeginOptions | undefined) {
+  async function chooseRoute(input: Input, call: BeginOptions | undefined) {
     requireOptions('options', call)
     const [chosen, other] = (await isRisky(input)) ? [risky, otherwise] : [otherwise, risky]
     return call?.id !== undefined && (await other.find(call.id)) !== undefined ? other : chosen
   }
 
   return {
-    run: async (input, call) => (await wayOf(input, call)).run(input, call),
-    begin: async (input, call) => (await wayOf(input, call)).begin(input, call),
+    run: async (input, call) => (await chooseRoute(input, call)).run(input, call),
+    begin: async (input, call) => (await chooseRoute(input, call)).begin(input, call),
     find: async (id) => (await risky.find(id)) ?? otherwise.find(id),
   }
 }

@@ -6,9 +6,9 @@ import { requireInteger, requireObject } from '../../ports/arguments.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
 import {
-  quotedName,
+  quoteIdentifier,
   type RowId,
-  requireName,
+  requireIdentifier,
   requireRowId,
 } from '../compare-and-set/row-arguments.ts'
 
@@ -31,19 +31,19 @@ export function commutativeUpdate<Tx extends Transaction>(
   table: string,
   update: CommutativeUpdate,
 ): Joined<Tx, boolean> {
-  requireName('table', table)
+  requireIdentifier('table', table)
   requireObject('update', update)
   const { id, column, by, min } = update
   requireRowId(id)
-  requireName('column', column)
+  requireIdentifier('column', column)
   requireInteger('by', by, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)
   if (min !== undefined)
     requireInteger('min', min, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)
   return join(tx, function* (dialect): TransactionPart<boolean> {
-    const number = quotedName(dialect, column)
+    const number = quoteIdentifier(dialect, column)
     const bound = min === undefined ? '' : ` AND ${number} >= ?`
     const { changed } = yield {
-      text: `UPDATE ${quotedName(dialect, table)} SET ${number} = ${number} + ? WHERE id = ?${bound}`,
+      text: `UPDATE ${quoteIdentifier(dialect, table)} SET ${number} = ${number} + ? WHERE id = ?${bound}`,
       values: min === undefined ? [by, id] : [by, id, min - by],
     }
     return changed === 1

@@ -8,9 +8,9 @@ import { requireObject, requireText } from '../../ports/arguments.ts'
 import type { Joined, SqlDialect, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
 import {
-  quotedName,
+  quoteIdentifier,
   type RowId,
-  requireName,
+  requireIdentifier,
   requireRowId,
 } from '../compare-and-set/row-arguments.ts'
 
@@ -30,12 +30,12 @@ export function acquireSemanticLock<Tx extends Transaction>(
   table: string,
   lock: SemanticLock,
 ): Joined<Tx, boolean> {
-  const { id, holder } = checked(table, lock)
+  const { id, holder } = validateLock(table, lock)
   return join(tx, function* (dialect): TransactionPart<boolean> {
     // Cleared first, because MySQL may count only the rows that become different.
     yield* release(dialect, table, lock)
     const { changed } = yield {
-      text: `UPDATE ${quotedName(dialect, table)} SET locked_by = ? WHERE id = ? AND locked_by IS NULL`,
+      text: `UPDATE ${quoteIdentifier(dialect, table)} SET locked_by = ? WHERE id = ? AND locked_by IS NULL`,
       values: [holder, id],
     }
     return changed === 1
@@ -51,7 +51,7 @@ export function releaseSemanticLock<Tx extends Transaction>(
   table: string,
   lock: SemanticLock,
 ): Joined<Tx, boolean> {
-  checked(table, lock)
+  validateLock(table, lock)
   return join(tx, (dialect) => release(dialect, table, lock))
 }
 
@@ -60,16 +60,16 @@ function* release(
   table: string,
   { id, holder }: SemanticLock,
 ): TransactionPart<boolean> {
-  const exactly = dialect === 'mysql' ? 'CAST(? AS BINARY)' : '?'
+  const exactHolder = dialect === 'mysql' ? 'CAST(? AS BINARY)' : '?'
   const { changed } = yield {
-    text: `UPDATE ${quotedName(dialect, table)} SET locked_by = NULL WHERE id = ? AND locked_by = ${exactly}`,
+    text: `UPDATE ${quoteIdentifier(dialect, table)} SET locked_by = NULL WHERE id = ? AND locked_by = ${exactHolder}`,
     values: [id, holder],
   }
   return changed === 1
 }
 
-function checked(table: string, lock: SemanticLock): SemanticLock {
-  requireName('table', table)
+function validateLock(table: string, lock: SemanticLock): SemanticLock {
+  requireIdentifier('table', table)
   requireObject('lock', lock)
   requireRowId(lock.id)
   requireText('holder', lock.holder, 200)

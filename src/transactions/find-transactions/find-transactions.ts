@@ -27,8 +27,8 @@ export async function findTransactions(
       const [next] = await stored.list({ prefix, after, limit: 1 })
       if (next === undefined) break
       const [, name] = next.key.split('/')
-      const found = await stored.find<never, never>(`${prefix}${name}/${id}`)
-      if (found !== undefined) views.push(viewOf(found))
+      const decision = await stored.find<never, never>(`${prefix}${name}/${id}`)
+      if (decision !== undefined) views.push(viewOf(decision))
       after = `${prefix}${name}0` // the character after "/": behind all ids of this name
     }
   }

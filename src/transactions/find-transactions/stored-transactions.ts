@@ -8,11 +8,11 @@ import type { DurableView, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Decision } from '../../primitives/decision/types.ts'
 import { forceChoreography } from '../choreography/choreography.ts'
-import { choreographyPrefix, choreographyViewOf } from '../choreography/watchdog.ts'
+import { choreographyPrefix, toChoreographyView } from '../choreography/watchdog.ts'
 import { commitOperator } from '../coordinator/operator.ts'
-import { commitPrefix, commitView } from '../coordinator/state.ts'
-import { sagasOf, storedSagas } from '../saga/sagas.ts'
-import { durableViewOf, sagaPrefix } from '../saga/view.ts'
+import { commitPrefix, toCommitView } from '../coordinator/state.ts'
+import { getNodeSagas, storedSagas } from '../saga/sagas.ts'
+import { sagaPrefix, toDurableView } from '../saga/view.ts'
 
 export type TransactionView = DurableView<End<unknown>>
 
@@ -21,15 +21,15 @@ export const storedKinds: readonly {
   readonly prefix: string
   viewOf(stored: Decision<never, never>): TransactionView
 }[] = [
-  { prefix: sagaPrefix, viewOf: (stored) => durableViewOf(stored) },
-  { prefix: commitPrefix, viewOf: (stored) => commitView(stored) },
-  { prefix: choreographyPrefix, viewOf: choreographyViewOf },
+  { prefix: sagaPrefix, viewOf: (stored) => toDurableView(stored) },
+  { prefix: commitPrefix, viewOf: (stored) => toCommitView(stored) },
+  { prefix: choreographyPrefix, viewOf: toChoreographyView },
 ]
 
 const pageLength = 200
 
 /** Yields all retained transactions, or those of one name, ordered by kind, name and id. */
-export async function* storedTransactions(
+export async function* listStoredTransactions(
   node: HoldfastNode,
   name?: string,
 ): AsyncGenerator<TransactionView> {
@@ -49,7 +49,7 @@ export async function* storedTransactions(
 }
 
 /** Returns the input, or only its length for a large saga input that is stored separately. An unknown transaction has neither. */
-export async function storedInput(
+export async function readStoredInput(
   node: HoldfastNode,
   { name, id }: Pick<OperatorRequest, 'name' | 'id'>,
 ): Promise<{ readonly input?: unknown; readonly inputLength?: number }> {
@@ -58,9 +58,9 @@ export async function storedInput(
   const stored = await storedSagas(node)
   for (const kind of storedKinds) {
     const key = `${kind.prefix}${name}/${id}`
-    const found = await stored.find(key)
-    if (found === undefined) continue
-    const { input, inputLength } = Object(found.state)
+    const decision = await stored.find(key)
+    if (decision === undefined) continue
+    const { input, inputLength } = Object(decision.state)
     return { input, inputLength }
   }
   return {}
@@ -77,7 +77,10 @@ export interface OperatorRequest {
 }
 
 /** @returns `false`: nothing of this name and id is parked (at that step). */
-export async function operate(node: HoldfastNode, request: OperatorRequest): Promise<boolean> {
+export async function runOperatorAction(
+  node: HoldfastNode,
+  request: OperatorRequest,
+): Promise<boolean> {
   requireObject('request', request)
   const { action, name, id, step, reason = '' } = request
   requireOneOf('action', action, ['retry', 'skip', 'rollBack', 'force'])
@@ -85,10 +88,10 @@ export async function operate(node: HoldfastNode, request: OperatorRequest): Pro
   const detail = (action === 'force' || action === 'rollBack' ? reason : step) as string
   if (action !== 'rollBack' && (await commitOperator(node, name)[action](id, detail))) return true
   if (action === 'force' && (await forceChoreography(node, name, id, reason))) return true
-  const answer = await (await sagasOf(node).engine())[action](name, id, detail)
-  if (answer === 'full')
+  const result = await (await getNodeSagas(node).engine())[action](name, id, detail)
+  if (result === 'full')
     throw new LimitExceededError(
       `too many operator requests are pending for "${name}" with id "${id}"`,
     )
-  return answer === 'asked' || answer === 'done'
+  return result === 'asked' || result === 'done'
 }

@@ -14,18 +14,18 @@ import { withJitterMs } from '../../runtime/backoff.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../runtime/lifecycle/retry-loop.ts'
-import type { KeptAnswers } from './conclusion.ts'
+import type { CommittedResponses } from './conclusion.ts'
 import type { KeyAttempt } from './key-attempt.ts'
-import type { KeptAnswer } from './key-record.ts'
+import type { StoredResponse } from './key-record.ts'
 import {
-  type AnswerPlace,
-  firstAnswer,
-  forgetAnswers,
-  keepAnswer,
-  readAnswer,
+  deleteExpiredResponses,
+  insertOrReadResponse,
+  keepResponse,
+  type ResponseRow,
+  readResponse,
 } from './transactional-answer.ts'
 
-export interface AnswerKeeper extends KeptAnswers {
+export interface ResponseStore extends CommittedResponses {
   keep<Tx extends Transaction, Response>(
     tx: Tx,
     id: string,
@@ -35,7 +35,7 @@ export interface AnswerKeeper extends KeptAnswers {
   close(): Promise<void>
 }
 
-export interface AnswerKeeperOptions {
+export interface ResponseStoreOptions {
   readonly node: HoldfastNode
   readonly name: string
   /** The database of the user's transactions. Default: the node's. */
@@ -44,75 +44,76 @@ export interface AnswerKeeperOptions {
   /** The retention, which exceeds the time in which the request can be retried. */
   readonly keepMs: number
   /** Stops the cleanup. */
-  readonly over: AbortSignal
+  readonly signal: AbortSignal
 }
 
-const forgetEveryMsMax = 3_600_000
+const cleanupEveryMsMax = 3_600_000
 
-export function answerKeeper(options: AnswerKeeperOptions): AnswerKeeper {
-  const { node, name, database, values, keepMs, over } = options
+export function createResponseStore(options: ResponseStoreOptions): ResponseStore {
+  const { node, name, database, values, keepMs, signal } = options
   const { runtime, namespace, observer, encryption } = node
-  const own = openOnce(async () =>
+  const openDriver = openOnce(async () =>
     database?.open({ runtime, namespace, observer, ports: ['database'] }),
   )
-  const store = async (): Promise<DatabaseStore> => (await own())?.database ?? node.port('database')
+  const store = async (): Promise<DatabaseStore> =>
+    (await openDriver())?.database ?? node.port('database')
   const schema = database === undefined ? node.databaseSchema : database.schema
   /** Attempts that have called `keep`. */
   const keeping = new WeakSet<KeyAttempt>()
   let isUsed = database !== undefined
-  let isForgetting = false
+  let isCleaning = false
 
   /** If the user's transactions use a different database, the cleanup's failures reveal that responses pile up there. */
-  function startForgetting(): void {
-    if (isForgetting) return
-    isForgetting = true
-    const everyMs = Math.min(keepMs / 4, forgetEveryMsMax)
+  function startCleanup(): void {
+    if (isCleaning) return
+    isCleaning = true
+    const everyMs = Math.min(keepMs / 4, cleanupEveryMsMax)
     const task = `cleanup of the answers of idempotency "${name}"`
     const loop = {
       outage: trackOutage(node, {
         task,
         fields: { name },
         failedEvent: 'answersNotForgotten',
-        signal: over,
+        signal,
       }),
       backoff: { baseMs: Math.min(1_000, everyMs), capMs: everyMs },
-      ...{ signal: over, stream: 'answers-forget', background: true },
+      ...{ signal, stream: 'answers-forget', background: true },
     }
     runtime.tasks.spawn('answers-forget', () =>
       repeatUntilStopped(runtime, loop, async () => {
-        await forgetAnswers(await store(), runtime.clock.wallMs())
+        await deleteExpiredResponses(await store(), runtime.clock.wallMs())
         return withJitterMs(everyMs, 0.2, runtime.random, 'answers-forget')
       }),
     )
   }
 
-  function placeOf(id: string, { record: { request } }: KeyAttempt): AnswerPlace {
+  function rowFor(id: string, { record: { request } }: KeyAttempt): ResponseRow {
     const forgetAtMs = runtime.clock.wallMs() + keepMs
     return { id: `${namespace}/${id}`, request, forgetAtMs, encryption }
   }
 
   /** Each statement is a transaction of its own. `absent`: there is no database or no table, so nothing was kept there. */
-  async function ask<Result>(
-    make: (dialect: DatabaseStore['dialect']) => TransactionPart<Result>,
+  async function runStatements<Result>(
+    createPart: (dialect: DatabaseStore['dialect']) => TransactionPart<Result>,
   ): Promise<Result | 'absent'> {
     if (database === undefined && !node.hasEngine('database')) return 'absent'
     const opened = await store()
-    const part = make(opened.dialect)
+    const part = createPart(opened.dialect)
     let step = part.next()
     while (!step.done) {
-      const answer = await opened.run(step.value).catch((error: unknown) => {
+      const result = await opened.run(step.value).catch((error: unknown) => {
         const isForeign = !isUsed && outcomeOf(error) === 'invalid'
         if (!isForeign && !isMissingTable(errorText(error))) throw error
       })
-      if (answer === undefined) return 'absent'
-      step = part.next(answer)
+      if (result === undefined) return 'absent'
+      step = part.next(result)
     }
     return step.value
   }
 
-  async function find(id: string, attempt: KeyAttempt): Promise<KeptAnswer | undefined> {
-    const found = await ask((dialect) => readAnswer(dialect, placeOf(id, attempt)))
-    return found === 'absent' ? undefined : found
+  async function find(id: string, attempt: KeyAttempt): Promise<StoredResponse | undefined> {
+    const stored = await runStatements((dialect) => readResponse(dialect, rowFor(id, attempt)))
+    return stored === 'absent' ? undefined : stored
   }
 
   return {
@@ -121,23 +122,25 @@ export function answerKeeper(options: AnswerKeeperOptions): AnswerKeeper {
       isUsed = true
       keeping.add(attempt)
       const { answeredBefore } = attempt
-      const place = { ...placeOf(id, attempt), answeredBefore, values, schema }
-      const kept = keepAnswer(tx, place, response)
-      startForgetting()
+      const row = { ...rowFor(id, attempt), answeredBefore, values, schema }
+      const kept = keepResponse(tx, row, response)
+      startCleanup()
       return kept
     },
-    async settle(id, attempt, answer) {
+    async settle(id, attempt, response) {
       const hasKept = keeping.has(attempt)
-      if (hasKept && answer.kind === 'response') return undefined
+      if (hasKept && response.kind === 'response') return undefined
       if (!hasKept && attempt.record.attempts === 1) {
         // The engine of the keys may have lost an earlier attempt.
-        return isUsed && answer.kind === 'error' ? find(id, attempt) : undefined
+        return isUsed && response.kind === 'error' ? find(id, attempt) : undefined
       }
-      const first = await ask((dialect) => firstAnswer(dialect, placeOf(id, attempt), answer))
+      const first = await runStatements((dialect) =>
+        insertOrReadResponse(dialect, rowFor(id, attempt), response),
+      )
       if (first === 'absent') return hasKept ? 'unknown' : undefined
-      startForgetting()
+      startCleanup()
       return first
     },
-    close: async () => (await own.settled())?.close(),
+    close: async () => (await openDriver.settled())?.close(),
   }
 }

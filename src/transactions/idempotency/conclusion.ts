@@ -12,11 +12,11 @@ import {
 } from '../../errors.ts'
 import type { Serializer } from '../../ports/values/serializer.ts'
 import type { KeyAttempt } from './key-attempt.ts'
-import { isAnswer, type KeptAnswer, keptError, keptResponse } from './key-record.ts'
+import { encodeError, encodeResponse, isStorableError, type StoredResponse } from './key-record.ts'
 
 /** Responses that were committed together with their effects. They take precedence over every later attempt. */
-export interface KeptAnswers {
-  find(key: string, attempt: KeyAttempt): Promise<KeptAnswer | undefined>
+export interface CommittedResponses {
+  find(key: string, attempt: KeyAttempt): Promise<StoredResponse | undefined>
   /**
    * Ensures that no other attempt has committed a response, or still can.
    * @returns the response that wins instead, or `unknown` if this attempt may have committed one that cannot be read.
@@ -24,20 +24,20 @@ export interface KeptAnswers {
   settle(
     key: string,
     attempt: KeyAttempt,
-    answer: KeptAnswer,
-  ): Promise<KeptAnswer | 'unknown' | undefined>
+    answer: StoredResponse,
+  ): Promise<StoredResponse | 'unknown' | undefined>
 }
 
-export interface ConclusionTerms {
+export interface AttemptOptions {
   readonly values: Serializer
-  readonly kept?: KeptAnswers
+  readonly kept?: CommittedResponses
   readonly refusalIsFinal?: boolean
-  readonly answerOf?: typeof keptResponse
+  readonly answerOf?: typeof encodeResponse
 }
 
-export interface Conclusion {
+export interface AttemptResult {
   readonly status: 'executed' | 'replayed'
-  readonly answer: KeptAnswer
+  readonly answer: StoredResponse
   /** The original error with its stack, if this attempt's stored response is an error. */
   readonly error?: HoldfastError
 }
@@ -46,58 +46,58 @@ export interface Conclusion {
 export const superseded = 'superseded'
 
 /** @throws errors that are not stored, after which the key is released. */
-async function conclusion<Response>(
-  { kept, values, refusalIsFinal, answerOf = keptResponse }: ConclusionTerms,
+async function executeOrReplay<Response>(
+  { kept, values, refusalIsFinal, answerOf = encodeResponse }: AttemptOptions,
   key: string,
   attempt: KeyAttempt,
   work: (attempt: KeyAttempt) => Promise<Response | Refusal>,
-): Promise<Conclusion> {
+): Promise<AttemptResult> {
   const isRetry = attempt.record.attempts > 1
   const earlier = isRetry ? await kept?.find(key, attempt) : undefined
   if (earlier !== undefined) return { status: 'replayed', answer: earlier }
-  let own: Conclusion
+  let result: AttemptResult
   try {
     const response = await work(attempt)
     if (isRefusal(response)) throw response
-    own = {
+    result = {
       status: 'executed',
       answer: answerOf(key, response, values),
     }
   } catch (thrown) {
     if (attempt.committed !== undefined) return { status: 'replayed', answer: attempt.committed }
-    if (!isAnswer(thrown)) throw thrown
+    if (!isStorableError(thrown)) throw thrown
     // A refusal proves only that its own attempt had no effect.
     const isCertain = isRefusal(thrown) && (!isRetry || refusalIsFinal === true)
     const error = (isCertain ? thrown : withUnknownOutcome(thrown)) as HoldfastError
-    own = { status: 'executed', answer: keptError(error), error }
+    result = { status: 'executed', answer: encodeError(error), error }
   }
-  const first = attempt.committed ?? (await kept?.settle(key, attempt, own.answer))
-  if (first === undefined) return own
-  if (first !== 'unknown') return { status: 'replayed', answer: first }
-  throw own.error ?? new OutcomeUnknownError(`the answer that "${key}" has kept cannot be read`)
+  const winner = attempt.committed ?? (await kept?.settle(key, attempt, result.answer))
+  if (winner === undefined) return result
+  if (winner !== 'unknown') return { status: 'replayed', answer: winner }
+  throw result.error ?? new OutcomeUnknownError(`the answer that "${key}" has kept cannot be read`)
 }
 
 /** Runs the work and stores its response, or releases the key and throws. */
-export async function perform<Response>(
-  terms: ConclusionTerms,
+export async function runAttempt<Response>(
+  options: AttemptOptions,
   key: string,
   attempt: KeyAttempt,
   work: (attempt: KeyAttempt) => Promise<Response | Refusal>,
-): Promise<Conclusion | typeof superseded> {
-  let concluded: Conclusion
+): Promise<AttemptResult | typeof superseded> {
+  let result: AttemptResult
   try {
-    concluded = await conclusion(terms, key, attempt, work)
+    result = await executeOrReplay(options, key, attempt, work)
   } catch (error) {
-    if (await attempt.giveUp().catch(outOfReach)) throw error
+    if (await attempt.release().catch(ignoreStoreError)) throw error
     return superseded
   }
-  const { answer } = concluded
-  if (!(await attempt.answer(answer))) return superseded
-  return concluded
+  const { answer } = result
+  if (!(await attempt.complete(answer))) return superseded
+  return result
 }
 
 /** If the key cannot be released, its lease expires. */
-function outOfReach(error: unknown): true {
+function ignoreStoreError(error: unknown): true {
   if (!isHoldfastError(error)) throw error
   return true
 }

@@ -37,7 +37,7 @@ const hashText = (text: string): string => hash(utf8ToBytes(text))
  * Reads the request before it returns or waits. Warns once of an object whose content it cannot see, such as a stream.
  * @throws {InvalidArgumentError} it is circular or too large.
  */
-export async function fingerprintOf(
+export async function computeFingerprint(
   request: unknown,
   { context, subject, scope }: FingerprintOptions,
 ): Promise<Fingerprint> {
@@ -46,9 +46,9 @@ export async function fingerprintOf(
   const mayLose = plain === undefined || plain.includes('{}') || plain.includes('null')
   if (!mayLose && scope === undefined) return { request: hashText(plain), exact: '' }
   const walk: Walk = { isLossy: scope !== undefined, blobs: [], ancestors: new Set() }
-  const shown = visible(request, walk)
-  const text = canonicalJson(subject, shown, Number.MAX_SAFE_INTEGER)
-  checkJson(context, subject, shown, text)
+  const expanded = expand(request, walk)
+  const text = canonicalJson(subject, expanded, Number.MAX_SAFE_INTEGER)
+  checkJson(context, subject, expanded, text)
   const blobs = await Promise.all(walk.blobs)
   const exact = walk.isLossy ? hashText(JSON.stringify([scope, text, blobs])) : ''
   return { request: plain === undefined ? exact : hashText(plain), exact }
@@ -62,34 +62,33 @@ function plainJson(subject: string, request: unknown): string | undefined {
   }
 }
 
-function tagged(walk: Walk, kind: string, content: unknown): unknown {
+function tag(walk: Walk, kind: string, content: unknown): unknown {
   walk.isLossy = true
   return { [`$${kind}`]: content }
 }
 
-function visible(value: unknown, walk: Walk): unknown {
-  if (typeof value === 'bigint') return tagged(walk, 'bigint', `${value}`)
-  if (typeof value === 'number' && !Number.isFinite(value))
-    return tagged(walk, 'number', `${value}`)
+function expand(value: unknown, walk: Walk): unknown {
+  if (typeof value === 'bigint') return tag(walk, 'bigint', `${value}`)
+  if (typeof value === 'number' && !Number.isFinite(value)) return tag(walk, 'number', `${value}`)
   if (typeof value !== 'object' || value === null || walk.ancestors.has(value)) return value
   walk.ancestors.add(value)
-  const shown = visibleObject(value, walk)
+  const expanded = expandObject(value, walk)
   walk.ancestors.delete(value)
-  return shown
+  return expanded
 }
 
-function visibleObject(value: object, walk: Walk): unknown {
-  const inner = (member: unknown): unknown => visible(member, walk)
+function expandObject(value: object, walk: Walk): unknown {
+  const expandMember = (member: unknown): unknown => expand(member, walk)
   // Not `instanceof`: values also come from other realms and from polyfills.
   const kind = Object.prototype.toString.call(value).slice(8, -1)
   switch (kind) {
     case 'Map':
     case 'Set': {
-      const members = [...(value as Iterable<unknown>)].map(inner)
-      return tagged(
+      const members = [...(value as Iterable<unknown>)].map(expandMember)
+      return tag(
         walk,
         kind,
-        members.map((one) => canonicalJson(kind, one, Number.MAX_SAFE_INTEGER)).sort(),
+        members.map((member) => canonicalJson(kind, member, Number.MAX_SAFE_INTEGER)).sort(),
       )
     }
     case 'URLSearchParams':
@@ -97,7 +96,11 @@ function visibleObject(value: object, walk: Walk): unknown {
     case 'Headers': {
       // The order of names means nothing; that of the values of one name does.
       const entries = [...(value as Iterable<[string, unknown]>)]
-      return tagged(walk, kind, entries.sort(([a], [b]) => (a < b ? -1 : Number(a > b))).map(inner))
+      return tag(
+        walk,
+        kind,
+        entries.sort(([a], [b]) => (a < b ? -1 : Number(a > b))).map(expandMember),
+      )
     }
     case 'Blob':
     case 'File': {
@@ -105,32 +108,28 @@ function visibleObject(value: object, walk: Walk): unknown {
       const read = blob.arrayBuffer().then((bytes) => hash(new Uint8Array(bytes)))
       read.catch(() => {}) // it is awaited after the walk, unless that throws first
       walk.blobs.push(read)
-      return tagged(walk, kind, [blob.name ?? '', blob.type])
+      return tag(walk, kind, [blob.name ?? '', blob.type])
     }
     case 'ArrayBuffer':
     case 'SharedArrayBuffer':
-      return tagged(walk, 'bytes', hash(new Uint8Array(value as ArrayBuffer)))
+      return tag(walk, 'bytes', hash(new Uint8Array(value as ArrayBuffer)))
     case 'RegExp':
-      return tagged(walk, kind, (value as RegExp).toString())
+      return tag(walk, kind, (value as RegExp).toString())
     case 'Error':
-      return tagged(walk, kind, [
+      return tag(walk, kind, [
         (value as Error).name,
         (value as Error).message,
-        inner({ ...value }),
+        expandMember({ ...value }),
       ])
   }
   if (ArrayBuffer.isView(value)) {
-    return tagged(
-      walk,
-      kind,
-      hash(new Uint8Array(value.buffer, value.byteOffset, value.byteLength)),
-    )
+    return tag(walk, kind, hash(new Uint8Array(value.buffer, value.byteOffset, value.byteLength)))
   }
   const { toJSON } = value as { readonly toJSON?: unknown }
-  if (typeof toJSON === 'function') return inner(toJSON.call(value))
-  if (Array.isArray(value)) return value.map(inner)
+  if (typeof toJSON === 'function') return expandMember(toJSON.call(value))
+  if (Array.isArray(value)) return value.map(expandMember)
   const entries = Object.entries(value)
   return entries.length === 0
     ? value
-    : Object.fromEntries(entries.map(([key, one]) => [key, inner(one)]))
+    : Object.fromEntries(entries.map(([key, member]) => [key, expandMember(member)]))
 }

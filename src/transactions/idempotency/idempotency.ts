@@ -26,9 +26,13 @@ import {
 import { createSerializer, type Serializer } from '../../ports/values/serializer.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { type AnswerKeeper, answerKeeper } from './answer-keeper.ts'
-import { fingerprintOf } from './fingerprint.ts'
-import { type IdempotentAnswer, type IdempotentKeys, idempotentKeys } from './idempotent-keys.ts'
+import { createResponseStore, type ResponseStore } from './answer-keeper.ts'
+import { computeFingerprint } from './fingerprint.ts'
+import {
+  createIdempotentKeys,
+  type IdempotentAnswer,
+  type IdempotentKeys,
+} from './idempotent-keys.ts'
 import type { KeyAttempt } from './key-attempt.ts'
 
 export interface IdempotencyOptions {
@@ -172,10 +176,10 @@ export function idempotency(
   if (database !== undefined)
     requireFunction(`database.open of the idempotency "${name}"`, database?.open)
   requireInteger(`retainMs of the idempotency "${name}"`, retainMs, 1_000, 100 * 365 * 86_400_000)
-  return node.part('idempotency', name, options, () => idempotencyPart(node, name, options))
+  return node.part('idempotency', name, options, () => createIdempotency(node, name, options))
 }
 
-function idempotencyPart(
+function createIdempotency(
   node: HoldfastNode,
   name: string,
   { ttlMs, retainMs = 86_400_000, codec, database, refusalIsFinal = false }: IdempotencyOptions,
@@ -183,23 +187,23 @@ function idempotencyPart(
   const { runtime, observer } = node
   const lifecycle = createLifecycle(`the idempotency "${name}"`, {
     async drain(drainMs, reason) {
-      await settledWithin(runtime.timers, drainMs, Promise.allSettled([...working]))
+      await settledWithin(runtime.timers, drainMs, Promise.allSettled([...running]))
       keys?.abort(reason)
     },
-    close: () => kept.close(),
+    close: () => responses.close(),
   })
   const values = createSerializer(node, `a value of idempotency "${name}"`, codec)
-  const ofRun = `run() of idempotency "${name}"`
+  const runSubject = `run() of idempotency "${name}"`
   const subject = `the request of idempotency "${name}"`
-  const working = new Set<Promise<unknown>>()
+  const running = new Set<Promise<unknown>>()
   const keepMs = 2 * Math.max(retainMs, 2 * ttlMs)
-  const kept: AnswerKeeper = answerKeeper({
+  const responses: ResponseStore = createResponseStore({
     node,
     name,
     database,
     values,
     keepMs,
-    over: lifecycle.signal,
+    signal: lifecycle.signal,
   })
   let keys: IdempotentKeys | undefined
 
@@ -212,21 +216,21 @@ function idempotencyPart(
       )
     }
     requireInteger(`ttlMs of the idempotency "${name}"`, ttlMs, dueStepMs, 3_600_000)
-    keys ??= idempotentKeys(runtime, records, {
+    keys ??= createIdempotentKeys(runtime, records, {
       name,
       observer,
       holdMs: ttlMs,
       retainMs,
       values,
-      kept,
+      kept: responses,
       refusalIsFinal,
     })
     return keys
   }
 
-  function inFlight<Value>(work: Promise<Value>): Promise<Value> {
-    working.add(work)
-    const done = (): void => void working.delete(work)
+  function track<Value>(work: Promise<Value>): Promise<Value> {
+    running.add(work)
+    const done = (): void => void running.delete(work)
     work.then(done, done)
     return work
   }
@@ -241,10 +245,10 @@ function idempotencyPart(
     requireText('id', id, 255)
     requireHandler(`work of the idempotency "${name}"`, work)
     requireOptions('options', options)
-    checkOptionNames(node, ofRun, options, runNames)
+    checkOptionNames(node, runSubject, options, runNames)
     const { waitMs = 0, signal } = options ?? {}
     requireInteger('waitMs', waitMs, 0, 600_000)
-    const fingerprint = await fingerprintOf(request, {
+    const fingerprint = await computeFingerprint(request, {
       context: node,
       subject,
       scope: options?.[requestScope],
@@ -252,30 +256,30 @@ function idempotencyPart(
     if (signal?.aborted)
       throw new CancelledError('aborted before it began', { cause: signal.reason })
     // Each call gets its own signal, because Node.js warns about many listeners on one.
-    const ends =
-      waitMs === 0 ? undefined : AbortSignal.any([lifecycle.stopping, signal].flatMap(given))
+    const stopSignal =
+      waitMs === 0 ? undefined : AbortSignal.any([lifecycle.stopping, signal].flatMap(toList))
     const key = `${name.length}:${name}/${id}` // the length keeps "a/b"+"c" from "a"+"b/c"
-    const asked = { ...fingerprint, waitMs, signal: ends }
-    return (await open()).run<Response>(key, asked, (attempt) =>
+    const keyRequest = { ...fingerprint, waitMs, signal: stopSignal }
+    return (await open()).run<Response>(key, keyRequest, (attempt) =>
       observer.span(`run ${name}`, { attributes: { name, id } }, () =>
-        work(handle(key, attempt, kept, values)),
+        work(toPublicAttempt(key, attempt, responses, values)),
       ),
     )
   }
 
   return {
     ...lifecycle.running,
-    run: (...request: Parameters<typeof run>) => inFlight(run(...request)),
+    run: (...request: Parameters<typeof run>) => track(run(...request)),
     start: () => open().then(() => {}),
     [misuseContext]: node,
   }
 }
 
 /** The signal is created lazily, because most work never reads it. */
-function handle(
+function toPublicAttempt(
   id: string,
   attempt: KeyAttempt,
-  kept: AnswerKeeper,
+  responses: ResponseStore,
   values: Serializer,
 ): IdempotentAttempt {
   return {
@@ -284,11 +288,11 @@ function handle(
     saved: values.decode(values.requireReadable(attempt.record.saved)),
     save: attempt.save,
     keep: <Tx extends Transaction, Response>(tx: Tx, response: Response) =>
-      kept.keep(tx, id, attempt, response),
+      responses.keep(tx, id, attempt, response),
     get signal() {
       return attempt.signal
     },
   }
 }
 
-const given = <Value>(value: Value | undefined): Value[] => (value === undefined ? [] : [value])
+const toList = <Value>(value: Value | undefined): Value[] => (value === undefined ? [] : [value])

@@ -77,8 +77,8 @@ export async function effectOnce(
   statements: readonly SqlStatement[],
 ): Promise<EffectOnce> {
   const { result = null, onRefused } = options
-  const notes = effectNotes(db, options)
-  const outcome = await db.run({ statements: [notes.insert('applied', result), ...statements] })
+  const marker = effectMarker(db, options)
+  const outcome = await db.run({ statements: [marker.insert('applied', result), ...statements] })
   if (outcome.refusedAt === undefined) {
     return { applied: true, outcome: { results: outcome.results.slice(1) }, result }
   }
@@ -86,12 +86,12 @@ export async function effectOnce(
     const refusedAt = outcome.refusedAt - 1
     if (onRefused === undefined)
       return { applied: false, reason: 'refused', result: null, refusedAt }
-    const noted = await db.run({ statements: [notes.insert('refused', onRefused.result)] })
-    if (noted.refusedAt === undefined) {
+    const recorded = await db.run({ statements: [marker.insert('refused', onRefused.result)] })
+    if (recorded.refusedAt === undefined) {
       return { applied: false, reason: 'refused', result: onRefused.result, refusedAt }
     }
   }
-  const first = await notes.read()
+  const first = await marker.read()
   if (first === undefined) {
     throw new CorruptDataError(`the note of "${options.id}" vanished while it was read`)
   }
@@ -100,7 +100,7 @@ export async function effectOnce(
   return { applied: false, reason, result: first.result }
 }
 
-export interface EffectNotes {
+export interface EffectMarker {
   /** Returns a statement that fails the batch if the marker already exists. */
   insert(state: EffectState, result: unknown): SqlStatement
   /** Returns a statement that fails the batch unless the marker is in the state `from`. */
@@ -108,7 +108,7 @@ export interface EffectNotes {
   read(): Promise<{ readonly state: EffectState; readonly result: unknown } | undefined>
 }
 
-export function effectNotes(db: SqlDatabase, key: EffectKey): EffectNotes {
+export function effectMarker(db: SqlDatabase, key: EffectKey): EffectMarker {
   const { table = defaultTable, scope, id, atMs = 0 } = key
   if (db.dialect === 'mysql') {
     throw new CapabilityMissingError('effectOnce needs ON CONFLICT DO NOTHING, which MySQL lacks')
@@ -135,12 +135,12 @@ export function effectNotes(db: SqlDatabase, key: EffectKey): EffectNotes {
       const { results } = await db.run({ mode: 'read', statements })
       const row = results[0]?.rows[0]
       if (row === undefined) return undefined
-      return { state: stateOf(row.state), result: JSON.parse(String(row.result)) }
+      return { state: parseState(row.state), result: JSON.parse(String(row.result)) }
     },
   }
 }
 
-function stateOf(value: unknown): EffectState {
+function parseState(value: unknown): EffectState {
   if (value === 'applied' || value === 'confirmed' || value === 'refused' || value === 'undone')
     return value
   throw new CorruptDataError(`an effect is noted as ${JSON.stringify(value)}`)

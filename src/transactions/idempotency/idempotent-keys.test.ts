@@ -10,7 +10,7 @@ import { type Runtime, sleep, type Timers } from '../../runtime/index.ts'
 import { inVirtualTime } from '../../testing/index.ts'
 import { trialRecords } from '../../testing/scenarios/decision/unreliable-store.sim.ts'
 import type { World } from '../../testing/simulator/world.ts'
-import { type IdempotentKeys, idempotentKeys } from './idempotent-keys.ts'
+import { createIdempotentKeys, type IdempotentKeys } from './idempotent-keys.ts'
 
 const request = { request: 'amount=10', waitMs: 0 }
 const holdMs = 1_000
@@ -20,7 +20,7 @@ function withKeys(
   body: (keys: IdempotentKeys, runtime: Runtime, world: World) => Promise<void>,
 ): Promise<void> {
   return inVirtualTime(async (world, runtime) => {
-    const keys = idempotentKeys(runtime, await trialRecords(runtime), options)
+    const keys = createIdempotentKeys(runtime, await trialRecords(runtime), options)
     await body(keys, runtime, world)
   })
 }
@@ -108,7 +108,7 @@ describe('cost', () => {
           return runtime.timers.schedule(...timer)
         },
       }
-      const keys = idempotentKeys({ ...runtime, timers }, counted, options)
+      const keys = createIdempotentKeys({ ...runtime, timers }, counted, options)
       const ids = Array.from({ length: 100 }, (_, index) => `k-${index}`)
       await Promise.all(ids.map((id) => keys.run(id, request, async () => 1)))
       expect(calls).toEqual({ put: 200, get: 0, take: 0, timers: 1 })
@@ -186,7 +186,7 @@ describe('an owner who goes away', () => {
     withKeys(async (keys, runtime, world) => {
       const told: unknown[] = []
       const sleeper = world.machine('machine').process('sleeper', async (own) => {
-        const mine = idempotentKeys(own, await trialRecords(own), options)
+        const mine = createIdempotentKeys(own, await trialRecords(own), options)
         const answer = await mine.run('k', { ...request, waitMs: 1_000 }, async (attempt) => {
           await attempt.save({ charged: 'c-7' })
           await sleep(own.timers, 300)
@@ -211,7 +211,7 @@ describe('an owner who goes away', () => {
     withKeys(async (keys, runtime, world) => {
       const told: unknown[] = []
       const sleeper = world.machine('machine').process('sleeper', async (own) => {
-        const mine = idempotentKeys(own, await trialRecords(own), options)
+        const mine = createIdempotentKeys(own, await trialRecords(own), options)
         const answer = await mine.run('k', { ...request, waitMs: 1_000 }, async (attempt) => {
           await sleep(own.timers, 300)
           await attempt.save('too late')

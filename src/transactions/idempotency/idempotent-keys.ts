@@ -15,22 +15,27 @@ import { exponentialMs, withJitterMs } from '../../runtime/backoff.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier, topicSubscribers } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { type Conclusion, type KeptAnswers, perform, superseded } from './conclusion.ts'
 import {
+  type AttemptResult,
+  type CommittedResponses,
+  runAttempt,
+  superseded,
+} from './conclusion.ts'
+import {
+  createKeyAttempt,
+  heartbeatCheckMs,
   type KeyAttempt,
   type KeySettings,
-  keyAttempt,
-  lookEveryMs,
   openExpiryMs,
   putOrFind,
 } from './key-attempt.ts'
 import {
   decodeKey,
+  decodeResponse,
   encodeKey,
-  type KeptAnswer,
-  type keptResponse,
-  openedAnswer,
+  type encodeResponse,
   requireSameRequest,
+  type StoredResponse,
 } from './key-record.ts'
 
 /**
@@ -46,7 +51,7 @@ export interface IdempotentKeys {
    */
   run<Response>(
     key: string,
-    asked: KeyRequest,
+    keyRequest: KeyRequest,
     work: (attempt: KeyAttempt) => Promise<Response | Refusal>,
   ): Promise<IdempotentAnswer<Response>>
   /** Aborts the signals of all attempts. */
@@ -62,10 +67,10 @@ export interface IdempotentKeysOptions {
   /** How long after the last heartbeat another attempt may take over. 100 to 3_600_000. */
   readonly holdMs: number
   /** What is stored for a response. The API of 0.1 has other limits and error codes. */
-  readonly answerOf?: typeof keptResponse
+  readonly answerOf?: typeof encodeResponse
   /** Default: JSON. */
   readonly values?: Serializer
-  readonly kept?: KeptAnswers
+  readonly kept?: CommittedResponses
   /** A refusal also proves that earlier attempts had no effect. Default `false`. */
   readonly refusalIsFinal?: boolean
 }
@@ -90,15 +95,18 @@ interface Done<Response> {
 }
 
 /** A new attempt, the stored response, or `undefined` if another attempt is in progress. */
-type Found = { readonly attempt: KeyAttempt } | { readonly answer: KeptAnswer } | undefined
+type ClaimResult =
+  | { readonly attempt: KeyAttempt }
+  | { readonly answer: StoredResponse }
+  | undefined
 
 const space = 'idempotency'
 /** For polling the response of another process. */
-const poll = { baseMs: 25, capMs: 250 }
+const pollBackoff = { baseMs: 25, capMs: 250 }
 /** The number of write conflicts after which a claim gives up. Each means that another writer made progress. */
 const conflictsMax = 20
-const deadMax = 100
-export function idempotentKeys(
+const reclaimBatchMax = 100
+export function createIdempotentKeys(
   runtime: Runtime,
   records: RecordStore,
   options: IdempotentKeysOptions,
@@ -119,44 +127,44 @@ export function idempotentKeys(
     values,
     outage: heartbeats,
   }
-  const terms = { ...options, values }
-  const working = new Set<KeyAttempt>()
+  const attemptOptions = { ...options, values }
+  const running = new Set<KeyAttempt>()
   /** Notifies local waiters when an attempt in this process ends. */
   const ended = topicSubscribers()
-  let isLookingAfter = false
+  let isHeartbeatScheduled = false
   /** No lease can expire before this monotonic time. */
-  let noneDeadBeforeMs = 0
+  let nextExpiryMs = 0
 
   /** All attempts share one timer, because most end before they need a heartbeat. */
-  function lookAfterAll(): void {
-    if (isLookingAfter || working.size === 0) return
-    isLookingAfter = true
-    const look = (): void => {
-      isLookingAfter = false
-      for (const attempt of working) attempt.look()
-      lookAfterAll()
+  function scheduleHeartbeats(): void {
+    if (isHeartbeatScheduled || running.size === 0) return
+    isHeartbeatScheduled = true
+    const tick = (): void => {
+      isHeartbeatScheduled = false
+      for (const attempt of running) attempt.heartbeatIfDue()
+      scheduleHeartbeats()
     }
-    timers.schedule(lookEveryMs(holdMs), look, { background: true })
+    timers.schedule(heartbeatCheckMs(holdMs), tick, { background: true })
   }
 
   /**
    * Releases keys whose owner has missed its heartbeats.
    * @returns `false` if there were none.
    */
-  async function freeDead(): Promise<boolean> {
+  async function reclaimExpired(): Promise<boolean> {
     const nowMs = clock.monotonicMs()
-    if (nowMs < noneDeadBeforeMs) return false
-    const { records: dead, nextInMs = holdMs } = await records.take(space, {
-      limit: deadMax,
+    if (nowMs < nextExpiryMs) return false
+    const { records: expired, nextInMs = holdMs } = await records.take(space, {
+      limit: reclaimBatchMax,
       holdMs,
     })
-    if (dead.length === 0) noneDeadBeforeMs = nowMs + Math.min(nextInMs, holdMs)
-    await Promise.all(dead.map(free))
-    return dead.length > 0
+    if (expired.length === 0) nextExpiryMs = nowMs + Math.min(nextInMs, holdMs)
+    await Promise.all(expired.map(releaseKey))
+    return expired.length > 0
   }
 
   /** A conflict means that the owner is alive, or that another caller was faster. After an error the record becomes due again. */
-  async function free({ key, value, version }: StoredRecord): Promise<void> {
+  async function releaseKey({ key, value, version }: StoredRecord): Promise<void> {
     try {
       const { owner: _, ...rest } = decodeKey(key, value)
       const text = encodeKey(rest)
@@ -168,23 +176,23 @@ export function idempotentKeys(
   }
 
   /** Claims the key if it is new or released. A new key takes one write. */
-  async function find(
+  async function claim(
     key: string,
-    asked: KeyRequest,
+    keyRequest: KeyRequest,
     first: StoredRecord | undefined,
-  ): Promise<Found> {
+  ): Promise<ClaimResult> {
     let stored = first
     for (let conflicts = 0; conflicts < conflictsMax; conflicts += 1) {
       const before = stored && decodeKey(key, stored.value)
-      if (before !== undefined) requireSameRequest(key, asked, before)
+      if (before !== undefined) requireSameRequest(key, keyRequest, before)
       if (before?.answer !== undefined) return { answer: before.answer }
       if (before?.owner !== undefined) {
-        if (!(await freeDead())) return undefined
+        if (!(await reclaimExpired())) return undefined
         stored = await records.get(space, key)
         continue
       }
       const owner = random.id('idempotent-attempt')
-      const { request, exact } = asked
+      const { request, exact } = keyRequest
       const record = {
         request,
         exact,
@@ -198,7 +206,7 @@ export function idempotentKeys(
         ...{ dueInMs: holdMs, expiresInMs: openExpiryMs(settings) },
       })
       if ('version' in put) {
-        return { attempt: keyAttempt(settings, key, record, put.version, sentMs) }
+        return { attempt: createKeyAttempt(settings, key, record, put.version, sentMs) }
       }
       stored = put.found
     }
@@ -209,7 +217,7 @@ export function idempotentKeys(
    * Waits until a local attempt at the key ends, or for `pauseMs`.
    * @throws {CancelledError}
    */
-  async function change(key: string, pauseMs: number, signal?: AbortSignal): Promise<void> {
+  async function waitForChange(key: string, pauseMs: number, signal?: AbortSignal): Promise<void> {
     const changes = notifier(timers)
     const stopListening = ended.add(key, changes.notify)
     await changes.wait({ timeoutMs: pauseMs, signal })
@@ -218,61 +226,66 @@ export function idempotentKeys(
   }
 
   /** @param onWork is called before the work runs. */
-  async function answerOf<Response>(
+  async function runOrWait<Response>(
     key: string,
-    asked: KeyRequest,
+    keyRequest: KeyRequest,
     work: (attempt: KeyAttempt) => Promise<Response | Refusal>,
     onWork: () => void,
-  ): Promise<Conclusion | undefined> {
-    const { waitMs, signal } = asked
+  ): Promise<AttemptResult | undefined> {
+    const { waitMs, signal } = keyRequest
     const untilMs = clock.monotonicMs() + waitMs
     let stored: StoredRecord | undefined
-    for (let looks = 1; ; looks += 1) {
-      const found = await find(key, asked, stored)
-      if (found !== undefined && 'answer' in found) {
+    for (let polls = 1; ; polls += 1) {
+      const claimed = await claim(key, keyRequest, stored)
+      if (claimed !== undefined && 'answer' in claimed) {
         observer.count('idempotentReplays', { name })
-        return { status: 'replayed', answer: found.answer }
+        return { status: 'replayed', answer: claimed.answer }
       }
-      if (found !== undefined) {
-        const { attempt } = found
+      if (claimed !== undefined) {
+        const { attempt } = claimed
         const { attempts } = attempt.record
         if (attempts > 1) observer.event('idempotentTakeover', { name, attempts })
-        working.add(attempt)
+        running.add(attempt)
         onWork()
-        lookAfterAll()
-        const done = await perform(terms, key, attempt, work).finally(() => {
-          working.delete(attempt)
+        scheduleHeartbeats()
+        const done = await runAttempt(attemptOptions, key, attempt, work).finally(() => {
+          running.delete(attempt)
           ended.notify(key)
         })
         if (done !== superseded) return done
         observer.event('idempotentAttemptLost', { name, attempts })
       } else {
-        const leftMs = untilMs - clock.monotonicMs()
-        if (leftMs <= 0) return undefined
-        const pauseMs = withJitterMs(exponentialMs(poll, looks), 0.25, random, 'idempotency-poll')
-        await change(key, Math.min(leftMs, pauseMs), signal)
+        const remainingMs = untilMs - clock.monotonicMs()
+        if (remainingMs <= 0) return undefined
+        const pauseMs = withJitterMs(
+          exponentialMs(pollBackoff, polls),
+          0.25,
+          random,
+          'idempotency-poll',
+        )
+        await waitForChange(key, Math.min(remainingMs, pauseMs), signal)
       }
       stored = await records.get(space, key)
     }
   }
 
   return {
-    async run(key, asked, work) {
+    async run(key, keyRequest, work) {
       let hasRun = false
-      const concluded = await answerOf(key, asked, work, () => {
+      const result = await runOrWait(key, keyRequest, work, () => {
         hasRun = true
       }).catch((error: unknown) => {
         // Once the work has begun, no single call's error proves that the request had no effect.
         throw hasRun ? withUnknownOutcome(error) : error
       })
-      if (concluded === undefined)
+      if (result === undefined)
         return { status: 'in-progress', retryAfterMs: Math.min(holdMs, 1_000) }
-      const { status, answer, error } = concluded
+      const { status, answer, error } = result
       if (error !== undefined) throw error
-      return { status, response: openedAnswer(answer, values) }
+      return { status, response: decodeResponse(answer, values) }
     },
     abort(reason) {
-      for (const attempt of working) attempt.abort(reason)
+      for (const attempt of running) attempt.abort(reason)
     },
   }
 }

@@ -9,7 +9,7 @@ import type { RecordStore, RecordWrite, StoredRecord } from '../../ports/record-
 import type { Serializer } from '../../ports/values/serializer.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { encodeKey, type KeptAnswer, type KeyRecord, keptProgress } from './key-record.ts'
+import { encodeKey, encodeProgress, type KeyRecord, type StoredResponse } from './key-record.ts'
 
 /** What all attempts of an idempotency share. */
 export interface KeySettings {
@@ -34,24 +34,24 @@ export interface KeyAttempt {
    * Stores the final response.
    * @returns `false` if another attempt has taken over.
    */
-  answer(answer: KeptAnswer): Promise<boolean>
+  complete(answer: StoredResponse): Promise<boolean>
   /** Records the response that an earlier attempt has committed together with its effect. */
-  answeredBefore(answer: KeptAnswer): void
-  readonly committed: KeptAnswer | undefined
+  answeredBefore(answer: StoredResponse): void
+  readonly committed: StoredResponse | undefined
   /**
    * Releases the key for the next attempt.
    * @returns `false` if another attempt has taken over.
    */
-  giveUp(): Promise<boolean>
+  release(): Promise<boolean>
   /** Sends a heartbeat if one is due, or aborts if the lease is about to expire. Call it every `heartbeatCheckMs`. */
-  look(): void
+  heartbeatIfDue(): void
   abort(reason: unknown): void
 }
 
 const triesMax = 5
 
 /** With a sixth of the lease, a heartbeat is sent before half of it is over, and has a third of it to arrive. */
-export const lookEveryMs = (holdMs: number): number => holdMs / 6
+export const heartbeatCheckMs = (holdMs: number): number => holdMs / 6
 
 /** The expiry of a key that is in progress, which must outlast its lease. */
 export const openExpiryMs = ({ retainMs, holdMs }: KeySettings): number =>
@@ -85,7 +85,7 @@ export async function putOrFind(
  * @param version the version of the write that claimed the key.
  * @param sentMs when that write was sent.
  */
-export function keyAttempt(
+export function createKeyAttempt(
   settings: KeySettings,
   key: string,
   record: KeyRecord,
@@ -94,23 +94,23 @@ export function keyAttempt(
 ): KeyAttempt {
   const { runtime, records, space, holdMs, retainMs } = settings
   const { clock, tasks } = runtime
-  const open = { dueInMs: holdMs, expiresInMs: openExpiryMs(settings) }
+  const renewal = { dueInMs: holdMs, expiresInMs: openExpiryMs(settings) }
   const { request, exact, attempts } = record
   let text = encodeKey(record)
   let current = version
-  let aliveMs = sentMs
+  let renewedAtMs = sentMs
   let isRenewing = false
   /** Created lazily, because most work never reads the signal. */
-  let over: AbortController | undefined
+  let controller: AbortController | undefined
   let reason: unknown
   let last: Promise<unknown> = Promise.resolve()
 
-  function abort(why: unknown): void {
-    reason ??= why
-    over?.abort(reason)
+  function abort(cause: unknown): void {
+    reason ??= cause
+    controller?.abort(reason)
   }
 
-  function lose(): false {
+  function markLost(): false {
     abort(new LeaseLostError(`another attempt at "${key}" has begun, or may have`))
     return false
   }
@@ -123,18 +123,18 @@ export function keyAttempt(
       if ('version' in put) {
         current = put.version
         text = change.value ?? text
-        aliveMs = startMs
+        renewedAtMs = startMs
         return true
       }
-      if (put.found?.value !== text) return lose()
+      if (put.found?.value !== text) return markLost()
       // Only the version has changed, through a scan for expired attempts or a late heartbeat.
       current = put.found.version
     }
-    return lose()
+    return markLost()
   }
 
   /** Writes are serialized, because each needs the version of the previous one. */
-  function writeNext(change: Partial<RecordWrite>): Promise<boolean> {
+  function enqueueWrite(change: Partial<RecordWrite>): Promise<boolean> {
     const next = last.then(() => write(change))
     last = next.catch(() => {}) // its caller gets the failure
     return next
@@ -143,7 +143,7 @@ export function keyAttempt(
   async function renew(): Promise<void> {
     isRenewing = true
     try {
-      await settings.outage.track(writeNext(open))
+      await settings.outage.track(enqueueWrite(renewal))
     } catch {
       // `track` has reported it, and the next check tries again.
     } finally {
@@ -162,30 +162,30 @@ export function keyAttempt(
       committed = answer
     },
     get signal() {
-      if (over === undefined) {
-        over = new AbortController()
-        if (reason !== undefined) over.abort(reason)
+      if (controller === undefined) {
+        controller = new AbortController()
+        if (reason !== undefined) controller.abort(reason)
       }
-      return over.signal
+      return controller.signal
     },
     async save(progress) {
-      const kept = keptProgress(key, progress, settings.values)
-      const value = encodeKey({ ...record, saved: kept })
-      if (!(await writeNext({ value, ...open }))) throw reason
-      saved = kept
+      const encoded = encodeProgress(key, progress, settings.values)
+      const value = encodeKey({ ...record, saved: encoded })
+      if (!(await enqueueWrite({ value, ...renewal }))) throw reason
+      saved = encoded
     },
-    answer(answer) {
+    complete(answer) {
       const value = encodeKey({ request, exact, attempts, answer })
-      return writeNext({ value, dueInMs: 'never', expiresInMs: retainMs })
+      return enqueueWrite({ value, dueInMs: 'never', expiresInMs: retainMs })
     },
-    giveUp() {
+    release() {
       const value = encodeKey({ request, exact, attempts, saved })
-      return writeNext({ value, dueInMs: 'never', expiresInMs: retainMs })
+      return enqueueWrite({ value, dueInMs: 'never', expiresInMs: retainMs })
     },
-    look() {
-      const ageMs = clock.monotonicMs() - aliveMs
+    heartbeatIfDue() {
+      const ageMs = clock.monotonicMs() - renewedAtMs
       // The lease could expire before the next check.
-      if (ageMs + lookEveryMs(holdMs) > holdMs * (1 - leaseDriftMargin)) lose()
+      if (ageMs + heartbeatCheckMs(holdMs) > holdMs * (1 - leaseDriftMargin)) markLost()
       else if (ageMs >= holdMs / 4 && !isRenewing) tasks.spawn('idempotency-sign-of-life', renew)
     },
     abort,

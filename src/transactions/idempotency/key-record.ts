@@ -28,10 +28,10 @@ export interface KeyRecord {
   /** What the last attempt saved, as JSON. */
   readonly saved?: unknown
   /** The final response, which never changes. */
-  readonly answer?: KeptAnswer
+  readonly answer?: StoredResponse
 }
 
-export type KeptAnswer =
+export type StoredResponse =
   | { readonly kind: 'response'; readonly response?: unknown }
   | {
       readonly kind: 'error'
@@ -65,10 +65,10 @@ export function decodeKey(key: string, text: string): KeyRecord {
 /** @throws {KeyReusedError} */
 export function requireSameRequest(
   key: string,
-  asked: Pick<KeyRecord, 'request' | 'exact'>,
-  { request, exact = asked.exact }: KeyRecord,
+  incoming: Pick<KeyRecord, 'request' | 'exact'>,
+  { request, exact = incoming.exact }: KeyRecord,
 ): void {
-  if (request === asked.request && exact === (asked.exact ?? exact)) return
+  if (request === incoming.request && exact === (incoming.exact ?? exact)) return
   throw new KeyReusedError(`the key "${key}" was already used for a different request`)
 }
 
@@ -78,7 +78,7 @@ const requestCodes: readonly string[] = ['invalid-argument', 'schema-mismatch', 
  * Whether the request itself causes the error, so that every process would respond the same way. An error with a cause does
  * not count: it comes from an engine or a library, such as a database that lacks a column during a deployment.
  */
-export function isAnswer(error: unknown): error is HoldfastError {
+export function isStorableError(error: unknown): error is HoldfastError {
   if (!isHoldfastError(error)) return false
   const { code, cause } = error
   return (
@@ -88,10 +88,10 @@ export function isAnswer(error: unknown): error is HoldfastError {
 }
 
 /** The response as every repeat will get it. The work is done, so what cannot be stored must not make it run again. */
-export function keptResponse(key: string, response: unknown, values: Serializer): KeptAnswer {
+export function encodeResponse(key: string, response: unknown, values: Serializer): StoredResponse {
   if (response === undefined) return { kind: 'response' }
   try {
-    return { kind: 'response', response: encoded(response, values, responseLengthMax) }
+    return { kind: 'response', response: encodeValue(response, values, responseLengthMax) }
   } catch (error) {
     const message = `the work of "${key}" is done, but its response ${errorMessage(error)} and was not kept`
     return { kind: 'error', code: 'invalid-argument', message }
@@ -99,7 +99,7 @@ export function keptResponse(key: string, response: unknown, values: Serializer)
 }
 
 /** @throws an error whose message is a predicate, such as "is not JSON". */
-function encoded(value: unknown, values: Serializer, lengthMax: number): unknown {
+function encodeValue(value: unknown, values: Serializer, lengthMax: number): unknown {
   let text: string | undefined
   try {
     text = values.stringify(value)
@@ -111,7 +111,7 @@ function encoded(value: unknown, values: Serializer, lengthMax: number): unknown
   return JSON.parse(text)
 }
 
-export function keptError(error: HoldfastError): KeptAnswer {
+export function encodeError(error: HoldfastError): StoredResponse {
   const { code } = error
   const message = error.message.slice(0, errorLengthMax).toWellFormed()
   const doubt =
@@ -121,10 +121,10 @@ export function keptError(error: HoldfastError): KeptAnswer {
 }
 
 /** @throws {InvalidArgumentError} not JSON, or too long. */
-export function keptProgress(key: string, progress: unknown, values: Serializer): unknown {
+export function encodeProgress(key: string, progress: unknown, values: Serializer): unknown {
   if (progress === undefined) return undefined
   try {
-    return encoded(progress, values, savedLengthMax)
+    return encodeValue(progress, values, savedLengthMax)
   } catch (cause) {
     throw new InvalidArgumentError(
       `the progress of "${key}" ${errorMessage(cause)}; expected JSON of at most ${savedLengthMax} characters`,
@@ -134,17 +134,17 @@ export function keptProgress(key: string, progress: unknown, values: Serializer)
 }
 
 /** @throws {HoldfastError} the stored response is an error. Only a refusal says that the work had no effect. */
-export function openedAnswer<Response>(answer: KeptAnswer, values: Serializer): Response {
-  if (answer.kind === 'response') {
+export function decodeResponse<Response>(stored: StoredResponse, values: Serializer): Response {
+  if (stored.kind === 'response') {
     try {
-      return values.decode(values.requireReadable(answer.response)) as Response
+      return values.decode(values.requireReadable(stored.response)) as Response
     } catch (error) {
       throw withUnknownOutcome(error)
     }
   }
-  if (answer.code !== 'refused') {
-    throw withUnknownOutcome(new HoldfastError(answer.code, 'invalid', answer.message))
+  if (stored.code !== 'refused') {
+    throw withUnknownOutcome(new HoldfastError(stored.code, 'invalid', stored.message))
   }
-  const refusal = refuse(answer.message, answer.details)
-  throw answer.isInDoubt ? withUnknownOutcome(refusal) : refusal
+  const refusal = refuse(stored.message, stored.details)
+  throw stored.isInDoubt ? withUnknownOutcome(refusal) : refusal
 }

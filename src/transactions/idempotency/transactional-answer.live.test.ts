@@ -14,7 +14,7 @@ import {
   mariadbServer,
   postgresServer,
 } from '../../testing/engines/index.ts'
-import { answerTables, keepAnswer } from './transactional-answer.ts'
+import { answerTables, keepResponse } from './transactional-answer.ts'
 
 const node = holdfast({ namespace: 'shop', secrets: ['s'.repeat(32)] })
 const { encryption } = node
@@ -46,7 +46,7 @@ async function contend({ connect, effects }: Database, begin: string): Promise<v
             first = response
           }
           const place = { id, request: 'x', forgetAtMs: 1, answeredBefore, values }
-          const answer = await keepAnswer(connection, { ...place, encryption }, { number })
+          const answer = await keepResponse(connection, { ...place, encryption }, { number })
           await connection.query('COMMIT')
           answers.get(id)?.add(JSON.stringify(answer))
           return

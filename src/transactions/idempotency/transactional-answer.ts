@@ -16,7 +16,7 @@ import type {
 import type { Serializer } from '../../ports/values/serializer.ts'
 import { join } from '../../primitives/join/join.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
-import { type KeptAnswer, keptResponse } from './key-record.ts'
+import { encodeResponse, type StoredResponse } from './key-record.ts'
 
 /** Ids are compared exactly, so they are bytes in MariaDB. `forget_at` is a wall clock. */
 export const answerTables: PartTables = {
@@ -61,7 +61,7 @@ export const answerSchema: SqlSchema = {
   migrations: [],
 }
 
-export interface AnswerPlace {
+export interface ResponseRow {
   /** Includes the namespace, because several may share the database. */
   readonly id: string
   /** The hash of the request. A response to a different request does not match. */
@@ -70,58 +70,58 @@ export interface AnswerPlace {
   readonly encryption: Encryption
 }
 
-export interface KeepingPlace extends AnswerPlace {
+export interface KeepOptions extends ResponseRow {
   readonly values: Serializer
   /** The Postgres schema of the table. */
   readonly schema?: string | undefined
   /** Called with the response that another attempt has committed, before `keepResponse` throws. */
-  answeredBefore(answer: KeptAnswer): void
+  answeredBefore(response: StoredResponse): void
 }
 
 /**
  * @returns the response as repeats will get it.
  * @throws {LeaseLostError} an earlier attempt has committed its response, so roll back.
  */
-export function keepAnswer<Tx extends Transaction, Response>(
+export function keepResponse<Tx extends Transaction, Response>(
   tx: Tx,
-  place: KeepingPlace,
+  target: KeepOptions,
   response: Response,
 ): Joined<Tx, Response> {
   // A refusal is thrown, so that the transaction rolls back instead of storing it as a response.
   if (isRefusal(response)) throw response
-  const kept = keptResponse(place.id, response, place.values)
-  if (kept.kind === 'error') throw new InvalidArgumentError(kept.message)
-  const stored = kept.response
+  const encoded = encodeResponse(target.id, response, target.values)
+  if (encoded.kind === 'error') throw new InvalidArgumentError(encoded.message)
+  const stored = encoded.response
   function* keep(dialect: SqlDialect): TransactionPart<Response> {
-    const first = yield* firstAnswer(dialect, place, kept)
-    if (first === undefined) return place.values.decode(stored) as Response
-    place.answeredBefore(first)
-    throw takenBy(place)
+    const first = yield* insertOrReadResponse(dialect, target, encoded)
+    if (first === undefined) return target.values.decode(stored) as Response
+    target.answeredBefore(first)
+    throw supersededError(target)
   }
-  return join(tx, keep, place.schema)
+  return join(tx, keep, target.schema)
 }
 
-const takenBy = ({ id }: AnswerPlace): LeaseLostError =>
+const supersededError = ({ id }: ResponseRow): LeaseLostError =>
   new LeaseLostError(`another attempt at "${id}" has committed its answer; roll back`)
 
 /** @returns the existing response, or `undefined` if this one was stored. */
-export function* firstAnswer(
+export function* insertOrReadResponse(
   dialect: SqlDialect,
-  place: AnswerPlace,
-  answer: KeptAnswer,
-): TransactionPart<KeptAnswer | undefined> {
-  const { id, request, forgetAtMs, encryption } = place
-  const text = encryption.encrypt(JSON.stringify(answer), ['answer', id, request])
-  if (yield* insertFirst(dialect, [id, request, text, Math.round(forgetAtMs)])) return undefined
-  const first = yield* readAnswer(dialect, place)
-  if (first === undefined) throw takenBy(place)
+  target: ResponseRow,
+  response: StoredResponse,
+): TransactionPart<StoredResponse | undefined> {
+  const { id, request, forgetAtMs, encryption } = target
+  const text = encryption.encrypt(JSON.stringify(response), ['answer', id, request])
+  if (yield* insertIfAbsent(dialect, [id, request, text, Math.round(forgetAtMs)])) return undefined
+  const first = yield* readResponse(dialect, target)
+  if (first === undefined) throw supersededError(target)
   return first
 }
 
-export function* readAnswer(
+export function* readResponse(
   dialect: SqlDialect,
-  { id, request, encryption }: AnswerPlace,
-): TransactionPart<KeptAnswer | undefined> {
+  { id, request, encryption }: ResponseRow,
+): TransactionPart<StoredResponse | undefined> {
   // A locking read, or MariaDB answers from a snapshot in which the other has not committed yet.
   // A failed insert holds a shared lock already; upgrading it deadlocks with other waiters for the row.
   const lock = dialect === 'mysql' ? ' LOCK IN SHARE MODE' : ''
@@ -134,7 +134,7 @@ export function* readAnswer(
 }
 
 /** It inserts without reading first, because two concurrent attempts would both read nothing. */
-function* insertFirst(
+function* insertIfAbsent(
   dialect: SqlDialect,
   values: readonly (string | number)[],
 ): TransactionPart<boolean> {
@@ -148,16 +148,19 @@ function* insertFirst(
 }
 
 /** The rows that one statement deletes: few enough not to block other transactions. */
-const forgottenMax = 1_000
+const deleteBatchMax = 1_000
 
-export async function forgetAnswers(database: DatabaseStore, nowMs: number): Promise<void> {
+export async function deleteExpiredResponses(
+  database: DatabaseStore,
+  nowMs: number,
+): Promise<void> {
   const old = 'FROM holdfast_answer WHERE forget_at < ?'
   const text =
     database.dialect === 'mysql'
-      ? `DELETE ${old} LIMIT ${forgottenMax}`
+      ? `DELETE ${old} LIMIT ${deleteBatchMax}`
       : `DELETE FROM holdfast_answer WHERE (id, request) IN
-          (SELECT id, request ${old} LIMIT ${forgottenMax}) RETURNING 1 AS gone`
-  for (let forgotten = forgottenMax; forgotten === forgottenMax; ) {
-    forgotten = (await database.run({ text, values: [Math.round(nowMs)] })).changed
+          (SELECT id, request ${old} LIMIT ${deleteBatchMax}) RETURNING 1 AS gone`
+  for (let deleted = deleteBatchMax; deleted === deleteBatchMax; ) {
+    deleted = (await database.run({ text, values: [Math.round(nowMs)] })).changed
   }
 }

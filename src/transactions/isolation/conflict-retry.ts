@@ -14,7 +14,7 @@ export interface ConflictRetry {
   isConflict(error: unknown): boolean
 }
 
-const pauses = { baseMs: 4, capMs: 500 }
+const backoff = { baseMs: 4, capMs: 500 }
 
 /** @throws {StoreBusyError} every attempt met a conflict. Other errors pass through at once. */
 export async function retryConflicts<Result>(
@@ -37,6 +37,6 @@ export async function retryConflicts<Result>(
         throw new StoreBusyError(message, { cause, details: { name, attemptsMax } })
       }
     }
-    await sleep(timers, backoffMs(pauses, random, 'conflict-retry', attempt), { signal })
+    await sleep(timers, backoffMs(backoff, random, 'conflict-retry', attempt), { signal })
   }
 }

@@ -91,31 +91,33 @@ export function transaction<Tx>(
 ): TransactionRunner<Tx> {
   requireNode(node)
   requireText('name of the transaction', name, 100)
-  const of = `of the transaction "${name}"`
-  requireObject(`options ${of}`, options)
+  const suffix = `of the transaction "${name}"`
+  requireObject(`options ${suffix}`, options)
   checkOptionNames(node, `transaction "${name}"`, options, names)
   const { database, isolation, attemptsMax = 20, timeoutMs = 30_000 } = options
   if (typeof database?.session !== 'function') {
     throw new InvalidArgumentError(
-      `database ${of} is ${shownValue(database)}; expected postgres(pool), mariadb(pool) or sqlite(connection)`,
+      `database ${suffix} is ${shownValue(database)}; expected postgres(pool), mariadb(pool) or sqlite(connection)`,
     )
   }
-  requireOneOf(`isolation ${of}`, isolation, isolations)
-  requireInteger(`attemptsMax ${of}`, attemptsMax, 1, 1_000)
-  requireInteger(`timeoutMs ${of}`, timeoutMs, 1, 86_400_000)
+  requireOneOf(`isolation ${suffix}`, isolation, isolations)
+  requireInteger(`attemptsMax ${suffix}`, attemptsMax, 1, 1_000)
+  requireInteger(`timeoutMs ${suffix}`, timeoutMs, 1, 86_400_000)
   const settings = { database, isolation, attemptsMax, timeoutMs }
-  return node.part('transaction', name, settings, () => transactionPart(node, name, settings))
+  return node.part('transaction', name, settings, () =>
+    createTransactionRunner(node, name, settings),
+  )
 }
 
-function transactionPart<Tx>(
+function createTransactionRunner<Tx>(
   node: HoldfastNode,
   name: string,
   { database, isolation, attemptsMax, timeoutMs }: Required<TransactionRunnerOptions<Tx>>,
 ): TransactionRunner<Tx> & Part {
   const { timers, tasks } = node.runtime
-  const ofRun = `run() of transaction "${name}"`
+  const runSubject = `run() of transaction "${name}"`
 
-  async function once<Result>(
+  async function runAttempt<Result>(
     work: Work<Tx, Result>,
     attempt: number,
     signal: AbortSignal,
@@ -127,10 +129,10 @@ function transactionPart<Tx>(
     }
     const result = await database.transaction(
       (tx) => {
-        const answer = work(tx, { attempt, afterCommit })
+        const value = work(tx, { attempt, afterCommit })
         // Not `instanceof`: query builders and other realms have promises of their own.
-        const isPending = typeof Object(answer).then === 'function'
-        return isPending ? Promise.resolve(answer).then(accepted) : accepted(answer)
+        const isPending = typeof Object(value).then === 'function'
+        return isPending ? Promise.resolve(value).then(throwIfRefusal) : throwIfRefusal(value)
       },
       { isolation, signal },
     )
@@ -151,7 +153,7 @@ function transactionPart<Tx>(
     requireFunction('work', work)
     if (database.dialect === 'sqlite' && !database.allowsAsyncWork) requireSynchronous(work)
     requireOptions('options', options)
-    checkOptionNames(node, ofRun, options, runOptionNames)
+    checkOptionNames(node, runSubject, options, runOptionNames)
     const limit = new AbortController()
     const { signal } = limit
     const caller = options?.signal
@@ -161,7 +163,7 @@ function transactionPart<Tx>(
     caller?.addEventListener('abort', abort)
     try {
       const retry = { name, attemptsMax, signal, isConflict: isSqlConflict }
-      return await retryConflicts(node, retry, (attempt) => once(work, attempt, signal))
+      return await retryConflicts(node, retry, (attempt) => runAttempt(work, attempt, signal))
     } catch (error) {
       const isCancelled = isHoldfastError(error) && error.code === 'cancelled'
       if (!isCancelled || !signal.aborted || caller?.aborted) throw error
@@ -178,16 +180,16 @@ function transactionPart<Tx>(
   return { ...createLifecycle(`transaction "${name}"`).running, run }
 }
 
-function accepted(answer: unknown): unknown {
-  if (isRefusal(answer)) throw answer
-  return answer
+function throwIfRefusal(value: unknown): unknown {
+  if (isRefusal(value)) throw value
+  return value
 }
 
 /** Serialization failure, deadlock and lock timeout: of Postgres, MariaDB, SQLite and Prisma. */
-const conflicts = /^(40001|40P01|55P03|1020|1213|1205|SQLITE_BUSY.*|P2034)$/
+const conflictCodes = /^(40001|40P01|55P03|1020|1213|1205|SQLITE_BUSY.*|P2034)$/
 
 /** Query builders and ORMs wrap the error of the client. */
 export function isSqlConflict(error: unknown): boolean {
   if (isHoldfastError(error) && error.outcome === 'unknown') return false
-  return hasErrorCode(error, conflicts) || messagesOf(error).includes('database is locked')
+  return hasErrorCode(error, conflictCodes) || messagesOf(error).includes('database is locked')
 }

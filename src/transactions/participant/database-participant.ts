@@ -5,9 +5,9 @@ import { errorText } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { SqlStatement } from '../../runtime/sql.ts'
-import { effectNotes, effectOnceTables } from '../idempotency/idempotent-effect.ts'
+import { effectMarker, effectOnceTables } from '../idempotency/idempotent-effect.ts'
 import { heldMs, type Retention } from './effect-notes.ts'
-import { outOfOrder, participant } from './participant.ts'
+import { outOfOrderError, participant } from './participant.ts'
 
 export type Applied = 'applied' | 'refused' | 'undone'
 
@@ -35,7 +35,7 @@ export function databaseParticipant(
   { retainMs, appliedRetainMs, wallMs }: Retention & { wallMs(): number },
 ): DatabaseParticipant {
   const nowMs = (): number => Math.round(wallMs())
-  function purged(statements: readonly SqlStatement[]): readonly SqlStatement[] {
+  function withPurge(statements: readonly SqlStatement[]): readonly SqlStatement[] {
     const parameters = [scope, 0, nowMs() - retainMs]
     const held =
       appliedRetainMs === undefined ? [] : [[scope, heldMs, heldMs + nowMs() - appliedRetainMs]]
@@ -48,12 +48,12 @@ export function databaseParticipant(
   }
   return {
     async apply(database, id, statements) {
-      const noted = participant(database, { scope, nowMs })
-      return (await withTable(database, () => noted.apply(id, purged(statements)))).status
+      const inner = participant(database, { scope, nowMs })
+      return (await withTable(database, () => inner.apply(id, withPurge(statements)))).status
     },
     async confirm(database, id, statements) {
-      const notes = effectNotes(database, { scope, id, atMs: nowMs() })
-      const batch = { statements: [notes.change('applied', 'confirmed'), ...statements] }
+      const marker = effectMarker(database, { scope, id, atMs: nowMs() })
+      const batch = { statements: [marker.change('applied', 'confirmed'), ...statements] }
       const { refusedAt } = await withTable(database, () => database.run(batch))
       if (refusedAt === undefined) return
       if (refusedAt > 0) {
@@ -61,12 +61,12 @@ export function databaseParticipant(
           `confirming "${id}": statement ${refusedAt - 1} did not affect the expected number of rows; nothing was changed`,
         )
       }
-      const state = (await notes.read())?.state ?? 'new'
-      if (state !== 'confirmed') throw outOfOrder(id, 'confirmed', state)
+      const state = (await marker.read())?.state ?? 'new'
+      if (state !== 'confirmed') throw outOfOrderError(id, 'confirmed', state)
     },
     async undo(database, id, statements) {
-      const noted = participant(database, { scope, nowMs })
-      const undone = await withTable(database, () => noted.undo(id, purged(statements)))
+      const inner = participant(database, { scope, nowMs })
+      const undone = await withTable(database, () => inner.undo(id, withPurge(statements)))
       if (undone.status === 'undone') return
       const { refusedAt } = undone
       throw new InvalidArgumentError(

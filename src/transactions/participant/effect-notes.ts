@@ -8,14 +8,14 @@ import { textOf } from '../../primitives/join/runner.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import { type EffectState, effectOnceTables } from '../idempotency/idempotent-effect.ts'
 
-export interface Note {
+export interface Marker {
   /** `new`: nothing has happened under this id. */
   readonly state: EffectState | 'new'
   /** JSON. */
   readonly result: string
 }
 
-export interface NoteKey {
+export interface MarkerKey {
   readonly scope: string
   readonly id: string
 }
@@ -50,25 +50,25 @@ const insert = `INSERT INTO holdfast_effects (scope, id, state, result, at_ms)
   VALUES (?, ?, 'new', 'null', ?)`
 
 /** Locks the marker of this id until the transaction ends, and creates it if needed. */
-export function* lockNote(
+export function* lockMarker(
   dialect: SqlDialect,
-  { scope, id }: NoteKey,
+  { scope, id }: MarkerKey,
   nowMs: number,
-): TransactionPart<Note> {
+): TransactionPart<Marker> {
   const values = [scope, id, nowMs]
   if (dialect !== 'mysql') {
     const text = `${insert} ON CONFLICT (scope, id)
       DO UPDATE SET state = holdfast_effects.state RETURNING state, result`
-    return (yield { text, values }).rows[0] as unknown as Note
+    return (yield { text, values }).rows[0] as unknown as Marker
   }
   // INSERT IGNORE takes a shared lock, and two repeats that both have one deadlock.
   yield { text: `${insert} ON DUPLICATE KEY UPDATE state = state`, values }
   const text = 'SELECT state, result FROM holdfast_effects WHERE scope = ? AND id = ? FOR UPDATE'
-  return (yield { text, values: [scope, id] }).rows[0] as unknown as Note
+  return (yield { text, values: [scope, id] }).rows[0] as unknown as Marker
 }
 
 /** Takes no lock. */
-export function* isRefusedIn({ scope, id }: NoteKey): TransactionPart<boolean> {
+export function* isRefusedIn({ scope, id }: MarkerKey): TransactionPart<boolean> {
   const text =
     "SELECT 1 AS found FROM holdfast_effects WHERE scope = ? AND id = ? AND state = 'refused'"
   return (yield { text, values: [scope, id] }).rows.length > 0
@@ -85,14 +85,20 @@ export interface Retention {
   readonly appliedRetainMs: number | undefined
 }
 
-export function* changeNote(
-  { scope, id }: NoteKey,
-  note: Note,
+export function* updateMarker(
+  { scope, id }: MarkerKey,
+  marker: Marker,
   nowMs: number,
 ): TransactionPart<void> {
   yield {
     text: 'UPDATE holdfast_effects SET state = ?, result = ?, at_ms = ? WHERE scope = ? AND id = ?',
-    values: [note.state, note.result, note.state === 'applied' ? heldMs + nowMs : nowMs, scope, id],
+    values: [
+      marker.state,
+      marker.result,
+      marker.state === 'applied' ? heldMs + nowMs : nowMs,
+      scope,
+      id,
+    ],
   }
 }
 
@@ -100,7 +106,7 @@ export function* changeNote(
  * Deletes old markers, but keeps the applied ones that 0.2 wrote. Those of 0.1 have the time 0, and stay. It selects the rows
  * first, because a range delete would take gap locks in MariaDB.
  */
-export function* purgeNotes(
+export function* purgeMarkers(
   scope: string,
   { retainMs, appliedRetainMs }: Retention,
   nowMs: number,

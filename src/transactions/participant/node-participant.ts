@@ -42,19 +42,19 @@ import { schemaStatements } from '../../runtime/migrations/sql-statements.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { type DatabaseParticipant, databaseParticipant } from './database-participant.ts'
 import {
-  changeNote,
   isRefusedIn,
-  lockNote,
-  type Note,
+  lockMarker,
+  type Marker,
   participantSchema,
-  purgeNotes,
+  purgeMarkers,
   type Retention,
+  updateMarker,
 } from './effect-notes.ts'
-import { outOfOrder } from './participant.ts'
+import { outOfOrderError } from './participant.ts'
 import {
   inSavepoint,
-  inTurn,
   runAsync,
+  runSerially,
   runSync,
   type Steps,
   withNestedCalls,
@@ -166,11 +166,11 @@ export function participant(
     requireFunction(`database.open of the participant "${name}"`, database?.open)
   requireInteger(`retainMs of the participant "${name}"`, retainMs, 1_000, 100 * 365 * dayMs)
   return node.part('participant', name, options, () =>
-    participantPart(node, name, { retainMs, appliedRetainMs }, database),
+    createParticipant(node, name, { retainMs, appliedRetainMs }, database),
   )
 }
 
-function participantPart(
+function createParticipant(
   node: HoldfastNode,
   name: string,
   retention: Retention,
@@ -185,17 +185,22 @@ function participantPart(
   let calls = 0
 
   /** Also purges two old markers for each call, so that finished ones cannot pile up. */
-  function* lock(dialect: SqlDialect, id: string): TransactionPart<Note> {
+  function* lock(dialect: SqlDialect, id: string): TransactionPart<Marker> {
     const nowMs = wallMs()
     const every = dialect === 'sqlite' ? 1 : purgeEvery
-    if (calls++ % every === 0) yield* purgeNotes(scope, retention, nowMs, 2 * every)
-    const note = yield* lockNote(dialect, { scope, id }, nowMs)
+    if (calls++ % every === 0) yield* purgeMarkers(scope, retention, nowMs, 2 * every)
+    const marker = yield* lockMarker(dialect, { scope, id }, nowMs)
     // New markers, and those of `databaseParticipant`, have no result.
-    if (note.result === 'null') return note
-    return { ...note, result: encryption.decrypt(String(note.result), ['effect', scope, id]) }
+    if (marker.result === 'null') return marker
+    return { ...marker, result: encryption.decrypt(String(marker.result), ['effect', scope, id]) }
   }
 
-  function inTransaction(verb: Verb, tx: Transaction, id: string, work: () => unknown): unknown {
+  function inTransaction(
+    operation: Operation,
+    tx: Transaction,
+    id: string,
+    work: () => unknown,
+  ): unknown {
     requireText('id', id, 400)
     requireHandler(`work of participant "${name}"`, work)
     node.nameClaims?.assert('participant', name, database)
@@ -208,36 +213,38 @@ function participantPart(
     }
     const refused = (refusal: Refusal): void =>
       trackRefusalMarker([tx, handle], {
-        write: (other) => noteAgain(other as Transaction, id, refusal),
+        write: (other) => rewriteRefusal(other as Transaction, id, refusal),
         isIn: (other) => join(other as Transaction, () => isRefusedIn({ scope, id }), schema),
       })
-    const locked = (runner: StatementRunner) =>
+    const lockWith = (runner: StatementRunner) =>
       runPart(runner, (dialect) => lock(dialect, id), schema)
-    const notesOf = (runner: StatementRunner) => ({
+    const markerOps = (runner: StatementRunner) => ({
       textOf,
       refused,
-      change({ state, result }: Note): unknown {
+      change({ state, result }: Marker): unknown {
         const stored =
           result === 'null' ? result : encryption.encrypt(result, ['effect', scope, id])
-        const note = { state, result: stored }
-        return runPart(runner, () => changeNote({ scope, id }, note, wallMs()), schema)
+        const marker = { state, result: stored }
+        return runPart(runner, () => updateMarker({ scope, id }, marker, wallMs()), schema)
       },
     })
     if (first.sync) {
-      const before = withTable(tx as SyncTransaction, () => locked(first)) as Note
-      const guarded = () => runSync(inSavepoint(first, () => synchronous(name, work())))
-      return runSync(verbs[verb](id, before, guarded, notesOf(first)))
+      const before = withTable(tx as SyncTransaction, () => lockWith(first)) as Marker
+      const guarded = () => runSync(inSavepoint(first, () => requireSyncResult(name, work())))
+      return runSync(transitions[operation](id, before, guarded, markerOps(first)))
     }
-    return inTurn(handle, async () => {
+    return runSerially(handle, async () => {
       // The transaction may have ended while this call waited.
       const runner = statementRunner(tx)
       const guarded = () => runAsync(inSavepoint(runner, () => withNestedCalls(handle, work)))
-      return runAsync(verbs[verb](id, await locked(runner), guarded, notesOf(runner)))
+      return runAsync(
+        transitions[operation](id, await lockWith(runner), guarded, markerOps(runner)),
+      )
     })
   }
 
   /** Records a refusal again after its transaction was rolled back. A duplicate request may have arrived in between. */
-  function noteAgain(tx: Transaction, id: string, refusal: Refusal): unknown {
+  function rewriteRefusal(tx: Transaction, id: string, refusal: Refusal): unknown {
     function* steps(): Steps {
       try {
         if (isRefusal(yield inTransaction('apply', tx, id, () => refusal))) return
@@ -252,17 +259,17 @@ function participantPart(
   }
 
   /** Dispatches on the first argument, which the compiler cannot narrow. Drizzle has a `dialect`, too. */
-  const either =
-    (verb: Verb) =>
-    (place: Partial<SqlDatabase>, id: string, work: never): unknown =>
-      typeof place?.dialect === 'string' && typeof place.run === 'function'
-        ? onDatabase[verb](place as never, id, work)
-        : inTransaction(verb, place as never, id, work)
+  const dispatch =
+    (operation: Operation) =>
+    (target: Partial<SqlDatabase>, id: string, work: never): unknown =>
+      typeof target?.dialect === 'string' && typeof target.run === 'function'
+        ? onDatabase[operation](target as never, id, work)
+        : inTransaction(operation, target as never, id, work)
 
   return {
-    apply: either('apply') as Participant['apply'],
-    confirm: either('confirm') as Participant['confirm'],
-    undo: either('undo') as Participant['undo'],
+    apply: dispatch('apply') as Participant['apply'],
+    confirm: dispatch('confirm') as Participant['confirm'],
+    undo: dispatch('undo') as Participant['undo'],
     ...createLifecycle(`the participant "${name}"`).running,
     async start() {
       await node.nameClaims?.claim('participant', name, database)
@@ -273,37 +280,37 @@ function participantPart(
   }
 }
 
-type Verb = 'apply' | 'confirm' | 'undo'
+type Operation = 'apply' | 'confirm' | 'undo'
 type Transition = (
   id: string,
-  before: Note,
+  before: Marker,
   work: () => unknown,
-  notes: {
-    change(note: Note): unknown
+  markers: {
+    change(marker: Marker): unknown
     textOf(result: unknown): string
     refused(refusal: Refusal): void
   },
 ) => Steps
 
-const verbs: Readonly<Record<Verb, Transition>> = {
+const transitions: Readonly<Record<Operation, Transition>> = {
   *apply(id, before, work, { change, textOf, refused }) {
-    if (before.state !== 'new') return repeated(id, before)
+    if (before.state !== 'new') return replayResult(id, before)
     const result = yield work()
     const state = isRefusal(result) ? 'refused' : 'applied'
-    const kept = isRefusal(result) ? result.message : result
-    const text = textOf(kept)
+    const value = isRefusal(result) ? result.message : result
+    const text = textOf(value)
     yield change({ state, result: text })
     if (isRefusal(result)) refused(result)
     return state === 'refused' || result === undefined ? result : JSON.parse(text)
   },
   *confirm(id, { state, result }, work, { change }) {
     if (state === 'confirmed') return
-    if (state !== 'applied') throw outOfOrder(id, 'confirmed', state)
+    if (state !== 'applied') throw outOfOrderError(id, 'confirmed', state)
     requireDone(yield work())
     yield change({ state: 'confirmed', result })
   },
   *undo(id, { state }, work, { change }) {
-    if (state === 'confirmed') throw outOfOrder(id, 'undone', state)
+    if (state === 'confirmed') throw outOfOrderError(id, 'undone', state)
     if (state === 'undone' || state === 'refused') return
     if (state === 'applied') requireDone(yield work())
     yield change({ state: 'undone', result: 'null' })
@@ -311,11 +318,11 @@ const verbs: Readonly<Record<Verb, Transition>> = {
 }
 
 /** A confirm or undo that refuses has failed, and must not be recorded. */
-function requireDone(answer: unknown): void {
-  if (isRefusal(answer)) throw answer
+function requireDone(result: unknown): void {
+  if (isRefusal(result)) throw result
 }
 
-function repeated<Result>(id: string, { state, result }: Note): Result {
+function replayResult<Result>(id: string, { state, result }: Marker): Result {
   if (state === 'undone') throw refuse(`"${id}" was undone before it came`)
   const value: unknown = JSON.parse(String(result))
   return (
@@ -336,7 +343,7 @@ function withTable<Result>(tx: SyncTransaction, work: () => Result): Result {
   }
 }
 
-function synchronous(name: string, result: unknown): unknown {
+function requireSyncResult(name: string, result: unknown): unknown {
   // The error below stands for a rejection.
   if (!catchRejection(result, () => {})) return result
   throw new InvalidArgumentError(

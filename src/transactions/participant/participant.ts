@@ -6,7 +6,7 @@
 import { InvalidArgumentError, OutcomeUnknownError } from '../../errors.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { SqlOutcome, SqlStatement } from '../../runtime/sql.ts'
-import { type EffectKey, effectNotes, effectOnce } from '../idempotency/idempotent-effect.ts'
+import { type EffectKey, effectMarker, effectOnce } from '../idempotency/idempotent-effect.ts'
 
 export interface Participant {
   /**
@@ -34,20 +34,20 @@ export type Undone =
   | { readonly status: 'refused'; readonly refusedAt: number; readonly outcome: SqlOutcome }
 
 /** How often an undo retries when the apply arrives between its two batches. Once is normally enough. */
-const racesMax = 5
+const conflictsMax = 5
 
 /** `scope` separates participants that share a table. `nowMs` timestamps the markers. */
 export function participant(
   db: SqlDatabase,
   options: { readonly scope: string; readonly table?: string; readonly nowMs?: () => number },
 ): Participant {
-  const { nowMs, ...place } = options
-  const key = (id: string): EffectKey => ({ ...place, id, ...(nowMs ? { atMs: nowMs() } : {}) })
+  const { nowMs, ...location } = options
+  const key = (id: string): EffectKey => ({ ...location, id, ...(nowMs ? { atMs: nowMs() } : {}) })
 
   return {
     async apply(id, statements, result = null) {
-      const memory = { ...key(id), result, onRefused: { result: null } }
-      const effect = await effectOnce(db, memory, statements)
+      const effectOptions = { ...key(id), result, onRefused: { result: null } }
+      const effect = await effectOnce(db, effectOptions, statements)
       if (effect.applied) return { status: 'applied', first: true, result: effect.result }
       if (effect.reason === 'duplicate') {
         return { status: 'applied', first: false, result: effect.result }
@@ -58,30 +58,34 @@ export function participant(
     },
 
     async undo(id, statements) {
-      const notes = effectNotes(db, key(id))
-      for (let race = 0; race < racesMax; race += 1) {
+      const marker = effectMarker(db, key(id))
+      for (let conflict = 0; conflict < conflictsMax; conflict += 1) {
         const outcome = await db.run({
-          statements: [notes.change('applied', 'undone'), ...statements],
+          statements: [marker.change('applied', 'undone'), ...statements],
         })
         const { refusedAt } = outcome
         if (refusedAt === undefined) return { status: 'undone', was: 'applied' }
         if (refusedAt > 0) return { status: 'refused', refusedAt: refusedAt - 1, outcome }
-        const tombstone = await db.run({ statements: [notes.insert('undone', null)] })
+        const tombstone = await db.run({ statements: [marker.insert('undone', null)] })
         if (tombstone.refusedAt === undefined) return { status: 'undone', was: 'nothing' }
-        const noted = await notes.read()
-        if (noted?.state === 'confirmed') throw outOfOrder(id, 'undone', 'confirmed')
-        if (noted?.state === 'undone') return { status: 'undone', was: 'undone' }
-        if (noted?.state === 'refused') return { status: 'undone', was: 'nothing' }
+        const current = await marker.read()
+        if (current?.state === 'confirmed') throw outOfOrderError(id, 'undone', 'confirmed')
+        if (current?.state === 'undone') return { status: 'undone', was: 'undone' }
+        if (current?.state === 'refused') return { status: 'undone', was: 'nothing' }
       }
-      throw new OutcomeUnknownError(`"${id}" changed ${racesMax} times while it was undone`)
+      throw new OutcomeUnknownError(`"${id}" changed ${conflictsMax} times while it was undone`)
     },
   }
 }
 
 /** No coordinator asks for both a confirm and a cancel, nor for a confirm without its try. */
-export function outOfOrder(id: string, asked: string, state: string): InvalidArgumentError {
-  const found = state === 'new' ? 'was never applied' : `is ${state}`
-  return new InvalidArgumentError(`"${id}" ${found}, so it cannot be ${asked}`, {
+export function outOfOrderError(
+  id: string,
+  requested: string,
+  state: string,
+): InvalidArgumentError {
+  const actual = state === 'new' ? 'was never applied' : `is ${state}`
+  return new InvalidArgumentError(`"${id}" ${actual}, so it cannot be ${requested}`, {
     details: { id, state },
   })
 }

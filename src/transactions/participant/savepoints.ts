@@ -39,16 +39,16 @@ export function* inSavepoint(runner: StatementRunner, work: () => unknown): Step
   }
 }
 
-function* close(savepoint: Savepoint, answer: unknown): Steps {
+function* close(savepoint: Savepoint, result: unknown): Steps {
   try {
-    return yield isRefusal(answer) ? savepoint.rollBack() : savepoint.release()
+    return yield isRefusal(result) ? savepoint.rollBack() : savepoint.release()
   } catch (error) {
     throw isTransactionGone(error) ? endedByWorkError(error) : error
   }
 }
 
 /** Serializes concurrent calls on one transaction, because a rollback to one savepoint would undo the other's writes. */
-export function inTurn<Result>(tx: object, call: () => Promise<Result>): Promise<Result> {
+export function runSerially<Result>(tx: object, call: () => Promise<Result>): Promise<Result> {
   const queue = queues.get(tx) ?? { last: Promise.resolve() }
   const result = queue.last.then(call)
   queue.last = result.catch(() => {}) // its caller gets the failure

@@ -7,20 +7,20 @@
 import { ClosedError } from '../../errors.ts'
 import { notifier, subscribers } from '../../runtime/notifier.ts'
 import type { SagaOwnership, SagaState } from './state.ts'
-import { type AttemptEnding, withinRecord } from './step-attempt.ts'
+import { type AttemptResult, enforceSizeLimit } from './step-attempt.ts'
 import {
-  after,
+  applyResult,
+  applyTimeout,
   type CallOwner,
   type Execution,
   isLost,
-  pause,
-  pauseAfter,
   performStep,
+  reportFailure,
+  retryDelayMs,
   type StepCall,
-  tellEnding,
-  timedOut,
+  waitForRetry,
 } from './step-call.ts'
-import { begun, readyBranches } from './transitions.ts'
+import { readyBranches, recordIntent } from './transitions.ts'
 
 /**
  * @param first a call whose intent is already stored.
@@ -28,76 +28,76 @@ import { begun, readyBranches } from './transitions.ts'
  */
 export async function runBranches(
   execution: Execution,
-  own: SagaOwnership,
+  ownership: SagaOwnership,
   first: StepCall,
 ): Promise<SagaState> {
   const { plan, runtime } = execution
   const { clock } = runtime
-  const flights = inFlight(execution, own)
-  const runOf = (index: number) => ({ kind: 'run', index }) as const
+  const tasks = trackTasks(execution, ownership)
+  const runMove = (index: number) => ({ kind: 'run', index }) as const
   let { state } = first
 
   function call(index: number): void {
-    flights.add(index, (owner) =>
-      performStep(execution, owner, { state, move: runOf(index), input: first.input }),
+    tasks.add(index, (owner) =>
+      performStep(execution, owner, { state, move: runMove(index), input: first.input }),
     )
   }
 
-  function ended(index: number, answer: AttemptEnding): void {
-    const ending = withinRecord(state, answer) // other branches have added their results since the call
-    state = after(execution, state, runOf(index), ending, clock.wallMs())
+  function onEnded(index: number, result: AttemptResult): void {
+    const ending = enforceSizeLimit(state, result) // other branches have added their results since the call
+    state = applyResult(execution, state, runMove(index), ending, clock.wallMs())
     if (ending.kind === 'done' || ending.kind === 'cut') return
-    const pauseMs = pauseAfter(execution, state, runOf(index), ending.thrown)
-    tellEnding(execution, state, runOf(index), ending, pauseMs)
+    const pauseMs = retryDelayMs(execution, state, runMove(index), ending.thrown)
+    reportFailure(execution, state, runMove(index), ending, pauseMs)
     if (pauseMs > 0)
-      flights.add(index, (owner) => pause(execution, owner, pauseMs).then(() => undefined))
+      tasks.add(index, (owner) => waitForRetry(execution, owner, pauseMs).then(() => undefined))
   }
 
-  const isWanted = (): boolean =>
-    own.requests.length > 0 || own.stopped !== undefined || execution.isDraining()
+  const shouldYield = (): boolean =>
+    ownership.requests.length > 0 || ownership.stopped !== undefined || execution.isDraining()
 
   try {
     call(first.move.index)
     for (;;) {
-      state = timedOut(execution, state)
-      const ready = isWanted() ? [] : readyBranches(plan, state)
-      const starting = ready.filter((index) => !flights.busy.has(index))
-      if (flights.busy.size === 0 && starting.length === 0) return state
-      for (const index of starting) state = begun(state, runOf(index), clock.wallMs())
+      state = applyTimeout(execution, state)
+      const ready = shouldYield() ? [] : readyBranches(plan, state)
+      const starting = ready.filter((index) => !tasks.busy.has(index))
+      if (tasks.busy.size === 0 && starting.length === 0) return state
+      for (const index of starting) state = recordIntent(state, runMove(index), clock.wallMs())
       // The executor stores that it is parked, and announces it.
-      if (state.parked === undefined) await own.save(state)
+      if (state.parked === undefined) await ownership.save(state)
       for (const index of starting) call(index)
-      if (ready.length === 0 || isWanted()) flights.wake()
-      const landed = await flights.next()
-      if (isLost(own)) throw own.stopped
-      for (const [index, ending] of landed) if (ending !== undefined) ended(index, ending)
+      if (ready.length === 0 || shouldYield()) tasks.wake()
+      const finished = await tasks.next()
+      if (isLost(ownership)) throw ownership.stopped
+      for (const [index, ending] of finished) if (ending !== undefined) onEnded(index, ending)
     }
   } finally {
-    flights.close()
+    tasks.close()
   }
 }
 
 /** `undefined`: a pause is over. */
-type Landing = AttemptEnding | undefined
+type TaskResult = AttemptResult | undefined
 
 /** Tracks the running call or backoff of each step, and fans out the ownership's single listener to them. */
-function inFlight({ runtime }: Execution, own: SagaOwnership) {
+function trackTasks({ runtime }: Execution, ownership: SagaOwnership) {
   const listeners = subscribers()
   const changes = notifier(runtime.timers)
   const busy = new Set<number>()
-  const landed: (readonly [number, Promise<Landing>])[] = []
+  const finished: (readonly [number, Promise<TaskResult>])[] = []
   let closed: Error | undefined
-  own.heed(listeners.notify)
+  ownership.heed(listeners.notify)
 
   function owner(): CallOwner {
     let unsubscribe: (() => void) | undefined
     return {
-      epoch: own.epoch,
+      epoch: ownership.epoch,
       get requests() {
-        return own.requests
+        return ownership.requests
       },
       get stopped() {
-        return own.stopped ?? closed
+        return ownership.stopped ?? closed
       },
       heed(listener) {
         unsubscribe?.()
@@ -110,27 +110,27 @@ function inFlight({ runtime }: Execution, own: SagaOwnership) {
     busy,
     /** Ends pauses, and lets calls look for a cancellation. */
     wake: listeners.notify,
-    add(index: number, work: (owner: CallOwner) => Promise<Landing>): void {
-      const flight = work(owner())
-      const land = (): void => {
-        landed.push([index, flight])
+    add(index: number, work: (owner: CallOwner) => Promise<TaskResult>): void {
+      const task = work(owner())
+      const onSettled = (): void => {
+        finished.push([index, task])
         changes.notify()
       }
       busy.add(index)
-      flight.then(land, land)
+      task.then(onSettled, onSettled)
     },
     /** Waits until at least one task has finished. */
-    async next(): Promise<ReadonlyMap<number, Landing>> {
-      while (landed.length === 0) await changes.wait()
-      const all = new Map<number, Landing>()
-      for (const [index, flight] of landed.splice(0)) {
+    async next(): Promise<ReadonlyMap<number, TaskResult>> {
+      while (finished.length === 0) await changes.wait()
+      const results = new Map<number, TaskResult>()
+      for (const [index, task] of finished.splice(0)) {
         busy.delete(index)
-        all.set(index, await flight)
+        results.set(index, await task)
       }
-      return all
+      return results
     },
     close(): void {
-      own.heed(undefined)
+      ownership.heed(undefined)
       if (busy.size === 0) return
       closed = new ClosedError('the executor has left the saga')
       listeners.notify()

@@ -7,12 +7,12 @@ import type { StopOptions } from '../../ports/node.ts'
 import type { DecisionRunner } from '../../primitives/decision/decision-runner.ts'
 import type { SagaDefinition } from './definition.ts'
 import type {
-  Parked,
+  ParkedInfo,
   ResultReader,
+  RollbackCause,
   SagaState,
   StepState,
   StoredOutcome,
-  TurnCause,
 } from './state.ts'
 
 /**
@@ -47,15 +47,15 @@ export interface SagaEngine extends AsyncDisposable {
   /** Instances in order of name and id, after `after` (a `cursor`). `limit` 1 to 1_000. */
   list(page: { readonly after?: string; readonly limit: number }): Promise<readonly SagaView[]>
   /** Rolls the saga back, unless its pivot has begun. Cancelling an unknown id prevents it from starting. */
-  cancel(name: string, id: string, reason: string): Promise<OperatorAnswer>
+  cancel(name: string, id: string, reason: string): Promise<OperatorResult>
   /** Lets a parked saga try again. */
-  retry(name: string, id: string): Promise<OperatorAnswer>
+  retry(name: string, id: string): Promise<OperatorResult>
   /** Continues a parked saga as if its parked step had succeeded. If `step` is given, the saga must be parked there. */
-  skip(name: string, id: string, step?: string): Promise<OperatorAnswer>
+  skip(name: string, id: string, step?: string): Promise<OperatorResult>
   /** Rolls back a saga that is parked at its pivot, which the operator knows not to have taken effect. */
-  rollBack(name: string, id: string, reason: string): Promise<OperatorAnswer>
+  rollBack(name: string, id: string, reason: string): Promise<OperatorResult>
   /** Ends a parked saga in its current state. The operator must repair any inconsistency. */
-  force(name: string, id: string, reason: string): Promise<OperatorAnswer>
+  force(name: string, id: string, reason: string): Promise<OperatorResult>
   /** Stops taking sagas, and releases the running ones at their next step. */
   drain(): Promise<void>
   /**
@@ -69,7 +69,7 @@ export interface SagaEngine extends AsyncDisposable {
  * `asked`: the request is stored for the executor, which may find it too late. `done`: it has taken effect. `not-parked`: the
  * saga is not parked, or not at that step. `full`: too many requests are pending.
  */
-export type OperatorAnswer = 'asked' | 'done' | 'not-parked' | 'ended' | 'absent' | 'full'
+export type OperatorResult = 'asked' | 'done' | 'not-parked' | 'ended' | 'absent' | 'full'
 
 export interface SagaHandle<Input, Results> {
   readonly name: string
@@ -85,7 +85,7 @@ export interface SagaHandle<Input, Results> {
   wait(id: string, signal?: AbortSignal): Promise<SagaOutcome<Results>>
   /** The outcome, or `undefined` while it is open or if the id is unknown. */
   result(id: string): Promise<SagaOutcome<Results> | undefined>
-  cancel(id: string, reason: string): Promise<OperatorAnswer>
+  cancel(id: string, reason: string): Promise<OperatorResult>
 }
 
 export interface RunOptions {
@@ -96,7 +96,7 @@ export interface RunOptions {
 
 export type SagaOutcome<Results> =
   | { readonly status: 'completed'; readonly results: Results }
-  | { readonly status: 'compensated'; readonly cause: TurnCause }
+  | { readonly status: 'compensated'; readonly cause: RollbackCause }
   | { readonly status: 'cancelled'; readonly reason: string }
   | { readonly status: 'forced'; readonly reason: string }
 
@@ -108,8 +108,8 @@ export interface SagaView {
   /** 0 if it was cancelled before it was started. */
   readonly version: number
   readonly status: 'forward' | 'back' | 'parked' | StoredOutcome['status']
-  readonly cause?: TurnCause
-  readonly parked?: Parked
+  readonly cause?: RollbackCause
+  readonly parked?: ParkedInfo
   readonly steps: readonly StepState[]
   /** The executor, while there is one. */
   readonly owner?: string

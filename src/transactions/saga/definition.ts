@@ -137,7 +137,7 @@ const retryNames = optionNames<StepRetry>(
 )
 
 /** @throws {InvalidArgumentError} */
-export function sagaDefinition<Input = unknown>(
+export function defineSaga<Input = unknown>(
   name: string,
   options: RetainedOptions<Input>,
   context: MisuseContext = { observer: silentObserver },
@@ -150,42 +150,42 @@ export function sagaDefinition<Input = unknown>(
   const schema = input === undefined ? {} : { input }
   const inputValues = createSerializer(context, `input of saga "${name}"`, codec)
   const settings = { name, version, timeoutMs, concurrency, ttlMs, retainMs, context, codec }
-  return extended({ ...settings, ...schema, inputValues, steps: [], shape: '' }, [])
+  return withSteps({ ...settings, ...schema, inputValues, steps: [], shape: '' }, [])
 }
 
-export function letterOf({ kind, compensate }: PlannedStep): string {
+export function shapeLetter({ kind, compensate }: PlannedStep): string {
   if (kind === 'compensatable') return compensate === undefined ? 'n' : 'c'
   return kind === 'pivot' ? 'p' : 'r'
 }
 
-function extended<Input, Results>(
+function withSteps<Input, Results>(
   before: Draft,
   added: readonly PlannedStep[],
 ): SagaDefinition<Input, Results> {
   const steps = [...before.steps, ...added]
-  const plan = { ...before, steps, shape: steps.map(letterOf).join('') }
+  const plan = { ...before, steps, shape: steps.map(shapeLetter).join('') }
   return {
     ...(plan as SagaPlan & { readonly input?: Schema<Input> }),
-    step: (name, options) => extended(plan, stepsOf(plan, name, options)),
-    parallel: (branches) => extended(plan, sideBySide(plan, branches)),
+    step: (name, options) => withSteps(plan, planSteps(plan, name, options)),
+    parallel: (branches) => withSteps(plan, planParallel(plan, branches)),
   }
 }
 
-function stepsOf(plan: Draft, name: string, options: object): readonly PlannedStep[] {
+function planSteps(plan: Draft, name: string, options: object): readonly PlannedStep[] {
   requireName(`name of a step of saga "${plan.name}"`, name)
   const subject = `step "${name}" of saga "${plan.name}"`
   if (plan.steps.some((step) => step.name.split(':')[0] === name))
-    refuseOrder(`${subject} is defined twice`)
+    throwInvalid(`${subject} is defined twice`)
   const isNested = (options as Partial<NestedOptions> | undefined)?.saga !== undefined
   const added = isNested
-    ? nested(plan, name, options as NestedOptions)
-    : [planned(plan, name, options as Step)]
+    ? planNested(plan, name, options as NestedOptions)
+    : [planStep(plan, name, options as Step)]
   if (plan.steps.length + added.length > stepsMax)
-    refuseOrder(`${subject} exceeds the limit; expected at most ${stepsMax} steps`)
+    throwInvalid(`${subject} exceeds the limit; expected at most ${stepsMax} steps`)
   return added
 }
 
-function sideBySide(
+function planParallel(
   plan: Draft,
   branches: Readonly<Record<string, object>>,
 ): readonly PlannedStep[] {
@@ -197,21 +197,21 @@ function sideBySide(
   )
   const all: (readonly PlannedStep[])[] = []
   for (const [name, options] of Object.entries(branches)) {
-    const steps = stepsOf({ ...plan, steps: [...plan.steps, ...all.flat()] }, name, options)
+    const steps = planSteps({ ...plan, steps: [...plan.steps, ...all.flat()] }, name, options)
     if (steps.some(({ kind }) => kind === 'pivot')) {
-      refuseOrder(
+      throwInvalid(
         `branch "${name}" of saga "${plan.name}" has a pivot; expected it before or after the branches`,
       )
     }
     all.push(steps)
   }
-  return all.flatMap((own) => {
-    const others = all.flatMap((steps) => (steps === own ? [] : steps.map(({ name }) => name)))
-    return own.map((step) => ({ ...step, beside: [...(step.beside ?? []), ...others] }))
+  return all.flatMap((branch) => {
+    const others = all.flatMap((steps) => (steps === branch ? [] : steps.map(({ name }) => name)))
+    return branch.map((step) => ({ ...step, beside: [...(step.beside ?? []), ...others] }))
   })
 }
 
-function nested(
+function planNested(
   outer: SagaPlan,
   name: string,
   { saga, input = (same) => same }: NestedOptions,
@@ -220,19 +220,19 @@ function nested(
   requireFunction(`input of ${subject}`, input)
   requireInteger(`number of steps of ${subject}`, saga.steps.length, 1, stepsMax)
   if (saga.timeoutMs !== undefined)
-    refuseOrder(`${subject} has a timeoutMs; expected it on the outer saga`)
-  const named = (inner: string): string => `${name}:${inner}`
+    throwInvalid(`${subject} has a timeoutMs; expected it on the outer saga`)
+  const qualify = (inner: string): string => `${name}:${inner}`
   const scope: Scope = { name, subject: `input of ${subject}`, input, schema: saga.input }
   const added: PlannedStep[] = []
   for (const step of saga.steps) {
     const { compensate, beside, scopes = [] } = step
     const inner = `step "${step.name}" of ${subject}`
-    requireText(`whole name of ${inner}`, named(step.name), 100)
+    requireText(`whole name of ${inner}`, qualify(step.name), 100)
     added.push({
       ...step,
-      ...(beside && { beside: beside.map(named) }),
-      name: named(step.name),
-      kind: kindOf(
+      ...(beside && { beside: beside.map(qualify) }),
+      name: qualify(step.name),
+      kind: classifyStep(
         inner,
         [...outer.steps, ...added],
         step.kind === 'pivot',
@@ -244,7 +244,7 @@ function nested(
   return added
 }
 
-function planned(
+function planStep(
   { name: sagaName, steps, context, codec }: Draft,
   name: string,
   options: Step,
@@ -259,15 +259,15 @@ function planned(
   requireHandler(`run of ${subject}`, run)
   if (compensate !== undefined) requireHandler(`compensate of ${subject}`, compensate)
   if (typeof pivot !== 'boolean') {
-    refuseOrder(`pivot of ${subject} is ${shownValue(pivot)}; expected true or false`)
+    throwInvalid(`pivot of ${subject} is ${shownValue(pivot)}; expected true or false`)
   }
   requireInteger(`timeoutMs of ${subject}`, timeoutMs, 1, dayMs)
-  const kind = kindOf(subject, steps, pivot, compensate !== undefined)
+  const kind = classifyStep(subject, steps, pivot, compensate !== undefined)
   return {
     name,
     kind,
     timeoutMs,
-    retry: checkedRetry(
+    retry: resolveRetry(
       subject,
       { ...retry, ...(attemptsMax !== undefined && { attemptsMax }) },
       kind,
@@ -279,27 +279,27 @@ function planned(
   }
 }
 
-function kindOf(
+function classifyStep(
   subject: string,
   before: readonly PlannedStep[],
   pivot: boolean,
   undoable: boolean,
 ): StepKind {
-  const decider = before.find(({ kind }) => kind === 'pivot')
-  if (decider !== undefined && pivot) {
-    refuseOrder(
-      `${subject} is a second pivot; expected only one, and "${decider.name}" is the first`,
+  const pivotStep = before.find(({ kind }) => kind === 'pivot')
+  if (pivotStep !== undefined && pivot) {
+    throwInvalid(
+      `${subject} is a second pivot; expected only one, and "${pivotStep.name}" is the first`,
     )
   }
-  if (decider === undefined && !pivot) return 'compensatable'
+  if (pivotStep === undefined && !pivot) return 'compensatable'
   if (undoable) {
-    const why = pivot ? 'is the pivot' : `comes after the pivot "${decider?.name}"`
-    refuseOrder(`${subject} ${why}, so it is never undone: leave \`compensate\` out`)
+    const why = pivot ? 'is the pivot' : `comes after the pivot "${pivotStep?.name}"`
+    throwInvalid(`${subject} ${why}, so it is never undone: leave \`compensate\` out`)
   }
   return pivot ? 'pivot' : 'retriable'
 }
 
-function checkedRetry(subject: string, retry: StepRetry, kind: StepKind): Required<StepRetry> {
+function resolveRetry(subject: string, retry: StepRetry, kind: StepKind): Required<StepRetry> {
   const { attemptsMax = 5, baseMs = 100, capMs = 30_000 } = retry
   // From the pivot on, `attemptsMax` is also the default of `parkAfter`. Before it, `parkAfter` limits only the compensation.
   const { parkAfter = (kind === 'compensatable' ? undefined : retry.attemptsMax) ?? 30 } = retry
@@ -310,6 +310,6 @@ function checkedRetry(subject: string, retry: StepRetry, kind: StepKind): Requir
   return { attemptsMax, parkAfter, baseMs, capMs }
 }
 
-function refuseOrder(message: string): never {
+function throwInvalid(message: string): never {
   throw new InvalidArgumentError(message)
 }

@@ -9,34 +9,34 @@ import { isHoldfastError } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import { runBranches } from './branches.ts'
 import type { SagaPlan } from './definition.ts'
-import type { Parked, SagaEnd, SagaOwnership, SagaRequest, SagaState } from './state.ts'
+import type { ParkedInfo, SagaEnd, SagaOwnership, SagaRequest, SagaState } from './state.ts'
 import {
-  after,
+  applyResult,
+  applyTimeout,
   type Execution,
   isLost,
-  pause,
-  pauseAfter,
   performStep,
-  tellEnding,
-  timedOut,
+  reportFailure,
+  retryDelayMs,
+  waitForRetry,
 } from './step-call.ts'
 import {
-  begun,
-  cancelled,
+  applyCancel,
+  applyRetry,
+  applyRollBack,
+  applySkip,
   type Move,
   nextMove,
-  resumed,
-  rolledBack,
-  skipped,
-  unparked,
+  recordIntent,
+  resumeAfterTakeover,
 } from './transitions.ts'
 
 /** Why the execution in this process stopped. The saga itself may continue. */
-export type Stop =
+export type ExecutionResult =
   | { readonly kind: 'ended'; readonly end: SagaEnd }
   | { readonly kind: 'later' | 'parked' | 'handed-over' }
 
-const none: readonly string[] = []
+const noRequests: readonly string[] = []
 
 /**
  * @param isNew its state has the intent of the first step, stored a moment ago.
@@ -44,25 +44,25 @@ const none: readonly string[] = []
  */
 export async function execute(
   execution: Execution,
-  own: SagaOwnership,
+  ownership: SagaOwnership,
   isNew: boolean,
-): Promise<Stop> {
+): Promise<ExecutionResult> {
   try {
-    return await runSteps(execution, own, isNew)
+    return await runSteps(execution, ownership, isNew)
   } catch (error) {
     const isRefused = isHoldfastError(error) && error.code === 'invalid-argument'
-    if (!isRefused || own.outcome !== undefined) throw error
-    return parkRefused(execution, own, error)
+    if (!isRefused || ownership.outcome !== undefined) throw error
+    return parkUnstorable(execution, ownership, error)
   }
 }
 
 /** The store would refuse this state after each takeover, so the saga is parked with the last one that it accepted. */
-async function parkRefused(
+async function parkUnstorable(
   execution: Execution,
-  own: SagaOwnership,
+  ownership: SagaOwnership,
   error: unknown,
-): Promise<Stop> {
-  const { state, requests } = own
+): Promise<ExecutionResult> {
+  const { state, requests } = ownership
   const { direction, steps } = state
   const step =
     steps.find(({ status }) => ['running', 'undoing', 'waiting'].includes(status)) ?? steps.at(-1)
@@ -77,110 +77,115 @@ async function parkRefused(
     reason,
     sinceMs: execution.runtime.clock.wallMs(),
   }
-  await own.giveUp({ state: { ...state, parked }, answered: requests.map(({ id }) => id) })
-  tellParked(execution, parked)
+  await ownership.giveUp({ state: { ...state, parked }, answered: requests.map(({ id }) => id) })
+  reportParked(execution, parked)
   return { kind: 'parked' }
 }
 
-async function runSteps(execution: Execution, own: SagaOwnership, isNew: boolean): Promise<Stop> {
+async function runSteps(
+  execution: Execution,
+  ownership: SagaOwnership,
+  isNew: boolean,
+): Promise<ExecutionResult> {
   const { runtime, plan } = execution
   const { clock } = runtime
-  if (own.outcome !== undefined) return conclude(execution, own, own.state, own.outcome.outcome)
-  const input = await execution.inputs.of(own.key, own.state)
+  if (ownership.outcome !== undefined)
+    return settle(execution, ownership, ownership.state, ownership.outcome.outcome)
+  const input = await execution.inputs.load(ownership.key, ownership.state)
   if (!isNew) {
     // If this throws, no attempt is used: the lease expires, and a process with the codec takes over.
     plan.inputValues.requireReadable(input)
-    for (const [index, { result }] of own.state.steps.entries())
+    for (const [index, { result }] of ownership.state.steps.entries())
       plan.steps[index]?.resultValues.requireReadable(result)
   }
-  let state = isNew ? own.state : resumed(plan, own.state, clock.wallMs())
+  let state = isNew ? ownership.state : resumeAfterTakeover(plan, ownership.state, clock.wallMs())
   let move: Move & { index: number } = { kind: 'run', index: 0 }
-  for (let isNoted = isNew; ; isNoted = false) {
-    if (!isNoted) {
-      const { requests } = own
-      const answered = requests.length === 0 ? none : requests.map(({ id }) => id)
-      for (const { body } of requests) state = asked(plan, state, body)
-      state = timedOut(execution, state)
+  for (let isIntentStored = isNew; ; isIntentStored = false) {
+    if (!isIntentStored) {
+      const { requests } = ownership
+      const answered = requests.length === 0 ? noRequests : requests.map(({ id }) => id)
+      for (const { body } of requests) state = applyRequest(plan, state, body)
+      state = applyTimeout(execution, state)
       const next = nextMove(plan, state)
-      if (next.kind === 'end') return conclude(execution, own, state, next.outcome)
-      if (next.kind === 'park') return park(execution, own, state, answered)
-      if (execution.isDraining() || own.stopped !== undefined) {
-        await own.giveUp({ state, answered, dueInMs: 0 })
+      if (next.kind === 'end') return settle(execution, ownership, state, next.outcome)
+      if (next.kind === 'park') return park(execution, ownership, state, answered)
+      if (execution.isDraining() || ownership.stopped !== undefined) {
+        await ownership.giveUp({ state, answered, dueInMs: 0 })
         return { kind: 'handed-over' }
       }
-      const intent = begun(state, next, clock.wallMs())
+      const intent = recordIntent(state, next, clock.wallMs())
       // Nothing has been called yet, so a cancellation that came before the pivot's intent is in time.
-      await own.save(intent, answered)
-      if (next.kind === 'run' && own.requests.length > 0) continue
+      await ownership.save(intent, answered)
+      if (next.kind === 'run' && ownership.requests.length > 0) continue
       state = intent
       move = next
     }
     if (move.kind === 'run' && plan.steps[move.index]?.beside !== undefined) {
-      state = await runBranches(execution, own, { state, move, input })
+      state = await runBranches(execution, ownership, { state, move, input })
       continue
     }
-    const ending = await performStep(execution, own, { state, move, input })
-    if (isLost(own)) throw own.stopped
-    state = after(execution, state, move, ending, clock.wallMs())
+    const ending = await performStep(execution, ownership, { state, move, input })
+    if (isLost(ownership)) throw ownership.stopped
+    state = applyResult(execution, state, move, ending, clock.wallMs())
     if (ending.kind === 'done' || ending.kind === 'cut') continue
-    const pauseMs = pauseAfter(execution, state, move, ending.thrown)
-    tellEnding(execution, state, move, ending, pauseMs)
-    if (pauseMs > execution.pauseHereMs && own.requests.length === 0) {
-      await own.giveUp({ state, dueInMs: pauseMs })
+    const pauseMs = retryDelayMs(execution, state, move, ending.thrown)
+    reportFailure(execution, state, move, ending, pauseMs)
+    if (pauseMs > execution.localWaitMaxMs && ownership.requests.length === 0) {
+      await ownership.giveUp({ state, dueInMs: pauseMs })
       return { kind: 'later' }
     }
-    if (pauseMs > 0) await pause(execution, own, pauseMs)
+    if (pauseMs > 0) await waitForRetry(execution, ownership, pauseMs)
   }
 }
 
 async function park(
   execution: Execution,
-  own: SagaOwnership,
+  ownership: SagaOwnership,
   state: SagaState,
   answered: readonly string[],
-): Promise<Stop> {
-  const isNews = own.state.parked === undefined
-  await own.giveUp({ state, answered })
-  if (isNews && state.parked !== undefined) tellParked(execution, state.parked)
+): Promise<ExecutionResult> {
+  const isNewlyParked = ownership.state.parked === undefined
+  await ownership.giveUp({ state, answered })
+  if (isNewlyParked && state.parked !== undefined) reportParked(execution, state.parked)
   return { kind: 'parked' }
 }
 
 /** Records that its definition has changed, and leaves it due for a process that has the original one. */
-export async function block(
+export async function blockOnChangedDefinition(
   execution: Execution,
-  own: SagaOwnership,
-  change: Pick<Parked, 'step' | 'reason'>,
-): Promise<Stop> {
-  const { state, epoch } = own
+  ownership: SagaOwnership,
+  change: Pick<ParkedInfo, 'step' | 'reason'>,
+): Promise<ExecutionResult> {
+  const { state, epoch } = ownership
   const sinceMs = execution.runtime.clock.wallMs()
   const blocked = { ...change, direction: state.direction, sinceMs, epoch }
-  await own.giveUp({ state: { ...state, blocked }, dueInMs: 0 })
-  tellParked(execution, blocked)
+  await ownership.giveUp({ state: { ...state, blocked }, dueInMs: 0 })
+  reportParked(execution, blocked)
   return { kind: 'parked' }
 }
 
-async function conclude(
+async function settle(
   { runtime, observer, plan, id, inputs }: Execution,
-  own: SagaOwnership,
+  ownership: SagaOwnership,
   state: SagaState,
   outcome: SagaEnd['outcome'],
-): Promise<Stop> {
-  const mine: SagaEnd = { outcome, endedAtMs: runtime.clock.wallMs() }
+): Promise<ExecutionResult> {
+  const proposed: SagaEnd = { outcome, endedAtMs: runtime.clock.wallMs() }
   // Expiring a large input is follow-up work, which another process resumes after a crash.
   if (state.inputLength !== undefined) {
-    if (own.outcome === undefined) {
-      const { outcome: end, won } = await own.resolve(mine, state)
+    if (ownership.outcome === undefined) {
+      const { outcome: end, won } = await ownership.resolve(proposed, state)
       if (!won) return { kind: 'ended', end }
     }
-    await inputs.forget(own.key, plan.retainMs)
+    await inputs.expire(ownership.key, plan.retainMs)
   }
-  const { outcome: end, won } = await own.settle(mine, state)
+  const { outcome: end, won } = await ownership.settle(proposed, state)
   if (!won) return { kind: 'ended', end }
-  tellEnded(observer, plan.name, id, end)
+  reportEnded(observer, plan.name, id, end)
   return { kind: 'ended', end }
 }
 
-export function tellEnded(
+export function reportEnded(
   observer: Observer,
   saga: string,
   id: string,
@@ -190,25 +195,28 @@ export function tellEnded(
   observer.count('sagasEnded', { saga, status: outcome.status })
 }
 
-function asked(plan: SagaPlan, state: SagaState, body: unknown): SagaState {
+function applyRequest(plan: SagaPlan, state: SagaState, body: unknown): SagaState {
   const request = body as SagaRequest
   switch (request.kind) {
     case 'cancel':
-      return cancelled(plan, state, { kind: 'cancelled', reason: request.reason })
+      return applyCancel(plan, state, { kind: 'cancelled', reason: request.reason })
     case 'roll-back':
-      return rolledBack(state, request.reason)
+      return applyRollBack(state, request.reason)
     case 'retry':
-      return unparked(state)
+      return applyRetry(state)
     case 'skip':
-      return skipped(state, request.step)
+      return applySkip(state, request.step)
     default:
       return state // an unknown request from a newer version
   }
 }
 
-function tellParked({ observer, plan, id, parked: tell }: Execution, parked: Parked): void {
+function reportParked(
+  { observer, plan, id, parked: onParked }: Execution,
+  parked: ParkedInfo,
+): void {
   const { step, reason: error, direction } = parked
   observer.event('sagaParked', { saga: plan.name, id, step, error, direction })
   observer.count('sagasParked', { saga: plan.name })
-  tell(plan.name, id, step)
+  onParked(plan.name, id, step)
 }

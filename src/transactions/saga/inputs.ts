@@ -19,41 +19,41 @@ const inlineLengthMax = 4_096
 export const inputLengthMax = 262_144
 const space = 'saga-input'
 
-export interface SagaInputs {
+export interface SagaInputStore {
   /**
    * @returns the part of the state that says where the input is.
    * @throws {KeyReusedError} a large input of other content was kept under this key.
    */
-  keep(key: string, text: string): Promise<Pick<SagaState, 'input' | 'inputLength'>>
-  of(key: string, state: SagaState): Promise<unknown>
+  store(key: string, text: string): Promise<Pick<SagaState, 'input' | 'inputLength'>>
+  load(key: string, state: SagaState): Promise<unknown>
   /** Lets it expire after the saga's `retainMs`, as the tombstone does. Safe to repeat. */
-  forget(key: string, retainMs: number | undefined): Promise<void>
+  expire(key: string, retainMs: number | undefined): Promise<void>
 }
 
-export function sagaInputs(
+export function createInputStore(
   runtime: Runtime,
   records: RecordStore,
   retainMsDefault: number,
-): SagaInputs {
+): SagaInputStore {
   return {
-    async keep(key, text) {
+    async store(key, text) {
       if (text.length <= inlineLengthMax) return { input: JSON.parse(text) }
       const write = { space, key, expected: 'absent', value: text } as const
       while ((await withStoreRetries(runtime, () => records.put(write))) === undefined) {
-        const known = await records.get(space, key)
-        if (known === undefined) continue
-        if (!isSameInput(JSON.parse(known.value), JSON.parse(text))) {
+        const existing = await records.get(space, key)
+        if (existing === undefined) continue
+        if (!isSameInput(JSON.parse(existing.value), JSON.parse(text))) {
           throw new KeyReusedError(`"${key}" was already used with different input`, {
             details: { key },
           })
         }
-        // It may be left from an expired saga, and about to expire too. `joined` sets the expiry again.
-        const kept = { space, key, expected: known.version, expiresInMs: centuryMs }
-        if (await withStoreRetries(runtime, () => records.put(kept))) break
+        // It may be left from an expired saga, and about to expire too. `joinExisting` sets the expiry again.
+        const extension = { space, key, expected: existing.version, expiresInMs: centuryMs }
+        if (await withStoreRetries(runtime, () => records.put(extension))) break
       }
       return { inputLength: text.length }
     },
-    async of(key, state) {
+    async load(key, state) {
       if (state.inputLength === undefined) return state.input
       const stored = await withStoreRetries(runtime, () => records.get(space, key))
       if (stored !== undefined) return JSON.parse(stored.value)
@@ -61,7 +61,7 @@ export function sagaInputs(
         `the input of "${key}" is missing from the store; the saga cannot continue`,
       )
     },
-    async forget(key, retainMs = retainMsDefault) {
+    async expire(key, retainMs = retainMsDefault) {
       for (;;) {
         const stored = await records.get(space, key)
         if (stored === undefined) return
@@ -73,47 +73,47 @@ export function sagaInputs(
 }
 
 /** Compares two inputs, ignoring the order of properties. */
-export function isSameInput(one: unknown, other: unknown): boolean {
+export function isSameInput(a: unknown, b: unknown): boolean {
   const text = (input: unknown): string => canonicalJson('input', input, inputLengthMax)
-  return text(one) === text(other)
+  return text(a) === text(b)
 }
 
 /**
  * Validates the input as the steps will get it. A repeat joins its saga even if a rule of the schema, such as "in the
  * future", no longer holds.
- * @param earlier the input of the saga that has this id already, if any.
+ * @param readExisting the input of the saga that has this id already, if any.
  */
-export async function validated(
+export async function validateInput(
   { name, input: schema, inputValues }: SagaPlan,
   text: string,
-  earlier: () => Promise<unknown>,
+  readExisting: () => Promise<unknown>,
 ): Promise<CheckedInput | undefined> {
   if (schema === undefined) return undefined
   try {
     return (await checkInput(schema, inputValues.parse(text), `input of saga "${name}"`)).checked
   } catch (error) {
-    const known = await earlier()
-    if (known !== undefined && isSameInput(known, JSON.parse(text))) return undefined
+    const existing = await readExisting()
+    if (existing !== undefined && isSameInput(existing, JSON.parse(text))) return undefined
     throw error
   }
 }
 
 /** @throws {KeyReusedError} it was already started with different input. */
-export async function joined(
-  inputs: SagaInputs,
+export async function joinExisting(
+  inputs: SagaInputStore,
   { name, retainMs }: SagaPlan,
   id: string,
-  given: Pick<SagaState, 'input' | 'inputLength'>,
+  inputRef: Pick<SagaState, 'input' | 'inputLength'>,
   { key, state, outcome }: StoredSaga,
 ): Promise<void> {
-  const isApart = given.inputLength !== undefined
-  const wasApart = state?.inputLength !== undefined
+  const isSeparate = inputRef.inputLength !== undefined
+  const wasSeparate = state?.inputLength !== undefined
   // The input was just stored for a saga that does not need it.
-  if (isApart && (!wasApart || outcome !== undefined)) await inputs.forget(key, retainMs)
+  if (isSeparate && (!wasSeparate || outcome !== undefined)) await inputs.expire(key, retainMs)
   if (state === null) return // cancelled before it was started, whatever the input
   // `store` has already compared large inputs.
-  if (isApart && wasApart) return
-  if (!isApart && !wasApart && isSameInput(state.input, given.input)) return
+  if (isSeparate && wasSeparate) return
+  if (!isSeparate && !wasSeparate && isSameInput(state.input, inputRef.input)) return
   throw new KeyReusedError(
     `saga "${name}" with id "${id}" was already started with different input`,
     {

@@ -5,28 +5,34 @@
 
 import { requireText } from '../../ports/arguments.ts'
 import type { Decisions } from '../../primitives/decision/types.ts'
-import type { OperatorAnswer, SagaEngine } from './contract.ts'
-import { tellEnded } from './executor.ts'
-import { type Parked, parkedOf, type SagaEnd, type SagaRequest, type SagaState } from './state.ts'
+import type { OperatorResult, SagaEngine } from './contract.ts'
+import { reportEnded } from './executor.ts'
+import {
+  type ParkedInfo,
+  parkedOf,
+  type SagaEnd,
+  type SagaRequest,
+  type SagaState,
+} from './state.ts'
 import type { Execution } from './step-call.ts'
 import { isParkedAtPivot } from './transitions.ts'
 import { keyOf } from './view.ts'
 
-type Answer = Promise<OperatorAnswer>
+type Result = Promise<OperatorResult>
 
-export type Operator = Pick<SagaEngine, 'cancel' | 'retry' | 'skip' | 'rollBack' | 'force'>
+export type OperatorActions = Pick<SagaEngine, 'cancel' | 'retry' | 'skip' | 'rollBack' | 'force'>
 
-export function operator(
+export function createOperatorActions(
   { runtime, observer }: Pick<Execution, 'runtime' | 'observer'>,
   stored: Decisions,
-  runningHere: (key: string) => { extend(): Promise<void> } | undefined,
-): Operator {
-  async function ask(key: string, requestId: string, body: SagaRequest): Answer {
-    const answer = await stored.request(key, { id: requestId, body })
-    if (answer === 'settled') return 'ended'
-    if (answer !== 'stored') return answer
+  localOwnership: (key: string) => { extend(): Promise<void> } | undefined,
+): OperatorActions {
+  async function sendRequest(key: string, requestId: string, body: SagaRequest): Result {
+    const result = await stored.request(key, { id: requestId, body })
+    if (result === 'settled') return 'ended'
+    if (result !== 'stored') return result
     // The owner sees the request at its next write or heartbeat. If the owner is this process, trigger one now.
-    await runningHere(key)
+    await localOwnership(key)
       ?.extend()
       .catch(() => {}) // the request is stored, and the heartbeat reports an outage
     return 'asked'
@@ -35,16 +41,16 @@ export function operator(
   /** @param allowsBlocked also acts on a saga whose definition has changed, for which no executor would handle a request. */
   async function ifParked(
     key: string,
-    act: (parked: Parked, state: SagaState) => Answer,
-    isEnding = false,
-  ): Answer {
-    const found = await stored.find<SagaState | null, SagaEnd>(key)
-    if (found === undefined) return 'absent'
-    if (found.status !== 'open') return 'ended'
-    const { state, epoch } = found
+    act: (parked: ParkedInfo, state: SagaState) => Result,
+    allowsBlocked = false,
+  ): Result {
+    const decision = await stored.find<SagaState | null, SagaEnd>(key)
+    if (decision === undefined) return 'absent'
+    if (decision.status !== 'open') return 'ended'
+    const { state, epoch } = decision
     const parked = parkedOf(state, epoch)
     if (state === null || parked === undefined) return 'not-parked'
-    return isEnding || parked === state.parked ? act(parked, state) : 'not-parked'
+    return allowsBlocked || parked === state.parked ? act(parked, state) : 'not-parked'
   }
 
   return {
@@ -53,25 +59,25 @@ export function operator(
       const key = keyOf(name, id)
       const outcome = { status: 'cancelled', reason } as const
       for (;;) {
-        const asked = await ask(key, 'cancel', { kind: 'cancel', reason })
-        if (asked !== 'absent') return asked
+        const result = await sendRequest(key, 'cancel', { kind: 'cancel', reason })
+        if (result !== 'absent') return result
         const end: SagaEnd = { outcome, endedAtMs: runtime.clock.wallMs() }
         // Only if the saga still does not exist. One that has begun must be rolled back.
-        const early = await stored.decide(key, end, { when: (found) => found === undefined })
+        const early = await stored.decide(key, end, { when: (decision) => decision === undefined })
         if (early) return early.won ? 'done' : 'ended'
       }
     },
     retry(name, id) {
       const key = keyOf(name, id)
       const requestId = runtime.random.id('saga-request')
-      return ifParked(key, () => ask(key, requestId, { kind: 'retry' }))
+      return ifParked(key, () => sendRequest(key, requestId, { kind: 'retry' }))
     },
     skip(name, id, step) {
       const key = keyOf(name, id)
       return ifParked(key, async (parked) => {
         if (parked.step !== (step ?? parked.step)) return 'not-parked'
         const requestId = runtime.random.id('saga-request')
-        return ask(key, requestId, { kind: 'skip', step: parked.step })
+        return sendRequest(key, requestId, { kind: 'skip', step: parked.step })
       })
     },
     rollBack(name, id, reason) {
@@ -79,23 +85,24 @@ export function operator(
       const key = keyOf(name, id)
       return ifParked(key, async (_, state) => {
         if (!isParkedAtPivot(state)) return 'not-parked'
-        return ask(key, runtime.random.id('saga-request'), { kind: 'roll-back', reason })
+        return sendRequest(key, runtime.random.id('saga-request'), { kind: 'roll-back', reason })
       })
     },
     force(name, id, reason) {
       requireText('reason', reason, 500)
       const key = keyOf(name, id)
       const outcome = { status: 'forced', reason } as const
-      const force = async (_: Parked, { inputLength }: SagaState): Answer => {
+      const force = async (_: ParkedInfo, { inputLength }: SagaState): Result => {
         // With a large input, an executor expires it and then reports the end.
         const followUp = inputLength !== undefined
         const end: SagaEnd = { outcome, endedAtMs: runtime.clock.wallMs() }
         const forced = await stored.decide<SagaState | null, SagaEnd>(key, end, {
-          when: (found) => found !== undefined && parkedOf(found.state, found.epoch) !== undefined,
+          when: (decision) =>
+            decision !== undefined && parkedOf(decision.state, decision.epoch) !== undefined,
           followUp,
         })
         if (forced === undefined) return 'not-parked'
-        if (forced.won && !followUp) tellEnded(observer, name, id, end)
+        if (forced.won && !followUp) reportEnded(observer, name, id, end)
         return forced.won ? 'done' : 'ended'
       }
       return ifParked(key, force, true)

@@ -29,12 +29,12 @@ import type { AsJson, Codec, IfConcrete } from '../../ports/values/codec.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import type { SagaStep, StoredResult, With } from '../steps/step.ts'
 import { type RetainedOptions, runOptionNames } from '../steps/transaction-options.ts'
-import type { OperatorAnswer, SagaOutcome } from './contract.ts'
-import { type NestedOptions, sagaDefinition } from './definition.ts'
+import type { OperatorResult, SagaOutcome } from './contract.ts'
+import { defineSaga, type NestedOptions } from './definition.ts'
 import { isCancellable, resultReader } from './definitions.ts'
-import { type DefinedSaga, type Definition, sagasOf, storedSagas } from './sagas.ts'
+import { type DefinedSaga, type Definition, getNodeSagas, storedSagas } from './sagas.ts'
 import type { ResultReader, SagaEnd, SagaState } from './state.ts'
-import { durableViewOf, endOf, keyOf } from './view.ts'
+import { keyOf, toDurableView, toEnd } from './view.ts'
 
 /** `Input` is what `run` takes, `Seen` is what the steps get, and `Chosen` is the type of the option `codec`. */
 export interface Saga<Input, Results, Seen = Input, Chosen = undefined>
@@ -157,8 +157,8 @@ export function saga<Input = unknown>(
 ): Saga<Input, None>
 export function saga(node: HoldfastNode, name: string, options: RetainedOptions<unknown>): unknown {
   requireNode(node)
-  let current = sagaDefinition(name, options, node) as unknown as Definition
-  const defined = sagasOf(node).define(() => current)
+  let current = defineSaga(name, options, node) as unknown as Definition
+  const defined = getNodeSagas(node).define(() => current)
   let isNested = false
   function extend(what: string, next: () => Definition): never {
     if (defined.isComplete() || isNested) {
@@ -168,127 +168,138 @@ export function saga(node: HoldfastNode, name: string, options: RetainedOptions<
       )
     }
     current = next()
-    return made as never
+    return instance as never
   }
-  const made: Saga<unknown, None> = {
-    ...verbs(node, defined, () => current),
+  const instance: Saga<unknown, None> = {
+    ...createMethods(node, defined, () => current),
     step: (stepName: string, step: object) =>
-      extend(`step "${stepName}"`, () => current.step(stepName, planned(step))),
+      extend(`step "${stepName}"`, () => current.step(stepName, toStepOptions(step))),
     parallel(branches) {
       requireObject('branches', branches)
-      const all = Object.entries(branches).map(([branch, step]) => [branch, planned(step)])
-      return extend('branches', () => current.parallel(Object.fromEntries(all)))
+      const entries = Object.entries(branches).map(([branch, step]) => [
+        branch,
+        toStepOptions(step),
+      ])
+      return extend('branches', () => current.parallel(Object.fromEntries(entries)))
     },
   }
-  nestings.set(made, () => {
+  freezers.set(instance, () => {
     isNested = true
     return current
   })
-  return made
+  return instance
 }
 
 /** Maps each saga to a function that freezes its steps and returns its definition, for nesting. */
-const nestings = processWide('saga.nestings', () => new WeakMap<object, () => Definition>())
+const freezers = processWide('saga.nestings', () => new WeakMap<object, () => Definition>())
 
-type Verbs = Omit<Saga<unknown, Record<never, never>>, 'step' | 'parallel'>
+type SagaMethods = Omit<Saga<unknown, Record<never, never>>, 'step' | 'parallel'>
 
-function verbs(node: HoldfastNode, defined: DefinedSaga, current: () => Definition): Verbs {
-  const all = sagasOf(node)
+function createMethods(
+  node: HoldfastNode,
+  defined: DefinedSaga,
+  current: () => Definition,
+): SagaMethods {
+  const sagas = getNodeSagas(node)
   const { name, version } = current()
   const subject = `a call of saga "${name}"`
   const readerOf = (state: SagaState | null): ResultReader =>
-    resultReader(all.definitionOf(name, state?.version ?? version) ?? current())
-  const made: Verbs = {
+    resultReader(sagas.definitionOf(name, state?.version ?? version) ?? current())
+  const methods: SagaMethods = {
     async run(input, runOptions) {
-      requireBegin(runOptions)
+      requireBeginOptions(runOptions)
       const signal = runOptions?.signal
       if (signal?.aborted)
         throw new CancelledError('aborted before it began', { cause: signal.reason })
-      const { id } = await made.begin(input, runOptions)
-      return made.wait(id, runOptions).catch((cause: unknown) => {
+      const { id } = await methods.begin(input, runOptions)
+      return methods.wait(id, runOptions).catch((cause: unknown) => {
         if (outcomeOf(cause) === 'invalid') throw withUnknownOutcome(cause)
         const message = `saga "${name}" with id "${id}" has started and continues in the background; call wait(id) for its result`
         throw new OutcomeUnknownError(message, { cause, details: { name, id } })
       })
     },
     async begin(input, runOptions) {
-      requireBegin(runOptions)
+      requireBeginOptions(runOptions)
       checkOptionNames(node, subject, runOptions, runOptionNames)
       const id = runOptions?.id
       return defined.begin(input, id === undefined ? {} : { id })
     },
-    async wait(id, waiting) {
+    async wait(id, waitOptions) {
       requireText('id', id, 200)
-      requireOptions('options', waiting)
-      checkOptionNames(node, subject, waiting, runOptionNames)
-      const outcome = await (await all.engine()).wait(name, id, waiting?.signal, readerOf)
-      return endOf(outcome as SagaOutcome<Record<never, never>>)
+      requireOptions('options', waitOptions)
+      checkOptionNames(node, subject, waitOptions, runOptionNames)
+      const outcome = await (await sagas.engine()).wait(name, id, waitOptions?.signal, readerOf)
+      return toEnd(outcome as SagaOutcome<Record<never, never>>)
     },
     async find(id) {
       requireText('id', id, 200)
-      const found = await (await storedSagas(node)).find<SagaState | null, SagaEnd>(keyOf(name, id))
-      return found && durableViewOf(found, readerOf(found.state))
+      const decision = await (await storedSagas(node)).find<SagaState | null, SagaEnd>(
+        keyOf(name, id),
+      )
+      return decision && toDurableView(decision, readerOf(decision.state))
     },
     async cancel(id, reason) {
       requireText('id', id, 200)
       requireText('reason', reason, 500)
-      const found = await (await storedSagas(node)).find<SagaState | null, SagaEnd>(keyOf(name, id))
-      const state = found?.status === 'open' ? found.state : null
-      if (state && !isCancellable(all.definitionOf(name, state.version), state)) return false
-      return accepted(name, id, await (await all.engine()).cancel(name, id, reason))
+      const decision = await (await storedSagas(node)).find<SagaState | null, SagaEnd>(
+        keyOf(name, id),
+      )
+      const state = decision?.status === 'open' ? decision.state : null
+      if (state && !isCancellable(sagas.definitionOf(name, state.version), state)) return false
+      return isAccepted(name, id, await (await sagas.engine()).cancel(name, id, reason))
     },
     async retry(id) {
       requireText('id', id, 200)
-      return accepted(name, id, await (await all.engine()).retry(name, id))
+      return isAccepted(name, id, await (await sagas.engine()).retry(name, id))
     },
     async skip(id, step) {
       requireText('id', id, 200)
       if (step !== undefined) requireText('step', step, 100)
-      return accepted(name, id, await (await all.engine()).skip(name, id, step))
+      return isAccepted(name, id, await (await sagas.engine()).skip(name, id, step))
     },
     async rollBack(id, reason) {
       requireText('id', id, 200)
       requireText('reason', reason, 500)
-      return accepted(name, id, await (await all.engine()).rollBack(name, id, reason))
+      return isAccepted(name, id, await (await sagas.engine()).rollBack(name, id, reason))
     },
     async force(id, reason) {
       requireText('id', id, 200)
       requireText('reason', reason, 500)
-      return accepted(name, id, await (await all.engine()).force(name, id, reason))
+      return isAccepted(name, id, await (await sagas.engine()).force(name, id, reason))
     },
   }
-  return made
+  return methods
 }
 
 /** @throws {LimitExceededError} */
-function accepted(name: string, id: string, answer: OperatorAnswer): boolean {
-  if (answer !== 'full') return answer === 'asked' || answer === 'done'
+function isAccepted(name: string, id: string, result: OperatorResult): boolean {
+  if (result !== 'full') return result === 'asked' || result === 'done'
   throw new LimitExceededError(
     `too many operator requests are pending for saga "${name}" with id "${id}"`,
   )
 }
 
 /** @throws {InvalidArgumentError} */
-function requireBegin(options: BeginOptions | undefined): void {
+function requireBeginOptions(options: BeginOptions | undefined): void {
   requireOptions('options', options)
   const { id } = options ?? {}
   if (id !== undefined) requireText('id', id, 200)
 }
 
 /** The definition validates ordinary steps. */
-function planned(step: object): SagaStep<unknown, unknown, unknown> | NestedOptions {
+function toStepOptions(step: object): SagaStep<unknown, unknown, unknown> | NestedOptions {
   requireObject('step', step)
-  return 'saga' in step ? nested(step) : (step as SagaStep<unknown, unknown, unknown>)
+  return 'saga' in step ? toNestedOptions(step) : (step as SagaStep<unknown, unknown, unknown>)
 }
 
-function nested(step: { readonly saga: unknown }): NestedOptions {
+function toNestedOptions(step: { readonly saga: unknown }): NestedOptions {
   const other = Object.keys(step).find((key) => key !== 'saga' && key !== 'input')
   if (other !== undefined) {
     throw new InvalidArgumentError(
       `a nested saga has ${shownValue(other)}; expected only saga and input`,
     )
   }
-  const definition = nestings.get(step.saga as object)
+  const definition = freezers.get(step.saga as object)
   if (definition !== undefined) return { ...step, saga: definition() }
   throw new InvalidArgumentError(`saga is ${shownValue(step.saga)}; expected what saga() returns`)
 }

@@ -12,9 +12,9 @@ import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { claimName } from '../coordinator/transaction-name.ts'
 import type { RunOptions, SagaEngine, SagaHandle } from './contract.ts'
 import type { SagaDefinition } from './definition.ts'
-import { sagaEngine } from './engine.ts'
+import { createSagaEngine } from './engine.ts'
 
-export interface Sagas extends Part {
+export interface NodeSagas extends Part {
   engine(): Promise<SagaEngine>
   /** @param current returns the definition with the steps added so far. */
   define(current: () => Definition): DefinedSaga
@@ -30,7 +30,7 @@ export interface DefinedSaga {
 
 export type Definition = SagaDefinition<unknown, unknown>
 
-interface Known {
+interface Entry {
   readonly current: () => Definition
   handle?: SagaHandle<unknown, unknown>
 }
@@ -40,12 +40,12 @@ export async function storedSagas(node: HoldfastNode): Promise<Pick<Decisions, '
   return decisions(node.runtime, await node.port('records'))
 }
 
-export function sagasOf(node: HoldfastNode): Sagas {
-  return node.part('sagas', 'sagas', {}, () => sagasPart(node))
+export function getNodeSagas(node: HoldfastNode): NodeSagas {
+  return node.part('sagas', 'sagas', {}, () => createNodeSagas(node))
 }
 
-function sagasPart(node: HoldfastNode): Sagas {
-  const known = new Map<string, Known>()
+function createNodeSagas(node: HoldfastNode): NodeSagas {
+  const entries = new Map<string, Entry>()
   const shared = decisionRunnerOf(node)
   const engine = openOnce(open)
   const lifecycle = createLifecycle('the saga engine', {
@@ -58,60 +58,60 @@ function sagasPart(node: HoldfastNode): Sagas {
     const parked = (name: string, id: string, step: string): void =>
       node.emit('transactionParked', { name, id, step })
     const runner = await shared.runner()
-    return sagaEngine(runtime, await node.port('records'), { observer, parked, runner })
+    return createSagaEngine(runtime, await node.port('records'), { observer, parked, runner })
   }
 
   /** Registers all sagas, or those of one name, and starts the engine. */
-  async function work(name?: string): Promise<void> {
+  async function activate(name?: string): Promise<void> {
     const opened = await engine()
-    for (const one of known.values()) {
-      const definition = one.current()
-      if (one.handle !== undefined || (name ?? definition.name) !== definition.name) continue
-      one.handle = opened.register(definition)
+    for (const entry of entries.values()) {
+      const definition = entry.current()
+      if (entry.handle !== undefined || (name ?? definition.name) !== definition.name) continue
+      entry.handle = opened.register(definition)
     }
     opened.start()
   }
 
   const newest = (name: string): Definition =>
-    [...known.values()]
-      .map((one) => one.current())
-      .filter((one) => one.name === name)
-      .reduce((one, other) => (one.version > other.version ? one : other))
+    [...entries.values()]
+      .map((item) => item.current())
+      .filter((item) => item.name === name)
+      .reduce((item, other) => (item.version > other.version ? item : other))
 
-  function add(current: () => Definition): Known {
+  function add(current: () => Definition): Entry {
     const { name, version } = current()
     const tag = `${name}@${version}`
-    if (known.has(tag)) {
+    if (entries.has(tag)) {
       throw new InvalidArgumentError(
         `saga "${name}" is defined already in version ${version}; define it once and import it`,
         { details: { name, version } },
       )
     }
-    const own: Known = { current }
-    known.set(tag, own)
-    return own
+    const entry: Entry = { current }
+    entries.set(tag, entry)
+    return entry
   }
 
   return {
     role: 'worker',
     ...lifecycle.running,
     engine,
-    definitionOf: (name, version) => known.get(`${name}@${version}`)?.current(),
+    definitionOf: (name, version) => entries.get(`${name}@${version}`)?.current(),
     define(current) {
       const { name } = current()
       claimName(node, name, 'saga')
-      const own = add(current)
+      const entry = add(current)
       // For a definition after the node's start. Its steps are added in the same tick, before this task runs.
-      if (started) node.runtime.tasks.spawn('saga-defined-late', () => work(name))
+      if (started) node.runtime.tasks.spawn('saga-defined-late', () => activate(name))
       return {
-        isComplete: () => own.handle !== undefined,
+        isComplete: () => entry.handle !== undefined,
         async begin(input, options) {
-          if (own.handle !== undefined) return own.handle.begin(input, options)
+          if (entry.handle !== undefined) return entry.handle.begin(input, options)
           // Copied now, since the caller may change it while the engine opens.
           const { inputValues } = newest(name)
           const copy = inputValues.decode(inputValues.encode(input))
-          await work(name)
-          const { handle } = own as Known
+          await activate(name)
+          const { handle } = entry as Entry
           if (handle === undefined) throw new Error('unreachable: the name was completed')
           return handle.begin(copy, options)
         },
@@ -119,7 +119,7 @@ function sagasPart(node: HoldfastNode): Sagas {
     },
     async start() {
       started = true
-      await work()
+      await activate()
     },
   }
 }

@@ -28,15 +28,15 @@ export interface SagaState {
    * Its definition was changed without a new version. Not `parked`, so that a process with the original definition,
    * also one of 0.2, goes on by itself. It holds only while `epoch` is that of the record.
    */
-  readonly blocked?: Parked & { readonly epoch: number }
+  readonly blocked?: ParkedInfo & { readonly epoch: number }
   /** Wall time of the process that opened it. */
   readonly startedAtMs: number
   readonly direction: 'forward' | 'back'
   /** Why the saga is rolling back. Set if and only if `direction` is `back`. */
-  readonly cause?: TurnCause
+  readonly cause?: RollbackCause
   readonly steps: readonly StepState[]
   /** Set while the saga waits for an operator. */
-  readonly parked?: Parked
+  readonly parked?: ParkedInfo
   /** W3C trace context of the call that began it. Absent if nobody traced, and in older records. */
   readonly traceparent?: string
   readonly tracestate?: string
@@ -97,13 +97,13 @@ export interface StepError {
   readonly isBeforeCall?: true
 }
 
-export type TurnCause =
+export type RollbackCause =
   | { readonly kind: 'refused'; readonly step: string; readonly reason: string }
   | { readonly kind: 'failed'; readonly step: string; readonly error: StepError }
   | { readonly kind: 'cancelled'; readonly reason: string }
   | { readonly kind: 'timeout'; readonly afterMs: number }
 
-export interface Parked {
+export interface ParkedInfo {
   readonly step: string
   readonly direction: 'forward' | 'back'
   readonly reason: string
@@ -119,7 +119,7 @@ export interface SagaEnd {
 
 export type StoredOutcome =
   | { readonly status: 'completed' }
-  | { readonly status: 'compensated'; readonly cause: TurnCause }
+  | { readonly status: 'compensated'; readonly cause: RollbackCause }
   /** Cancelled before it was started: a later start does nothing. */
   | { readonly status: 'cancelled'; readonly reason: string }
   /** Ended by an operator, who is responsible for any inconsistency. */
@@ -138,7 +138,7 @@ const messageMax = 500
 const stackMax = 2_000
 
 /** Never throws. */
-export function stepError(error: unknown, outcome: StepError['outcome']): StepError {
+export function toStepError(error: unknown, outcome: StepError['outcome']): StepError {
   const { error: text, errorCode = 'error', errorStack } = errorFields(error)
   const causesAt = describeError(error).cause === undefined ? -1 : text.indexOf('; caused by: ')
   const message = errorMessage(error) + (causesAt === -1 ? '' : text.slice(causesAt))
@@ -162,13 +162,14 @@ export function withFailure(
   const all = [...before.slice(1 - failedMax), last]
   let length = 0
   let next: string | undefined
-  for (let at = all.length - 1; at >= 0; at -= 1) {
-    const one = all[at] as FailedAttempt
-    if (one.hasNextStack) continue
-    const { stack, ...error } = one.error
-    if (stack !== undefined && stack === next) all[at] = { ...one, error, hasNextStack: true }
+  for (let index = all.length - 1; index >= 0; index -= 1) {
+    const failure = all[index] as FailedAttempt
+    if (failure.hasNextStack) continue
+    const { stack, ...error } = failure.error
+    if (stack !== undefined && stack === next)
+      all[index] = { ...failure, error, hasNextStack: true }
     else length += stack?.length ?? 0
-    if (length > stacksLengthMax) all[at] = { ...one, error }
+    if (length > stacksLengthMax) all[index] = { ...failure, error }
     next = stack
   }
   return all
@@ -184,7 +185,7 @@ export function stepErrorFields({ message, code, stack }: StepError): Record<str
 }
 
 /** Returns why the saga is parked or blocked, if it is. */
-export function parkedOf(state: SagaState | null, epoch: number): Parked | undefined {
+export function parkedOf(state: SagaState | null, epoch: number): ParkedInfo | undefined {
   return state?.blocked?.epoch === epoch ? state.blocked : state?.parked
 }
 
@@ -194,17 +195,17 @@ export type ResultReader = (stored: unknown, step: string, index: number) => unk
 const withResult: readonly StepStatus[] = ['done', 'undoing', 'undone', 'skipped']
 
 /** Returns the results of the steps that have finished. */
-export function results({ steps }: SagaState, read: ResultReader): Record<string, unknown> {
+export function collectResults({ steps }: SagaState, read: ResultReader): Record<string, unknown> {
   const all: Record<string, unknown> = {}
   for (const [index, { name, status, result = null }] of steps.entries()) {
     if (withResult.includes(status))
-      place(all, name, result === null ? null : read(result, name, index))
+      setNested(all, name, result === null ? null : read(result, name, index))
   }
   return all
 }
 
 /** The result of `parcel:label`, a step of a nested saga, is `parcel.label`. */
-function place(into: Record<string, unknown>, name: string, result: unknown): void {
+function setNested(into: Record<string, unknown>, name: string, result: unknown): void {
   const colon = name.indexOf(':')
   if (colon === -1) {
     into[name] = result
@@ -212,5 +213,5 @@ function place(into: Record<string, unknown>, name: string, result: unknown): vo
   }
   const outer = name.slice(0, colon)
   if (!Object.hasOwn(into, outer)) into[outer] = {}
-  place(into[outer] as Record<string, unknown>, name.slice(colon + 1), result)
+  setNested(into[outer] as Record<string, unknown>, name.slice(colon + 1), result)
 }

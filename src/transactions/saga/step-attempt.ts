@@ -14,8 +14,8 @@ import {
 import type { Serializer } from '../../ports/values/serializer.ts'
 import type { Clock } from '../../runtime/clock.ts'
 import type { Deadline, Deadlines } from '../../runtime/lifecycle/deadlines.ts'
-import { type SagaOwnership, type SagaState, stepError } from './state.ts'
-import type { Ending } from './transitions.ts'
+import { type SagaOwnership, type SagaState, toStepError } from './state.ts'
+import type { StepResult } from './transitions.ts'
 
 const resultLengthMax = 16_384
 /** Input and results together, in bytes of JSON. A record holds at least 1_000_000. */
@@ -35,29 +35,29 @@ export interface AttemptOptions {
 }
 
 /** `cut` means that the attempt was interrupted from outside. It may have taken effect. */
-export type AttemptEnding = (Ending & { readonly thrown?: unknown }) | { readonly kind: 'cut' }
+export type AttemptResult = (StepResult & { readonly thrown?: unknown }) | { readonly kind: 'cut' }
 
-export async function attempt(
+export async function attemptStep(
   work: (limit: AttemptLimit) => unknown,
   options: AttemptOptions,
-): Promise<AttemptEnding> {
+): Promise<AttemptResult> {
   // Do not start a call if the process is stopping or the ownership is lost.
   if (options.own.stopped !== undefined) return { kind: 'cut' }
   const limit = new AttemptLimit(options)
   try {
-    const answer = work(limit)
-    const value = isPromise(answer) ? await limit.within(answer) : answer
-    return isRefusal(value) ? refused(value) : done(value, options.values)
+    const returned = work(limit)
+    const value = isPromise(returned) ? await limit.race(returned) : returned
+    return isRefusal(value) ? refusalResult(value) : successResult(value, options.values)
   } catch (error) {
-    if (limit.isCut) return { kind: 'cut' }
-    if (isRefusal(error)) return refused(error)
+    if (limit.isInterrupted) return { kind: 'cut' }
+    if (isRefusal(error)) return refusalResult(error)
     // The outcome of the error is that of one call. The step may have made others before it.
     const isFinal = innerOutcomeOf(error) === 'invalid'
-    return { kind: 'failed', error: stepError(error, 'unknown'), isFinal, thrown: error }
+    return { kind: 'failed', error: toStepError(error, 'unknown'), isFinal, thrown: error }
   }
 }
 
-function refused({ message, outcome }: Refusal): Ending {
+function refusalResult({ message, outcome }: Refusal): StepResult {
   return { kind: 'refused', reason: message, isInDoubt: outcome === 'unknown' }
 }
 
@@ -66,8 +66,8 @@ export class AttemptLimit implements Deadline {
   before: Deadline | undefined = undefined
   after: Deadline | undefined = undefined
   atMs: number
-  over: Error | undefined
-  isCut = false
+  abortReason: Error | undefined
+  isInterrupted = false
   readonly #options: AttemptOptions
   #controller: AbortController | undefined
   #isSettled = false
@@ -76,31 +76,31 @@ export class AttemptLimit implements Deadline {
   constructor(options: AttemptOptions) {
     this.#options = options
     this.atMs = options.clock.monotonicMs() + options.timeoutMs
-    this.over = undefined
+    this.abortReason = undefined
   }
 
   /** Created lazily. */
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
       this.#controller = new AbortController()
-      if (this.over !== undefined) this.#controller.abort(this.over)
+      if (this.abortReason !== undefined) this.#controller.abort(this.abortReason)
     }
     return this.#controller.signal
   }
 
   reached(): void {
     const { timeoutMs } = this.#options
-    this.#end(new DeadlineExceededError('unknown', `no answer within ${timeoutMs} ms`))
+    this.#abort(new DeadlineExceededError('unknown', `no answer within ${timeoutMs} ms`))
   }
 
-  within<Value>(answer: PromiseLike<Value>): Promise<Value> {
+  race<Value>(returned: PromiseLike<Value>): Promise<Value> {
     const { deadlines, own } = this.#options
     return new Promise((resolve, reject) => {
       this.#reject = reject
       deadlines.add(this)
-      own.heed(() => this.#look())
-      this.#look()
-      answer.then(
+      own.heed(() => this.#checkInterrupted())
+      this.#checkInterrupted()
+      returned.then(
         (value) => {
           this.#settle()
           resolve(value)
@@ -113,17 +113,17 @@ export class AttemptLimit implements Deadline {
     })
   }
 
-  #look(): void {
+  #checkInterrupted(): void {
     const { own, isCancelled } = this.#options
-    const reason = own.stopped ?? (isCancelled() ? cancelled : undefined)
-    if (reason === undefined || this.over !== undefined) return
-    this.isCut = true
-    this.#end(reason)
+    const reason = own.stopped ?? (isCancelled() ? cancelledError : undefined)
+    if (reason === undefined || this.abortReason !== undefined) return
+    this.isInterrupted = true
+    this.#abort(reason)
   }
 
-  #end(reason: Error): void {
-    if (this.over !== undefined) return
-    this.over = reason
+  #abort(reason: Error): void {
+    if (this.abortReason !== undefined) return
+    this.abortReason = reason
     this.#settle()
     this.#reject?.(reason)
     this.#controller?.abort(reason)
@@ -140,14 +140,14 @@ export class AttemptLimit implements Deadline {
 }
 
 /** Shared by all attempts, because its stack is irrelevant. */
-const cancelled = new Error('the saga was cancelled')
+const cancelledError = new Error('the saga was cancelled')
 
 function isPromise(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as { then?: unknown } | null | undefined)?.then === 'function'
 }
 
 /** Later steps see what a step would see after a restart: the result as JSON. */
-function done(value: unknown, values: Serializer | undefined): Ending {
+function successResult(value: unknown, values: Serializer | undefined): StepResult {
   if (values === undefined || value === null || typeof value === 'boolean') {
     return { kind: 'done', result: value ?? null }
   }
@@ -155,27 +155,29 @@ function done(value: unknown, values: Serializer | undefined): Ending {
   try {
     text = values.stringify(value) ?? 'null'
   } catch (error) {
-    return unkept(errorMessage(error))
+    return unstorableResult(errorMessage(error))
   }
   if (text.length <= resultLengthMax) return { kind: 'done', result: JSON.parse(text) }
-  return unkept(`its result is ${text.length} characters long; at most ${resultLengthMax} are kept`)
+  return unstorableResult(
+    `its result is ${text.length} characters long; at most ${resultLengthMax} are kept`,
+  )
 }
 
 /** Rejects a result that would make the saga outgrow its record. The limit leaves room to record a full rollback. */
-export function withinRecord(state: SagaState, ending: AttemptEnding): AttemptEnding {
+export function enforceSizeLimit(state: SagaState, ending: AttemptResult): AttemptResult {
   if (ending.kind !== 'done' || typeof ending.result === 'number') return ending
   const result = JSON.stringify(ending.result)
   if (result.length < smallResultLength) return ending
-  const size = bytesOf(JSON.stringify(state)) + bytesOf(result) + (state.inputLength ?? 0)
+  const size = byteLength(JSON.stringify(state)) + byteLength(result) + (state.inputLength ?? 0)
   if (size <= stateBytesMax) return ending
   const limit = `at most ${stateBytesMax} are kept`
-  return unkept(`with its result the saga has ${size} bytes; ${limit}`)
+  return unstorableResult(`with its result the saga has ${size} bytes; ${limit}`)
 }
 
-const bytesOf = (text: string): number => new TextEncoder().encode(text).length
+const byteLength = (text: string): number => new TextEncoder().encode(text).length
 
 /** The failure is final, because the effect has happened and another attempt would return the same result. */
-function unkept(why: string): Ending & { readonly thrown: unknown } {
-  const thrown = new InvalidArgumentError(`the step is done, but ${why}`)
-  return { kind: 'failed', error: stepError(thrown, 'unknown'), isFinal: true, thrown }
+function unstorableResult(reason: string): StepResult & { readonly thrown: unknown } {
+  const thrown = new InvalidArgumentError(`the step is done, but ${reason}`)
+  return { kind: 'failed', error: toStepError(thrown, 'unknown'), isFinal: true, thrown }
 }

@@ -13,38 +13,43 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { type CheckedInput, checkedOutput, checkInput } from '../steps/checked-input.ts'
 import { CallContext } from '../steps/step-context.ts'
 import type { PlannedStep, SagaPlan } from './definition.ts'
-import type { SagaInputs } from './inputs.ts'
+import type { SagaInputStore } from './inputs.ts'
 import {
-  results,
+  collectResults,
   type SagaOwnership,
   type SagaRequest,
   type SagaState,
   stepErrorFields,
 } from './state.ts'
-import { type AttemptEnding, type AttemptLimit, attempt, withinRecord } from './step-attempt.ts'
 import {
-  cancelled,
-  type Ending,
-  interrupted,
+  type AttemptLimit,
+  type AttemptResult,
+  attemptStep,
+  enforceSizeLimit,
+} from './step-attempt.ts'
+import {
+  applyCancel,
   type Move,
   mustGoForward,
   nextMove,
-  runEnded,
-  undoEnded,
+  recordInterruption,
+  recordRunResult,
+  recordUndoResult,
+  type StepResult,
 } from './transitions.ts'
 
 export interface Execution {
   readonly runtime: Runtime
   readonly observer: Observer
   readonly deadlines: Deadlines
-  readonly inputs: SagaInputs
+  readonly inputs: SagaInputStore
   readonly plan: SagaPlan
   /** The saga's own id, without its name. */
   readonly id: string
   /** The inputs of nested sagas that were validated in this execution. They are stored with the next write. */
   readonly nested: Map<string, CheckedInput>
   /** For a longer backoff, the saga is released until it is due. */
-  readonly pauseHereMs: number
+  readonly localWaitMaxMs: number
   /** Whether to release the saga at the next step. */
   isDraining(): boolean
   /** Called when the saga is parked. */
@@ -71,53 +76,55 @@ interface StepArguments {
 
 export async function performStep(
   execution: Execution,
-  own: CallOwner,
+  ownership: CallOwner,
   { state, move: { kind, index }, input }: StepCall,
-): Promise<AttemptEnding> {
+): Promise<AttemptResult> {
   const { runtime, observer, plan, id, deadlines } = execution
   const step = plan.steps[index]
   const progress = state.steps[index]
   if (step === undefined || progress === undefined) throw new RangeError(`no step ${index}`)
   const isRun = kind === 'run'
-  const number = isRun ? progress.attempts : (progress.undoAttempts ?? 1)
+  const attemptNumber = isRun ? progress.attempts : (progress.undoAttempts ?? 1)
   let isCalled = false
-  const callWith = (limit: AttemptLimit, given: StepArguments): unknown => {
-    if (limit.over !== undefined) throw limit.over
+  const callWith = (limit: AttemptLimit, args: StepArguments): unknown => {
+    if (limit.abortReason !== undefined) throw limit.abortReason
     const stepId = `${plan.name}/${id}/${step.name}${runtime.idSuffix ?? ''}`
-    const facts = {
+    const fields = {
       id: stepId,
-      attempt: number,
-      results: given.results,
+      attempt: attemptNumber,
+      results: args.results,
       sagaId: id,
-      epoch: own.epoch,
+      epoch: ownership.epoch,
     }
-    const context = new CallContext(facts, limit)
+    const context = new CallContext(fields, limit)
     isCalled = true
     const { run, compensate } = step
-    if (isRun) return run(given.input, context)
+    if (isRun) return run(args.input, context)
     if ('result' in progress) context.result = step.resultValues.decode(progress.result)
-    return Promise.resolve(compensate?.(given.input, context)).then(onlyRefusal)
+    return Promise.resolve(compensate?.(args.input, context)).then(onlyRefusal)
   }
   const call = (limit: AttemptLimit): unknown => {
-    const given = argumentsOf(execution, state, step, input)
-    return given instanceof Promise
-      ? given.then((ready) => callWith(limit, ready))
-      : callWith(limit, given)
+    const args = buildArguments(execution, state, step, input)
+    return args instanceof Promise
+      ? args.then((ready) => callWith(limit, ready))
+      : callWith(limit, args)
   }
   const isCancellable = isRun && step.kind === 'compensatable'
   const options = {
     clock: runtime.clock,
     deadlines,
-    timeoutMs: isCancellable ? Math.min(step.timeoutMs, leftMs(execution, state)) : step.timeoutMs,
-    own,
+    timeoutMs: isCancellable
+      ? Math.min(step.timeoutMs, remainingMs(execution, state))
+      : step.timeoutMs,
+    own: ownership,
     values: isRun ? step.resultValues : undefined,
-    isCancelled: () => isCancellable && own.requests.some(isCancel),
+    isCancelled: () => isCancellable && ownership.requests.some(isCancel),
   }
-  const attributes = { saga: plan.name, id, step: step.name, attempt: number }
-  let ending: AttemptEnding | undefined
+  const attributes = { saga: plan.name, id, step: step.name, attempt: attemptNumber }
+  let ending: AttemptResult | undefined
   // A span counts as failed if its work throws, so a failure is thrown inside it.
   const work = async (span: Span): Promise<void> => {
-    ending = await attempt(call, options)
+    ending = await attemptStep(call, options)
     if (ending.kind === 'refused') span.set('refused', ending.reason)
     if (ending.kind === 'failed') throw ending.thrown
   }
@@ -131,10 +138,10 @@ export async function performStep(
     return { ...ending, error: { ...ending.error, outcome: 'not-applied', isBeforeCall: true } }
   }
   if (!isRun) return ending
-  return withinRecord(state, step.trustsErrorOutcome ? withDeclaredOutcome(ending) : ending)
+  return enforceSizeLimit(state, step.trustsErrorOutcome ? withDeclaredOutcome(ending) : ending)
 }
 
-function withDeclaredOutcome(ending: AttemptEnding): AttemptEnding {
+function withDeclaredOutcome(ending: AttemptResult): AttemptResult {
   if (ending.kind !== 'failed') return ending
   const outcome = outcomeOf(ending.thrown)
   if (outcome === 'unknown') return ending
@@ -142,12 +149,12 @@ function withDeclaredOutcome(ending: AttemptEnding): AttemptEnding {
 }
 
 /** A compensation has no result, but it can fail by returning a refusal. */
-function onlyRefusal(answer: unknown): unknown {
-  return isRefusal(answer) ? answer : undefined
+function onlyRefusal(result: unknown): unknown {
+  return isRefusal(result) ? result : undefined
 }
 
 /** New copies for each call. A promise only where a schema or a nested saga needs one. */
-function argumentsOf(
+function buildArguments(
   execution: Execution,
   state: SagaState,
   step: PlannedStep,
@@ -156,13 +163,17 @@ function argumentsOf(
   const { plan } = execution
   const decoded = plan.inputValues.decode(stored)
   const input = state.checked === undefined ? decoded : checkedOutput(state.checked, decoded)
-  const all = results(state, (result, _, index) => plan.steps[index]?.resultValues.decode(result))
+  const stepResults = collectResults(state, (result, _, index) =>
+    plan.steps[index]?.resultValues.decode(result),
+  )
   const isReady =
     step.scopes === undefined && (plan.input === undefined || state.checked !== undefined)
-  return isReady ? { input, results: all } : scopedArguments(execution, state, step, input, all)
+  return isReady
+    ? { input, results: stepResults }
+    : buildNestedArguments(execution, state, step, input, stepResults)
 }
 
-async function scopedArguments(
+async function buildNestedArguments(
   { plan, nested }: Execution,
   state: SagaState,
   { scopes = [] }: PlannedStep,
@@ -171,16 +182,18 @@ async function scopedArguments(
 ): Promise<StepArguments> {
   const schema = state.checked === undefined ? plan.input : undefined
   let input = await parseWith(schema, outerInput, `input of saga "${plan.name}"`)
-  let all = outerResults
+  let stepResults = outerResults
   let path = ''
   for (const scope of scopes) {
     path += `${scope.name}:`
-    input = await scope.input(input, { results: all })
-    all = Object.hasOwn(all, scope.name) ? (all[scope.name] as typeof all) : {}
+    input = await scope.input(input, { results: stepResults })
+    stepResults = Object.hasOwn(stepResults, scope.name)
+      ? (stepResults[scope.name] as typeof stepResults)
+      : {}
     if (scope.schema === undefined) continue
-    const known = state.nested?.[path] ?? nested.get(path)
-    if (known !== undefined) {
-      input = checkedOutput(known, input)
+    const cached = state.nested?.[path] ?? nested.get(path)
+    if (cached !== undefined) {
+      input = checkedOutput(cached, input)
       continue
     }
     const { output, checked } = await checkInput(
@@ -194,7 +207,7 @@ async function scopedArguments(
     const first = nested.get(path)
     input = first === undefined || first === checked ? output : checkedOutput(first, output)
   }
-  return { input, results: all }
+  return { input, results: stepResults }
 }
 
 function isCancel({ body }: SagaOwnership['requests'][number]): boolean {
@@ -205,38 +218,38 @@ export function isLost({ stopped }: SagaOwnership): boolean {
   return isHoldfastError(stopped) && stopped.code === 'lease-lost'
 }
 
-export function after(
+export function applyResult(
   { plan, nested }: Execution,
   before: SagaState,
   { kind, index }: Move & { index: number },
-  ending: AttemptEnding,
+  ending: AttemptResult,
   nowMs: number,
 ): SagaState {
   const state =
     nested.size === 0
       ? before
       : { ...before, nested: { ...before.nested, ...Object.fromEntries(nested) } }
-  if (ending.kind === 'cut') return interrupted(plan, state, index, nowMs)
-  const moved = kind === 'run' ? runEnded : undoEnded
-  return moved(plan, state, index, ending, nowMs)
+  if (ending.kind === 'cut') return recordInterruption(plan, state, index, nowMs)
+  const transition = kind === 'run' ? recordRunResult : recordUndoResult
+  return transition(plan, state, index, ending, nowMs)
 }
 
 /** Rolls back if the saga's timeout has passed. It uses wall clocks, because a saga spans processes. */
-export function timedOut({ runtime, plan }: Execution, state: SagaState): SagaState {
+export function applyTimeout({ runtime, plan }: Execution, state: SagaState): SagaState {
   const { timeoutMs } = plan
   if (timeoutMs === undefined) return state
   if (runtime.clock.wallMs() - state.startedAtMs < timeoutMs) return state
-  return cancelled(plan, state, { kind: 'timeout', afterMs: timeoutMs })
+  return applyCancel(plan, state, { kind: 'timeout', afterMs: timeoutMs })
 }
 
 /** Returns the time after which the saga's timeout has certainly passed. */
-function leftMs({ runtime, plan }: Execution, { startedAtMs }: SagaState): number {
+function remainingMs({ runtime, plan }: Execution, { startedAtMs }: SagaState): number {
   if (plan.timeoutMs === undefined) return Number.POSITIVE_INFINITY
   return Math.max(0, Math.ceil(startedAtMs + plan.timeoutMs - runtime.clock.wallMs())) + 1
 }
 
 /** The step's backoff, or longer if its error asks for that. 0 unless the step has just failed and is tried again. */
-export function pauseAfter(
+export function retryDelayMs(
   execution: Execution,
   state: SagaState,
   { kind, index }: Move & { index: number },
@@ -247,42 +260,42 @@ export function pauseAfter(
   const isRepeated =
     state.parked === undefined && (kind === 'undo' || state.direction === 'forward')
   if (failures === 0 || step === undefined || !isRepeated) return 0
-  const ownMs = backoffMs(step.retry, execution.runtime.random, 'saga-backoff', failures)
-  const pauseMs = Math.ceil(Math.max(ownMs, retryAfterMsOf(thrown)))
+  const delayMs = backoffMs(step.retry, execution.runtime.random, 'saga-backoff', failures)
+  const pauseMs = Math.ceil(Math.max(delayMs, retryAfterMsOf(thrown)))
   const canTimeOut = kind === 'run' && step.kind === 'compensatable'
-  return canTimeOut ? Math.min(pauseMs, leftMs(execution, state)) : pauseMs
+  return canTimeOut ? Math.min(pauseMs, remainingMs(execution, state)) : pauseMs
 }
 
 /** Ends early on a request, and when the work must stop. */
-export function pause(
+export function waitForRetry(
   { runtime, deadlines }: Execution,
-  own: CallOwner,
+  ownership: CallOwner,
   pauseMs: number,
 ): Promise<void> {
   return new Promise((resolve) => {
-    const over = (): void => {
+    const finish = (): void => {
       deadlines.remove(end)
-      own.heed(undefined)
+      ownership.heed(undefined)
       resolve()
     }
-    const end = createDeadline(runtime.clock.monotonicMs() + pauseMs, over)
-    own.heed(over)
+    const end = createDeadline(runtime.clock.monotonicMs() + pauseMs, finish)
+    ownership.heed(finish)
     deadlines.add(end)
   })
 }
 
-const nextWords: Readonly<Record<Move['kind'], string>> = {
+const nextMoveLabels: Readonly<Record<Move['kind'], string>> = {
   run: 'another attempt',
   undo: 'undo what was done',
   park: 'wait for an operator',
   end: 'rolled back',
 }
 
-export function tellEnding(
+export function reportFailure(
   { observer, plan, id }: Execution,
   state: SagaState,
   { kind, index }: Move & { index: number },
-  ending: Exclude<Ending, { kind: 'done' }>,
+  ending: Exclude<StepResult, { kind: 'done' }>,
   pauseMs: number,
 ): void {
   const step = plan.steps[index]
@@ -293,7 +306,8 @@ export function tellEnding(
   const attempt = kind === 'run' ? progress.attempts : (progress.undoAttempts ?? 0)
   const onlyForward = kind === 'undo' || mustGoForward(step, progress.doubt === true)
   const attemptsMax = onlyForward ? step.retry.parkAfter : step.retry.attemptsMax
-  const next = pauseMs > 0 ? { retryMs: pauseMs } : { next: nextWords[nextMove(plan, state).kind] }
-  const facts = { saga: plan.name, id, step: step.name, ending: ending.kind, ...error }
-  observer.event(name, { ...facts, attempt, attemptsMax, ...next })
+  const next =
+    pauseMs > 0 ? { retryMs: pauseMs } : { next: nextMoveLabels[nextMove(plan, state).kind] }
+  const fields = { saga: plan.name, id, step: step.name, ending: ending.kind, ...error }
+  observer.event(name, { ...fields, attempt, attemptsMax, ...next })
 }

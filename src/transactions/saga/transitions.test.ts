@@ -4,19 +4,19 @@
  */
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { type SagaPlan, sagaDefinition } from './definition.ts'
+import { defineSaga, type SagaPlan } from './definition.ts'
 import type { SagaState, StepError } from './state.ts'
 import {
-  begin,
-  begun,
-  cancelled,
-  type Ending,
-  isCommitted,
+  applyCancel,
+  applyRetry,
+  initialState,
+  isPastPivot,
   nextMove,
-  resumed,
-  runEnded,
-  undoEnded,
-  unparked,
+  recordIntent,
+  recordRunResult,
+  recordUndoResult,
+  resumeAfterTakeover,
+  type StepResult,
 } from './transitions.ts'
 
 type Happening = 'done' | 'refused' | 'not-applied' | 'unknown' | 'invalid' | 'crash' | 'cancel'
@@ -36,7 +36,7 @@ const happening = fc.constantFrom<Happening>(
 function planOf(before: number, after: number, pivot: boolean): SagaPlan {
   const run = (): void => {}
   const retry = { attemptsMax: 2, parkAfter: 3 }
-  let plan = sagaDefinition('s', { version: 1 }) as ReturnType<typeof sagaDefinition>
+  let plan = defineSaga('s', { version: 1 }) as ReturnType<typeof defineSaga>
   for (let index = 0; index < before; index += 1) {
     plan = plan.step(`b${index}`, { run, compensate: run, retry })
   }
@@ -46,7 +46,7 @@ function planOf(before: number, after: number, pivot: boolean): SagaPlan {
   return plan
 }
 
-function endingOf(what: Happening): Ending {
+function endingOf(what: Happening): StepResult {
   if (what === 'done') return { kind: 'done', result: 1 }
   if (what === 'refused') return { kind: 'refused', reason: 'no' }
   const outcome = what === 'not-applied' || what === 'invalid' ? what : 'unknown'
@@ -59,7 +59,7 @@ function drive(plan: SagaPlan, script: readonly Happening[]) {
   const applied = new Set<number>()
   const undone: number[] = []
   const moves: string[] = []
-  let state: SagaState = begin(plan, {}, 0)
+  let state: SagaState = initialState(plan, {}, 0)
   let turnedAfterCommit = false
   for (let turn = 0; turn < 500; turn += 1) {
     const move = nextMove(plan, state)
@@ -67,23 +67,23 @@ function drive(plan: SagaPlan, script: readonly Happening[]) {
     if (move.kind === 'end')
       return { status: move.outcome.status, applied, undone, turnedAfterCommit }
     if (move.kind === 'park') {
-      state = unparked(state)
+      state = applyRetry(state)
       continue
     }
     moves.push(`${move.kind} ${move.index}`)
-    state = begun(state, move, turn)
-    const committed = isCommitted(plan, state)
+    state = recordIntent(state, move, turn)
+    const committed = isPastPivot(plan, state)
     if (what === 'crash' || what === 'cancel') {
       if (move.kind === 'run') applied.add(move.index) // at worst
-      state = resumed(plan, state, turn)
-      if (what === 'cancel') state = cancelled(plan, state, { kind: 'cancelled', reason: 'x' })
+      state = resumeAfterTakeover(plan, state, turn)
+      if (what === 'cancel') state = applyCancel(plan, state, { kind: 'cancelled', reason: 'x' })
     } else if (move.kind === 'run') {
       // Whatever its error says, the step may have failed halfway.
       if (what !== 'refused') applied.add(move.index)
-      state = runEnded(plan, state, move.index, endingOf(what), turn)
+      state = recordRunResult(plan, state, move.index, endingOf(what), turn)
     } else {
       if (what === 'done') undone.push(move.index)
-      state = undoEnded(plan, state, move.index, endingOf(what), turn)
+      state = recordUndoResult(plan, state, move.index, endingOf(what), turn)
     }
     const pivotApplied = [...applied].some((index) => plan.steps[index]?.kind !== 'compensatable')
     if (committed && pivotApplied && state.direction === 'back') {

@@ -7,11 +7,11 @@
  */
 import type { PlannedStep, SagaPlan } from './definition.ts'
 import {
+  type RollbackCause,
   type SagaState,
   type StepError,
   type StepState,
   type StoredOutcome,
-  type TurnCause,
   withFailure,
 } from './state.ts'
 
@@ -23,32 +23,32 @@ export type Move =
   | { readonly kind: 'end'; readonly outcome: StoredOutcome }
   | { readonly kind: 'park' }
 
-export type Ending =
+export type StepResult =
   | { readonly kind: 'done'; readonly result: unknown }
   /** `isInDoubt`: the refusal itself has the outcome `unknown`. */
   | { readonly kind: 'refused'; readonly reason: string; readonly isInDoubt?: boolean }
   /** `isFinal`: another attempt would end the same way. */
   | { readonly kind: 'failed'; readonly error: StepError; readonly isFinal?: boolean }
 
-export function begin(
+export function initialState(
   plan: SagaPlan,
-  given: Pick<SagaState, 'input' | 'inputLength' | 'checked' | 'traceparent' | 'tracestate'>,
+  fields: Pick<SagaState, 'input' | 'inputLength' | 'checked' | 'traceparent' | 'tracestate'>,
   nowMs: number,
 ): SagaState {
-  const steps = plan.steps.map(({ name }) => fresh(name))
+  const steps = plan.steps.map(({ name }) => initialStep(name))
   const { name: saga, version, shape } = plan
   const direction = 'forward'
-  return { format: 1, saga, version, shape, ...given, startedAtMs: nowMs, direction, steps }
+  return { format: 1, saga, version, shape, ...fields, startedAtMs: nowMs, direction, steps }
 }
 
-function fresh(name: string): StepState {
+function initialStep(name: string): StepState {
   return { name, status: 'waiting', attempts: 0 }
 }
 
 export function nextMove(plan: SagaPlan, state: SagaState): Move {
   if (state.parked) return { kind: 'park' }
   if (state.direction === 'forward') {
-    const index = state.steps.findIndex(isAhead)
+    const index = state.steps.findIndex(isPending)
     return index === -1 ? { kind: 'end', outcome: { status: 'completed' } } : { kind: 'run', index }
   }
   const index = state.steps.findLastIndex((step, i) => mustUndo(plan.steps[i], step))
@@ -57,7 +57,7 @@ export function nextMove(plan: SagaPlan, state: SagaState): Move {
   return { kind: 'end', outcome: { status: 'compensated', cause } }
 }
 
-function isAhead({ status }: StepState): boolean {
+function isPending({ status }: StepState): boolean {
   return status !== 'done' && status !== 'skipped'
 }
 
@@ -66,8 +66,8 @@ export function readyBranches(plan: SagaPlan, { steps, direction, parked }: Saga
   if (direction === 'back' || parked !== undefined) return []
   return steps.flatMap((step, index) => {
     const beside = plan.steps[index]?.beside
-    if (beside === undefined || !isAhead(step)) return []
-    const open = steps.slice(0, index).filter(isAhead)
+    if (beside === undefined || !isPending(step)) return []
+    const open = steps.slice(0, index).filter(isPending)
     return open.every(({ name }) => beside.includes(name)) ? [index] : []
   })
 }
@@ -86,7 +86,7 @@ function isOpen({ status }: StepState): boolean {
 }
 
 /** Past this point the saga can only go forward: the pivot took effect, or may have. */
-export function isCommitted(plan: Pick<SagaPlan, 'shape'>, state: SagaState): boolean {
+export function isPastPivot(plan: Pick<SagaPlan, 'shape'>, state: SagaState): boolean {
   const pivot = plan.shape.indexOf('p')
   return (
     pivot !== -1 &&
@@ -99,7 +99,7 @@ export function isCommitted(plan: Pick<SagaPlan, 'shape'>, state: SagaState): bo
 }
 
 /** The result must be stored before the call is made. */
-export function begun(
+export function recordIntent(
   state: SagaState,
   { kind, index }: Move & { index: number },
   nowMs: number,
@@ -125,7 +125,7 @@ function withoutFailures({ failures: _, crashes: __, ...step }: StepState): Step
 }
 
 /** Corrects records of 0.2, which assumed that a step had no effect if it threw a `not-applied` or `invalid` error. */
-export function withDoubts(state: SagaState): SagaState {
+export function markUnknownOutcomes(state: SagaState): SagaState {
   const steps = state.steps.map((step): StepState => {
     const { error } = step
     const hasFailed = error !== undefined && error.code !== 'refused' && !error.isBeforeCall
@@ -135,19 +135,20 @@ export function withDoubts(state: SagaState): SagaState {
 }
 
 /** A step that was running under the previous executor may have taken effect. */
-export function resumed(
+export function resumeAfterTakeover(
   plan: SagaPlan,
   { blocked: _, ...before }: SagaState,
   nowMs: number,
 ): SagaState {
-  let state = withDoubts({ ...before, shape: plan.shape })
+  let state = markUnknownOutcomes({ ...before, shape: plan.shape })
   for (const [index, { status }] of before.steps.entries()) {
-    if (status === 'running' || status === 'undoing') state = interrupted(plan, state, index, nowMs)
+    if (status === 'running' || status === 'undoing')
+      state = recordInterruption(plan, state, index, nowMs)
   }
   return state
 }
 
-export function interrupted(
+export function recordInterruption(
   plan: SagaPlan,
   before: SagaState,
   index: number,
@@ -165,30 +166,35 @@ export function interrupted(
   const message = `the executor was lost ${crashes} times during this step`
   if (status === 'undoing') return park(state, planned.name, message, nowMs)
   const error: StepError = { code: 'executor-lost', message, outcome: 'unknown' }
-  return givenUp(state, planned, index, error, nowMs)
+  return giveUpStep(state, planned, index, error, nowMs)
 }
 
-function recovered({ error: _, failures: __, ...step }: StepState): StepState {
+function withoutError({ error: _, failures: __, ...step }: StepState): StepState {
   return step
 }
 
-export function runEnded(
+export function recordRunResult(
   plan: SagaPlan,
   before: SagaState,
   index: number,
-  ending: Ending,
+  ending: StepResult,
   nowMs: number,
 ): SagaState {
   const planned = plan.steps[index]
   if (planned === undefined) return before
   const { kind, retry, name } = planned
-  const at = { endedAtMs: nowMs }
+  const timestamp = { endedAtMs: nowMs }
   if (ending.kind === 'done') {
     const { result } = ending
     return withStep(before, index, (step) => {
       // Most steps have no failure to clear, and omitting properties is slow.
-      const hadTrouble = step.error !== undefined || step.failures !== undefined
-      return { ...(hadTrouble ? recovered(step) : step), status: 'done', endedAtMs: nowMs, result }
+      const hadFailures = step.error !== undefined || step.failures !== undefined
+      return {
+        ...(hadFailures ? withoutError(step) : step),
+        status: 'done',
+        endedAtMs: nowMs,
+        result,
+      }
     })
   }
   if (ending.kind === 'refused') {
@@ -197,7 +203,7 @@ export function runEnded(
     const doubt = ending.isInDoubt ? ({ doubt: true } as const) : {}
     const state = withStep(before, index, (step) => ({
       ...step,
-      ...at,
+      ...timestamp,
       ...doubt,
       status: 'failed',
       error,
@@ -207,12 +213,12 @@ export function runEnded(
       const reason = `refused: ${ending.reason}; but an earlier attempt may have taken effect`
       return park(state, name, reason, nowMs)
     }
-    return turnBack(state, { kind: 'refused', step: name, reason: ending.reason })
+    return startRollback(state, { kind: 'refused', step: name, reason: ending.reason })
   }
   const { error } = ending
   const state = withStep(before, index, (step) => ({
     ...step,
-    ...at,
+    ...timestamp,
     status: 'waiting',
     failures: (step.failures ?? 0) + 1,
     ...(error.isBeforeCall ? {} : { doubt: true }),
@@ -221,8 +227,8 @@ export function runEnded(
   }))
   const { failures = 0, doubt = false } = state.steps[index] ?? {}
   const limit = mustGoForward(planned, doubt) ? retry.parkAfter : retry.attemptsMax
-  const hopeless = ending.isFinal === true || failures >= limit
-  return hopeless ? givenUp(state, planned, index, error, nowMs) : state
+  const isExhausted = ending.isFinal === true || failures >= limit
+  return isExhausted ? giveUpStep(state, planned, index, error, nowMs) : state
 }
 
 /** Whether a rollback is impossible, whatever the result of this step. */
@@ -230,7 +236,7 @@ export function mustGoForward({ kind }: PlannedStep, doubt: boolean): boolean {
   return kind === 'retriable' || (kind === 'pivot' && doubt)
 }
 
-function givenUp(
+function giveUpStep(
   state: SagaState,
   planned: PlannedStep,
   index: number,
@@ -241,23 +247,23 @@ function givenUp(
   const doubt = state.steps[index]?.doubt === true
   if (mustGoForward(planned, doubt)) return park(state, name, error.message, nowMs)
   const failed = withStep(state, index, (step) => ({ ...step, status: 'failed' }))
-  return turnBack(failed, { kind: 'failed', step: name, error })
+  return startRollback(failed, { kind: 'failed', step: name, error })
 }
 
-export function undoEnded(
+export function recordUndoResult(
   plan: SagaPlan,
   before: SagaState,
   index: number,
-  ending: Ending,
+  ending: StepResult,
   nowMs: number,
 ): SagaState {
   const planned = plan.steps[index]
   if (planned === undefined) return before
-  const at = { undoEndedAtMs: nowMs }
+  const timestamp = { undoEndedAtMs: nowMs }
   if (ending.kind === 'done') {
     return withStep(before, index, ({ error: _, ...step }) => ({
       ...step,
-      ...at,
+      ...timestamp,
       status: 'undone',
     }))
   }
@@ -267,7 +273,7 @@ export function undoEnded(
       : { code: 'refused', message: ending.reason, outcome: 'invalid' }
   const state = withStep(before, index, (step) => ({
     ...step,
-    ...at,
+    ...timestamp,
     failures: (step.failures ?? 0) + 1,
     error,
     failed: withFailure(step.failed, {
@@ -279,17 +285,17 @@ export function undoEnded(
   }))
   const failures = state.steps[index]?.failures ?? 0
   const isFinal = ending.kind === 'refused' || ending.isFinal === true
-  const hopeless = isFinal || failures >= planned.retry.parkAfter
-  return hopeless ? park(state, planned.name, error.message, nowMs) : state
+  const isExhausted = isFinal || failures >= planned.retry.parkAfter
+  return isExhausted ? park(state, planned.name, error.message, nowMs) : state
 }
 
 /** Starts a rollback if one is still possible. */
-export function cancelled(plan: SagaPlan, state: SagaState, cause: TurnCause): SagaState {
-  if (state.direction === 'back' || isCommitted(plan, state)) return state
-  return turnBack(state, cause)
+export function applyCancel(plan: SagaPlan, state: SagaState, cause: RollbackCause): SagaState {
+  if (state.direction === 'back' || isPastPivot(plan, state)) return state
+  return startRollback(state, cause)
 }
 
-function turnBack(state: SagaState, cause: TurnCause): SagaState {
+function startRollback(state: SagaState, cause: RollbackCause): SagaState {
   // Of several branches that fail, the first is the cause.
   return { ...state, direction: 'back', cause: state.cause ?? cause }
 }
@@ -300,7 +306,7 @@ function park(state: SagaState, step: string, reason: string, nowMs: number): Sa
 }
 
 /** Unparks the saga, and resets the failures of its parked step. */
-export function unparked(state: SagaState): SagaState {
+export function applyRetry(state: SagaState): SagaState {
   const { parked, ...rest } = state
   if (parked === undefined) return state
   const steps = state.steps.map((step) =>
@@ -312,7 +318,7 @@ export function unparked(state: SagaState): SagaState {
 }
 
 /** Marks the step as skipped, if the saga is parked at it. */
-export function skipped(state: SagaState, name: string): SagaState {
+export function applySkip(state: SagaState, name: string): SagaState {
   if (state.parked?.step !== name) return state
   const { parked: _, ...rest } = state
   const steps = state.steps.map((step) =>
@@ -326,13 +332,13 @@ export function isParkedAtPivot({ parked, shape, steps }: SagaState): boolean {
 }
 
 /** Rolls back from the pivot, after an operator has confirmed that it did not and will not take effect. */
-export function rolledBack(state: SagaState, reason: string): SagaState {
+export function applyRollBack(state: SagaState, reason: string): SagaState {
   if (!isParkedAtPivot(state)) return state
   const { parked, ...rest } = state
   const steps = state.steps.map((step) =>
     step.name === parked?.step ? ({ ...step, status: 'failed' } as const) : step,
   )
-  return turnBack({ ...rest, steps }, { kind: 'cancelled', reason })
+  return startRollback({ ...rest, steps }, { kind: 'cancelled', reason })
 }
 
 function withStep(

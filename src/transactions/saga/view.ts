@@ -9,15 +9,15 @@ import type { Listable } from '../../primitives/decision/status-index/format.ts'
 import type { Decision, Decisions } from '../../primitives/decision/types.ts'
 import { parkedSince, type TransactionListing } from '../steps/listing.ts'
 import type { SagaOutcome, SagaView } from './contract.ts'
-import { type Definitions, resultReader } from './definitions.ts'
+import { type DefinitionRegistry, resultReader } from './definitions.ts'
 import {
+  collectResults,
   parkedOf,
   type ResultReader,
-  results,
+  type RollbackCause,
   type SagaEnd,
   type SagaOwnership,
   type SagaState,
-  type TurnCause,
 } from './state.ts'
 
 export const sagaPrefix: string = 'saga/'
@@ -43,15 +43,15 @@ export function nameOf(key: string): string {
 }
 
 /** Accepts a stored decision or a live ownership. */
-export function viewOf(
+export function toSagaView(
   saga: Pick<StoredSaga, 'key' | 'epoch' | 'state' | 'owner'> & {
     readonly outcome?: StoredSaga['outcome'] | undefined
   },
 ): SagaView {
   const { key, epoch, state, owner, outcome: end } = saga
   const parked = parkedOf(state, epoch)
-  const known = state ? shown(state, parked) : { name: nameOf(key), version: 0, steps: [] }
-  const common = { cursor: key, id: idOf(key), epoch: String(epoch), ...known }
+  const fields = state ? viewFields(state, parked) : { name: nameOf(key), version: 0, steps: [] }
+  const common = { cursor: key, id: idOf(key), epoch: String(epoch), ...fields }
   if (end !== undefined) {
     return { ...common, status: end.outcome.status, endedAtMs: end.endedAtMs }
   }
@@ -59,7 +59,7 @@ export function viewOf(
   return { ...common, status, ...(owner === undefined ? {} : { owner }) }
 }
 
-function shown(
+function viewFields(
   { saga: name, version, cause, steps, startedAtMs }: SagaState,
   parked: SagaView['parked'],
 ) {
@@ -74,48 +74,50 @@ function shown(
   }
 }
 
-export function outcomeOfEnd<Results>(
+export function toSagaOutcome<Results>(
   { outcome }: SagaEnd,
   state: SagaState | null,
   read: ResultReader,
 ): SagaOutcome<Results> {
   if (outcome.status !== 'completed') return outcome
-  return { status: 'completed', results: (state ? results(state, read) : {}) as Results }
+  return { status: 'completed', results: (state ? collectResults(state, read) : {}) as Results }
 }
 
-export function durableViewOf<Results>(
+export function toDurableView<Results>(
   saga: StoredSaga,
   read: ResultReader = resultReader(undefined),
 ): DurableView<End<Results>> {
-  const { name, id, status, steps, parked } = viewOf(saga)
-  const shown = steps.map(({ name: step, status: now, attempts, startedAtMs, ...more }) => {
-    const endedAtMs = more.undoEndedAtMs ?? more.endedAtMs
-    return {
-      name: step,
-      status: now,
-      attempts,
-      ...(startedAtMs === undefined ? {} : { startedAtMs }),
-      ...(endedAtMs === undefined ? {} : { endedAtMs }),
-      ...(more.error === undefined ? {} : { error: more.error.message }),
-      ...(more.error?.stack === undefined ? {} : { errorStack: more.error.stack }),
-    }
-  })
+  const { name, id, status, steps, parked } = toSagaView(saga)
+  const stepViews = steps.map(
+    ({ name: step, status: stepStatus, attempts, startedAtMs, ...more }) => {
+      const endedAtMs = more.undoEndedAtMs ?? more.endedAtMs
+      return {
+        name: step,
+        status: stepStatus,
+        attempts,
+        ...(startedAtMs === undefined ? {} : { startedAtMs }),
+        ...(endedAtMs === undefined ? {} : { endedAtMs }),
+        ...(more.error === undefined ? {} : { error: more.error.message }),
+        ...(more.error?.stack === undefined ? {} : { errorStack: more.error.stack }),
+      }
+    },
+  )
   if (saga.outcome === undefined) {
     if (status !== 'parked' || parked === undefined)
-      return { name, id, status: 'running', steps: shown }
-    return { name, id, status, steps: shown, reason: parked.reason }
+      return { name, id, status: 'running', steps: stepViews }
+    return { name, id, status, steps: stepViews, reason: parked.reason }
   }
-  const end = endOf(outcomeOfEnd<Results>(saga.outcome, saga.state, read))
-  return { name, id, status: 'ended', steps: shown, end }
+  const end = toEnd(toSagaOutcome<Results>(saga.outcome, saga.state, read))
+  return { name, id, status: 'ended', steps: stepViews, end }
 }
 
 /** Converts an outcome to the result type that all kinds of transaction share. */
-export function endOf<Results>(outcome: SagaOutcome<Results>): End<Results> {
+export function toEnd<Results>(outcome: SagaOutcome<Results>): End<Results> {
   switch (outcome.status) {
     case 'completed':
       return { status: 'committed', results: outcome.results }
     case 'compensated':
-      return { status: 'rolled-back', reason: reasonOf(outcome.cause) }
+      return { status: 'rolled-back', reason: describeCause(outcome.cause) }
     case 'cancelled':
       return { status: 'rolled-back', reason: outcome.reason }
     case 'forced':
@@ -141,7 +143,7 @@ export function sagaListing({
   return parked ? parkedSince(parked.sinceMs) : { status: 'running', atMs: state?.startedAtMs ?? 0 }
 }
 
-function reasonOf(cause: TurnCause): string {
+function describeCause(cause: RollbackCause): string {
   switch (cause.kind) {
     case 'failed':
       return `step "${cause.step}" failed: ${cause.error.message}`
@@ -159,14 +161,14 @@ const recentMax = 50
 interface SnapshotSources {
   readonly runner: DecisionRunner
   readonly stored: Decisions
-  readonly known: Definitions
+  readonly registry: DefinitionRegistry
 }
 
 /** Publishes the snapshot `sagas`: what runs here, what has ended here lately, and what is parked. */
-export function sagaSnapshots(
+export function publishSagaSnapshots(
   observer: Observer,
-  { runner, stored, known }: SnapshotSources,
-): { left(own: SagaOwnership): void; withdraw(): void } {
+  { runner, stored, registry }: SnapshotSources,
+): { onFinished(ownership: SagaOwnership): void; withdraw(): void } {
   const recent: StoredSaga[] = []
   const parked = parkedWatch<SagaState | null, SagaEnd>(
     stored,
@@ -180,15 +182,15 @@ export function sagaSnapshots(
     isRereading = true
     for (const last of recent.filter(({ outcome }) => outcome === undefined)) {
       // The runner's poll reports an outage.
-      const found = await stored.find<SagaState | null, SagaEnd>(last.key).catch(() => undefined)
-      if (found !== undefined && recent.includes(last)) recent[recent.indexOf(last)] = found
+      const decision = await stored.find<SagaState | null, SagaEnd>(last.key).catch(() => undefined)
+      if (decision !== undefined && recent.includes(last)) recent[recent.indexOf(last)] = decision
     }
     isRereading = false
   }
 
   return {
-    left(own) {
-      const last = lastOf(own)
+    onFinished(ownership) {
+      const last = toStoredSaga(ownership)
       parked.add(last)
       recent.push(last)
       if (recent.length > recentMax) recent.shift()
@@ -198,16 +200,18 @@ export function sagaSnapshots(
       const running = runner.running().filter(({ key }) => key.startsWith(sagaPrefix))
       const older = parked.snapshot().filter(({ key }) => !recent.some((last) => last.key === key))
       return {
-        running: running.slice(0, snapshotMax).map((own) => viewOf(own as SagaOwnership)),
-        unclaimable: known.unclaimable(),
-        recent: [...older, ...recent].map(viewOf).reverse(),
+        running: running
+          .slice(0, snapshotMax)
+          .map((ownership) => toSagaView(ownership as SagaOwnership)),
+        unclaimable: registry.unclaimable(),
+        recent: [...older, ...recent].map(toSagaView).reverse(),
       }
     }),
   }
 }
 
 /** The last local state of a saga, for the console. */
-function lastOf({ key, epoch, state, outcome }: SagaOwnership): StoredSaga {
+function toStoredSaga({ key, epoch, state, outcome }: SagaOwnership): StoredSaga {
   const status = outcome === undefined ? 'open' : 'settled'
   const last = { key, status, epoch, state, requests: [] } as const
   return outcome === undefined ? last : { ...last, outcome }

@@ -25,9 +25,9 @@ export async function checkInput(
   subject: string,
   outputLengthMax = 32_768,
 ): Promise<InputCheck> {
-  const before = textOf(input) // first: a schema may change its argument
+  const before = tryCanonicalJson(input) // first: a schema may change its argument
   const output = await parseWith(schema, input, subject)
-  const after = textOf(output)
+  const after = tryCanonicalJson(output)
   if (after === undefined) return { output, checked: undefined }
   if (after === before) return { output, checked: {} }
   if (after.length > outputLengthMax) return { output, checked: undefined }
@@ -39,7 +39,7 @@ export function checkedOutput(checked: CheckedInput, input: unknown): unknown {
   return 'output' in checked ? lossless.decode(JSON.parse(JSON.stringify(checked.output))) : input
 }
 
-function textOf(value: unknown): string | undefined {
+function tryCanonicalJson(value: unknown): string | undefined {
   try {
     return canonicalJson('input', lossless.encode(value), Number.MAX_SAFE_INTEGER)
   } catch {

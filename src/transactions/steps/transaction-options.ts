@@ -82,18 +82,18 @@ const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]*$/
  * @throws {InvalidArgumentError}
  */
 export function requireTransaction(
-  way: string,
+  kind: string,
   name: string,
   options: TransactionOptions<unknown>,
 ): void {
-  requireName(`name of the ${way}`, name)
+  requireName(`name of the ${kind}`, name)
   const { version, timeoutMs, concurrency, ttlMs, input } = options ?? {}
-  const of = `of the ${way} "${name}"`
-  requireInteger(`version ${of}`, version, 1, 1_000_000)
-  if (timeoutMs !== undefined) requireInteger(`timeoutMs ${of}`, timeoutMs, 1, 365 * 86_400_000)
-  if (concurrency !== undefined) requireInteger(`concurrency ${of}`, concurrency, 1, 1_000)
-  if (ttlMs !== undefined) requireInteger(`ttlMs ${of}`, ttlMs, 100, 3_600_000)
-  requireSchema(`input ${of}`, input)
+  const suffix = `of the ${kind} "${name}"`
+  requireInteger(`version ${suffix}`, version, 1, 1_000_000)
+  if (timeoutMs !== undefined) requireInteger(`timeoutMs ${suffix}`, timeoutMs, 1, 365 * 86_400_000)
+  if (concurrency !== undefined) requireInteger(`concurrency ${suffix}`, concurrency, 1, 1_000)
+  if (ttlMs !== undefined) requireInteger(`ttlMs ${suffix}`, ttlMs, 100, 3_600_000)
+  requireSchema(`input ${suffix}`, input)
 }
 
 /** @throws {InvalidArgumentError} */

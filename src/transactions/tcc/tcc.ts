@@ -13,7 +13,7 @@ import { optionNames } from '../../ports/options/option-names.ts'
 import type { Schema, SchemaInput, SchemaOutput } from '../../ports/schema.ts'
 import type { AsJson, Codec, IfConcrete } from '../../ports/values/codec.ts'
 import { requireRetention } from '../../primitives/decision/decision.ts'
-import { coordinated } from '../coordinator/definition.ts'
+import { defineCoordinated } from '../coordinator/definition.ts'
 import type { OperatorActions } from '../coordinator/operator.ts'
 import type { CommitProtocol, Participants } from '../coordinator/protocol.ts'
 import { callMsDefault, type Round } from '../coordinator/round.ts'
@@ -124,7 +124,7 @@ export function tcc<Input = unknown>(
 ): Tcc<Input, Record<never, never>>
 export function tcc(node: HoldfastNode, name: string, options: RetainedOptions<unknown>): unknown {
   requireRetention('of a TCC', options?.retainMs)
-  return coordinated(node, { way: 'TCC', name, options, names }, () =>
+  return defineCoordinated(node, { way: 'TCC', name, options, names }, () =>
     tccProtocol(options.retainMs),
   )
 }
@@ -135,8 +135,8 @@ function tccProtocol(retainMs: number | undefined): CommitProtocol<Step> {
     retainMs,
     add(subject, step) {
       const { parallel = false, timeoutMs = callMsDefault } = step
-      for (const verb of ['try', 'confirm', 'cancel'] as const)
-        requireHandler(`${verb} of ${subject}`, step[verb])
+      for (const phase of ['try', 'confirm', 'cancel'] as const)
+        requireHandler(`${phase} of ${subject}`, step[phase])
       requireBoolean(`parallel of ${subject}`, parallel)
       requireInteger(`timeoutMs of ${subject}`, timeoutMs, 1, 86_400_000)
       steps.push(step)
@@ -167,9 +167,9 @@ function tccParticipants(steps: readonly Step[], round: Round): Participants {
       await Promise.all(tries)
     },
     async finish(index, outcome, context) {
-      const verb = outcome === 'committed' ? 'confirm' : 'cancel'
-      const answer = await steps[index]?.[verb](await round.input(), context as StepContext<never>)
-      if (isRefusal(answer)) throw answer
+      const phase = outcome === 'committed' ? 'confirm' : 'cancel'
+      const result = await steps[index]?.[phase](await round.input(), context as StepContext<never>)
+      if (isRefusal(result)) throw result
       return outcome
     },
   }

@@ -14,10 +14,10 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Schema, SchemaInput, SchemaOutput } from '../../ports/schema.ts'
 import type { AsJson, IfConcrete } from '../../ports/values/codec.ts'
-import { coordinated } from '../coordinator/definition.ts'
+import { defineCoordinated } from '../coordinator/definition.ts'
 import { type TransactionOptions, transactionOptions } from '../steps/transaction-options.ts'
 import { branchParticipants } from '../two-phase-commit/branches.ts'
-import { recoveryScan } from '../two-phase-commit/recovery.ts'
+import { createRecoveryScan } from '../two-phase-commit/recovery.ts'
 import { Resources, type Step, stepNames } from '../two-phase-commit/resources.ts'
 import type { Atomic } from '../two-phase-commit/two-phase-commit.ts'
 
@@ -86,7 +86,7 @@ export function threePhaseCommit(
   name: string,
   options: ThreePhaseOptions<unknown>,
 ): unknown {
-  return coordinated<Step>(node, { way: 'three-phase commit', name, options, names }, () => {
+  return defineCoordinated<Step>(node, { way: 'three-phase commit', name, options, names }, () => {
     requireOneOf(`network of the three-phase commit "${name}"`, options.network, ['never-splits'])
     const resources = new Resources(node, name, options)
     return {
@@ -99,7 +99,7 @@ export function threePhaseCommit(
           propose: (outcome) => agree(resources, round.state.xid, outcome),
         },
       }),
-      recover: recoveryScan(resources, ({ xid }) => agree(resources, xid, 'rolled-back')),
+      recover: createRecoveryScan(resources, ({ xid }) => agree(resources, xid, 'rolled-back')),
     }
   })
 }

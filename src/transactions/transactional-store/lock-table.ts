@@ -34,7 +34,7 @@ interface Request {
   reject(conflict: Conflict): void
 }
 
-export function lockTable(): LockTable {
+export function createLockTable(): LockTable {
   const locks = new Map<string, Lock>()
   const waiting = new Map<Locker, Request>()
 
@@ -49,7 +49,7 @@ export function lockTable(): LockTable {
     if (lock.holders.size === 0) locks.delete(lock.key)
   }
 
-  function withdraw(locker: Locker, reason: string): void {
+  function cancelWait(locker: Locker, reason: string): void {
     const request = waiting.get(locker)
     if (request === undefined) return
     const { lock } = request
@@ -72,13 +72,13 @@ export function lockTable(): LockTable {
         else lock.queue.unshift(request)
         waiting.set(locker, request)
         grantNext(lock)
-        for (let cycle = cycleOf(waiting, locker); cycle; cycle = cycleOf(waiting, locker)) {
-          const victim = cycle.reduce((one, other) => (other.birth > one.birth ? other : one))
-          withdraw(victim, 'the transaction was the victim of a deadlock')
+        for (let cycle = findCycle(waiting, locker); cycle; cycle = findCycle(waiting, locker)) {
+          const victim = cycle.reduce((a, b) => (b.birth > a.birth ? b : a))
+          cancelWait(victim, 'the transaction was the victim of a deadlock')
         }
       }),
     releaseAll(locker) {
-      withdraw(locker, 'the transaction ended')
+      cancelWait(locker, 'the transaction ended')
       for (const lock of locker.held) {
         lock.holders.delete(locker)
         grantNext(lock)
@@ -92,13 +92,13 @@ export function lockTable(): LockTable {
 function blockers(request: Request): Locker[] {
   const { locker, lock, mode } = request
   const holders = [...lock.holders]
-    .filter(([other, held]) => other !== locker && (mode === 'exclusive' || held === 'exclusive'))
-    .map(([other]) => other)
+    .filter(([b, held]) => b !== locker && (mode === 'exclusive' || held === 'exclusive'))
+    .map(([b]) => b)
   const before = lock.queue[lock.queue.indexOf(request) - 1]
   return before === undefined ? holders : [...holders, before.locker]
 }
 
-function cycleOf(waiting: ReadonlyMap<Locker, Request>, start: Locker): Locker[] | undefined {
+function findCycle(waiting: ReadonlyMap<Locker, Request>, start: Locker): Locker[] | undefined {
   const seen = new Set<Locker>()
   function pathFrom(locker: Locker): Locker[] | undefined {
     const request = waiting.get(locker)

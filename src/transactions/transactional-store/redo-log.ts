@@ -12,7 +12,7 @@ import type { RecordStore } from '../../ports/record-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { Conflict, install, type Table, type Writes } from './scheduler.ts'
 
-export interface LogSite {
+export interface LogContext {
   readonly runtime: Runtime
   readonly records: RecordStore
   readonly name: string
@@ -63,41 +63,41 @@ export interface Head {
   readonly length: number
 }
 
-interface Pending {
+interface PendingCommit {
   readonly writes: Writes
   resolve(): void
   reject(error: unknown): void
 }
 
 export const storedLength = (writes: Writes): number => JSON.stringify([...writes]).length
-const overtaken = (): Conflict => new Conflict('the store has changed since this process read it')
+const staleError = (): Conflict => new Conflict('the store has changed since this process read it')
 
 /** @throws {Conflict} another process made a checkpoint meanwhile. */
-export async function recover(site: LogSite): Promise<{ table: Table; log: RedoLog }> {
-  const head = await readHead(site)
+export async function recover(context: LogContext): Promise<{ table: Table; log: RedoLog }> {
+  const head = await readHead(context)
   const table: Table = new Map()
   for (let page: { after?: string } | undefined = {}; page !== undefined; ) {
-    const found = await site.records.list(`store/${site.name}`, { ...page, limit: pageSize })
-    for (const { key, value } of found) {
+    const batch = await context.records.list(`store/${context.name}`, { ...page, limit: pageSize })
+    for (const { key, value } of batch) {
       const { sequence, text } = JSON.parse(value) as StoredValue
-      if (sequence > head.log.sequence) throw overtaken()
+      if (sequence > head.log.sequence) throw staleError()
       if (text !== null) table.set(key, text)
       page = { after: key }
     }
-    if (found.length === 0) page = undefined
+    if (batch.length === 0) page = undefined
   }
   for (const [key, text] of head.log.redo) install(table, [[key, text ?? undefined]])
-  return { table, log: redoLog(site, head) }
+  return { table, log: createRedoLog(context, head) }
 }
 
 /** For a failure before the log is written: whatever the store did, the transaction has not happened. */
-export function notCommitted(cause: unknown): never {
+export function throwNotCommitted(cause: unknown): never {
   if (outcomeOf(cause) !== 'unknown') throw cause
   throw new UnavailableError('the store did not answer; nothing was committed', { cause })
 }
 
-function redoLog(site: LogSite, recovered: Head): RedoLog {
-  const queue: Pending[] = []
+function createRedoLog(context: LogContext, recovered: Head): RedoLog {
+  const queue: PendingCommit[] = []
   let head = recovered
   let isFlushing = false
   let isBroken = false
@@ -105,17 +105,17 @@ function redoLog(site: LogSite, recovered: Head): RedoLog {
   async function flush(): Promise<void> {
     while (queue.length > 0) {
       const group = nextGroup(queue)
-      const writes = new Map(group.flatMap((one) => [...one.writes]))
+      const writes = new Map(group.flatMap((commit) => [...commit.writes]))
       try {
-        if (writes.size > 0) head = await writeHead(site, head, writes)
-        else await requireCurrent(site, head)
-        for (const one of group) one.resolve()
+        if (writes.size > 0) head = await writeHead(context, head, writes)
+        else await requireCurrent(context, head)
+        for (const commit of group) commit.resolve()
       } catch (error) {
         isBroken = true
-        for (const one of group)
-          one.reject(one.writes.size > 0 || writes.size === 0 ? error : overtaken())
+        for (const commit of group)
+          commit.reject(commit.writes.size > 0 || writes.size === 0 ? error : staleError())
         // They may have read what the group wrote.
-        for (const one of queue.splice(0)) one.reject(overtaken())
+        for (const commit of queue.splice(0)) commit.reject(staleError())
       }
     }
     isFlushing = false
@@ -127,16 +127,16 @@ function redoLog(site: LogSite, recovered: Head): RedoLog {
     },
     append: (writes) =>
       new Promise((resolve, reject) => {
-        if (isBroken) return reject(overtaken())
+        if (isBroken) return reject(staleError())
         queue.push({ writes, resolve, reject })
         if (isFlushing) return
         isFlushing = true
-        site.runtime.tasks.spawn('redo-log', flush)
+        context.runtime.tasks.spawn('redo-log', flush)
       }),
   }
 }
 
-function nextGroup(queue: Pending[]): Pending[] {
+function nextGroup(queue: PendingCommit[]): PendingCommit[] {
   let length = 0
   const beyond = queue.findIndex(({ writes }) => {
     length += storedLength(writes)
@@ -145,25 +145,25 @@ function nextGroup(queue: Pending[]): Pending[] {
   return queue.splice(0, beyond === -1 ? queue.length : beyond)
 }
 
-export async function readHead({ records, name }: LogSite): Promise<Head> {
-  const found = await records.get(logSpace, name)
-  if (found === undefined) {
+export async function readHead({ records, name }: LogContext): Promise<Head> {
+  const record = await records.get(logSpace, name)
+  if (record === undefined) {
     return { version: 'absent', log: { format: 1, sequence: 0, stamp: '', redo: [] }, length: 0 }
   }
-  const log = JSON.parse(found.value) as StoredLog
-  if (log.format === 1) return { version: found.version, log, length: found.value.length }
+  const log = JSON.parse(record.value) as StoredLog
+  if (log.format === 1) return { version: record.version, log, length: record.value.length }
   throw new FormatTooNewError(`the store "${name}" has format ${log.format}; expected 1`)
 }
 
-async function requireCurrent(site: LogSite, head: Head): Promise<void> {
-  const { version } = await readHead(site).catch(notCommitted)
-  if (version !== head.version) throw overtaken()
+async function requireCurrent(context: LogContext, head: Head): Promise<void> {
+  const { version } = await readHead(context).catch(throwNotCommitted)
+  if (version !== head.version) throw staleError()
 }
 
-async function writeHead(site: LogSite, head: Head, writes: Writes): Promise<Head> {
-  const { runtime, records, name } = site
+async function writeHead(context: LogContext, head: Head, writes: Writes): Promise<Head> {
+  const { runtime, records, name } = context
   const isFull = head.length > logLengthMax || runtime.probe.chance('store-checkpoint')
-  if (isFull) await checkpoint(site, head.log).catch(notCommitted)
+  if (isFull) await checkpoint(context, head.log).catch(throwNotCommitted)
   const redo = new Map(isFull ? [] : head.log.redo)
   for (const [key, text] of writes) redo.set(key, text ?? null)
   const stamp = runtime.random.id('store-stamp')
@@ -171,30 +171,30 @@ async function writeHead(site: LogSite, head: Head, writes: Writes): Promise<Hea
   const value = JSON.stringify(log)
   try {
     const version = await records.put({ space: logSpace, key: name, expected: head.version, value })
-    if (version === undefined) throw overtaken()
+    if (version === undefined) throw staleError()
     return { version, log, length: value.length }
   } catch (error) {
     if (outcomeOf(error) !== 'unknown') throw error
-    const found = await readHead(site).catch(() => undefined)
-    if (found?.log.stamp === stamp) return found
+    const record = await readHead(context).catch(() => undefined)
+    if (record?.log.stamp === stamp) return record
     throw error
   }
 }
 
 /** It is safe to repeat or to run late, because a value is replaced only by one from a later log. */
 async function checkpoint(
-  { records, name }: LogSite,
+  { records, name }: LogContext,
   { sequence, redo }: StoredLog,
 ): Promise<void> {
   const space = `store/${name}`
   async function copy([key, text]: StoredLog['redo'][number]): Promise<void> {
-    const found = await records.get(space, key)
-    if (found && (JSON.parse(found.value) as StoredValue).sequence >= sequence) return
+    const record = await records.get(space, key)
+    if (record && (JSON.parse(record.value) as StoredValue).sequence >= sequence) return
     const value = JSON.stringify({ sequence, text } satisfies StoredValue)
     const expiresInMs = text === null ? tombstoneMs : centuryMs
-    const expected = found?.version ?? 'absent'
+    const expected = record?.version ?? 'absent'
     if ((await records.put({ space, key, expected, value, expiresInMs })) === undefined)
-      throw overtaken()
+      throw staleError()
   }
   for (let from = 0; from < redo.length; from += pageSize) {
     await Promise.all(redo.slice(from, from + pageSize).map(copy))

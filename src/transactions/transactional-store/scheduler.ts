@@ -23,11 +23,11 @@ export type Writes = ReadonlyMap<string, string | undefined>
 
 export interface Scheduler {
   /** @param startOrder is lower for older transactions, and the same for all attempts of one. */
-  begin(birth: number): Scheduled
+  begin(startOrder: number): ScheduledAttempt
 }
 
 /** One attempt, with one call at a time. All its reads are of one consistent state, even if it fails later. */
-export interface Scheduled {
+export interface ScheduledAttempt {
   /** Never called for a key that this attempt has written. @throws {Conflict} */
   read(key: string): string | undefined | Promise<string | undefined>
   /** Absent: writes stay private until the commit. @throws {Conflict} */

@@ -7,7 +7,7 @@ import { requireInteger, requireText } from '../../ports/arguments.ts'
 import type { AsJson, IfConcrete } from '../../ports/values/codec.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
 import { type RedoLog, storedLength, writesLengthMax } from './redo-log.ts'
-import { Conflict, type Scheduled, type Scheduler, type Table } from './scheduler.ts'
+import { Conflict, type ScheduledAttempt, type Scheduler, type Table } from './scheduler.ts'
 
 /** Keys have 1 to 200 characters. Values go through JSON, at most 65_536 characters each. */
 export interface StoreTransaction<Value> {
@@ -28,27 +28,27 @@ export interface OpenStore {
 const keysMax = 100_000
 const valueLengthMax = 65_536
 
-interface AttemptTerms {
+interface AttemptOptions {
   /** Rejects when the work must end. A commit that has begun is not interrupted. */
   readonly interrupted: Promise<never>
   /** Reports what JSON loses of a value. */
   check(value: unknown, text: string): void
 }
 
-export async function storeAttempt<Value, Result>(
+export async function runStoreAttempt<Value, Result>(
   { table, scheduler, log }: OpenStore,
-  birth: number,
+  startOrder: number,
   work: (tx: StoreTransaction<Value>) => Result | Promise<Result>,
-  { interrupted, check }: AttemptTerms,
+  { interrupted, check }: AttemptOptions,
 ): Promise<Result> {
-  const scheduled = scheduler.begin(birth)
-  const { tx, writes, finished, end } = workspace<Value>(scheduled, table, check)
-  const worked = (async () => work(tx))()
+  const scheduled = scheduler.begin(startOrder)
+  const { tx, writes, finished, end } = createWorkspace<Value>(scheduled, table, check)
+  const working = (async () => work(tx))()
   let durable: Promise<void>
   try {
-    const [answer] = await Promise.race([interrupted, Promise.allSettled([worked])])
+    const [settled] = await Promise.race([interrupted, Promise.allSettled([working])])
     await Promise.race([interrupted, finished()])
-    if (answer.status === 'rejected' || isRefusal(answer.value)) {
+    if (settled.status === 'rejected' || isRefusal(settled.value)) {
       // An error or a refusal is also a result, and counts only if what the work read is current and durable.
       durable = log.append(new Map())
     } else {
@@ -61,32 +61,36 @@ export async function storeAttempt<Value, Result>(
     end()
   }
   await durable
-  const result = await worked
+  const result = await working
   if (isRefusal(result)) throw result
   return result
 }
 
-function workspace<Value>(scheduled: Scheduled, table: Table, check: AttemptTerms['check']) {
+function createWorkspace<Value>(
+  scheduled: ScheduledAttempt,
+  table: Table,
+  check: AttemptOptions['check'],
+) {
   const writes = new Map<string, string | undefined>()
   let last: Promise<unknown> = Promise.resolve()
   /** The first call that failed fails the attempt, even if the work catches its error. */
   let failure: unknown
-  let isOver = false
+  let hasEnded = false
 
-  function inTurn<Answer>(key: string, call: () => Promise<Answer>): Promise<Answer> {
-    const answer = last.then(() => {
+  function enqueue<Result>(key: string, call: () => Promise<Result>): Promise<Result> {
+    const result = last.then(() => {
       if (failure !== undefined) throw failure
-      if (isOver) throw new ClosedError('the transaction has ended')
+      if (hasEnded) throw new ClosedError('the transaction has ended')
       requireText('key', key, 200)
       // A key that an engine refuses would stop every later checkpoint.
       if (key.includes('\0')) throw new InvalidArgumentError('key has U+0000; expected none')
       return call()
     })
-    last = answer.catch((error: unknown) => {
+    last = result.catch((error: unknown) => {
       failure ??= error
       if (error instanceof Conflict) scheduled.end()
     })
-    return answer
+    return result
   }
 
   async function write(key: string, text: string | undefined): Promise<void> {
@@ -94,12 +98,12 @@ function workspace<Value>(scheduled: Scheduled, table: Table, check: AttemptTerm
       throw new LimitExceededError(`the store has ${keysMax} keys already`)
     }
     await scheduled.write?.(key, text)
-    if (!isOver) writes.set(key, text)
+    if (!hasEnded) writes.set(key, text)
   }
 
   const tx: StoreTransaction<Value> = {
     get: (key: string) =>
-      inTurn(key, async () => {
+      enqueue(key, async () => {
         const text = writes.has(key) ? writes.get(key) : await scheduled.read(key)
         return text === undefined ? undefined : JSON.parse(text)
       }),
@@ -110,11 +114,11 @@ function workspace<Value>(scheduled: Scheduled, table: Table, check: AttemptTerm
         text = canonicalJson(`value of "${key}"`, value, valueLengthMax)
         check(value, text)
       } catch (error) {
-        return inTurn(key, () => Promise.reject(error))
+        return enqueue(key, () => Promise.reject(error))
       }
-      return inTurn(key, () => write(key, text))
+      return enqueue(key, () => write(key, text))
     },
-    delete: (key) => inTurn(key, () => write(key, undefined)),
+    delete: (key) => enqueue(key, () => write(key, undefined)),
   }
   return {
     tx,
@@ -122,14 +126,14 @@ function workspace<Value>(scheduled: Scheduled, table: Table, check: AttemptTerm
     /** Waits for the calls made so far, and takes no more. */
     finished(): Promise<void> {
       const all = last.then(() => {
-        isOver = true
+        hasEnded = true
         if (failure !== undefined) throw failure
       })
       last = all.catch(() => {})
       return all
     },
     end(): void {
-      isOver = true
+      hasEnded = true
       scheduled.end()
     },
   }

@@ -2,10 +2,10 @@
  * The copy of a store in memory. It is recovered at the first use, and whenever it is out of date.
  */
 import type { HoldfastNode } from '../../ports/node.ts'
-import { type LogSite, notCommitted, recover } from './redo-log.ts'
+import { type LogContext, recover, throwNotCommitted } from './redo-log.ts'
 import type { ConcurrencyControl } from './scheduler.ts'
 import type { OpenStore } from './store-attempt.ts'
-import { turns } from './turns.ts'
+import { createLogReservation } from './turns.ts'
 
 export interface StoreOpener {
   /** How often a recovery has begun. */
@@ -16,15 +16,15 @@ export interface StoreOpener {
   release(): Promise<void>
 }
 
-export function storeOpener(
+export function createStoreOpener(
   node: HoldfastNode,
   name: string,
   control: ConcurrencyControl,
   stopped: AbortSignal,
 ): StoreOpener {
   const { runtime } = node
-  const turn = turns(runtime.random.id('store-process'), stopped)
-  const site = async (): Promise<LogSite> => ({
+  const reservation = createLogReservation(runtime.random.id('store-process'), stopped)
+  const getContext = async (): Promise<LogContext> => ({
     runtime,
     records: await node.port('records'),
     name,
@@ -35,8 +35,8 @@ export function storeOpener(
 
   async function open(): Promise<OpenStore> {
     openings += 1
-    await turn.wait(await site())
-    const { table, log } = await recover(await site())
+    await reservation.wait(await getContext())
+    const { table, log } = await recover(await getContext())
     current = { table, log, scheduler: control.scheduler(table) }
     return current
   }
@@ -48,17 +48,17 @@ export function storeOpener(
     opened() {
       if (current?.log.isBroken === false) return current
       opening ??= open()
-        .catch(notCommitted)
+        .catch(throwNotCommitted)
         .finally(() => {
           opening = undefined
         })
       return opening
     },
     async reserve(forMs, isWanted) {
-      await turn.reserve(await site(), forMs, isWanted).catch(notCommitted)
+      await reservation.reserve(await getContext(), forMs, isWanted).catch(throwNotCommitted)
       current = undefined
     },
     // If it fails, the reservation expires.
-    release: async () => turn.release(await site()),
+    release: async () => reservation.release(await getContext()),
   }
 }

@@ -54,8 +54,8 @@ function scheduler(table: Table): Scheduler {
         end() {
           running.delete(timestamp)
           const [oldest = last] = running
-          forget(readAt, oldest)
-          forget(writtenAt, oldest)
+          prune(readAt, oldest)
+          prune(writtenAt, oldest)
         },
       }
     },
@@ -69,7 +69,7 @@ function raise(stamps: Stamps, key: string, timestamp: number): void {
 }
 
 /** A stamp matters only while an older transaction runs. */
-function forget(stamps: Stamps, oldest: number): void {
+function prune(stamps: Stamps, oldest: number): void {
   for (const [key, timestamp] of stamps) {
     if (timestamp > oldest) return
     stamps.delete(key)

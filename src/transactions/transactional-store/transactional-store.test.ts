@@ -12,7 +12,7 @@ import {
   transactionalStore,
   twoPhaseLocking,
 } from '../index.ts'
-import { lockTable } from './lock-table.ts'
+import { createLockTable } from './lock-table.ts'
 import { recover } from './redo-log.ts'
 
 const pass = (node: HoldfastNode, ms: number) => sleep(node.runtime.timers, ms)
@@ -71,7 +71,7 @@ describe.each([twoPhaseLocking(), timestampOrdering(), optimistic(), mvcc()])(
 )
 
 it('CC-2: of two upgrades the younger is the victim, and a late reader does not overtake', async () => {
-  const locks = lockTable()
+  const locks = createLockTable()
   const locker = (birth: number) => ({ birth, held: new Set<never>() })
   const [older, younger, late] = [locker(1), locker(2), locker(3)]
   await locks.acquire(older, 'k', 'shared')

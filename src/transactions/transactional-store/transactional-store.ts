@@ -31,8 +31,8 @@ import { settledWithin } from '../../runtime/sleep.ts'
 import { retryConflicts } from '../isolation/conflict-retry.ts'
 import { runOptionNames } from '../steps/transaction-options.ts'
 import { type ConcurrencyControl, isConflict } from './scheduler.ts'
-import { type StoreTransaction, storeAttempt } from './store-attempt.ts'
-import { storeOpener } from './store-opener.ts'
+import { runStoreAttempt, type StoreTransaction } from './store-attempt.ts'
+import { createStoreOpener } from './store-opener.ts'
 
 export interface TransactionalStoreOptions {
   /** `twoPhaseLocking()`, `timestampOrdering()`, `optimistic()` or `mvcc()`. What is stored is the same for all. */
@@ -67,7 +67,7 @@ const names = optionNames<TransactionalStoreOptions>(
 )
 const runningMax = 1_000
 /** To prevent starvation, a transaction runs alone from this attempt on. */
-const aloneFrom = 4
+const exclusiveFromAttempt = 4
 /** Other processes wait this long, and twice its longest attempt, for a transaction that has reserved the log. */
 const reserveMsMin = 1_000
 
@@ -88,21 +88,21 @@ export function transactionalStore<Value = unknown>(
 ): TransactionalStore<Value> {
   requireNode(node)
   requireText('name of the store', name, 90)
-  const of = `of the store "${name}"`
-  requireObject(`options ${of}`, options)
+  const suffix = `of the store "${name}"`
+  requireObject(`options ${suffix}`, options)
   const { control, attemptsMax = 20, timeoutMs = 30_000 } = options
-  requireFunction(`control.scheduler ${of}`, control?.scheduler)
+  requireFunction(`control.scheduler ${suffix}`, control?.scheduler)
   checkOptionNames(node, `store "${name}"`, options, names)
   for (const misuse of control.misuses ?? []) reportMisuse(node, misuse)
-  requireInteger(`attemptsMax ${of}`, attemptsMax, 1, 1_000)
-  requireInteger(`timeoutMs ${of}`, timeoutMs, 1, 86_400_000)
+  requireInteger(`attemptsMax ${suffix}`, attemptsMax, 1, 1_000)
+  requireInteger(`timeoutMs ${suffix}`, timeoutMs, 1, 86_400_000)
   const settings = { control, attemptsMax, timeoutMs }
   return node.part('transactional-store', name, settings, () =>
-    storePart<Value>(node, name, settings),
+    createStore<Value>(node, name, settings),
   )
 }
 
-function storePart<Value>(
+function createStore<Value>(
   node: HoldfastNode,
   name: string,
   { control, attemptsMax, timeoutMs }: Required<TransactionalStoreOptions>,
@@ -113,14 +113,14 @@ function storePart<Value>(
       for (const interrupt of running.values()) interrupt(new ClosedError('the node was stopped'))
     },
   })
-  const ofRun = `run() of store "${name}"`
-  const ofValue = `a value of store "${name}"`
-  const check = (value: unknown, text: string): void => checkJson(node, ofValue, value, text)
-  const opener = storeOpener(node, name, control, lifecycle.signal)
+  const runSubject = `run() of store "${name}"`
+  const valueSubject = `a value of store "${name}"`
+  const check = (value: unknown, text: string): void => checkJson(node, valueSubject, value, text)
+  const opener = createStoreOpener(node, name, control, lifecycle.signal)
   const running = new Map<Promise<unknown>, (reason: Error) => void>()
   /** Settles when all transactions that must run alone have ended. */
   let starving: Promise<unknown> = Promise.resolve()
-  let births = 0
+  let started = 0
 
   async function run<Result>(
     work: (tx: StoreTransaction<Value>) => unknown,
@@ -128,14 +128,14 @@ function storePart<Value>(
   ): Promise<Result> {
     requireFunction('work', work)
     requireOptions('options', options)
-    checkOptionNames(node, ofRun, options, runOptionNames)
+    checkOptionNames(node, runSubject, options, runOptionNames)
     if (lifecycle.stopping.aborted) throw new ClosedError(`the store "${name}" was stopped`)
     if (running.size >= runningMax)
       throw new LimitExceededError(`${runningMax} transactions run on the store "${name}"`)
-    births += 1
-    const birth = births
+    started += 1
+    const startOrder = started
     const signal = options?.signal
-    const { interrupted, interrupt, clear } = interruption(node, timeoutMs, signal)
+    const { interrupted, interrupt, clear } = createInterruption(node, timeoutMs, signal)
     const retry = {
       name,
       attemptsMax,
@@ -143,27 +143,28 @@ function storePart<Value>(
       isConflict,
     }
     const { clock } = node.runtime
-    const own = { isWanted: true, hasReserved: false, longestMs: 0, openings: opener.openings }
+    const progress = { isWanted: true, hasReserved: false, longestMs: 0, openings: opener.openings }
     const ended: Promise<unknown> = retryConflicts(node, retry, async (attempt) => {
-      const turn = attempt > aloneFrom ? Promise.resolve() : starving
-      if (attempt === aloneFrom) starving = Promise.allSettled([turn, ended]).then(() => {})
-      await Promise.race([interrupted, turn])
+      const admission = attempt > exclusiveFromAttempt ? Promise.resolve() : starving
+      if (attempt === exclusiveFromAttempt)
+        starving = Promise.allSettled([admission, ended]).then(() => {})
+      await Promise.race([interrupted, admission])
       // More than the first opening means that another process writes.
-      if (attempt >= aloneFrom && opener.openings > own.openings + 1) {
-        own.hasReserved = true
-        const forMs = Math.min(timeoutMs, reserveMsMin + 2 * Math.ceil(own.longestMs))
-        await Promise.race([interrupted, opener.reserve(forMs, () => own.isWanted)])
+      if (attempt >= exclusiveFromAttempt && opener.openings > progress.openings + 1) {
+        progress.hasReserved = true
+        const forMs = Math.min(timeoutMs, reserveMsMin + 2 * Math.ceil(progress.longestMs))
+        await Promise.race([interrupted, opener.reserve(forMs, () => progress.isWanted)])
       }
       const startedMs = clock.monotonicMs()
       try {
         const store = await Promise.race([interrupted, opener.opened()])
-        return await storeAttempt(store, birth, work, { interrupted, check })
+        return await runStoreAttempt(store, startOrder, work, { interrupted, check })
       } finally {
-        own.longestMs = Math.max(own.longestMs, clock.monotonicMs() - startedMs)
+        progress.longestMs = Math.max(progress.longestMs, clock.monotonicMs() - startedMs)
       }
     }).finally(() => {
-      own.isWanted = false
-      return own.hasReserved
+      progress.isWanted = false
+      return progress.hasReserved
         ? settledWithin(node.runtime.timers, reserveMsMin, opener.release())
         : undefined
     })
@@ -179,7 +180,11 @@ function storePart<Value>(
   return { ...lifecycle.running, run }
 }
 
-function interruption(node: HoldfastNode, timeoutMs: number, signal: AbortSignal | undefined) {
+function createInterruption(
+  node: HoldfastNode,
+  timeoutMs: number,
+  signal: AbortSignal | undefined,
+) {
   let interrupt: (reason: Error) => void = () => {}
   const interrupted = new Promise<never>((_, reject) => {
     interrupt = reject

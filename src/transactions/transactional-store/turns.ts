@@ -6,63 +6,64 @@
  * it.
  */
 import { sleep } from '../../runtime/sleep.ts'
-import { type LogSite, logSpace, readHead, type StoredLog } from './redo-log.ts'
+import { type LogContext, logSpace, readHead, type StoredLog } from './redo-log.ts'
 
-export interface Turns {
+export interface LogReservation {
   /** Resolves when no other process has the log reserved. */
-  wait(site: LogSite): Promise<void>
+  wait(context: LogContext): Promise<void>
   /** Changes the version of the log, so every process must recover. It gives up if the log stays busy. */
-  reserve(site: LogSite, forMs: number, isWanted: () => boolean): Promise<void>
+  reserve(context: LogContext, forMs: number, isWanted: () => boolean): Promise<void>
   /** For a transaction that ended without a write. */
-  release(site: LogSite): Promise<void>
+  release(context: LogContext): Promise<void>
 }
 
-const lookEveryMs = 10
+const pollMs = 10
 const triesMax = 100
 
-export function turns(self: string, stopped: AbortSignal): Turns {
-  async function headWhenFree(site: LogSite) {
-    const { clock, timers } = site.runtime
+export function createLogReservation(self: string, stopped: AbortSignal): LogReservation {
+  async function headWhenFree(context: LogContext) {
+    const { clock, timers } = context.runtime
     let seen: { readonly version: unknown; readonly atMs: number } | undefined
-    for (let looks = 1; ; looks += 1) {
-      const head = await readHead(site)
+    for (let polls = 1; ; polls += 1) {
+      const head = await readHead(context)
       const { reserved } = head.log
       if (reserved === undefined || reserved.by === self) return head
       if (seen?.version !== head.version)
         seen = { version: head.version, atMs: clock.monotonicMs() }
       // Either clock may say that its holder has died.
-      const isOver =
+      const isExpired =
         clock.monotonicMs() - seen.atMs > reserved.forMs ||
         clock.wallMs() > reserved.atMs + reserved.forMs
-      if (isOver) return head
-      await sleep(timers, Math.min(10, looks) * lookEveryMs, { signal: stopped })
+      if (isExpired) return head
+      await sleep(timers, Math.min(10, polls) * pollMs, { signal: stopped })
     }
   }
 
   async function write(
-    site: LogSite,
+    context: LogContext,
     expected: bigint | 'absent',
     log: StoredLog,
   ): Promise<boolean> {
     const value = JSON.stringify(log)
     return (
-      (await site.records.put({ space: logSpace, key: site.name, expected, value })) !== undefined
+      (await context.records.put({ space: logSpace, key: context.name, expected, value })) !==
+      undefined
     )
   }
 
   return {
-    wait: async (site) => void (await headWhenFree(site)),
-    async reserve(site, forMs, isWanted) {
+    wait: async (context) => void (await headWhenFree(context)),
+    async reserve(context, forMs, isWanted) {
       for (let tries = 0; tries < triesMax; tries += 1) {
-        const { version, log } = await headWhenFree(site)
-        const reserved = { by: self, atMs: site.runtime.clock.wallMs(), forMs }
-        if (!isWanted() || (await write(site, version, { ...log, reserved }))) return
+        const { version, log } = await headWhenFree(context)
+        const reserved = { by: self, atMs: context.runtime.clock.wallMs(), forMs }
+        if (!isWanted() || (await write(context, version, { ...log, reserved }))) return
       }
     },
-    async release(site) {
-      const { version, log } = await readHead(site)
+    async release(context) {
+      const { version, log } = await readHead(context)
       const { reserved, ...free } = log
-      if (reserved?.by === self) await write(site, version, free)
+      if (reserved?.by === self) await write(context, version, free)
     },
   }
 }

@@ -2,7 +2,7 @@
  * Strict two-phase locking: a transaction locks each key before it uses it, and keeps all locks to its end. It writes
  * in place, and its undo log has the values that a rollback puts back.
  */
-import { type Locker, lockTable } from './lock-table.ts'
+import { createLockTable, type Locker } from './lock-table.ts'
 import { type ConcurrencyControl, install, type Scheduler, type Table } from './scheduler.ts'
 
 /**
@@ -14,7 +14,7 @@ export function twoPhaseLocking(): ConcurrencyControl {
 }
 
 function scheduler(table: Table): Scheduler {
-  const locks = lockTable()
+  const locks = createLockTable()
   return {
     begin(birth) {
       const locker: Locker = { birth, held: new Set() }

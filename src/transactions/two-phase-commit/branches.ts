@@ -20,31 +20,31 @@ export function branchParticipants(resources: Resources, round: Round): Particip
   const idOf = (index: number) => resources.branchOf(round.state.xid, index, round.id)
 
   function work({ store, run }: Resource<BranchStore<unknown>>, index: number): Promise<unknown> {
-    const one: OpenBranch = { isIdle: false, mayBePrepared: false }
-    open.push(one)
+    const entry: OpenBranch = { isIdle: false, mayBePrepared: false }
+    open.push(entry)
     return round.vote(index, 'run', async (context) => {
       const input = await round.input()
-      one.branch = await store.begin(idOf(index))
-      if (context.signal.aborted) return one.branch.abandon()
+      entry.branch = await store.begin(idOf(index))
+      if (context.signal.aborted) return entry.branch.abandon()
       // A step that throws may have left statements on their way, so its connection is not used again.
-      const result = await run(input, { ...context, tx: one.branch.tx })
-      one.isIdle = true
+      const result = await run(input, { ...context, tx: entry.branch.tx })
+      entry.isIdle = true
       return result
     })
   }
 
-  const prepare = (one: OpenBranch, index: number): Promise<unknown> =>
+  const prepare = (entry: OpenBranch, index: number): Promise<unknown> =>
     round.vote(index, 'prepare', async () => {
-      one.isIdle = false
-      one.mayBePrepared = true
-      await one.branch?.prepare()
-      one.isIdle = true
+      entry.isIdle = false
+      entry.mayBePrepared = true
+      await entry.branch?.prepare()
+      entry.isIdle = true
     })
 
   async function finish(index: number, outcome: BranchOutcome): Promise<BranchOutcome> {
     const { store } = resources.preparing[index] as Resource<BranchStore<unknown>>
     const { branch, isIdle = false, mayBePrepared = true } = open[index] ?? {}
-    if (branch?.hasEnded?.()) round.endedByStep(index)
+    if (branch?.hasEnded?.()) round.markEndedByStep(index)
     // If this fails, `store.finish` below tries on another connection, and its failure is reported.
     if (
       isIdle &&
@@ -67,7 +67,7 @@ export function branchParticipants(resources: Resources, round: Round): Particip
       await Promise.all(open.map(prepare))
       // The decision is stored with this, so a successor reports it too.
       for (const [index, { branch }] of open.entries())
-        if (branch?.hasEnded?.()) round.endedByStep(index)
+        if (branch?.hasEnded?.()) round.markEndedByStep(index)
     },
     // The last resource has made the decision, or was never asked.
     finish: async (index, outcome) =>

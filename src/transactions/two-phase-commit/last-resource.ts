@@ -40,7 +40,7 @@ export function lastResourceArbiter(resources: Resources, round: Round): Arbiter
       return encryption.encrypt(text, ['branch', key()])
     })
     await committing.catch((error: unknown) => {
-      if (isEndedByWork(error)) round.endedByStep(index)
+      if (isEndedByWork(error)) round.markEndedByStep(index)
       throw error
     })
   }
@@ -55,9 +55,9 @@ export function lastResourceArbiter(resources: Resources, round: Round): Arbiter
         )
       }
       // The record of a commit is the step's result as JSON, so it cannot equal this word.
-      const note = await store.note(key(), 'rolled-back')
-      if (note === 'rolled-back') return note
-      step.result = JSON.parse(encryption.decrypt(note, ['branch', key()]))
+      const record = await store.note(key(), 'rolled-back')
+      if (record === 'rolled-back') return record
+      step.result = JSON.parse(encryption.decrypt(record, ['branch', key()]))
       step.status = 'done'
       return 'committed'
     },

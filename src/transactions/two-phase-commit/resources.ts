@@ -66,28 +66,30 @@ export class Resources {
     { database, run }: Step,
     { allowsLast }: { readonly allowsLast: boolean },
   ): number {
-    const refused = (why: string) => new InvalidArgumentError(`${subject} ${why}`)
+    const invalidStep = (why: string) => new InvalidArgumentError(`${subject} ${why}`)
     requireHandler(`run of ${subject}`, run)
     if (typeof database?.branches !== 'function') {
-      throw refused(
+      throw invalidStep(
         `has the database ${shownValue(database)}; expected postgres(pool), mariadb(pool) or sqlite(connection)`,
       )
     }
     if (this.last !== undefined) {
-      throw refused(
+      throw invalidStep(
         'comes after a database without prepared transactions; expected one such at most, as the last step',
       )
     }
     // Two branches in one database can wait for each other's locks and connections.
-    if (this.preparing.some((known) => known.database === database)) {
-      throw refused('has the database of an earlier step; expected one step for each database')
+    if (this.preparing.some((existing) => existing.database === database)) {
+      throw invalidStep('has the database of an earlier step; expected one step for each database')
     }
     const store = database.branches(this.node.runtime)
     if (store.prepares) this.preparing.push({ database, run, store })
     else if (!allowsLast)
-      throw refused('has a database without prepared transactions; expected Postgres or MariaDB')
+      throw invalidStep(
+        'has a database without prepared transactions; expected Postgres or MariaDB',
+      )
     else if (run.constructor.name === 'AsyncFunction')
-      throw refused('is async; expected synchronous work on SQLite')
+      throw invalidStep('is async; expected synchronous work on SQLite')
     else this.last = { database, run, store }
     return this.#callMs
   }

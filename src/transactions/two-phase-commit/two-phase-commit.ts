@@ -9,13 +9,13 @@ import type { Durable, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Schema, SchemaInput, SchemaOutput } from '../../ports/schema.ts'
 import type { AsJson, IfConcrete } from '../../ports/values/codec.ts'
-import { coordinated } from '../coordinator/definition.ts'
+import { defineCoordinated } from '../coordinator/definition.ts'
 import type { OperatorActions } from '../coordinator/operator.ts'
 import type { StoredResult, With } from '../steps/step.ts'
 import { type TransactionOptions, transactionOptionNames } from '../steps/transaction-options.ts'
 import { branchParticipants } from './branches.ts'
 import { lastResourceArbiter } from './last-resource.ts'
-import { loggedOutcome, recoveryScan } from './recovery.ts'
+import { createRecoveryScan, loggedOutcome } from './recovery.ts'
 import { type AtomicStep, Resources, type Step, stepNames } from './resources.ts'
 
 /** `Input` is what `run` takes, and `Seen` is what the steps get. */
@@ -88,7 +88,7 @@ export function twoPhaseCommit(
   name: string,
   options: TransactionOptions<unknown>,
 ): unknown {
-  return coordinated<Step>(node, { way: 'two-phase commit', name, options, names }, () => {
+  return defineCoordinated<Step>(node, { way: 'two-phase commit', name, options, names }, () => {
     const resources = new Resources(node, name, options)
     return {
       add: (subject, step) => resources.add(subject, step, { allowsLast: true }),
@@ -97,7 +97,7 @@ export function twoPhaseCommit(
         ...branchParticipants(resources, round),
         arbiter: lastResourceArbiter(resources, round),
       }),
-      recover: recoveryScan(resources, loggedOutcome),
+      recover: createRecoveryScan(resources, loggedOutcome),
     }
   })
 }

@@ -7,9 +7,9 @@ import type { RecordStore } from '../../../ports/record-store.ts'
 import { decisions, retainMsDefault } from '../../../primitives/decision/decision.ts'
 import type { Decision } from '../../../primitives/decision/types.ts'
 import { commitOperator } from '../../../transactions/coordinator/operator.ts'
-import { operate } from '../../../transactions/find-transactions/stored-transactions.ts'
-import { sagaInputs } from '../../../transactions/saga/inputs.ts'
-import { sagasOf } from '../../../transactions/saga/sagas.ts'
+import { runOperatorAction } from '../../../transactions/find-transactions/stored-transactions.ts'
+import { createInputStore } from '../../../transactions/saga/inputs.ts'
+import { getNodeSagas } from '../../../transactions/saga/sagas.ts'
 import { sagaPrefix } from '../../../transactions/saga/view.ts'
 import { applyEach, inBatches } from '../batches.ts'
 import type { WorkAction, WorkSource, WorkStatus } from '../contract.ts'
@@ -36,7 +36,7 @@ export async function sagaSource(node: HoldfastNode): Promise<WorkSource> {
 function sourceOver(node: HoldfastNode, records: RecordStore): WorkSource {
   const stored = decisions(node.runtime, records)
   const lists = decisionLists(node, records, transactionFamilies)
-  const inputs = sagaInputs(node.runtime, records, retainMsDefault)
+  const inputs = createInputStore(node.runtime, records, retainMsDefault)
 
   async function read(name: string, id: string): Promise<Decision<never, never> | undefined> {
     if (name.includes('/') || name.length > 100 || id.length > 200) return undefined
@@ -57,7 +57,7 @@ function sourceOver(node: HoldfastNode, records: RecordStore): WorkSource {
     if (found === undefined || !detailOf(found).actions.includes(action)) return false
     if (action !== 'cancel') {
       const own = action === 'roll-back' ? 'rollBack' : (action as 'retry' | 'skip' | 'force')
-      return operate(node, {
+      return runOperatorAction(node, {
         action: own,
         name,
         id,
@@ -67,7 +67,7 @@ function sourceOver(node: HoldfastNode, records: RecordStore): WorkSource {
     }
     if (!found.key.startsWith(sagaPrefix))
       return commitOperator(node, name).cancel(id, cancelReason)
-    return (await (await sagasOf(node).engine()).cancel(name, id, cancelReason)) === 'asked'
+    return (await (await getNodeSagas(node).engine()).cancel(name, id, cancelReason)) === 'asked'
   }
 
   const source: WorkSource = {
@@ -81,7 +81,7 @@ function sourceOver(node: HoldfastNode, records: RecordStore): WorkSource {
     async show(name, id) {
       const found = await read(name, id)
       if (found === undefined) return undefined
-      const input = found.state === null ? undefined : await inputs.of(found.key, found.state)
+      const input = found.state === null ? undefined : await inputs.load(found.key, found.state)
       return {
         ...detailOf(found),
         values: input === undefined ? [] : [{ label: 'Input', value: { json: input } }],

@@ -4,9 +4,9 @@
 import type { BranchState } from '../../../transactions/coordinator/state.ts'
 import type {
   FailedAttempt,
+  RollbackCause,
   StepError,
   StepState,
-  TurnCause,
 } from '../../../transactions/saga/state.ts'
 import type { WorkAttempt, WorkStep } from '../contract.ts'
 
@@ -15,7 +15,7 @@ export interface Situation {
   readonly isOver: boolean
   readonly parkedAt: string | undefined
   /** Why a saga turned back. A compensation erases the error of its step, so only this still has it. */
-  readonly cause?: TurnCause | undefined
+  readonly cause?: RollbackCause | undefined
 }
 
 function attemptOf(

@@ -4,26 +4,26 @@
 import type { End } from '../../../ports/durable.ts'
 import type { Decision } from '../../../primitives/decision/types.ts'
 import {
+  type ChoreographyState,
   choreographyListing,
   choreographyPrefix,
-  choreographyViewOf,
-  type Watched,
+  toChoreographyView,
 } from '../../../transactions/choreography/watchdog.ts'
 import {
   commitListing,
   commitPrefix,
-  commitView,
   isBlocked,
   type StoredCommit,
+  toCommitView,
 } from '../../../transactions/coordinator/state.ts'
 import type { TransactionView } from '../../../transactions/find-transactions/stored-transactions.ts'
 import { parkedOf } from '../../../transactions/saga/state.ts'
 import { isParkedAtPivot } from '../../../transactions/saga/transitions.ts'
 import {
-  durableViewOf,
   type StoredSaga,
   sagaListing,
   sagaPrefix,
+  toDurableView,
 } from '../../../transactions/saga/view.ts'
 import type { WorkAction, WorkDetail, WorkEntry, WorkFact, WorkStep } from '../contract.ts'
 import type { Family } from '../decisions/entries.ts'
@@ -77,8 +77,8 @@ function ofCommit(stored: StoredCommit): Particulars {
   }
 }
 
-function ofChoreography(stored: Decision<Watched, End>): Particulars {
-  const timeline = choreographyViewOf(stored).steps.map(({ name, endedAtMs, error }) => ({
+function ofChoreography(stored: Decision<ChoreographyState, End>): Particulars {
+  const timeline = toChoreographyView(stored).steps.map(({ name, endedAtMs, error }) => ({
     ...{
       type: 'event',
       label: name,
@@ -94,19 +94,19 @@ export const transactionFamilies: readonly TransactionFamily[] = [
   {
     prefix: sagaPrefix,
     listingOf: sagaListing,
-    viewOf: (stored) => durableViewOf(stored),
+    viewOf: (stored) => toDurableView(stored),
     particularsOf: ofSaga,
   },
   {
     prefix: commitPrefix,
     listingOf: commitListing,
-    viewOf: (stored) => commitView(stored),
+    viewOf: (stored) => toCommitView(stored),
     particularsOf: ofCommit,
   },
   {
     prefix: choreographyPrefix,
     listingOf: choreographyListing,
-    viewOf: choreographyViewOf,
+    viewOf: toChoreographyView,
     particularsOf: ofChoreography,
   },
 ]

@@ -7,7 +7,7 @@ import type { BranchId, BranchOutcome } from '../../../ports/database-store.ts'
 import type { RecordWrite, TakeOptions } from '../../../ports/record-store.ts'
 import { decisionSpace } from '../../../primitives/decision/conditional-write.ts'
 import { decodeDocument } from '../../../primitives/decision/decision-document.ts'
-import { idOf, type Verdict } from '../../../transactions/coordinator/state.ts'
+import { type CommitDecision, idOf } from '../../../transactions/coordinator/state.ts'
 import type { Text } from '../../world/appearance.ts'
 import type { Member, MemberContext } from '../../world/experiment.ts'
 import { Outbox } from '../../world/outbox.ts'
@@ -98,7 +98,7 @@ function log(): Server {
     },
     view() {
       const stages = table.list(decisionSpace, { limit: 1_000 }).map(({ key, value }) => {
-        const verdict = decodeDocument(key, value).outcome as Verdict | undefined
+        const verdict = decodeDocument(key, value).outcome as CommitDecision | undefined
         return [idOf(key), verdict?.status ?? 'open']
       })
       return { role: 'log', stages: Object.fromEntries(stages) }

@@ -16,7 +16,7 @@ import {
   effectOnce,
   effectOnceTables,
 } from '../../../transactions/idempotency/idempotent-effect.ts'
-import { idempotentKeys } from '../../../transactions/idempotency/idempotent-keys.ts'
+import { createIdempotentKeys } from '../../../transactions/idempotency/idempotent-keys.ts'
 import type { KeyAttempt } from '../../../transactions/idempotency/key-attempt.ts'
 import type { World } from '../../simulator/world.ts'
 import { trialRecords } from '../decision/unreliable-store.sim.ts'
@@ -92,7 +92,7 @@ async function open(runtime: Runtime, plant: IdempotencyPlant, share: number) {
     ]),
   )
   return {
-    keys: idempotentKeys(runtime, plant.store?.(records) ?? records, options),
+    keys: createIdempotentKeys(runtime, plant.store?.(records) ?? records, options),
     db,
   }
 }

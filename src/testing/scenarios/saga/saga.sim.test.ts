@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { OutcomeUnknownError, refuse } from '../../../errors.ts'
 import type { RecordStore } from '../../../ports/record-store.ts'
-import { effectNotes } from '../../../transactions/idempotency/idempotent-effect.ts'
+import { effectMarker } from '../../../transactions/idempotency/idempotent-effect.ts'
 import { expectClean, simulate } from '../../index.ts'
 import type { FaultKind } from '../../simulator/faults/fault-kind.ts'
 import { seedBudget } from '../seed-budget.sim.ts'
@@ -83,7 +83,7 @@ describe('planted bugs are found', () => {
     const participant: SagaPlant['participant'] = (sound, db) => ({
       ...sound,
       async undo(id, statements) {
-        const note = await effectNotes(db, { scope: scopeOf(id), id }).read()
+        const note = await effectMarker(db, { scope: scopeOf(id), id }).read()
         if (note === undefined) return { status: 'undone', was: 'nothing' } // and no tombstone
         return sound.undo(id, statements)
       },
