@@ -25,8 +25,8 @@ import { inboxSchema } from '../messaging/inbox/inbox.ts'
 import { outboxSchema } from '../messaging/outbox/outbox-table.ts'
 import { halfMessageSchema } from '../messaging/transactional-message/commit-marker.ts'
 import type { Dialect, SqlSchema } from '../runtime/migrations/sql-schema.ts'
-import { answerSchema } from '../transactions/idempotency/transactional-answer.ts'
-import { participantSchema } from '../transactions/participant/effect-notes.ts'
+import { answerSchema } from '../transactions/idempotency/response-table.ts'
+import { participantSchema } from '../transactions/participant/marker-table.ts'
 import type { JoinedTables } from './joined-names.ts'
 
 /** The tables and routines behind a driver's ports. */

@@ -15,7 +15,7 @@ import {
   postgresServer,
 } from '../../src/testing/engines/index.ts'
 import { participant, threePhaseCommit, twoPhaseCommit } from '../../src/transactions/index.ts'
-import { participantTables } from '../../src/transactions/participant/effect-notes.ts'
+import { participantTables } from '../../src/transactions/participant/marker-table.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const unknown = { outcome: 'unknown', message: expect.stringContaining('ended during the work') }

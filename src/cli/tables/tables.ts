@@ -15,8 +15,8 @@ import { outboxTables } from '../../messaging/outbox/outbox-table.ts'
 import { halfMessageTables } from '../../messaging/transactional-message/commit-marker.ts'
 import type { PartTables, SqlDialect } from '../../ports/transaction.ts'
 import { inSchema, requireSchemaName } from '../../runtime/text/sql-schema-names.ts'
-import { answerTables } from '../../transactions/idempotency/transactional-answer.ts'
-import { participantTables } from '../../transactions/participant/effect-notes.ts'
+import { answerTables } from '../../transactions/idempotency/response-table.ts'
+import { participantTables } from '../../transactions/participant/marker-table.ts'
 
 const parts: Readonly<Record<string, PartTables>> = {
   'fence(tx) of held locks': fenceTables,

@@ -23,7 +23,7 @@ import {
 } from '../../testing/engines/index.ts'
 import { compareAndSet } from '../../transactions/compare-and-set/compare-and-set.ts'
 import { participant } from '../../transactions/index.ts'
-import { participantTables } from '../../transactions/participant/effect-notes.ts'
+import { participantTables } from '../../transactions/participant/marker-table.ts'
 import { join } from './join.ts'
 import { sqlTransaction } from './sql-transaction.ts'
 

@@ -4,7 +4,7 @@
 import { requireNode, requireText } from '../../ports/arguments.ts'
 import type { DurableView, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { storedSagas } from '../saga/sagas.ts'
+import { storedSagas } from '../saga/node-sagas.ts'
 import { storedKinds } from './stored-transactions.ts'
 
 /**

@@ -11,7 +11,7 @@ import { forceChoreography } from '../choreography/choreography.ts'
 import { choreographyPrefix, toChoreographyView } from '../choreography/watchdog.ts'
 import { commitOperator } from '../coordinator/operator.ts'
 import { commitPrefix, toCommitView } from '../coordinator/state.ts'
-import { getNodeSagas, storedSagas } from '../saga/sagas.ts'
+import { getNodeSagas, storedSagas } from '../saga/node-sagas.ts'
 import { sagaPrefix, toDurableView } from '../saga/view.ts'
 
 export type TransactionView = DurableView<End<unknown>>

@@ -26,7 +26,6 @@ import {
 import { createSerializer, type Serializer } from '../../ports/values/serializer.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { createResponseStore, type ResponseStore } from './answer-keeper.ts'
 import { computeFingerprint } from './fingerprint.ts'
 import {
   createIdempotentKeys,
@@ -34,6 +33,7 @@ import {
   type IdempotentKeys,
 } from './idempotent-keys.ts'
 import type { KeyAttempt } from './key-attempt.ts'
+import { createResponseStore, type ResponseStore } from './response-store.ts'
 
 export interface IdempotencyOptions {
   /**

@@ -16,12 +16,6 @@ import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier, topicSubscribers } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import {
-  type AttemptResult,
-  type CommittedResponses,
-  runAttempt,
-  superseded,
-} from './conclusion.ts'
-import {
   createKeyAttempt,
   heartbeatCheckMs,
   type KeyAttempt,
@@ -37,6 +31,12 @@ import {
   requireSameRequest,
   type StoredResponse,
 } from './key-record.ts'
+import {
+  type AttemptResult,
+  type CommittedResponses,
+  runAttempt,
+  superseded,
+} from './run-attempt.ts'
 
 /**
  * Guaranteed: at most one response is stored for a key, and every caller gets it. After a takeover, the old owner's response

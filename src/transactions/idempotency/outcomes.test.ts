@@ -18,7 +18,7 @@ import { trialRecords } from '../../testing/scenarios/decision/unreliable-store.
 import { nodeOnRecords } from '../../testing/scenarios/saga/node-on-records.sim.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { idempotency } from './idempotency.ts'
-import { answerTables } from './transactional-answer.ts'
+import { answerTables } from './response-table.ts'
 
 const ttlMs = 1_000
 const thrower = (error) => () => Promise.reject(error)

@@ -6,7 +6,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { SqlStatement } from '../../runtime/sql.ts'
 import { effectMarker, effectOnceTables } from '../idempotency/idempotent-effect.ts'
-import { heldMs, type Retention } from './effect-notes.ts'
+import { heldMs, type Retention } from './marker-table.ts'
 import { outOfOrderError, participant } from './participant.ts'
 
 export type Applied = 'applied' | 'refused' | 'undone'

@@ -49,7 +49,7 @@ import {
   purgeMarkers,
   type Retention,
   updateMarker,
-} from './effect-notes.ts'
+} from './marker-table.ts'
 import { outOfOrderError } from './participant.ts'
 import {
   inSavepoint,

@@ -19,6 +19,14 @@ import {
 } from '../../primitives/decision/decision-runner.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
+import type { SagaDefinition } from './definition.ts'
+import { createDefinitionRegistry, isClaimable } from './definition-registry.ts'
+import { blockOnChangedDefinition, execute } from './executor.ts'
+import { createInputStore, inputLengthMax, joinExisting, validateInput } from './inputs.ts'
+import { createOperatorActions } from './operator.ts'
+import type { SagaEnd, SagaOwnership, SagaState } from './state.ts'
+import type { Execution } from './step-call.ts'
+import { initialState, recordIntent } from './transitions.ts'
 import type {
   RunOptions,
   SagaEngine,
@@ -26,15 +34,7 @@ import type {
   SagaHandle,
   SagaOutcome,
   SagaView,
-} from './contract.ts'
-import type { SagaDefinition } from './definition.ts'
-import { createDefinitionRegistry, isClaimable } from './definitions.ts'
-import { blockOnChangedDefinition, execute } from './executor.ts'
-import { createInputStore, inputLengthMax, joinExisting, validateInput } from './inputs.ts'
-import { createOperatorActions } from './operator.ts'
-import type { SagaEnd, SagaOwnership, SagaState } from './state.ts'
-import type { Execution } from './step-call.ts'
-import { initialState, recordIntent } from './transitions.ts'
+} from './types.ts'
 import {
   idOf,
   keyOf,

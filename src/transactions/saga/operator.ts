@@ -5,7 +5,6 @@
 
 import { requireText } from '../../ports/arguments.ts'
 import type { Decisions } from '../../primitives/decision/types.ts'
-import type { OperatorResult, SagaEngine } from './contract.ts'
 import { reportEnded } from './executor.ts'
 import {
   type ParkedInfo,
@@ -16,6 +15,7 @@ import {
 } from './state.ts'
 import type { Execution } from './step-call.ts'
 import { isParkedAtPivot } from './transitions.ts'
+import type { OperatorResult, SagaEngine } from './types.ts'
 import { keyOf } from './view.ts'
 
 type Result = Promise<OperatorResult>

@@ -8,8 +8,7 @@ import { parkedWatch } from '../../primitives/decision/parked-watch.ts'
 import type { Listable } from '../../primitives/decision/status-index/format.ts'
 import type { Decision, Decisions } from '../../primitives/decision/types.ts'
 import { parkedSince, type TransactionListing } from '../steps/listing.ts'
-import type { SagaOutcome, SagaView } from './contract.ts'
-import { type DefinitionRegistry, resultReader } from './definitions.ts'
+import { type DefinitionRegistry, resultReader } from './definition-registry.ts'
 import {
   collectResults,
   parkedOf,
@@ -19,6 +18,7 @@ import {
   type SagaOwnership,
   type SagaState,
 } from './state.ts'
+import type { SagaOutcome, SagaView } from './types.ts'
 
 export const sagaPrefix: string = 'saga/'
 

@@ -47,7 +47,7 @@ export interface StoredLog {
   /** Tells this write from all others. */
   readonly stamp: string
   readonly redo: readonly (readonly [key: string, text: string | null])[]
-  /** A process asks the others to wait: see `turns.ts`. `atMs` is its wall time. */
+  /** A process asks the others to wait: see `log-reservation.ts`. `atMs` is its wall time. */
   readonly reserved?: { readonly by: string; readonly atMs: number; readonly forMs: number }
 }
 

@@ -2,10 +2,10 @@
  * The copy of a store in memory. It is recovered at the first use, and whenever it is out of date.
  */
 import type { HoldfastNode } from '../../ports/node.ts'
+import { createLogReservation } from './log-reservation.ts'
 import { type LogContext, recover, throwNotCommitted } from './redo-log.ts'
 import type { ConcurrencyControl } from './scheduler.ts'
 import type { OpenStore } from './store-attempt.ts'
-import { createLogReservation } from './turns.ts'
 
 export interface StoreOpener {
   /** How often a recovery has begun. */

@@ -2,7 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Pool } from 'pg'
 import { postgres } from '../../../src/drivers/postgres/index.ts'
 import { topic } from '../../../src/messaging/index.ts'
-import { answerTables } from '../../../src/transactions/idempotency/transactional-answer.ts'
+import { answerTables } from '../../../src/transactions/idempotency/response-table.ts'
 import { choreography, idempotency, saga, tcc } from '../../../src/transactions/index.ts'
 import type { BackgroundRow } from '../background-row.ts'
 

@@ -44,7 +44,7 @@ const noteTables: readonly NoteTable[] = [
   },
 ]
 
-/** A participant adds this to the time of an applied note: `heldMs` in `transactions/participant/effect-notes.ts`. */
+/** A participant adds this to the time of an applied note: `heldMs` in `transactions/participant/marker-table.ts`. */
 const heldMs = 4_000_000_000_000_000
 /** An answer gets its expiry when the request begins, which is before its transaction. */
 const requestMs = 60_000

@@ -47,10 +47,7 @@ export const kinds: Readonly<Record<string, ValueKind>> = {
   event: rewritten('events of aggregates', 'data/event-sourcing/event-store.ts'),
   snapshot: rewritten('snapshots of aggregates', 'data/event-sourcing/replay.ts'),
   outbox: rewritten('messages of outboxes', 'messaging/outbox/outbox.ts'),
-  answer: rewritten(
-    'results of idempotency keys',
-    'transactions/idempotency/transactional-answer.ts',
-  ),
+  answer: rewritten('results of idempotency keys', 'transactions/idempotency/response-table.ts'),
   effect: rewritten('results of participants', 'transactions/participant/node-participant.ts'),
   branch: rewritten(
     'results of two-phase commits',

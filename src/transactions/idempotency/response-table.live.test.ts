@@ -14,7 +14,7 @@ import {
   mariadbServer,
   postgresServer,
 } from '../../testing/engines/index.ts'
-import { answerTables, keepResponse } from './transactional-answer.ts'
+import { answerTables, keepResponse } from './response-table.ts'
 
 const node = holdfast({ namespace: 'shop', secrets: ['s'.repeat(32)] })
 const { encryption } = node

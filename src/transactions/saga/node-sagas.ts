@@ -10,9 +10,9 @@ import type { Decisions } from '../../primitives/decision/types.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { claimName } from '../coordinator/transaction-name.ts'
-import type { RunOptions, SagaEngine, SagaHandle } from './contract.ts'
 import type { SagaDefinition } from './definition.ts'
 import { createSagaEngine } from './engine.ts'
+import type { RunOptions, SagaEngine, SagaHandle } from './types.ts'
 
 export interface NodeSagas extends Part {
   engine(): Promise<SagaEngine>

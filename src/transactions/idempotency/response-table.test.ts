@@ -1,12 +1,12 @@
 /**
- * `attempt.keep` over a synchronous client; `transactional-answer.live.test.ts` has the others.
+ * `attempt.keep` over a synchronous client; `response-table.live.test.ts` has the others.
  */
 import { describe, expect, it } from 'vitest'
 import { type HoldfastError, refuse } from '../../errors.ts'
 import { type UserDatabase, userDatabase } from '../../testing/scenarios/user-database.sim.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { idempotency } from './idempotency.ts'
-import { answerTables } from './transactional-answer.ts'
+import { answerTables } from './response-table.ts'
 
 const ttlMs = 1_000
 

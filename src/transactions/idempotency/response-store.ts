@@ -14,7 +14,6 @@ import { withJitterMs } from '../../runtime/backoff.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../runtime/lifecycle/retry-loop.ts'
-import type { CommittedResponses } from './conclusion.ts'
 import type { KeyAttempt } from './key-attempt.ts'
 import type { StoredResponse } from './key-record.ts'
 import {
@@ -23,7 +22,8 @@ import {
   keepResponse,
   type ResponseRow,
   readResponse,
-} from './transactional-answer.ts'
+} from './response-table.ts'
+import type { CommittedResponses } from './run-attempt.ts'
 
 export interface ResponseStore extends CommittedResponses {
   keep<Tx extends Transaction, Response>(
