@@ -1,10 +1,9 @@
 /**
- * A distributed barrier: nobody goes on before so many parties have come. It can be used again and again: the next round
- * of a key begins with the first who comes after the last one was complete.
+ * A reusable distributed barrier: no party continues until all have arrived. The next arrival after a complete round starts a
+ * new one.
  *
- * Each party that waits holds a lease, and looks after its neighbour's: if one dies, the round is broken for all who
- * wait, with `lease-lost`, instead of letting them wait for ever. Enter again then. For work with a common begin and a
- * common end, enter two keys: `2026/begin` and `2026/end`.
+ * Each waiting party holds a lease, and checks its neighbour's. If one crashes, the round fails for all with `lease-lost`, and
+ * they can enter again. For a double barrier, use two keys, such as `2026/begin` and `2026/end`.
  */
 
 import { type ClosedError, ConfigurationError, LeaseLostError } from '../../errors.ts'

@@ -1,6 +1,6 @@
 /**
- * A distributed count-down latch: closed until so many parties have counted down, then open for all who wait and for
- * all who come later. It is a record, so it stays when all processes have stopped.
+ * A distributed countdown latch. It opens for current and future waiters once enough parties have counted down. It is stored
+ * as a record, so it survives restarts.
  */
 
 import {
@@ -44,7 +44,7 @@ export interface Latch {
 }
 
 interface LatchRecord {
-  /** Those who have counted down, until all have. */
+  /** The parties that have counted down. It is emptied when the latch opens. */
   readonly ids: readonly string[]
   readonly isOpen: boolean
   /** How many had counted down when it opened. Absent in 0.2. */
@@ -53,7 +53,7 @@ interface LatchRecord {
 
 const space = 'latch'
 const weekMs = 604_800_000
-/** A change notification can get lost: this is how long somebody can then wait too long. */
+/** Bounds the extra wait after a lost notification. */
 const pollMs = 5_000
 
 /**

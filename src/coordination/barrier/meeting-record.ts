@@ -1,6 +1,6 @@
 /**
- * A record that several processes change and wait for: compare-and-set that settles lost answers by reading again, and a
- * wait that looks after each change, and now and then in case that a change notification was lost.
+ * A record that several processes update and wait on. Updates use compare-and-set, and resolve an unknown outcome by reading
+ * again. Waiters read after each notification, and also poll in case one is lost.
  */
 import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import {
@@ -25,20 +25,20 @@ export interface Change<Value> {
   readonly value: Value
   /** Absent: it is kept. */
   readonly expiresInMs?: number
-  /** Those who wait should look at once. */
+  /** Whether to notify waiters. */
   readonly wakes: boolean
 }
 
 const formatVersion = 1
 const longWaitMs = 60_000
 const retry = { baseMs: 5, capMs: 1_000 }
-/** Failures of the store in a row, some ten seconds of them, before the caller hears of it. */
+/** The number of consecutive store failures, about ten seconds' worth, after which the caller gets the error. */
 const failuresMax = 14
 
 /**
- * @param change gives the next value, or `undefined` if all is done. It must see from the value whether it has been here
- * before: after an answer was lost it is asked again.
- * @returns the value as it is now.
+ * @param change returns the next value, or `undefined` if nothing is left to do. It must be idempotent, because it is called
+ * again after an unknown outcome.
+ * @returns the current value.
  */
 export async function changeRecord<Value extends object>(
   runtime: Runtime,
@@ -65,7 +65,7 @@ export async function changeRecord<Value extends object>(
       if (outcomeOf(error) === 'unknown') unknown = error
       if (failures >= failuresMax) throw unknown ?? error
     }
-    // Somebody was faster, or the store is out of reach.
+    // Back off after a conflict or a store failure.
     await sleep(runtime.timers, backoffMs(retry, runtime.random, 'meeting-retry', tries))
   }
 }
@@ -74,13 +74,16 @@ export interface AwaitOptions<Value> {
   readonly pollMs: number
   readonly outage: Outage
   readonly signal: AbortSignal
-  /** Called at each look that did not end the wait. */
+  /** Called after each read that does not end the wait. */
   readonly look?: (found: Value | undefined) => Promise<void>
   /** Called once, when the wait has lasted a minute. */
   readonly waitsLong?: () => void
 }
 
-/** Resolves when `isOver` says so. @throws {CancelledError | ClosedError} the signal aborted. */
+/**
+ * Resolves when `isDone` returns `true`.
+ * @throws {CancelledError | ClosedError} the signal aborted.
+ */
 export async function awaitRecord<Value extends object>(
   { timers, random }: Runtime,
   records: RecordStore,

@@ -12,7 +12,7 @@ export interface Round {
 }
 
 export interface BarrierRecord {
-  /** The present round, and the last ones: a party may not have heard of their end yet. */
+  /** The current round, and the latest ended ones, whose end a party may not have seen yet. */
   readonly rounds: readonly Round[]
   /**
    * Every round that broke since the round `since`, so that one which is in neither list was complete. 0.2 drops this field
@@ -24,7 +24,7 @@ export interface BarrierRecord {
 const roundsMax = 4
 const brokenMax = 100
 
-/** `undefined`: the party is in there already, as when the answer to an earlier try got lost. */
+/** Returns `undefined` if the party has already joined, as after a write with an unknown outcome. */
 export function joinedBy(
   record: BarrierRecord,
   party: string,
@@ -72,7 +72,7 @@ function counted(round: Round): Round {
 
 /**
  * @param joined the record after the party had joined the round `id`.
- * @returns `forgotten`: the round has ended, and nobody can tell how.
+ * @returns `forgotten` if the round has ended and its result is no longer stored.
  */
 export function stateOf(
   record: BarrierRecord | undefined,

@@ -1,9 +1,9 @@
 /**
- * A hybrid logical clock: wall time and a counter (Kulkarni et al., "Logical Physical Clocks", 2014). It gives out only
- * times below a bound that is in the records, and a restarted process begins at that bound.
+ * A hybrid logical clock: wall time plus a counter (Kulkarni et al., "Logical Physical Clocks", 2014). It issues only
+ * timestamps below a stored upper bound, and a restarted process starts at that bound.
  *
- * Promised: each time is later than all that this process gave out, also before a restart under the same name, and than all
- * that it has received; it is at most `skewMaxMs` ahead of the wall clock. Not promised: that two processes never give the same.
+ * Guaranteed: each timestamp is later than all that this process has received or issued, also before a restart under the same
+ * name, and is at most `skewMaxMs` ahead of the wall clock. Not guaranteed: uniqueness across processes.
  */
 
 import { InvalidArgumentError, outcomeOf, UnavailableError } from '../../errors.ts'
@@ -51,7 +51,7 @@ const space = 'hybrid-clock'
 const reserveMs = 3_000
 const waitMaxMs = 5_000
 const countMax = 9_999
-/** Of the bound of a process that is gone. */
+/** How long the bound of a stopped process is kept. */
 const retainMs = 2_592_000_000
 
 /**

@@ -1,6 +1,6 @@
 /**
- * The stored form of a configuration, and compare-and-set on it. The record remembers its last writes by id: so a
- * writer whose answer got lost can tell, even when others have written since, whether its change is in there.
+ * The stored form of a configuration, and compare-and-set on it. The record lists the ids of its latest writes, so that a
+ * writer can resolve an unknown outcome even after others have written.
  */
 import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import {
@@ -14,7 +14,7 @@ import type { StoredValue } from '../../ports/versioned.ts'
 
 export interface ConfigurationRecord {
   readonly stored: StoredValue
-  /** Of the last writes, the newest first. */
+  /** The ids of the latest writes, newest first. */
   readonly writes: readonly string[]
   readonly version: bigint
 }
@@ -45,10 +45,10 @@ export async function readConfiguration(
 }
 
 /**
- * Writes if nobody has since `before`, and wakes those who watch.
- * @param id names this write and no other.
- * @returns what is there now, or `undefined`: somebody was faster, and nothing happened.
- * @throws {OutcomeUnknownError} the answer got lost, and so many have written since that it cannot be told.
+ * Writes the value if the record is unchanged since `before`, and notifies watchers.
+ * @param id a unique id of this write.
+ * @returns the current record, or `undefined` on a conflict.
+ * @throws {OutcomeUnknownError} the response was lost, and too many writes have followed to tell whether this one succeeded.
  */
 export async function replaceConfiguration(
   records: RecordStore,

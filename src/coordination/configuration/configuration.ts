@@ -67,10 +67,10 @@ export interface Configuration<Value> extends Observed<Value> {
   ready(): Promise<void>
 }
 
-/** A change notification can get lost: this is how long a process can then be behind, or not notice an outage. */
+/** Bounds how stale a process is after a lost notification, and how late it notices an outage. */
 const pollMs = 4_000
 const backoff = { baseMs: 500, capMs: 10_000 }
-/** Changes by others that one update may meet: each means that somebody else got on. */
+/** The number of write conflicts after which an update gives up. Each means that another writer made progress. */
 const conflictsMax = 100
 const noPromise =
   'change returned a promise; expected the new value at once, since it may be called again'
@@ -156,7 +156,7 @@ function configurationPart<Value>(
   const watchers = subscribers()
   const initial = copyOf(options.initial)
   let current = initial
-  /** Of the record that `current` comes from. */
+  /** The version of the record that `current` comes from. */
   let seen = 0n
   let hasRead = false
   const start = openOnce(begin)
@@ -203,7 +203,7 @@ function configurationPart<Value>(
     unwatch()
   }
 
-  /** @throws what the first look throws: a process must not start with a value that is not the present one. */
+  /** @throws if the first read fails, because a process must not start with a stale value. */
   async function begin(): Promise<void> {
     const first = await values.read(await values.store(initial))
     if (seen === 0n && options.schema !== undefined) current = first

@@ -72,7 +72,7 @@ export function paxos(options: ProtocolOptions): Protocol {
   return deferUnknownOptions('paxos()', options, names, protocolOf('paxos', options))
 }
 
-/** Of the commands in one entry of the log. With their ids and encrypted, they are within the limit of the host. */
+/** The size limit for the commands in one log entry. With their ids and encryption, they stay within the host's limit. */
 export const entryBytesMax = { raft: 262_144, paxos: 10_240 } as const
 
 function protocolOf(protocol: Protocol['protocol'], options: RaftProtocolOptions): Protocol {

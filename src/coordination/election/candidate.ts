@@ -1,5 +1,5 @@
 /**
- * A candidate: stands for election, does the work of the leader while it leads, and stands again.
+ * A candidate campaigns for leadership, runs the leader's work while it leads, and then campaigns again.
  */
 
 import { errorFields } from '../../errors/describe-error.ts'
@@ -25,9 +25,9 @@ export interface CandidateOptions {
   readonly work: (right: Held) => unknown
 }
 
-/** After work that ends at once, others get a chance, and nobody is elected a thousand times a second. */
+/** The backoff after a short term gives other processes a chance, and prevents a hot loop of elections. */
 const pause = { baseMs: 100, capMs: 10_000, jitter: 'equal' } as const
-/** Work that ran for so long has not ended at once. */
+/** A term below this length counts as short. */
 const termMsMin = 1_000
 
 export interface Candidate extends Part {
@@ -43,7 +43,7 @@ export function candidate(node: HoldfastNode, options: CandidateOptions): Candid
   const lifecycle = createLifecycle(`the candidate for "${name}"`, {
     async drain(drainMs, reason) {
       if (standing) await settledWithin(timers, drainMs, standing)
-      // Also if the work goes on: it was told.
+      // Release the lease even if the work ignores its aborted signal.
       await leases?.close(reason as ClosedError)
     },
   })
@@ -67,7 +67,7 @@ export function candidate(node: HoldfastNode, options: CandidateOptions): Candid
       // In a task of its own, so that an async context which one term enters does not reach the next.
       await Promise.resolve(right).then(work)
     } catch (error) {
-      // Work that stops because it was told to has not failed.
+      // Work that throws because it was aborted has not failed.
       if (lease.isHeld() && !signal.aborted) {
         observer.event('leaderFailed', { name, ...errorFields(error) })
       }
@@ -127,7 +127,7 @@ const lacksTokens = (name: string): Error =>
     `the election "${name}" needs tokens to order its leaders, and this engine has none (fencing: none); choose another engine for leases`,
   )
 
-/** The same right, which is over as soon as the process resigns. */
+/** Wraps a held lease so that it ends as soon as the process resigns. */
 function withSignal(right: Held, signal: AbortSignal): Held {
   const { key, token, fence, release } = right
   return {

@@ -1,10 +1,10 @@
 /**
- * Leader election: of all processes that want to, one leads, under a token that grows with every leader. Others learn who
- * it is from the registry.
+ * Leader election. One candidate at a time holds a lease with an increasing fencing token, and announces itself in the
+ * registry.
  *
- * Promised: leaders are totally ordered by token, the work of one process never runs twice at once, and its signal aborts
- * before the engine could elect another. Not promised: that there are never two who believe that they lead. A process can
- * be paused between the check and the act, so what leaders write must refuse old tokens: `right.fence(tx)`.
+ * Guaranteed: leaders are totally ordered by token, the work of one process never runs twice at once, and its signal aborts
+ * before the engine could elect another. Not guaranteed: that only one process believes that it leads. A leader can be paused
+ * after a check, so its writes must be fenced with `held.fence(tx)`.
  */
 
 import { ClosedError } from '../../errors.ts'

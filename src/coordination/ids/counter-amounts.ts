@@ -1,6 +1,6 @@
 /**
- * The amount of each counter change that has an id. Engines remember only the id and its result, so a note beside them
- * tells a repeat from another change under the same id.
+ * Records the amount of each counter change that has an id. Engines remember only the id and its result, so this record
+ * distinguishes a repeat from a different change under the same id.
  */
 import { KeyReusedError, outcomeOf, UnavailableError } from '../../errors.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
@@ -15,7 +15,7 @@ export interface CountedChange {
 
 const notes = 'counter-amounts'
 const triesMax = 5
-/** Bounds that no counter meets, so that only a remembered id gets an answer. */
+/** No counter meets these bounds, so only a remembered id returns a value. */
 const probe = { by: 0, min: Number.MIN_SAFE_INTEGER, max: Number.MIN_SAFE_INTEGER }
 
 /** Call it before the change. @throws {KeyReusedError} the id has been applied with another amount. */
@@ -36,7 +36,8 @@ export async function noteAmount(
     const found = await records.get(notes, note.key)
     if (found === undefined) return
     if ((await records.add(space, key, { ...probe, id, retainMs })) === undefined) {
-      // The earlier call crossed a bound or failed, so its id is free. Its note would expire too early.
+      // The earlier call crossed a bound or failed, so its id is free. Its record is replaced, because it would expire too
+      // early.
       await records.put({ ...note, expected: found.version })
       return
     }

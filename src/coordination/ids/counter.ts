@@ -145,7 +145,7 @@ function counterPart(node: HoldfastNode, name: string, retainMs: number): Counte
   }))
 }
 
-/** With an id a lost answer is asked for again. */
+/** An addition with an id is retried after an unknown outcome. */
 async function addTo(
   records: RecordStore,
   key: string,

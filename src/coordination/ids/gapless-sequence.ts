@@ -1,9 +1,7 @@
 /**
- * Gapless sequences: numbers without a hole, as invoices need them. A number is taken in the user's own transaction, so
- * it comes back when that is rolled back.
+ * Sequences without gaps, as invoices need. A number is taken in the user's transaction, so a rollback returns it.
  *
- * The price: from `next` until your transaction ends, everybody else who wants a number of this sequence waits. So take
- * it last.
+ * The sequence's row stays locked from `next` until the transaction ends, so take the number last.
  */
 
 import { requireNode, requireText } from '../../ports/arguments.ts'
@@ -56,7 +54,7 @@ export function gaplessSequence(node: HoldfastNode, name: string): GaplessSequen
   async function makeTable(): Promise<void> {
     const database = await node.port('database')
     await ensureSchema(node, database, gaplessSequenceSchema)
-    // In InnoDB, those who wait for a new row deadlock when its insert is rolled back. So the row is there before.
+    // Create the row in advance. In InnoDB, transactions that wait for a new row deadlock if its insert is rolled back.
     if (database.dialect !== 'mysql') return
     const values = [path]
     const { rows } = await database.run({

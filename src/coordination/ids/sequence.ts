@@ -86,7 +86,7 @@ function sequencePart(node: HoldfastNode, name: string, step: number): Sequence 
         segments.push({ next: last - BigInt(step) + 1n, last })
         return prefetch.recovered()
       } catch (error) {
-        // Whether it happened or not: numbers that nobody has seen may be lost.
+        // An unknown outcome is safe to retry, because at worst it leaves a gap.
         if (outcomeOf(error) !== 'unknown' || tries >= triesMax) throw error
       }
     }
@@ -100,7 +100,7 @@ function sequencePart(node: HoldfastNode, name: string, step: number): Sequence 
     return taking
   }
 
-  /** Before the last quarter is used, so that nobody waits for the store. */
+  /** Reserves the next segment when less than a quarter is left, so that callers need not wait for the store. */
   function takeAhead(left: bigint): void {
     if (segments.length > 1 || taking !== undefined || left * 4n >= BigInt(step)) return
     if (step < 4) return

@@ -32,7 +32,7 @@ const workersMax = 1_024
 const perMsMax = 4_096
 /** How far ids may be ahead of the clock: when it is set back, or more are asked for than fit into a millisecond. */
 const aheadMaxMs = 60_000
-/** The store may be out of reach for half of it, and nobody notices. */
+/** Callers do not notice a store outage of up to half this time. */
 const reserveMsDefault = 60_000
 
 /**
@@ -79,7 +79,7 @@ export interface SnowflakeIdsOptions {
   readonly workers?: number
   /** How far ahead of its clock a process reserves time. Default 60_000. */
   readonly reserveMs?: number
-  /** Hears of reservations that are made ahead of need. */
+  /** Tracks failures of background reservations. */
   readonly outage?: Outage
 }
 
@@ -104,7 +104,7 @@ export function snowflakeIds(
     own = await times.reserve(nowMs, before)
     outage?.recovered()
     if (own.number === before?.number && own.afterMs === before.afterMs) return
-    // Ids of a smaller number in the same millisecond would not grow.
+    // Skip to the next millisecond, because a lower worker number would make the ids decrease.
     lastMs = Math.max(lastMs, own.afterMs)
     used = perMsMax
   }
@@ -120,7 +120,7 @@ export function snowflakeIds(
     if (reserving !== undefined) return
     tasks.spawn('snowflake-reservation', async () => {
       const reserved = reserve(nowMs)
-      // There is time left, and the next id asks again.
+      // The current reservation has time left, and the next id tries again.
       await (outage?.watch(reserved) ?? reserved).catch((error: unknown) => outage?.failed(error))
     })
   }

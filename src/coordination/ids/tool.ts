@@ -1,5 +1,6 @@
 /**
- * The part of a feature that is only called and holds nothing: it checks its engine at start, and refuses after its end.
+ * Helpers for features with the role `tool`, which run no background work. They check their engine at startup, and reject
+ * calls after they stop.
  */
 
 import { CapabilityMissingError } from '../../errors.ts'
@@ -7,7 +8,10 @@ import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 
-/** @param title for messages: `sequence "customer"`. @param make gets a check for the head of each method. */
+/**
+ * @param title for messages, such as `sequence "customer"`.
+ * @param createMethods receives a check that each method must call first.
+ */
 export function tool<Methods extends object>(
   title: string,
   make: (requireOpen: () => void) => Methods,
@@ -22,8 +26,8 @@ export function tool<Methods extends object>(
 }
 
 /**
- * Records for numbers that must never come twice. An engine that can forget a write which returned would give them out
- * again, without anybody noticing.
+ * Opens the record store for numbers that must never repeat. An engine that can lose an acknowledged write would silently
+ * issue them again.
  * @throws {CapabilityMissingError}
  */
 export async function lastingRecords(node: HoldfastNode, title: string): Promise<RecordStore> {
@@ -35,5 +39,5 @@ export async function lastingRecords(node: HoldfastNode, title: string): Promise
   )
 }
 
-/** The key of a record below a name. Its length keeps "a/b" and "c" from "a" and "b/c". */
+/** Prefixes a key with a name. The length distinguishes "a/b" and "c" from "a" and "b/c". */
 export const keyBelow = (name: string, key: string): string => `${name.length}:${name}/${key}`

@@ -1,10 +1,9 @@
 /**
- * Reservations of time for snowflakes: which process may make ids of which milliseconds under which worker number.
+ * Reserves a worker number together with a range of time for snowflake ids.
  *
- * A worker number alone is not enough to tell two processes apart: one that was paused comes back and goes on under a
- * number that has been given to another. So what is reserved is a number *and* a stretch of time, and the stretches
- * of one number never overlap, since each begins where the one before ended. Then nobody has to notice anything in
- * time, and no two clocks need to agree: a wrong clock costs a number, never a duplicate.
+ * A worker number alone is not enough, because a paused process could resume under a number that has been reassigned. The time
+ * ranges of one number never overlap, so no process has to notice anything in time and clocks need not agree. A wrong clock
+ * wastes a number, but never causes a duplicate.
  */
 import { CorruptDataError, outcomeOf, UnavailableError } from '../../errors.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
@@ -12,9 +11,9 @@ import type { RandomSource } from '../../runtime/random.ts'
 
 export interface WorkerTime {
   readonly number: number
-  /** This millisecond and all before it may be another's. */
+  /** The exclusive start of the range. */
   readonly afterMs: number
-  /** The last one that is ours. */
+  /** The inclusive end of the range. */
   readonly untilMs: number
   readonly version: bigint
 }
@@ -26,7 +25,7 @@ export interface WorkerTimesOptions {
   readonly prefix: string
   /** How many worker numbers there are. */
   readonly count: number
-  /** How far ahead of its clock a process reserves; for so long its number is taken after its death. */
+  /** How far ahead of its clock a process reserves. After a crash, its number stays taken for up to this long. */
   readonly reserveMs: number
 }
 
@@ -43,7 +42,7 @@ const pageMax = 1_000
 export function workerTimes(options: WorkerTimesOptions): WorkerTimes {
   const { records, random, prefix, count, reserveMs } = options
 
-  /** @returns `undefined`: somebody else was there, or it is not known. Another number does as well. */
+  /** @returns `undefined` after a conflict or an unknown outcome. The caller then tries another number. */
   async function put(
     number: number,
     untilMs: number,

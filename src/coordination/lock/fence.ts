@@ -1,22 +1,19 @@
 /**
- * Fencing: the half of a lock that stands at the resource. It remembers the largest token it has
- * seen for a name and refuses every smaller one: a holder that was paused, lost its lock and woke up again
- * finds the door closed, however sure it is of itself.
+ * Fencing at the protected resource. The table records the largest token seen for each name and rejects smaller ones, which
+ * stops a holder that was paused and has lost its lock.
  *
- * Put `fence` first in the transaction that writes; and if the write depends on something read under the
- * lock, first in the transaction that reads as well. Otherwise this happens: the new holder reads, the old one's
- * late write still passes (nobody with a larger token has been at the door yet), and the new holder
- * overwrites it from what it read before.
+ * Call `fence` first in the transaction that writes. If the write depends on a read under the lock, call it in the reading
+ * transaction too. Otherwise the old holder's late write can still pass after the new holder's read, and is then overwritten.
  *
- * `fence` joins a transaction of your own client; `acceptFence` is the same for the batches of `sqliteDatabase`:
+ * `fence` joins a transaction of the user's client. `acceptFence` does the same in a batch of `sqliteDatabase`:
  *
  *     await orders.run({ statements: [
  *       acceptFence('orders', 'order/42', lock.token),
  *       { sql: 'UPDATE orders SET paid = 1 WHERE id = ?1', parameters: [42] },
- *     ] })                                    // refusedAt === 0: a newer holder has been here
+ *     ] }) // refusedAt === 0 means that the token is stale
  *
- * Promised: of two transactions with tokens for one name, the smaller is never applied after the larger. Not
- * promised: anything for writes that do not carry the statement.
+ * Of two fenced transactions for one name, the one with the smaller token is never applied after the other. Unfenced writes
+ * are not protected.
  */
 
 import { LeaseLostError } from '../../errors.ts'
@@ -121,8 +118,8 @@ function* pass({ space, name, token }: Fenced): TransactionPart<boolean> {
 }
 
 /**
- * An upsert has no WHERE there, and its count depends on flags of the client. The look at the token must lock: a plain
- * SELECT answers from the transaction's snapshot, where the newer holder has not been yet.
+ * MySQL's upsert has no WHERE, and its row count depends on client flags, so the token is read back. That read must lock,
+ * because the transaction's snapshot may not show the newer token.
  */
 function* passInMysql({ space, name, token }: Fenced): TransactionPart<boolean> {
   yield {

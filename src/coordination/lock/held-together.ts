@@ -1,7 +1,6 @@
 /**
- * Several locks at once, without deadlock: they are always taken in the same order, whatever order they were named in,
- * so no two callers can each hold what the other waits for. All or none: if one cannot be had, those already taken are
- * given back.
+ * Acquires several locks in sorted order, so that two callers cannot deadlock. If one acquisition fails, the earlier locks are
+ * released.
  */
 import { LeaseLostError } from '../../errors.ts'
 import type { Joined, Transaction } from '../../ports/transaction.ts'
@@ -18,8 +17,8 @@ export interface HeldTogether extends Permit {
 }
 
 /**
- * @param fencedOf what the fence of one of them compares.
- * @throws whatever `acquire` throws, after those already taken were given back.
+ * @param fencedOf returns the fence of one lock.
+ * @throws the error of `acquire`, after releasing the earlier locks.
  */
 export async function acquireTogether(
   keys: readonly string[],

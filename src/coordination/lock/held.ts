@@ -1,6 +1,5 @@
 /**
- * A held lock: a right with a fencing token, which its flow may enter again. Entries are counted, and the lock is freed
- * with the last of them.
+ * A held lock: a reentrant lease with a fencing token. Entries are counted, and the last one to be released frees the lock.
  */
 import { ClosedError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -37,8 +36,8 @@ export function heldOf(node: FencingNode, key: string, lease: HeldLease): Held {
 }
 
 /**
- * A class, since an object with a getter costs as much as all the rest of a lock. Its methods are functions of their own,
- * so that each works by itself: `const { release } = held`.
+ * A class, because an object literal with a getter costs as much as the rest of a lock. Its methods are arrow functions, so
+ * that they can be destructured: `const { release } = held`.
  */
 class LockEntry implements Held {
   readonly key: string
@@ -92,7 +91,7 @@ class LockEntry implements Held {
   }
 
   readonly [Symbol.asyncDispose] = async (): Promise<void> => {
-    // A store out of reach has been reported (`leaseReleaseFailed`); expiry does the rest.
+    // A failure has been reported as `leaseReleaseFailed`, and the lease then expires.
     await this.release().catch(() => false)
   }
 

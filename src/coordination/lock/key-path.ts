@@ -1,6 +1,6 @@
 /**
- * The path of a key in a store: the feature's name, then the key. A slash in the name is escaped, so that no two
- * pairs of name and key meet.
+ * A stored key is the feature's name followed by the user's key. Slashes in the name are escaped, so that no two pairs
+ * collide.
  */
 import { requireText } from '../../ports/arguments.ts'
 

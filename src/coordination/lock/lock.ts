@@ -1,10 +1,10 @@
 /**
- * A distributed lock: one holder per key among all processes, with a fencing token, a local deadline and a signal that
- * says when the right is over.
+ * A distributed lock: one holder for each key across all processes, with a fencing token, a local deadline, and a signal that
+ * aborts when the lease ends.
  *
- * Promised: of all holders of a key, the resource that checks tokens accepts at most the newest. Not promised: that a
- * holder notices in time. A process can be paused between the check and the act (M. Kleppmann, "How to do distributed
- * locking", 2016). Two flows of one process exclude each other like flows of two processes, unless one says `reenter()`.
+ * Guaranteed: a resource that checks tokens rejects a holder once it has seen a newer one. Not guaranteed: that a holder
+ * notices its loss in time, because it can be paused after a check (M. Kleppmann, "How to do distributed locking", 2016).
+ * Tasks of one process also exclude each other, unless they use `reenter()`.
  */
 
 import type { ClosedError } from '../../errors.ts'
@@ -88,7 +88,7 @@ export function lock(
   })
 }
 
-/** Starts and stops rights with their node. */
+/** Creates a part that starts and stops these leases with the node. */
 export function livingPart(what: string, all: readonly LeasedRights<Permit>[]): Part {
   const { running } = createLifecycle(`the ${what}`, {
     close: (reason) => Promise.all(all.map((rights) => rights.stop(reason as ClosedError))),

@@ -1,6 +1,6 @@
 /**
- * Rights by key: what locks, semaphores and read-write locks have in common. Each is a lease under a name of its own,
- * and the features differ only in how many may hold it, and in what the holder can do with it.
+ * The shared implementation of locks, semaphores and read-write locks. Each key is a lease name. The features differ only in
+ * how many holders they allow, and in the object that a holder gets.
  */
 
 import { escapedError } from '../../errors/inner-outcome.ts'
@@ -134,7 +134,7 @@ export interface Rights<Right extends Permit> {
 }
 
 export interface RightsDefinition {
-  /** Begins every name at the store, so that features never meet: a format. */
+  /** The prefix of stored lease names, which keeps features apart. It is a stored format. */
   readonly kind: 'lock' | 'semaphore' | 'read-write' | 'fence'
   readonly name: string
   readonly options: LockOptions
@@ -143,16 +143,19 @@ export interface RightsDefinition {
 }
 
 export interface LeasedRights<Right extends Permit> extends Rights<Right> {
-  /** Opens the port and checks what it can promise. */
+  /** Opens the port and checks its capabilities. */
   start(): Promise<void>
   /** Ends waits, and releases what is held. */
   stop(reason: ClosedError): Promise<void>
 }
 
-/** Names looked up at a time when rights are listed. */
+/** The number of concurrent reads in `list`. */
 const readsAtOnce = 50
 
-/** The arguments that all features with rights have. @throws {InvalidArgumentError} */
+/**
+ * Validates the arguments that all these features share.
+ * @throws {InvalidArgumentError}
+ */
 export function requireRights(
   kind: string,
   node: HoldfastNode,
@@ -261,7 +264,7 @@ export function leasedRights<Right extends Permit>(
       const path = leaseName(key)
       const wasHeld = await (await inspected()).inspection.evict(path)
       if (wasHeld) node.observer.event('leaseEvicted', { name: path })
-      // If the holder is this process, who waits here need not wait for its next renewal.
+      // If this process is the holder, local waiters need not wait for its next renewal.
       opened.current?.recheck(path)
       return wasHeld
     },
@@ -270,7 +273,7 @@ export function leasedRights<Right extends Permit>(
     },
     async stop(reason) {
       stopped ??= reason
-      // Who could not open it has nothing to close.
+      // If opening failed, there is nothing to close.
       await (await opened.settled())?.close(reason)
     },
   }
@@ -316,12 +319,11 @@ function requirePromises(definition: RightsDefinition, engine: LeaseCapabilities
   }
 }
 
-/** What every holder gets. */
 export function permitOf(key: string, lease: HeldLease): Permit {
   return new LeasePermit(key, lease)
 }
 
-/** See `LockEntry` for why it is a class of functions. */
+/** See `LockEntry` for why this is a class with arrow functions. */
 class LeasePermit implements Permit {
   readonly key: string
   private readonly lease: HeldLease

@@ -1,6 +1,6 @@
 /**
- * Failure detector by lease: a member is alive while its session in the registry is. Everybody sees the same truth, at
- * the price of a registry, and of `ttlMs` until a death is noticed.
+ * A failure detector based on leases: a member is alive while its registry session is. All processes see the same list, but it
+ * needs a registry, and a crash takes `ttlMs` to detect.
  */
 
 import { ClosedError } from '../../errors.ts'
@@ -51,7 +51,7 @@ export function leased(options: LeasedOptions): Detector {
   return deferUnknownOptions('leased()', options, names, detector)
 }
 
-// One function for all, so that the same detector, named twice, is the same option.
+// All instances share one `group` function, so that two detectors with the same settings compare as equal options.
 interface LeasedDetector extends Detector, LeasedOptions {}
 
 function group(this: LeasedDetector, node: HoldfastNode, name: string): MemberGroup {

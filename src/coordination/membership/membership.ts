@@ -1,8 +1,5 @@
 /**
- * Group membership: who is here. A detector decides who counts as alive; with `leased` it is the registry, so that all
- * see the same.
- *
- * Not promised: that a member is alive because the list says so. Never use it as a lock.
+ * Group membership. A failure detector decides which members are alive. The list can be stale, so never use it as a lock.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'

@@ -1,5 +1,5 @@
 /**
- * Metadata of members: a few short facts, for they are copied to everybody who watches.
+ * Validates the metadata of members. It must be small, because every watcher gets a copy.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import {

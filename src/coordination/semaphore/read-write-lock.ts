@@ -1,10 +1,9 @@
 /**
- * A distributed read-write lock: of each key either many readers, or one writer with a fencing token. Its line is always
- * fair, so a stream of readers cannot keep a writer waiting for ever. Each reader has a lease of its own, so a dead one
- * blocks nobody for longer than `ttlMs`.
+ * A distributed read-write lock: each key has many readers, or one writer with a fencing token. The wait queue is always fair,
+ * so readers cannot starve a writer. Each reader has its own lease, so a crashed one blocks others for at most `ttlMs`.
  *
- * A reader cannot become a writer: two that tried would wait for each other. Release, then ask for `write`. A flow that
- * asks for `write` inside its own `read` waits for itself, until its `signal` aborts.
+ * A read lock cannot be upgraded, because two upgraders would deadlock. Release it, and then acquire `write`. A task that
+ * requests `write` inside its own `read` waits until its `signal` aborts.
  */
 
 import type { HoldfastNode, Part } from '../../ports/node.ts'

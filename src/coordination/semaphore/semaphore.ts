@@ -1,10 +1,10 @@
 /**
- * A distributed semaphore: at most so many permits per key in all processes together. Each permit is a lease of its own,
- * so that of a dead process comes free after `ttlMs`, and a release can never free somebody else's.
+ * A distributed semaphore. Each permit is its own lease, so that of a crashed process expires after `ttlMs`, and a release
+ * never frees another holder's.
  *
- * Promised: by the engine's clock there are never more holders than permits. Not promised: that a holder notices in time
- * that its permit is gone; then there is one more for a moment. All processes must name the same number: while they do
- * not, as during a release, the smallest holds.
+ * Guaranteed: by the engine's clock, there are never more holders than permits. Not guaranteed: that a holder notices in time
+ * that its permit is gone, so one more may briefly be working. While processes disagree on `permits`, as during a deploy, the
+ * smallest value applies.
  */
 
 import { requireInteger } from '../../ports/arguments.ts'

@@ -82,7 +82,7 @@ type Host = MachineHost<SnapshotMachine, SnapshotMessage>
 type Answers = Map<number, (cut: GlobalSnapshot) => void>
 
 const requestsMax = 16
-/** How often a stop looks whether all has arrived. */
+/** How often shutdown checks whether all messages have been delivered. */
 const drainEveryMs = 10
 /** How long it waits for a member that has never answered, and may have started just now. */
 const registryLagMs = 2_000
@@ -187,7 +187,7 @@ function hosting(node: HoldfastNode, name: string, machine: SnapshotMachine) {
 
   return {
     request,
-    /** What is sent in one turn travels together. */
+    /** Batches the messages of one tick. */
     flushSoon(): void {
       if (!isFlushDue) timers.defer(flush)
       isFlushDue = true

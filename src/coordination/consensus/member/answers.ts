@@ -1,15 +1,15 @@
 /**
- * The deduplication table of a replica: the latest ids, each with a fingerprint of its command and its answer. It is part of
- * every snapshot, so its size is bounded: of long answers only the latest are kept. Their ids stay, and never run again.
+ * The deduplication table of a replica: the latest ids, each with a fingerprint of its command and its result. It is part of
+ * every snapshot, so only the latest long results are kept. The ids of evicted results stay, and never run again.
  */
 
 /**
- * A record is the fingerprint, a line break, and the answer as JSON. `sorted` is the fingerprint of the command with its
- * properties sorted, if that is another one. It stands apart because release 0.2 compares only the first.
+ * A record is the fingerprint, a line break, and the result as JSON. `sorted` is the fingerprint of the command with its
+ * properties sorted, if that differs. It is separate because release 0.2 compares only the first.
  */
 export type StoredAnswers = readonly (readonly [id: string, record: string, sorted?: string])[]
 
-/** In characters. These two are part of the format: all members must forget the same answers. */
+/** In characters. Both limits are part of the format, because all members must evict the same results. */
 const shortMax = 128
 const longSizeMax = 8_388_608
 
@@ -19,7 +19,10 @@ export class Answers {
   private readonly long = new Set<string>()
   private readonly sorted = new Map<string, string>()
   private longSize = 0
-  /** A new iterator would step over all that was deleted. Each deletion moves one, or it would keep that in memory. */
+  /**
+   * The iterators are reused, because a new one would scan past all deleted entries. Each deletion must advance one, or it
+   * would retain memory.
+   */
   private readonly oldest = this.records.keys()
   private readonly oldestLong = this.long.keys()
 

@@ -12,7 +12,7 @@ import { settledWithin } from '../../../runtime/sleep.ts'
 import type { LogOptions } from './log.ts'
 
 export interface GroupMarker {
-  /** The store has just answered that there is no marker, and every registered process that its log is empty. */
+  /** Whether a recent check found no marker in the store, and an empty log in every registered process. */
   isGroupNew(): boolean
   start(hasLog: () => boolean): void
   /** Call it once the log has entries. Waits for the marker, for a limited time and only once. Never rejects. */
@@ -48,7 +48,7 @@ export function groupMarker(options: LogOptions): GroupMarker {
     const askedMs = clock.monotonicMs()
     const others = peers.current().filter((peer) => peer.process !== process)
     const answers = await Promise.all(others.map((peer) => peers.describe(peer.address)))
-    // Release 0.2 does not tell. It still refuses a founder that it knew with another folder.
+    // Release 0.2 does not report `hasLog`. It still refuses a founder that it knew with another folder.
     const areEmpty = answers.every((answer) => answer !== undefined && answer.hasLog !== true)
     const isNew = (await records.get(space, groupId)) === undefined && areEmpty
     newAtMs = isNew ? askedMs : -Infinity

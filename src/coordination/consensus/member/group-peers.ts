@@ -1,5 +1,5 @@
 /**
- * What the members of a group say to each other beside the protocol: requests with a reply, and the packets of a protocol
+ * Messages between the members of a group outside the consensus protocol: requests with a reply, and the packets of a protocol
  * that has no connections of its own.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
@@ -23,9 +23,9 @@ export interface Description {
   readonly version: number
   readonly isRunning: boolean
   readonly port: LogPort | undefined
-  /** As far as this process knows. Release 0.2 does not tell. */
+  /** The members as this process knows them. Absent in release 0.2. */
   readonly members?: readonly string[] | undefined
-  /** Whether its Raft log has ever had an entry. Release 0.2 does not tell. */
+  /** Whether its Raft log has ever had an entry. Absent in release 0.2. */
   readonly hasLog?: boolean | undefined
 }
 

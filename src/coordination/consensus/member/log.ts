@@ -18,9 +18,9 @@ export interface LogOptions {
   readonly groupId: string
   /** The group, for messages. */
   readonly subject: string
-  /** A tenth as many stay behind a snapshot, for slow members. */
+  /** A tenth as many entries are kept after a snapshot, for slow members. */
   readonly snapshotEveryEntries: number
-  /** Of one attempt. */
+  /** The time limit of one attempt. */
   readonly timeoutMs: number
 }
 
@@ -34,9 +34,9 @@ export interface ReplicatedLog {
   /** Only on the leader. */
   changeMembers(members: readonly string[]): Promise<void>
   status(): LogStatus
-  /** Whether it has ever had an entry. Only Raft tells. */
+  /** Whether the log has ever had an entry. Only Raft implements it. */
   hasLog?(): boolean
-  /** Why it cannot go on. A `ClosedError` is no failure. */
+  /** Resolves with the reason when the log stops. A `ClosedError` is a normal stop. */
   readonly stopped: Promise<Error>
   close(): Promise<void>
 }

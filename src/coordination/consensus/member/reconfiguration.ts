@@ -8,7 +8,7 @@ import type { LogOptions, ReplicatedLog } from './log.ts'
 const areSame = (one: readonly string[], other: readonly string[]): boolean =>
   one.length === other.length && one.every((member) => other.includes(member))
 
-/** @returns makes one attempt. Attempts of one call pass the same array. */
+/** @returns a function that makes one attempt. The attempts of one call must pass the same array. */
 export function changeRequests(
   { peers, timeoutMs }: LogOptions,
   log: ReplicatedLog,

@@ -1,8 +1,8 @@
 /**
- * A replica: this member's copy of the state, with the answers to the latest ids. Entries of the log and snapshots are
- * formats: JSON, encrypted if the node has `secrets`.
+ * This member's replica of the state, with the results of the latest ids. Log entries and snapshots are stored formats: JSON,
+ * encrypted if the node has `secrets`.
  *
- * A replica throws where it could only go on differently from the others. Its host then stops, and the log stays.
+ * A replica throws if continuing would make it diverge from the others. Its host then stops, and the log is kept.
  */
 
 import { errorFields, errorText } from '../../../errors/describe-error.ts'
@@ -47,7 +47,7 @@ interface Head {
 
 interface EntryHead extends Head {
   readonly tag: string
-  /** The proposer's counts, so members that differ in it forget the same ids. */
+  /** The proposer's value applies, so that members with different settings evict the same ids. */
   readonly idsMax: number
   /** The digest of the first state. */
   readonly initial: string
@@ -70,7 +70,7 @@ const digestLength = 16
 const digestKey = new Uint8Array(32)
 const [encoder, decoder] = [new TextEncoder(), new TextDecoder()]
 
-/** Tells texts apart that differ by mistake. It keeps no secret. */
+/** Detects accidental differences between texts. It is not a security measure. */
 export function digestOf({ runtime }: HoldfastNode, text: string): string {
   return runtime.cryptography.hmac(digestKey, text).slice(0, digestLength)
 }
@@ -171,7 +171,7 @@ export class Replica {
     return this.answers.once(id, fingerprint, ofSorted, () => this.answerTo(command))
   }
 
-  /** A command that throws does so on all members. To stop at it would stop the group for good. */
+  /** A command that throws does so on all members, so stopping at it would stop the group permanently. */
   private answerTo(command: unknown): string {
     try {
       return exactJson('its result', this.outcomeOf(command))
