@@ -20,9 +20,9 @@ import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
-import { keyBelow } from '../ids/tool.ts'
+import { scopedKey } from '../ids/tool.ts'
 import { awaitRecord, changeRecord } from './meeting-record.ts'
-import { type BarrierRecord, brokenBy, joinedBy, leftBy, stateOf } from './rounds.ts'
+import { type BarrierRecord, breakRound, joinRound, leaveRound, roundState } from './rounds.ts'
 
 const names = optionNames<BarrierOptions>({ parties: true, ttlMs: true }, { count: 'parties' })
 
@@ -66,10 +66,10 @@ export function barrier(node: HoldfastNode, name: string, options: BarrierOption
   requireInteger(`parties of the barrier "${name}"`, parties, 1, 100)
   requireInteger(`ttlMs of the barrier "${name}"`, ttlMs, 1, 3_600_000)
   checkOptionNames(node, `the barrier "${name}"`, options, names)
-  return node.part('barrier', name, options, () => barrierPart(node, name, options))
+  return node.part('barrier', name, options, () => createBarrier(node, name, options))
 }
 
-function barrierPart(
+function createBarrier(
   node: HoldfastNode,
   name: string,
   { parties, ttlMs }: BarrierOptions,
@@ -79,7 +79,7 @@ function barrierPart(
   const part = createLifecycle(subject, {
     close: (reason) => holder?.close(reason as ClosedError),
   }).running
-  const polls = trackOutage(node, { task: `the wait for ${subject}`, signal: part.signal })
+  const pollOutage = trackOutage(node, { task: `the wait for ${subject}`, signal: part.signal })
   let holder: LeaseHolder | undefined
 
   async function open(): Promise<LeaseHolder> {
@@ -89,51 +89,51 @@ function barrierPart(
     return holder
   }
 
-  async function meet(key: string, party: string, signal: AbortSignal): Promise<void> {
-    const at = { space, key: keyBelow(name, key) }
+  async function arriveAndWait(key: string, party: string, signal: AbortSignal): Promise<void> {
+    const address = { space, key: scopedKey(name, key) }
     const [records, leases] = [await node.port('records'), await node.port('leases')]
     const change = (next: (record: BarrierRecord) => BarrierRecord | undefined) =>
-      changeRecord<BarrierRecord>(runtime, records, at, (before) => {
+      changeRecord<BarrierRecord>(runtime, records, address, (before) => {
         const value = next(before ?? { rounds: [] })
         return value && { value, expiresInMs: retainMs, wakes: value.rounds[0]?.state !== 'open' }
       })
     const newId = (): string => runtime.random.id('barrier-round').slice(0, 16)
-    const joined = await change((record) => joinedBy(record, party, parties, newId))
+    const joined = await change((record) => joinRound(record, party, parties, newId))
     let round = joined?.rounds.find(({ here }) => here.includes(party))
     const id = round?.id
-    let state = stateOf(joined, id, joined)
-    const other = Object.values(round?.wanted ?? {}).find((wanted) => wanted !== parties)
+    let state = roundState(joined, id, joined)
+    const other = Object.values(round?.wanted ?? {}).find((count) => count !== parties)
     if (other !== undefined) observer.event('partiesDiffer', { name, key, parties, other })
 
-    function isOver(found: BarrierRecord | undefined): boolean {
-      state = stateOf(found, id, joined)
-      round = found?.rounds.find((one) => one.id === id)
+    function hasEnded(record: BarrierRecord | undefined): boolean {
+      state = roundState(record, id, joined)
+      round = record?.rounds.find((candidate) => candidate.id === id)
       return state !== 'open'
     }
-    async function lookAfterNeighbour(): Promise<void> {
-      const here = round?.here ?? []
-      const neighbour = here[(here.indexOf(party) + 1) % here.length]
+    async function checkNeighbour(): Promise<void> {
+      const arrived = round?.here ?? []
+      const neighbour = arrived[(arrived.indexOf(party) + 1) % arrived.length]
       if (neighbour === undefined || neighbour === party) return
       if ((await leases.read(`barrier/${neighbour}`)).length > 0) return
-      await change((record) => brokenBy(record, neighbour))
+      await change((record) => breakRound(record, neighbour))
     }
     const waitsLong = (): void =>
       observer.event('partiesMissing', { name, key, parties, arrived: round?.here.length })
 
     try {
-      const waiting = {
+      const waitOptions = {
         pollMs: ttlMs / 2,
-        outage: polls,
+        outage: pollOutage,
         signal,
-        look: lookAfterNeighbour,
+        look: checkNeighbour,
         waitsLong,
       }
-      if (state === 'open') await awaitRecord(runtime, records, at, isOver, waiting)
+      if (state === 'open') await awaitRecord(runtime, records, address, hasEnded, waitOptions)
     } catch (error) {
-      await change((record) => leftBy(record, party))
+      await change((record) => leaveRound(record, party))
       throw error
     }
-    if (state !== 'complete') throw notComplete(key, state)
+    if (state !== 'complete') throw incompleteRoundError(key, state)
     if (round === undefined || round.here.length >= parties) return
     throw new ConfigurationError(
       `the key "${key}" of ${subject} was opened after ${round.here.length} of ${parties} parties, by a process with a lower value of parties; use one value in all processes`,
@@ -141,15 +141,15 @@ function barrierPart(
   }
 
   return {
-    async enter(key, waiting) {
+    async enter(key, waitOptions) {
       requireText(`key of the barrier "${name}"`, key, 200)
-      requireOptions('options', waiting)
-      checkSignalOption(node, `enter() of ${subject}`, waiting)
-      const given = waiting?.signal ? [waiting.signal] : []
+      requireOptions('options', waitOptions)
+      checkSignalOption(node, `enter() of ${subject}`, waitOptions)
+      const signals = waitOptions?.signal ? [waitOptions.signal] : []
       const party = runtime.random.id('barrier-party').slice(0, 16)
-      const lease = await (await open()).acquire(`barrier/${party}`, { signal: given[0] })
+      const lease = await (await open()).acquire(`barrier/${party}`, { signal: signals[0] })
       try {
-        await meet(key, party, AbortSignal.any([part.signal, lease.signal, ...given]))
+        await arriveAndWait(key, party, AbortSignal.any([part.signal, lease.signal, ...signals]))
       } catch (error) {
         lease.assertHeld()
         throw error
@@ -164,7 +164,7 @@ function barrierPart(
   }
 }
 
-function notComplete(key: string, state: string): LeaseLostError {
+function incompleteRoundError(key: string, state: string): LeaseLostError {
   return new LeaseLostError(
     state === 'broken'
       ? `a party of the barrier key "${key}" crashed before all had arrived; enter again`

@@ -14,8 +14,8 @@ import type { HoldfastNode, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkCallOptions, checkSignalOption } from '../../ports/options/signal-option.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
-import { keyBelow } from '../ids/tool.ts'
-import { livingPart } from '../lock/lock.ts'
+import { scopedKey } from '../ids/tool.ts'
+import { createLeasePart } from '../lock/lock.ts'
 import { awaitRecord, changeRecord } from './meeting-record.ts'
 
 const names = optionNames<LatchOptions>(
@@ -77,25 +77,25 @@ export function latch(node: HoldfastNode, name: string, options: LatchOptions): 
   checkOptionNames(node, subject, options, names)
   const recordKey = (key: string): string => {
     requireText(`key of the latch "${name}"`, key, 200)
-    return keyBelow(name, key)
+    return scopedKey(name, key)
   }
   return node.part('latch', name, options, () => {
-    const part = livingPart(`latch "${name}"`, [])
-    const polls = trackOutage(node, {
+    const part = createLeasePart(`latch "${name}"`, [])
+    const pollOutage = trackOutage(node, {
       task: `the wait for ${subject}`,
       answerWithinMs: 3_000,
       signal: part.signal,
     })
     return {
-      async countDown(key: string, given: { readonly id: string }) {
-        const at = recordKey(key)
-        requireObject('options of countDown', given)
-        checkCallOptions(node, `countDown() of ${subject}`, given, countNames)
-        const { id } = given
+      async countDown(key: string, countOptions: { readonly id: string }) {
+        const path = recordKey(key)
+        requireObject('options of countDown', countOptions)
+        checkCallOptions(node, `countDown() of ${subject}`, countOptions, countNames)
+        const { id } = countOptions
         requireText('id', id, 100)
         part.signal.throwIfAborted()
         const records = await node.port('records')
-        await changeRecord<LatchRecord>(node.runtime, records, { space, key: at }, (before) => {
+        await changeRecord<LatchRecord>(node.runtime, records, { space, key: path }, (before) => {
           const { ids = [], isOpen = false } = before ?? {}
           const count = new Set([...ids, id]).size
           const isLast = count >= parties
@@ -104,24 +104,24 @@ export function latch(node: HoldfastNode, name: string, options: LatchOptions): 
           return { value, expiresInMs: retainMs, wakes: isLast }
         })
       },
-      async wait(key: string, waiting?: Waiting) {
-        const at = recordKey(key)
-        requireOptions('options', waiting)
-        checkSignalOption(node, `wait() of ${subject}`, waiting)
-        const signals = waiting?.signal ? [part.signal, waiting.signal] : [part.signal]
+      async wait(key: string, waitOptions?: Waiting) {
+        const path = recordKey(key)
+        requireOptions('options', waitOptions)
+        checkSignalOption(node, `wait() of ${subject}`, waitOptions)
+        const signals = waitOptions?.signal ? [part.signal, waitOptions.signal] : [part.signal]
         const records = await node.port('records')
         let arrived = 0
-        function isOpen(found: LatchRecord | undefined): boolean {
-          const other = found?.count ?? parties
+        function isOpen(record: LatchRecord | undefined): boolean {
+          const other = record?.count ?? parties
           if (other < parties) node.observer.event('partiesDiffer', { name, key, parties, other })
-          arrived = found?.ids.length ?? 0
+          arrived = record?.ids.length ?? 0
           // Others may have counted towards a higher number.
-          return found?.isOpen === true || arrived >= parties
+          return record?.isOpen === true || arrived >= parties
         }
         const waitsLong = (): void =>
           node.observer.event('partiesMissing', { name, key, parties, arrived })
-        const options = { pollMs, outage: polls, signal: AbortSignal.any(signals), waitsLong }
-        await awaitRecord(node.runtime, records, { space, key: at }, isOpen, options)
+        const options = { pollMs, outage: pollOutage, signal: AbortSignal.any(signals), waitsLong }
+        await awaitRecord(node.runtime, records, { space, key: path }, isOpen, options)
       },
       ...part,
     }

@@ -31,7 +31,7 @@ export interface Change<Value> {
 
 const formatVersion = 1
 const longWaitMs = 60_000
-const retry = { baseMs: 5, capMs: 1_000 }
+const backoff = { baseMs: 5, capMs: 1_000 }
 /** The number of consecutive store failures, about ten seconds' worth, after which the caller gets the error. */
 const failuresMax = 14
 
@@ -47,26 +47,26 @@ export async function changeRecord<Value extends object>(
   change: (before: Value | undefined) => Change<Value> | undefined,
 ): Promise<Value | undefined> {
   /** A later error must not say that nothing happened. */
-  let unknown: unknown
+  let unknownError: unknown
   for (let tries = 1, failures = 0; ; tries += 1) {
     try {
-      const found = await records.get(address.space, address.key)
-      const before = found && parseRecord<Value>(address, found.value)
+      const record = await records.get(address.space, address.key)
+      const before = record && parseRecord<Value>(address, record.value)
       const next = change(before)
       if (next === undefined) return before
       const { value } = next
-      const expected: RecordWrite['expected'] = found?.version ?? 'absent'
-      const write = { ...address, ...next, expected, value: recordText(value) }
+      const expected: RecordWrite['expected'] = record?.version ?? 'absent'
+      const write = { ...address, ...next, expected, value: encodeRecord(value) }
       if ((await records.put(write)) !== undefined) return value
       failures = 0
     } catch (error) {
       failures += 1
-      if (!mayPass(error)) throw unknown === undefined ? error : withUnknownOutcome(error)
-      if (outcomeOf(error) === 'unknown') unknown = error
-      if (failures >= failuresMax) throw unknown ?? error
+      if (!isTransient(error)) throw unknownError === undefined ? error : withUnknownOutcome(error)
+      if (outcomeOf(error) === 'unknown') unknownError = error
+      if (failures >= failuresMax) throw unknownError ?? error
     }
     // Back off after a conflict or a store failure.
-    await sleep(runtime.timers, backoffMs(retry, runtime.random, 'meeting-retry', tries))
+    await sleep(runtime.timers, backoffMs(backoff, runtime.random, 'meeting-retry', tries))
   }
 }
 
@@ -75,7 +75,7 @@ export interface AwaitOptions<Value> {
   readonly outage: Outage
   readonly signal: AbortSignal
   /** Called after each read that does not end the wait. */
-  readonly look?: (found: Value | undefined) => Promise<void>
+  readonly look?: (record: Value | undefined) => Promise<void>
   /** Called once, when the wait has lasted a minute. */
   readonly waitsLong?: () => void
 }
@@ -88,49 +88,49 @@ export async function awaitRecord<Value extends object>(
   { timers, random }: Runtime,
   records: RecordStore,
   address: RecordAddress,
-  isOver: (found: Value | undefined) => boolean,
+  isDone: (record: Value | undefined) => boolean,
   { pollMs, outage, signal, look, waitsLong }: AwaitOptions<Value>,
 ): Promise<void> {
   const changes = notifier(timers)
   const stopListening = records.watch(address.space, changes.notify)
-  const long = waitsLong && timers.schedule(longWaitMs, waitsLong, { background: true })
+  const longWaitTimer = waitsLong && timers.schedule(longWaitMs, waitsLong, { background: true })
   try {
     for (let failures = 0; ; ) {
-      if (signal.aborted) throw endOf(signal)
+      if (signal.aborted) throw abortError(signal)
       changes.clear()
       let pauseMs = withJitterMs(pollMs, 0.2, random, 'meeting-poll')
       try {
-        const found = await outage.watch(records.get(address.space, address.key))
+        const record = await outage.watch(records.get(address.space, address.key))
         outage.recovered()
-        const value = found && parseRecord<Value>(address, found.value)
-        if (isOver(value)) return
+        const value = record && parseRecord<Value>(address, record.value)
+        if (isDone(value)) return
         await look?.(value)
         failures = 0
       } catch (error) {
         failures += 1
-        if (!mayPass(error) || failures >= failuresMax) throw error
+        if (!isTransient(error) || failures >= failuresMax) throw error
         outage.failed(error)
-        pauseMs = backoffMs(retry, random, 'meeting-retry', failures)
+        pauseMs = backoffMs(backoff, random, 'meeting-retry', failures)
       }
       await changes.wait({ timeoutMs: pauseMs, signal })
     }
   } finally {
-    long?.cancel()
+    longWaitTimer?.cancel()
     stopListening()
   }
 }
 
-function mayPass(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   if (!isHoldfastError(error)) return false
   return error.code === 'unavailable' || error.code === 'busy' || error.outcome === 'unknown'
 }
 
-function endOf({ reason }: AbortSignal): unknown {
+function abortError({ reason }: AbortSignal): unknown {
   if (isHoldfastError(reason) && reason.code === 'closed') return reason
   return new CancelledError('the wait was aborted', { cause: reason })
 }
 
-export function recordText(value: object): string {
+export function encodeRecord(value: object): string {
   return JSON.stringify({ v: formatVersion, ...value })
 }
 

@@ -4,21 +4,21 @@ import { recordedEvents } from '../../testing/scenarios/recorded-events.sim.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { barrier } from './barrier.ts'
 import { latch } from './latch.ts'
-import { brokenBy, joinedBy, stateOf } from './rounds.ts'
+import { breakRound, joinRound, roundState } from './rounds.ts'
 
 describe('rounds of a barrier', () => {
   it('tells how a round ended after many later ones, unless 0.2 has written since', () => {
     let ids = 0
-    const join = (record, party) => joinedBy(record, party, 2, () => `round-${++ids}`)
+    const join = (record, party) => joinRound(record, party, 2, () => `round-${++ids}`)
     const first = join({ rounds: [] }, 'a')
     const second = join(join(first, 'b'), 'c')
-    let record = brokenBy(second, 'c')
+    let record = breakRound(second, 'c')
     for (let party = 0; party < 20; party++) record = join(record, `later-${party}`)
-    expect([stateOf(record, 'round-1', first), stateOf(record, 'round-2', second)]).toEqual([
+    expect([roundState(record, 'round-1', first), roundState(record, 'round-2', second)]).toEqual([
       'complete',
       'broken',
     ])
-    expect(stateOf(join({ rounds: record.rounds }, 'z'), 'round-2', second)).toBe('forgotten')
+    expect(roundState(join({ rounds: record.rounds }, 'z'), 'round-2', second)).toBe('forgotten')
   })
 
   const events = recordedEvents()

@@ -25,7 +25,7 @@ const roundsMax = 4
 const brokenMax = 100
 
 /** Returns `undefined` if the party has already joined, as after a write with an unknown outcome. */
-export function joinedBy(
+export function joinRound(
   record: BarrierRecord,
   party: string,
   parties: number,
@@ -34,37 +34,37 @@ export function joinedBy(
   const { rounds, broken } = record
   if (rounds.some(({ here }) => here.includes(party))) return undefined
   const [first, ...older] = rounds
-  const present: Round = first?.state === 'open' ? first : { id: newId(), here: [], state: 'open' }
-  const wanted = { ...present.wanted, [party]: parties }
-  const joined = counted({ ...present, here: [...present.here, party], wanted })
+  const current: Round = first?.state === 'open' ? first : { id: newId(), here: [], state: 'open' }
+  const wanted = { ...current.wanted, [party]: parties }
+  const joined = completeIfFull({ ...current, here: [...current.here, party], wanted })
   const hasRoom = broken !== undefined && broken.ids.length < brokenMax
   return {
-    rounds: [joined, ...(present === first ? older : rounds)].slice(0, roundsMax),
-    broken: hasRoom ? broken : { since: `${present.id}/${party}`, ids: [] },
+    rounds: [joined, ...(current === first ? older : rounds)].slice(0, roundsMax),
+    broken: hasRoom ? broken : { since: `${current.id}/${party}`, ids: [] },
   }
 }
 
 /** Breaks the open round, if this party is still in it. */
-export function brokenBy(record: BarrierRecord, party: string): BarrierRecord | undefined {
-  const [present, ...ended] = record.rounds
-  if (present?.state !== 'open' || !present.here.includes(party)) return undefined
+export function breakRound(record: BarrierRecord, party: string): BarrierRecord | undefined {
+  const [current, ...ended] = record.rounds
+  if (current?.state !== 'open' || !current.here.includes(party)) return undefined
   const { broken } = record
   return {
-    rounds: [{ ...present, state: 'broken' }, ...ended],
-    ...(broken && { broken: { ...broken, ids: [...broken.ids, present.id] } }),
+    rounds: [{ ...current, state: 'broken' }, ...ended],
+    ...(broken && { broken: { ...broken, ids: [...broken.ids, current.id] } }),
   }
 }
 
-export function leftBy(record: BarrierRecord, party: string): BarrierRecord | undefined {
-  const [present, ...ended] = record.rounds
-  if (present?.state !== 'open' || !present.here.includes(party)) return undefined
-  const here = present.here.filter((one) => one !== party)
-  const { [party]: _, ...wanted } = present.wanted ?? {}
-  return { ...record, rounds: [counted({ ...present, here, wanted }), ...ended] }
+export function leaveRound(record: BarrierRecord, party: string): BarrierRecord | undefined {
+  const [current, ...ended] = record.rounds
+  if (current?.state !== 'open' || !current.here.includes(party)) return undefined
+  const here = current.here.filter((other) => other !== party)
+  const { [party]: _, ...wanted } = current.wanted ?? {}
+  return { ...record, rounds: [completeIfFull({ ...current, here, wanted }), ...ended] }
 }
 
 /** While the parties disagree, as during a deploy, the largest number holds. */
-function counted(round: Round): Round {
+function completeIfFull(round: Round): Round {
   const wanted = Object.values(round.wanted ?? {})
   const isComplete = wanted.length > 0 && round.here.length >= Math.max(...wanted)
   return isComplete ? { ...round, state: 'complete' } : round
@@ -74,12 +74,12 @@ function counted(round: Round): Round {
  * @param joined the record after the party had joined the round `id`.
  * @returns `forgotten` if the round has ended and its result is no longer stored.
  */
-export function stateOf(
+export function roundState(
   record: BarrierRecord | undefined,
   id: string | undefined,
   joined: BarrierRecord | undefined,
 ): Round['state'] | 'forgotten' {
-  const round = record?.rounds.find((one) => one.id === id)
+  const round = record?.rounds.find((other) => other.id === id)
   if (round !== undefined) return round.state
   const broken = record?.broken
   if (id === undefined || broken === undefined || broken.since !== joined?.broken?.since)

@@ -18,7 +18,7 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { keyBelow, tool } from '../ids/tool.ts'
+import { createToolPart, scopedKey } from '../ids/tool.ts'
 
 const names = optionNames<HybridClockOptions>(
   { skewMaxMs: true },
@@ -75,20 +75,20 @@ export function hybridClock(
   const { skewMaxMs = 500 } = options ?? {}
   requireInteger(`skewMaxMs of the ${title}`, skewMaxMs, 1, 86_400_000)
   checkOptionNames(node, `the ${title}`, options, names)
-  const make = (requireOpen: () => void) => clockOf(node, name, skewMaxMs, requireOpen)
+  const create = (requireOpen: () => void) => createClock(node, name, skewMaxMs, requireOpen)
   return node.part('hybrid clock', name, { skewMaxMs }, () =>
-    tool(title, make, () => node.port('records')),
+    createToolPart(title, create, () => node.port('records')),
   )
 }
 
-function clockOf(
+function createClock(
   node: HoldfastNode,
   name: string,
   skewMaxMs: number,
   requireOpen: () => void,
 ): HybridClock {
   const { clock, timers, identity } = node.runtime
-  const key = keyBelow(name, identity.process)
+  const key = scopedKey(name, identity.process)
   const wallMs = (): number => Math.floor(clock.wallMs())
   /** The earliest time that may be given out next. */
   let next = { ms: 0, count: 0 }
@@ -99,29 +99,29 @@ function clockOf(
   const reservations = trackOutage(node, { task, signal: node.signal })
   let reserving: Promise<void> | undefined
 
-  function pass(ms: number, count: number): void {
+  function advancePast(ms: number, count: number): void {
     if (ms < next.ms || (ms === next.ms && count < next.count)) return
     next = count < countMax ? { ms, count: count + 1 } : { ms: ms + 1, count: 0 }
   }
 
-  async function storeBound(wantedMs: number): Promise<void> {
+  async function storeBound(targetMs: number): Promise<void> {
     const records = await node.port('records')
     const stored = await records.get(space, key)
     const storedMs = Number(stored?.value ?? 0)
     if (readyAtMs === undefined) {
-      pass(storedMs, 0)
+      advancePast(storedMs, 0)
       // Waits out the last reservation. Starting ahead by it would use up the skew that peers accept.
       readyAtMs = clock.monotonicMs() + Math.min(storedMs - wallMs(), reserveMs)
     }
-    const raisedMs = Math.max(wantedMs, storedMs)
+    const raisedMs = Math.max(targetMs, storedMs)
     const write = { space, key, value: String(raisedMs), expiresInMs: retainMs }
     const version = await records.put({ ...write, expected: stored?.version ?? 'absent' })
     if (version !== undefined) boundMs = raisedMs
     reservations.recovered()
   }
 
-  function reserve(wantedMs: number): Promise<void> {
-    reserving ??= storeBound(wantedMs)
+  function reserve(targetMs: number): Promise<void> {
+    reserving ??= storeBound(targetMs)
       .catch((cause: unknown) => {
         if (outcomeOf(cause) !== 'unknown') throw cause
         throw new UnavailableError(`the hybrid clock "${name}" cannot store its bound`, { cause })
@@ -157,7 +157,7 @@ function clockOf(
             void reservations.track(reserve(ms + reserveMs))
           }
           const count = ms === next.ms ? next.count : 0
-          pass(ms, count)
+          advancePast(ms, count)
           return `${new Date(ms).toISOString()}-${String(count).padStart(4, '0')}`
         }
       }
@@ -171,7 +171,7 @@ function clockOf(
           `time is ${shownValue(time)}; expected what now() gives, at most ${skewMaxMs} ms ahead of this machine`,
         )
       }
-      pass(ms, Number(time.slice(-4)))
+      advancePast(ms, Number(time.slice(-4)))
     },
   }
 }

@@ -45,25 +45,28 @@ interface History {
 const histories = processWide('vector-clock.histories', () => new WeakMap<object, History>())
 const replicasMax = 1_000
 const textLengthMax = 232_000
-const known = processWide('vector-clock.known', () => new WeakMap<VectorClock, Counters>())
+const countersByClock = processWide(
+  'vector-clock.known',
+  () => new WeakMap<VectorClock, Counters>(),
+)
 
 /**
  * Creates an immutable vector clock, which tells whether two changes are ordered or concurrent.
  * @param text the form that `String(clock)` gives, such as `till-7:3,till-9:1`. Empty by default.
  */
 export function vectorClock(text = ''): VectorClock {
-  const refusal = () =>
+  const invalidText = () =>
     new InvalidArgumentError(
       `text of the vector clock is ${shownValue(text)}; expected each replica once, as in "till-7:3,till-9:1"`,
     )
-  if (typeof text !== 'string' || text.length > textLengthMax) throw refusal()
+  if (typeof text !== 'string' || text.length > textLengthMax) throw invalidText()
   const counters = new Map<string, bigint>()
   for (const part of text === '' ? [] : text.split(',')) {
     const [, replica, counter = ''] = /^(.{1,200}):(\d{1,30})$/s.exec(part) ?? []
-    if (replica === undefined || counters.has(replica)) throw refusal()
+    if (replica === undefined || counters.has(replica)) throw invalidText()
     counters.set(replica, BigInt(counter))
   }
-  return clockOf(new Map([...counters].filter(([, counter]) => counter > 0n)))
+  return createClock(new Map([...counters].filter(([, counter]) => counter > 0n)))
 }
 
 /**
@@ -82,15 +85,15 @@ export function dottedVersion(
   const dot = countersOf('seen', seen.merge(stored).tick(replica)).get(replica) ?? 1n
   const upper = new Map(past).set(replica, dot)
   const gapless = dot === (past.get(replica) ?? 0n) + 1n ? upper : past
-  const own = { gapless, upper }
+  const ours = { gapless, upper }
   const version: DottedVersion = {
-    clock: clockOf(upper),
+    clock: createClock(upper),
     compare(other) {
       const theirs = histories.get(other) ?? historyOf(other as VectorClock)
-      return orderOf(includes(own, theirs), includes(theirs, own))
+      return toOrder(includes(ours, theirs), includes(theirs, ours))
     },
   }
-  histories.set(version, own)
+  histories.set(version, ours)
   return version
 }
 
@@ -99,13 +102,13 @@ function historyOf(clock: VectorClock): History {
   return { gapless: counters, upper: counters }
 }
 
-function includes(one: History, other: History): boolean {
+function includes(a: History, b: History): boolean {
   const has = ([replica, counter]: [string, bigint]): boolean =>
-    counter <= (one.gapless.get(replica) ?? 0n) || counter === one.upper.get(replica)
-  return covers(one.gapless, other.gapless) && [...other.upper].every(has)
+    counter <= (a.gapless.get(replica) ?? 0n) || counter === a.upper.get(replica)
+  return covers(a.gapless, b.gapless) && [...b.upper].every(has)
 }
 
-function clockOf(counters: Counters): VectorClock {
+function createClock(counters: Counters): VectorClock {
   if (counters.size > replicasMax) {
     throw new LimitExceededError(
       `the vector clock has ${counters.size} replicas; expected at most ${replicasMax}: name servers, not clients`,
@@ -114,7 +117,7 @@ function clockOf(counters: Counters): VectorClock {
   const clock: VectorClock = {
     tick(replica) {
       if (typeof replica === 'string' && /^[^,]{1,200}$/.test(replica) && replica.isWellFormed())
-        return clockOf(new Map(counters).set(replica, (counters.get(replica) ?? 0n) + 1n))
+        return createClock(new Map(counters).set(replica, (counters.get(replica) ?? 0n) + 1n))
       throw new InvalidArgumentError(
         `replica is ${shownValue(replica)}; expected 1 to 200 characters without a comma`,
       )
@@ -124,36 +127,36 @@ function clockOf(counters: Counters): VectorClock {
       for (const [replica, counter] of countersOf('other', other)) {
         if (counter > (merged.get(replica) ?? 0n)) merged.set(replica, counter)
       }
-      return clockOf(merged)
+      return createClock(merged)
     },
     compare(other) {
       const theirs = countersOf('other', other)
-      return orderOf(covers(counters, theirs), covers(theirs, counters))
+      return toOrder(covers(counters, theirs), covers(theirs, counters))
     },
     toString() {
       const replicas = [...counters.keys()].sort()
       return replicas.map((replica) => `${replica}:${counters.get(replica)}`).join()
     },
   }
-  known.set(clock, counters)
+  countersByClock.set(clock, counters)
   // Inside a message it would otherwise become `{}`.
   return Object.defineProperty(clock, 'toJSON', { value: clock.toString })
 }
 
 function countersOf(subject: string, clock: VectorClock): Counters {
-  const counters = known.get(clock)
+  const counters = countersByClock.get(clock)
   if (counters !== undefined) return counters
   throw new InvalidArgumentError(
     `${subject} is ${shownValue(clock)}; expected what vectorClock() returns`,
   )
 }
 
-function covers(one: Counters, other: Counters): boolean {
-  for (const [replica, counter] of other) if ((one.get(replica) ?? 0n) < counter) return false
+function covers(a: Counters, b: Counters): boolean {
+  for (const [replica, counter] of b) if ((a.get(replica) ?? 0n) < counter) return false
   return true
 }
 
-function orderOf(isCovering: boolean, isCovered: boolean): Order {
+function toOrder(isCovering: boolean, isCovered: boolean): Order {
   if (isCovering) return isCovered ? 'equal' : 'after'
   return isCovered ? 'before' : 'concurrent'
 }

@@ -28,9 +28,9 @@ export async function readConfiguration(
   records: RecordStore,
   name: string,
 ): Promise<ConfigurationRecord | undefined> {
-  const found = await records.get(space, name)
-  if (found === undefined) return undefined
-  const { v, version, value, codec, writes } = JSON.parse(found.value)
+  const record = await records.get(space, name)
+  if (record === undefined) return undefined
+  const { v, version, value, codec, writes } = JSON.parse(record.value)
   if (v > formatVersion) throw new FormatTooNewError(`the configuration "${name}" has format ${v}`)
   if (v !== formatVersion || !Number.isSafeInteger(version) || !Array.isArray(writes)) {
     throw new CorruptDataError(
@@ -40,7 +40,7 @@ export async function readConfiguration(
   return {
     stored: { version, value, ...(codec === true && { codec }) },
     writes,
-    version: found.version,
+    version: record.version,
   }
 }
 
@@ -60,25 +60,25 @@ export async function replaceConfiguration(
   const writes = [id, ...(before?.writes ?? [])].slice(0, writesMax)
   const value = JSON.stringify({ v: formatVersion, ...stored, writes })
   const expected = before?.version ?? 'absent'
-  let isInDoubt = false
+  let mayBeWritten = false
   for (let tries = 1; ; tries += 1) {
     try {
       const version = await records.put({ space, key: name, value, expected, wakes: true })
       if (version !== undefined) return { stored, writes, version }
-      if (!isInDoubt) return undefined
+      if (!mayBeWritten) return undefined
     } catch (error) {
       if (outcomeOf(error) !== 'unknown' || tries >= triesMax) {
-        throw isInDoubt ? withUnknownOutcome(error) : error
+        throw mayBeWritten ? withUnknownOutcome(error) : error
       }
-      isInDoubt = true
+      mayBeWritten = true
     }
-    const found = await readConfiguration(records, name).catch((error: unknown) => {
+    const record = await readConfiguration(records, name).catch((error: unknown) => {
       throw withUnknownOutcome(error)
     })
-    if (found?.writes.includes(id)) return found
-    if (found?.version === before?.version) continue
-    const isWhole = (found?.writes.length ?? 0) < writesMax
-    if (isWhole || found?.writes.includes(before?.writes[0] ?? '')) return undefined
+    if (record?.writes.includes(id)) return record
+    if (record?.version === before?.version) continue
+    const hasAllWrites = (record?.writes.length ?? 0) < writesMax
+    if (hasAllWrites || record?.writes.includes(before?.writes[0] ?? '')) return undefined
     throw new OutcomeUnknownError(
       `the reply to an update of the configuration "${name}" was lost, and too many updates have followed to tell whether it was applied`,
     )

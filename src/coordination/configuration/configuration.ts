@@ -38,8 +38,8 @@ import {
   replaceConfiguration,
   watchConfigurations,
 } from './configuration-record.ts'
-import { copyOf } from './copy-of.ts'
-import { storedUpdate } from './schema-input.ts'
+import { deepCopy } from './copy-of.ts'
+import { encodeUpdate } from './schema-input.ts'
 
 const names = optionNames<ConfigurationOptions<unknown>>(
   { initial: true, schema: true, version: true, upgrade: true, codec: true },
@@ -72,7 +72,7 @@ const pollMs = 4_000
 const backoff = { baseMs: 500, capMs: 10_000 }
 /** The number of write conflicts after which an update gives up. Each means that another writer made progress. */
 const conflictsMax = 100
-const noPromise =
+const promiseMessage =
   'change returned a promise; expected the new value at once, since it may be called again'
 
 export interface SeenValue {
@@ -140,10 +140,10 @@ export function configuration<Value>(
   }
   requireVersioned(`the configuration "${name}"`, options)
   checkOptionNames(node, `the configuration "${name}"`, options, names)
-  return node.part('configuration', name, options, () => configurationPart(node, name, options))
+  return node.part('configuration', name, options, () => createConfiguration(node, name, options))
 }
 
-function configurationPart<Value>(
+function createConfiguration<Value>(
   node: HoldfastNode,
   name: string,
   options: ConfigurationOptions<Value>,
@@ -152,30 +152,33 @@ function configurationPart<Value>(
   const subject = `the configuration "${name}"`
   const values = versionedValues(node, subject, options)
   const inputs = versionedValues(node, subject, { ...options, schema: undefined as never })
-  const lifecycle = createLifecycle(subject, { close: () => withdraw() })
+  const lifecycle = createLifecycle(subject, { close: () => removeSnapshot() })
   const watchers = subscribers()
-  const initial = copyOf(options.initial)
+  const initial = deepCopy(options.initial)
   let current = initial
   /** The version of the record that `current` comes from. */
-  let seen = 0n
+  let seenVersion = 0n
   let hasRead = false
-  const start = openOnce(begin)
-  const withdraw = observer.snapshot(`configurations/${name}`, () => ({ name, version: `${seen}` }))
+  const start = openOnce(load)
+  const removeSnapshot = observer.snapshot(`configurations/${name}`, () => ({
+    name,
+    version: `${seenVersion}`,
+  }))
 
   /** Reads may overlap: the newest counts. */
-  async function adopt(found: ConfigurationRecord | undefined): Promise<void> {
-    if (found === undefined || found.version <= seen) return
-    const value = await values.read(found.stored)
-    if (found.version <= seen) return
-    seen = found.version
+  async function adopt(record: ConfigurationRecord | undefined): Promise<void> {
+    if (record === undefined || record.version <= seenVersion) return
+    const value = await values.read(record.stored)
+    if (record.version <= seenVersion) return
+    seenVersion = record.version
     hasRead = true
     current = value
-    const latest = { version: `${seen}`, seenAtMs: runtime.clock.wallMs(), value }
+    const latest = { version: `${seenVersion}`, seenAtMs: runtime.clock.wallMs(), value }
     seenValues.set(part, [latest, ...seenValuesOf(part)].slice(0, seenValuesMax))
     watchers.notify()
   }
 
-  async function follow(records: RecordStore): Promise<void> {
+  async function watchLoop(records: RecordStore): Promise<void> {
     const changes = notifier(runtime.timers)
     const unwatch = watchConfigurations(records, changes.notify)
     const { signal } = lifecycle
@@ -204,16 +207,16 @@ function configurationPart<Value>(
   }
 
   /** @throws if the first read fails, because a process must not start with a stale value. */
-  async function begin(): Promise<void> {
+  async function load(): Promise<void> {
     const first = await values.read(await values.store(initial))
-    if (seen === 0n && options.schema !== undefined) current = first
+    if (seenVersion === 0n && options.schema !== undefined) current = first
     const records = await node.port('records')
     await adopt(await readConfiguration(records, name))
     hasRead = true
-    runtime.tasks.spawn('configuration', () => follow(records))
+    runtime.tasks.spawn('configuration', () => watchLoop(records))
   }
 
-  async function storedAfter(
+  async function computeUpdate(
     change: (present: Value) => Value,
     stored: StoredValue,
   ): Promise<StoredValue> {
@@ -224,12 +227,12 @@ function configurationPart<Value>(
       const isReplaced =
         change.length === 0 && isHoldfastError(error) && error.code === 'schema-mismatch'
       if (!isReplaced) throw error
-      return values.store(changed(subject, change, undefined as Value))
+      return values.store(applyChange(subject, change, undefined as Value))
     }
-    const after = changed(subject, change, present)
+    const after = applyChange(subject, change, present)
     if (options.schema === undefined) return values.store(after)
     const [input, before] = [await inputs.read(stored), await values.read(stored)]
-    return storedUpdate(subject, values as VersionedValues<unknown>, { input, before, after })
+    return encodeUpdate(subject, values as VersionedValues<unknown>, { input, before, after })
   }
 
   async function update(change: (present: Value) => Value): Promise<Value> {
@@ -238,7 +241,7 @@ function configurationPart<Value>(
     const records = await node.port('records')
     for (let conflicts = 0; conflicts < conflictsMax; conflicts += 1) {
       const before = await readConfiguration(records, name)
-      const stored = await storedAfter(change, before?.stored ?? (await values.store(initial)))
+      const stored = await computeUpdate(change, before?.stored ?? (await values.store(initial)))
       const id = runtime.random.id('configuration-write').slice(0, 16)
       const written = await replaceConfiguration(records, name, before, stored, id)
       if (written === undefined) continue
@@ -255,25 +258,25 @@ function configurationPart<Value>(
   const part: Configuration<Value> & Part = {
     current() {
       if (!hasRead) reportUnread(node, name)
-      return copyOf(current)
+      return deepCopy(current)
     },
     ready: () => start(),
     update,
-    async *watch(waiting) {
-      requireOptions('options', waiting)
-      checkSignalOption(node, `watch() of ${subject}`, waiting)
-      const { signal } = waiting ?? {}
-      const ends =
+    async *watch(watchOptions) {
+      requireOptions('options', watchOptions)
+      checkSignalOption(node, `watch() of ${subject}`, watchOptions)
+      const { signal } = watchOptions ?? {}
+      const stopSignal =
         signal === undefined ? lifecycle.signal : AbortSignal.any([signal, lifecycle.signal])
-      if (ends.aborted) return
+      if (stopSignal.aborted) return
       await start()
       const changes = notifier(runtime.timers)
       const stopListening = watchers.add(changes.notify)
       try {
-        while (!ends.aborted) {
+        while (!stopSignal.aborted) {
           changes.clear()
-          yield copyOf(current)
-          await changes.wait({ signal: ends })
+          yield deepCopy(current)
+          await changes.wait({ signal: stopSignal })
         }
       } finally {
         stopListening()
@@ -290,7 +293,11 @@ function reportUnread(node: HoldfastNode, name: string): void {
   reportMisuse(node, { event: 'configurationNotReady', key: name, message, fields: { name } })
 }
 
-function changed<Value>(subject: string, change: (present: Value) => Value, present: Value): Value {
+function applyChange<Value>(
+  subject: string,
+  change: (present: Value) => Value,
+  present: Value,
+): Value {
   let next: Value
   try {
     next = change(present)
@@ -299,5 +306,5 @@ function changed<Value>(subject: string, change: (present: Value) => Value, pres
   }
   // The caller gets the error below instead of the rejection.
   if (!catchRejection(next, () => {})) return next
-  throw new InvalidArgumentError(`${subject}: ${noPromise}`)
+  throw new InvalidArgumentError(`${subject}: ${promiseMessage}`)
 }

@@ -33,7 +33,7 @@ const guesses: readonly Guess[] = [true, false].flatMap((keepsOrder) =>
  * Reads each candidate back, and takes the one that is closest to what the update asked for.
  * @throws {SchemaMismatchError | InvalidArgumentError} the new value is not valid, or the schema would drop the change.
  */
-export async function storedUpdate(
+export async function encodeUpdate(
   subject: string,
   values: VersionedValues<unknown>,
   update: Update,
@@ -42,9 +42,9 @@ export async function storedUpdate(
   let failure: unknown
   for (const guess of guesses) {
     try {
-      const stored = await values.store(merged(update, guess))
+      const stored = await values.store(mergeIntoInput(update, guess))
       const output = await values.read(stored)
-      const distance = differences(update.after, output)
+      const distance = countDifferences(update.after, output)
       if (best === undefined || distance < best.distance) best = { stored, output, distance }
       if (distance === 0) break
     } catch (error) {
@@ -52,24 +52,24 @@ export async function storedUpdate(
     }
   }
   if (best === undefined) throw failure
-  const dropped = droppedField(update, best.output)
+  const dropped = findDroppedField(update, best.output)
   if (dropped === undefined) return best.stored
   throw new InvalidArgumentError(
     `${subject} would ignore the change of "${dropped}", which its schema derives from another field; set the field that the schema takes`,
   )
 }
 
-function merged({ input, before, after }: Update, guess: Guess): unknown {
+function mergeIntoInput({ input, before, after }: Update, guess: Guess): unknown {
   if (isFields(input) && isFields(before) && isFields(after)) {
-    const unknown = strippedKeys(input, before).map((key) => [key, input[key]])
-    const storesDefaults = guess.storesDefaults && unknown.length === 0
-    const own = Object.keys(after).flatMap((key) => {
+    const stripped = strippedKeys(input, before).map((key) => [key, input[key]])
+    const storesDefaults = guess.storesDefaults && stripped.length === 0
+    const fields = Object.keys(after).flatMap((key) => {
       const part = { input: input[key], before: before[key], after: after[key] }
       if (Object.hasOwn(input, key) && Object.hasOwn(before, key))
-        return [[key, merged(part, guess)]]
+        return [[key, mergeIntoInput(part, guess)]]
       return storesDefaults || !isSame(part.before, part.after) ? [[key, part.after]] : []
     })
-    return Object.fromEntries([...unknown, ...own])
+    return Object.fromEntries([...stripped, ...fields])
   }
   if (isSame(before, after)) return input
   const areLists = Array.isArray(input) && Array.isArray(before) && Array.isArray(after)
@@ -80,11 +80,11 @@ function merged({ input, before, after }: Update, guess: Guess): unknown {
     const source = sources[index] ?? -1
     if (source >= 0) return input[source]
     // An element that was edited has more in common with its original than a new one has.
-    const distances = free.map((old) => differences(before[old], element))
+    const distances = free.map((old) => countDifferences(before[old], element))
     const least = Math.min(...distances)
     if (!isFields(element) || least >= Object.keys(element).length) return element
     const [old = 0] = free.splice(distances.indexOf(least), 1)
-    return merged({ input: input[old], before: before[old], after: element }, guess)
+    return mergeIntoInput({ input: input[old], before: before[old], after: element }, guess)
   })
 }
 
@@ -92,7 +92,7 @@ const strippedKeys = (input: Fields, output: Fields): readonly string[] =>
   Object.keys(input).filter((key) => !Object.hasOwn(output, key))
 
 /** A changed field that exists only in the output, as after a transform that renames, and that still has its old value. */
-function droppedField({ input, before, after }: Update, output: unknown): string | undefined {
+function findDroppedField({ input, before, after }: Update, output: unknown): string | undefined {
   if (!(isFields(input) && isFields(before) && isFields(after) && isFields(output)))
     return undefined
   for (const key of Object.keys(after)) {
@@ -101,21 +101,23 @@ function droppedField({ input, before, after }: Update, output: unknown): string
     const isDerived = !Object.hasOwn(input, key) && strippedKeys(input, before).length > 0
     if (isDerived && !isSame(part.before, part.after) && isSame(part.before, output[key]))
       return key
-    const inner = droppedField(part, output[key])
+    const inner = findDroppedField(part, output[key])
     if (inner !== undefined) return `${key}.${inner}`
   }
   return undefined
 }
 
 /** How many fields differ, at any depth. Arrays are compared as sets, because a schema may sort them. */
-function differences(wanted: unknown, found: unknown): number {
-  if (isFields(wanted) && isFields(found)) {
-    const each = Object.keys(wanted).map((key) => Math.min(1, differences(wanted[key], found[key])))
-    return each.reduce((sum, count) => sum + count, 0)
+function countDifferences(expected: unknown, actual: unknown): number {
+  if (isFields(expected) && isFields(actual)) {
+    const counts = Object.keys(expected).map((key) =>
+      Math.min(1, countDifferences(expected[key], actual[key])),
+    )
+    return counts.reduce((sum, count) => sum + count, 0)
   }
-  if (!Array.isArray(wanted) || !Array.isArray(found)) return isSame(wanted, found) ? 0 : 1
-  const missing = wanted.filter((one) => !found.some((other) => isSame(one, other))).length
-  return missing / Math.max(1, wanted.length)
+  if (!Array.isArray(expected) || !Array.isArray(actual)) return isSame(expected, actual) ? 0 : 1
+  const missing = expected.filter((a) => !actual.some((b) => isSame(a, b))).length
+  return missing / Math.max(1, expected.length)
 }
 
 function isFields(value: unknown): value is Fields {
@@ -124,22 +126,19 @@ function isFields(value: unknown): value is Fields {
   return prototype === null || Object.getPrototypeOf(prototype) === null
 }
 
-function isSame(one: unknown, other: unknown): boolean {
-  if (Object.is(one, other)) return true
-  if (typeof one !== 'object' || typeof other !== 'object' || !one || !other) return false
-  if (!isFields(one) || !isFields(other)) {
-    if (one.constructor?.name !== other.constructor?.name) return false
-    if (one instanceof Map || one instanceof Set)
-      return isSame([...one], [...(other as Set<unknown>)])
+function isSame(a: unknown, b: unknown): boolean {
+  if (Object.is(a, b)) return true
+  if (typeof a !== 'object' || typeof b !== 'object' || !a || !b) return false
+  if (!isFields(a) || !isFields(b)) {
+    if (a.constructor?.name !== b.constructor?.name) return false
+    if (a instanceof Map || a instanceof Set) return isSame([...a], [...(b as Set<unknown>)])
     // A Date, a URL or a RegExp has no fields of its own.
-    if (one instanceof Date) return Object.is(Number(one), Number(other))
-    if (!Array.isArray(one) && String(one) !== String(other)) return false
+    if (a instanceof Date) return Object.is(Number(a), Number(b))
+    if (!Array.isArray(a) && String(a) !== String(b)) return false
   }
-  const keys = Object.keys(one)
+  const keys = Object.keys(a)
   return (
-    keys.length === Object.keys(other).length &&
-    keys.every(
-      (key) => Object.hasOwn(other, key) && isSame(Reflect.get(one, key), Reflect.get(other, key)),
-    )
+    keys.length === Object.keys(b).length &&
+    keys.every((key) => Object.hasOwn(b, key) && isSame(Reflect.get(a, key), Reflect.get(b, key)))
   )
 }

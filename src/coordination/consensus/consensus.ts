@@ -17,8 +17,8 @@ import type { Versioned } from '../../ports/schema.ts'
 import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
 import { requireVersioned, versionedValues } from '../../ports/versioned.ts'
 import { type Decisions, decide, keysMax, sizeMax } from './decisions.ts'
-import { type Group, group } from './group.ts'
-import { checkedProtocol, type Protocol } from './protocol.ts'
+import { createGroup, type Group } from './group.ts'
+import { type Protocol, validateProtocol } from './protocol.ts'
 
 const names = optionNames<ConsensusOptions<unknown>>({
   protocol: true,
@@ -79,13 +79,13 @@ export function consensus<Value>(
   const subject = `the consensus "${name}"`
   requireObject(`options of ${subject}`, options)
   requireVersioned(subject, options)
-  const protocol = checkedProtocol(subject, options.protocol)
+  const protocol = validateProtocol(subject, options.protocol)
   checkOptionNames(node, subject, options, names)
   reportDeferredOptions(node, options.protocol)
   return node.part('consensus', name, options, (): Consensus<Value> & Part => {
     const values = versionedValues(node, `a value of ${subject}`, { ...options, codec: undefined })
     const initial = JSON.stringify({ count: 0, size: 0, chosen: {} })
-    const { submit, replica, part } = group(node, {
+    const { submit, replica, part } = createGroup(node, {
       kind: 'consensus',
       name,
       subject,
@@ -97,14 +97,14 @@ export function consensus<Value>(
     })
     return {
       ...part,
-      async propose(key, value, waiting) {
+      async propose(key, value, waitOptions) {
         requireText('key', key, 512)
-        requireOptions('options of propose', waiting)
-        checkSignalOption(node, `propose() of ${subject}`, waiting)
-        const signal = waiting?.signal
+        requireOptions('options of propose', waitOptions)
+        checkSignalOption(node, `propose() of ${subject}`, waitOptions)
+        const signal = waitOptions?.signal
         const proposal = [`:${key}`, JSON.stringify(await values.store(value))] as const
-        const known = ((await replica('eventual', signal)).state as Decisions).chosen[proposal[0]]
-        const chosen = known ?? (await submit(proposal, { signal, isRepeatable: true }))
+        const local = ((await replica('eventual', signal)).state as Decisions).chosen[proposal[0]]
+        const chosen = local ?? (await submit(proposal, { signal, isRepeatable: true }))
         if (typeof chosen === 'string') {
           return values.read(JSON.parse(chosen)).catch((error: unknown) => {
             throw chosen === proposal[1] ? withUnknownOutcome(error) : error

@@ -13,7 +13,7 @@ import { sharedAbortController } from '../../runtime/lifecycle/shared-signal.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { exactJson } from './json.ts'
 import type { Member } from './member/member.ts'
-import type { Answer, Definition, Replica } from './member/replica.ts'
+import type { CommandResult, Definition, Replica } from './member/replica.ts'
 import { type Call, PendingCalls, type PendingCallsOptions } from './pending-calls.ts'
 import { entryBytesMax, requireMembers } from './protocol.ts'
 
@@ -43,20 +43,20 @@ export interface GroupCalls {
   ): Promise<Replica>
 }
 
-const memberCode = lazyModule(() => import('./member/member.ts'))
+const loadMember = lazyModule(() => import('./member/member.ts'))
 const encoder = new TextEncoder()
 
-export function group(node: HoldfastNode, definition: Definition): GroupCalls {
+export function createGroup(node: HoldfastNode, definition: Definition): GroupCalls {
   const { subject, protocol } = definition
-  const life = new MemberLife(node, definition)
-  const commands = life.calls<string, string>(async () => {
-    const member = await life.open()
+  const lifecycle = new MemberLifecycle(node, definition)
+  const commands = lifecycle.calls<string, string>(async () => {
+    const member = await lifecycle.open()
     await member.requireWritable()
     return member.append
   })
   const reads = (isLinearizable: boolean) =>
-    life.calls<undefined, Replica>(async () => {
-      const member = await life.open()
+    lifecycle.calls<undefined, Replica>(async () => {
+      const member = await lifecycle.open()
       const reason = isLinearizable ? undefined : member.whyNoReplica()
       if (reason !== undefined) throw reason
       return async (items) => {
@@ -65,8 +65,8 @@ export function group(node: HoldfastNode, definition: Definition): GroupCalls {
       }
     })
   const readers = { linearizable: reads(true), eventual: reads(false) }
-  const changes = life.calls<readonly string[], void>(async (next = []) => {
-    const member = await life.open()
+  const changes = lifecycle.calls<readonly string[], void>(async (next = []) => {
+    const member = await lifecycle.open()
     await member.requireNewMembers(next)
     return async ([members = []]) => [await member.changeMembers(members)]
   })
@@ -82,10 +82,11 @@ export function group(node: HoldfastNode, definition: Definition): GroupCalls {
         entryBytesMax[protocol.protocol],
       )
       const effect = isRepeatable ? 'repeatable' : 'once'
-      return resultOf(subject, JSON.parse(await commands({ item, sizeBytes, effect, signal })))
+      return unwrapResult(subject, JSON.parse(await commands({ item, sizeBytes, effect, signal })))
     },
     async replica(consistency, signal) {
-      const member = consistency === 'eventual' && !signal?.aborted ? life.running() : undefined
+      const member =
+        consistency === 'eventual' && !signal?.aborted ? lifecycle.running() : undefined
       const local = member?.whyNoReplica() === undefined ? member?.replica : undefined
       return (
         local ?? readers[consistency]({ item: undefined, sizeBytes: 0, effect: 'none', signal })
@@ -101,20 +102,20 @@ export function group(node: HoldfastNode, definition: Definition): GroupCalls {
           signal: undefined,
         })
       },
-      signal: life.over.signal,
-      start: async () => void (await life.open()),
-      stop: (options) => life.stop(options),
-      [Symbol.asyncDispose]: () => life.stop(),
+      signal: lifecycle.stopController.signal,
+      start: async () => void (await lifecycle.open()),
+      stop: (options) => lifecycle.stop(options),
+      [Symbol.asyncDispose]: () => lifecycle.stop(),
     },
   }
 }
 
-function resultOf(subject: string, answer: Answer): unknown {
-  if (answer[0] === 'done') return answer[1]
-  if (answer[0] === 'refused') throw refuse(answer[1], answer[2])
-  if (answer[0] === 'reused')
+function unwrapResult(subject: string, result: CommandResult): unknown {
+  if (result[0] === 'done') return result[1]
+  if (result[0] === 'refused') throw refuse(result[1], result[2])
+  if (result[0] === 'reused')
     throw new KeyReusedError(`${subject} has already run this id with another command`)
-  if (answer[0] === 'forgotten') {
+  if (result[0] === 'forgotten') {
     throw new OutcomeUnknownError(
       `${subject} has run this id, and no longer has its result, which was too large to keep`,
       {
@@ -123,14 +124,14 @@ function resultOf(subject: string, answer: Answer): unknown {
     )
   }
   throw new OutcomeUnknownError(
-    `apply of ${subject} failed, and what it had changed stays: ${answer[1]}`,
+    `apply of ${subject} failed, and what it had changed stays: ${result[1]}`,
     { details: { applied: true, failed: true } },
   )
 }
 
 /** The life cycle of the member: opened once, or again after a failure to open; drained and closed once. */
-class MemberLife {
-  readonly over = sharedAbortController()
+class MemberLifecycle {
+  readonly stopController = sharedAbortController()
   private readonly node: HoldfastNode
   private readonly definition: Definition
   private readonly queues: Pick<PendingCalls<never, never>, 'settled' | 'rejectAll'>[] = []
@@ -173,7 +174,7 @@ class MemberLife {
   }
 
   private async begin(): Promise<Member> {
-    const { openMember } = await memberCode()
+    const { openMember } = await loadMember()
     const { name, protocol } = this.definition
     this.member = await openMember(this.node, this.definition)
     void this.member.stopped.then((reason) => {
@@ -198,6 +199,6 @@ class MemberLife {
     for (const queue of this.queues) queue.rejectAll(reason)
     const member = await this.opened.settled()
     await member?.close()
-    this.over.abort(reason)
+    this.stopController.abort(reason)
   }
 }

@@ -6,14 +6,14 @@ import { shownValue } from '../../ports/arguments.ts'
 
 /** A property that is `undefined` is left out. @throws {InvalidArgumentError} anything else would not come back. */
 export function exactJson(subject: string, value: unknown): string {
-  return written(subject, () => {
+  return guardStringify(subject, () => {
     requireJson(subject, value)
     return JSON.stringify(value)
   })
 }
 
 /** @throws {InvalidArgumentError} also where `write` runs out of stack or exceeds the longest string. */
-export function written(subject: string, write: () => string): string {
+export function guardStringify(subject: string, write: () => string): string {
   try {
     return write()
   } catch (cause) {

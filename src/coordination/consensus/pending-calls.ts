@@ -22,7 +22,7 @@ export interface Call<Item> {
   readonly signal: AbortSignal | undefined
 }
 
-export interface PendingCallsOptions<Item, Answer> {
+export interface PendingCallsOptions<Item, Result> {
   readonly subject: string
   readonly timeoutMs: number
   /** One larger call goes alone. */
@@ -32,14 +32,14 @@ export interface PendingCallsOptions<Item, Answer> {
    * @param next the item of the oldest call.
    * @returns sends a batch, and gives one answer for each item.
    */
-  prepare(next: Item | undefined): Promise<(items: readonly Item[]) => Promise<readonly Answer[]>>
+  prepare(next: Item | undefined): Promise<(items: readonly Item[]) => Promise<readonly Result[]>>
 }
 
-interface Pending<Item, Answer> {
+interface PendingCall<Item, Answer> {
   readonly call: Call<Item>
   readonly wait: Waiting<Answer>
   /** The attempts that may have taken effect. */
-  doubts: number
+  unknownAttempts: number
 }
 
 const callsMax = 10_000
@@ -48,7 +48,7 @@ const retryMs = 100
 export class PendingCalls<Item, Answer> {
   private readonly runtime: Runtime
   private readonly options: PendingCallsOptions<Item, Answer>
-  private readonly pending = new Set<Pending<Item, Answer>>()
+  private readonly pending = new Set<PendingCall<Item, Answer>>()
   private isSending = false
   private failure: unknown
 
@@ -60,17 +60,17 @@ export class PendingCalls<Item, Answer> {
   add(call: Call<Item>): Promise<Answer> {
     const { subject, timeoutMs } = this.options
     const { signal } = call
-    if (signal?.aborted) throw this.reasonOf('aborted', signal)
+    if (signal?.aborted) throw this.waitError('aborted', signal)
     if (this.pending.size >= callsMax)
       throw new LimitExceededError(`${callsMax} calls wait for ${subject} already`)
     const wait = waiting<Answer>(
       this.runtime,
       signal ? { timeoutMs, signal } : { timeoutMs },
-      (why) => withOutcome(one, this.reasonOf(why, signal)),
-      () => this.pending.delete(one),
+      (kind) => withOutcome(entry, this.waitError(kind, signal)),
+      () => this.pending.delete(entry),
     )
-    const one: Pending<Item, Answer> = { call, wait, doubts: 0 }
-    this.pending.add(one)
+    const entry: PendingCall<Item, Answer> = { call, wait, unknownAttempts: 0 }
+    this.pending.add(entry)
     if (!this.isSending) void this.sendAll()
     return wait.promise
   }
@@ -80,11 +80,11 @@ export class PendingCalls<Item, Answer> {
   }
 
   rejectAll(error: Error): void {
-    for (const one of this.pending) one.wait.reject(withOutcome(one, error))
+    for (const entry of this.pending) entry.wait.reject(withOutcome(entry, error))
   }
 
-  private reasonOf(why: 'timeout' | 'aborted', signal: AbortSignal | undefined): Error {
-    if (why === 'aborted')
+  private waitError(kind: 'timeout' | 'aborted', signal: AbortSignal | undefined): Error {
+    if (kind === 'aborted')
       return new CancelledError('the wait was aborted', { cause: signal?.reason })
     const { subject, timeoutMs } = this.options
     const cause = this.failure
@@ -115,24 +115,24 @@ export class PendingCalls<Item, Answer> {
   private async sendBatch(
     send: (items: readonly Item[]) => Promise<readonly Answer[]>,
   ): Promise<void> {
-    const batch: Pending<Item, Answer>[] = []
+    const batch: PendingCall<Item, Answer>[] = []
     let bytes = 0
-    for (const one of this.pending) {
-      bytes += one.call.sizeBytes
+    for (const entry of this.pending) {
+      bytes += entry.call.sizeBytes
       if (batch.length > 0 && bytes > this.options.batchBytesMax) break
-      one.doubts += 1
-      batch.push(one)
+      entry.unknownAttempts += 1
+      batch.push(entry)
     }
     if (batch.length === 0) return
     try {
-      const answers = await send(batch.map(({ call }) => call.item))
-      for (const [index, { wait }] of batch.entries()) wait.resolve(answers[index] as Answer)
+      const results = await send(batch.map(({ call }) => call.item))
+      for (const [index, { wait }] of batch.entries()) wait.resolve(results[index] as Answer)
     } catch (error) {
       const outcome = outcomeOf(error)
-      for (const one of batch) {
-        if (outcome !== 'unknown') one.doubts -= 1
-        if (outcome === 'invalid' || (outcome === 'unknown' && one.call.effect === 'once')) {
-          one.wait.reject(withOutcome(one, error as Error))
+      for (const entry of batch) {
+        if (outcome !== 'unknown') entry.unknownAttempts -= 1
+        if (outcome === 'invalid' || (outcome === 'unknown' && entry.call.effect === 'once')) {
+          entry.wait.reject(withOutcome(entry, error as Error))
         }
       }
       if (outcome !== 'invalid') throw error
@@ -140,8 +140,12 @@ export class PendingCalls<Item, Answer> {
   }
 }
 
-function withOutcome<Item, Answer>({ call, doubts }: Pending<Item, Answer>, cause: Error): Error {
-  if (doubts === 0 || call.effect === 'none' || cause instanceof OutcomeUnknownError) return cause
+function withOutcome<Item, Result>(
+  { call, unknownAttempts }: PendingCall<Item, Result>,
+  cause: Error,
+): Error {
+  if (unknownAttempts === 0 || call.effect === 'none' || cause instanceof OutcomeUnknownError)
+    return cause
   return new OutcomeUnknownError(`${errorMessage(cause)}; the call may take effect, now or later`, {
     cause,
   })

@@ -64,18 +64,18 @@ export interface Protocol
  * leadership.
  */
 export function raft(options: RaftProtocolOptions): Protocol {
-  return deferUnknownOptions('raft()', options, raftNames, protocolOf('raft', options))
+  return deferUnknownOptions('raft()', options, raftNames, createProtocol('raft', options))
 }
 
 /** Selects Multi-Paxos for `stateMachine` or `consensus`. A command has at most 10 KiB. */
 export function paxos(options: ProtocolOptions): Protocol {
-  return deferUnknownOptions('paxos()', options, names, protocolOf('paxos', options))
+  return deferUnknownOptions('paxos()', options, names, createProtocol('paxos', options))
 }
 
 /** The size limit for the commands in one log entry. With their ids and encryption, they stay within the host's limit. */
 export const entryBytesMax = { raft: 262_144, paxos: 10_240 } as const
 
-function protocolOf(protocol: Protocol['protocol'], options: RaftProtocolOptions): Protocol {
+function createProtocol(protocol: Protocol['protocol'], options: RaftProtocolOptions): Protocol {
   requireObject(`options of ${protocol}`, options)
   const { members, folder = '.holdfast', timeoutMs = 10_000 } = options
   requireMembers(members)
@@ -89,9 +89,9 @@ function protocolOf(protocol: Protocol['protocol'], options: RaftProtocolOptions
 }
 
 /** @throws {InvalidArgumentError} */
-export function checkedProtocol(subject: string, value: Protocol): Protocol {
+export function validateProtocol(subject: string, value: Protocol): Protocol {
   if (value?.protocol === 'raft' || value?.protocol === 'paxos')
-    return protocolOf(value.protocol, value)
+    return createProtocol(value.protocol, value)
   throw new InvalidArgumentError(
     `protocol of ${subject} is ${shownValue(value)}; expected raft(…) or paxos(…)`,
   )

@@ -3,25 +3,25 @@
  */
 
 /**
- * Calls `look` with a read-only view, which costs nothing for the parts that it does not touch. If it writes (`sort`, say) or
+ * Calls `select` with a read-only view, which costs nothing for the parts that it does not touch. If it writes (`sort`, say) or
  * fails on the view (as `structuredClone` does), it is called again with a full copy.
  */
-export function lookAt<State, Seen>(state: State, look: (state: State) => Seen): Seen {
+export function readState<State, Result>(state: State, select: (state: State) => Result): Result {
   const views = new Map<object, object>()
   let hasWritten = false
 
-  function refuse(): boolean {
+  function rejectWrite(): boolean {
     hasWritten = true
     return false
   }
 
   const handler: ProxyHandler<object> = {
     get: (target, key) => viewOf(Reflect.get(target, key)),
-    set: refuse,
-    defineProperty: refuse,
-    deleteProperty: refuse,
-    preventExtensions: refuse,
-    setPrototypeOf: refuse,
+    set: rejectWrite,
+    defineProperty: rejectWrite,
+    deleteProperty: rejectWrite,
+    preventExtensions: rejectWrite,
+    setPrototypeOf: rejectWrite,
   }
 
   function viewOf(value: unknown): unknown {
@@ -32,10 +32,10 @@ export function lookAt<State, Seen>(state: State, look: (state: State) => Seen):
   }
 
   try {
-    const seen = look(viewOf(state) as State)
-    if (!hasWritten) return seen
+    const result = select(viewOf(state) as State)
+    if (!hasWritten) return result
   } catch {
-    // An error of `look` itself is thrown again below.
+    // An error of `select` itself is thrown again below.
   }
-  return look(structuredClone(state))
+  return select(structuredClone(state))
 }

@@ -21,11 +21,11 @@ import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkCallOptions } from '../../ports/options/signal-option.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
-import { type Group, group } from './group.ts'
+import { createGroup, type Group } from './group.ts'
 import { exactJson } from './json.ts'
 import type { Definition } from './member/replica.ts'
-import { checkedProtocol, type Protocol } from './protocol.ts'
-import { lookAt } from './read-only.ts'
+import { type Protocol, validateProtocol } from './protocol.ts'
+import { readState } from './read-only.ts'
 
 const names = optionNames<StateMachineOptions<unknown, unknown, unknown>>(
   { protocol: true, version: true, initial: true, apply: true, idsMax: true },
@@ -112,7 +112,7 @@ export function stateMachine<State, Command, Result>(
   const subject = `the state machine "${name}"`
   requireObject(`options of ${subject}`, options)
   const { apply, version = 1, idsMax = 100_000 } = options
-  const protocol = checkedProtocol(subject, options.protocol)
+  const protocol = validateProtocol(subject, options.protocol)
   const initial = exactJson(`initial of ${subject}`, options.initial)
   requireFunction(`apply of ${subject}`, apply)
   if (Object.prototype.toString.call(apply) === '[object AsyncFunction]') {
@@ -135,15 +135,15 @@ export function stateMachine<State, Command, Result>(
     apply,
   }
   return node.part('state machine', name, options, () =>
-    machinePart<State, Command, Result>(node, definition),
+    createStateMachine<State, Command, Result>(node, definition),
   )
 }
 
-function machinePart<State, Command, Result>(
+function createStateMachine<State, Command, Result>(
   node: HoldfastNode,
   definition: Definition,
 ): StateMachine<State, Command, Result> & Part {
-  const { submit, replica, part } = group(node, definition)
+  const { submit, replica, part } = createGroup(node, definition)
   const subjects = {
     run: `run() of ${definition.subject}`,
     read: `read() of ${definition.subject}`,
@@ -163,10 +163,12 @@ function machinePart<State, Command, Result>(
       checkCallOptions(node, subjects.read, options, readNames)
       const { consistency = 'linearizable', signal } = options ?? {}
       requireOneOf('consistency', consistency, ['linearizable', 'eventual'])
-      const seen = lookAt((await replica(consistency, signal)).state as State, look)
+      const result = readState((await replica(consistency, signal)).state as State, look)
       // The caller is told below that a promise is no JSON.
-      catchRejection(seen, () => {})
-      return typeof seen === 'object' ? JSON.parse(exactJson('what look returns', seen)) : seen
+      catchRejection(result, () => {})
+      return typeof result === 'object'
+        ? JSON.parse(exactJson('what look returns', result))
+        : result
     },
   }
 }

@@ -15,18 +15,18 @@ import { backoffMs } from '../../runtime/backoff.ts'
 import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
-import { type Held, heldOf } from '../lock/held.ts'
+import { type Held, toHeldLock } from '../lock/held.ts'
 
 export interface CandidateOptions {
   readonly name: string
   /** Where leaders register; without its last slash, the name of the lease. */
   readonly prefix: string
   readonly ttlMs: number
-  readonly work: (right: Held) => unknown
+  readonly work: (held: Held) => unknown
 }
 
 /** The backoff after a short term gives other processes a chance, and prevents a hot loop of elections. */
-const pause = { baseMs: 100, capMs: 10_000, jitter: 'equal' } as const
+const backoff = { baseMs: 100, capMs: 10_000, jitter: 'equal' } as const
 /** A term below this length counts as short. */
 const termMsMin = 1_000
 
@@ -35,14 +35,14 @@ export interface Candidate extends Part {
   resign(token: string): boolean
 }
 
-export function candidate(node: HoldfastNode, options: CandidateOptions): Candidate {
+export function createCandidate(node: HoldfastNode, options: CandidateOptions): Candidate {
   const { name, prefix, ttlMs, work } = options
   const { runtime, observer } = node
   const { clock, timers, tasks, random } = runtime
   const session = nodeSession(node, ttlMs)
   const lifecycle = createLifecycle(`the candidate for "${name}"`, {
     async drain(drainMs, reason) {
-      if (standing) await settledWithin(timers, drainMs, standing)
+      if (campaigning) await settledWithin(timers, drainMs, campaigning)
       // Release the lease even if the work ignores its aborted signal.
       await leases?.close(reason as ClosedError)
     },
@@ -50,7 +50,7 @@ export function candidate(node: HoldfastNode, options: CandidateOptions): Candid
   /** Aborts the work, before the name goes to somebody else. */
   const resigning = lifecycle.stopping
   let leases: LeaseHolder | undefined
-  let standing: Promise<void> | undefined
+  let campaigning: Promise<void> | undefined
 
   let term: { readonly token: string; readonly ending: AbortController } | undefined
 
@@ -63,9 +63,9 @@ export function candidate(node: HoldfastNode, options: CandidateOptions): Candid
     term = { token, ending: new AbortController() }
     const signal = AbortSignal.any([lease.signal, resigning, term.ending.signal])
     try {
-      const right = withSignal(heldOf(node, name, lease), signal)
+      const held = withSignal(toHeldLock(node, name, lease), signal)
       // In a task of its own, so that an async context which one term enters does not reach the next.
-      await Promise.resolve(right).then(work)
+      await Promise.resolve(held).then(work)
     } catch (error) {
       // Work that throws because it was aborted has not failed.
       if (lease.isHeld() && !signal.aborted) {
@@ -79,21 +79,21 @@ export function candidate(node: HoldfastNode, options: CandidateOptions): Candid
     }
   }
 
-  async function stand(holder: LeaseHolder): Promise<void> {
+  async function campaign(holder: LeaseHolder): Promise<void> {
     const signal = resigning
-    for (let short = 0; !signal.aborted; ) {
+    for (let shortTerms = 0; !signal.aborted; ) {
       try {
         const lease = await holder.acquire(prefix.slice(0, -1), { signal })
         const sinceMs = clock.monotonicMs()
         await lead(lease)
-        short = clock.monotonicMs() - sinceMs < termMsMin ? short + 1 : 0
+        shortTerms = clock.monotonicMs() - sinceMs < termMsMin ? shortTerms + 1 : 0
       } catch (error) {
         if (signal.aborted) return
-        short += 1
+        shortTerms += 1
         observer.event('candidacyFailed', { name, ...errorFields(error) })
       }
-      if (short === 0) continue
-      const pauseMs = backoffMs(pause, random, 'election-pause', short)
+      if (shortTerms === 0) continue
+      const pauseMs = backoffMs(backoff, random, 'election-pause', shortTerms)
       await sleep(timers, pauseMs, { signal, background: true }).catch(() => {})
     }
   }
@@ -108,33 +108,35 @@ export function candidate(node: HoldfastNode, options: CandidateOptions): Candid
     },
     async start() {
       const store = await node.port('leases')
-      if (resigning.aborted || standing) return
-      if (store.capabilities.fencing === 'none') throw lacksTokens(name)
+      if (resigning.aborted || campaigning) return
+      if (store.capabilities.fencing === 'none') throw noTokensError(name)
       const holder = leaseHolder(runtime, store, {
         ...{ ttlMs, observer, subject: `the election "${name}"` },
         lost: (_, { message }) => node.emit('leaseLost', { name, key: name, reason: message }),
       })
       leases = holder
-      standing = new Promise((resolve) => {
-        tasks.spawn('election', () => withoutContext(timers, () => stand(holder)).finally(resolve))
+      campaigning = new Promise((resolve) => {
+        tasks.spawn('election', () =>
+          withoutContext(timers, () => campaign(holder)).finally(resolve),
+        )
       })
     },
   }
 }
 
-const lacksTokens = (name: string): Error =>
+const noTokensError = (name: string): Error =>
   new CapabilityMissingError(
     `the election "${name}" needs tokens to order its leaders, and this engine has none (fencing: none); choose another engine for leases`,
   )
 
 /** Wraps a held lease so that it ends as soon as the process resigns. */
-function withSignal(right: Held, signal: AbortSignal): Held {
-  const { key, token, fence, release } = right
+function withSignal(held: Held, signal: AbortSignal): Held {
+  const { key, token, fence, release } = held
   return {
     ...{ key, token, signal, fence, release },
-    isHeld: () => !signal.aborted && right.isHeld(),
-    remainingMs: () => (signal.aborted ? 0 : right.remainingMs()),
-    reenter: () => withSignal(right.reenter(), signal),
-    [Symbol.asyncDispose]: () => right[Symbol.asyncDispose](),
+    isHeld: () => !signal.aborted && held.isHeld(),
+    remainingMs: () => (signal.aborted ? 0 : held.remainingMs()),
+    reenter: () => withSignal(held.reenter(), signal),
+    [Symbol.asyncDispose]: () => held[Symbol.asyncDispose](),
   }
 }

@@ -23,8 +23,8 @@ import { observedPart, type StateSource } from '../../primitives/registration/ob
 import { watchRegistry } from '../../primitives/registration/registry-watch.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import type { Held } from '../lock/held.ts'
-import { keysBelow } from '../lock/key-path.ts'
-import { candidate } from './candidate.ts'
+import { escapedKeyPrefix } from '../lock/key-path.ts'
+import { createCandidate } from './candidate.ts'
 
 const names = optionNames<ElectionOptions>({ ttlMs: true }, { leaseDuration: 'ttlMs' })
 
@@ -53,7 +53,7 @@ export interface Election extends Observed<Leader | undefined> {
    * resigns and becomes a candidate again. The `signal` of the lease aborts when leadership ends. `stop()` resigns, so
    * that another process takes over without waiting for `ttlMs`.
    */
-  lead(work: (right: Held) => unknown): Running
+  lead(work: (held: Held) => unknown): Running
 }
 
 /**
@@ -80,66 +80,66 @@ export function election(node: HoldfastNode, name: string, options: ElectionOpti
   const { ttlMs } = options
   requireInteger(`ttlMs of the election "${name}"`, ttlMs, 100, 3_600_000)
   checkOptionNames(node, `the election "${name}"`, options, names)
-  return node.part('election', name, options, () => electionPart(node, name, ttlMs))
+  return node.part('election', name, options, () => createElection(node, name, ttlMs))
 }
 
-function electionPart(node: HoldfastNode, name: string, ttlMs: number): Election & Part {
-  const prefix = `election/${keysBelow(name)}`
+function createElection(node: HoldfastNode, name: string, ttlMs: number): Election & Part {
+  const prefix = `election/${escapedKeyPrefix(name)}`
   const part = observedPart<Leader | undefined, StateSource<Leader | undefined>>(node, {
     subject: `election "${name}"`,
     unknown: undefined,
-    open: () => followLeader(node, name, prefix),
+    open: () => watchLeader(node, name, prefix),
   })
   return Object.assign(part, {
-    lead(work: (right: Held) => unknown): Running {
+    lead(work: (held: Held) => unknown): Running {
       requireHandler(`work of the leader "${name}"`, work)
       return node.part('candidate', name, { work }, () =>
-        candidate(node, { name, prefix, ttlMs, work }),
+        createCandidate(node, { name, prefix, ttlMs, work }),
       )
     },
   })
 }
 
 /** Leaders register under their tokens, so the largest of those present is the latest. */
-async function followLeader(
+async function watchLeader(
   node: HoldfastNode,
   name: string,
   prefix: string,
 ): Promise<StateSource<Leader | undefined>> {
   const { runtime, observer } = node
   const registry = await node.port('registry')
-  const known = membershipList({ prefix, read: leaderOf })
+  const leaders = membershipList({ prefix, read: parseLeader })
   const changes = subscribers()
-  const first = desiredState(undefined)
+  const firstUpdate = desiredState(undefined)
   let leader: Leader | undefined
   const watch = watchRegistry(runtime, registry, {
     prefix,
     report: { observer, task: `the watch of the election "${name}"` },
-    onUpdate(news) {
-      for (const doubt of known.apply(news, 0)) observer.event(doubt, { service: name })
+    onUpdate(update) {
+      for (const anomaly of leaders.apply(update, 0)) observer.event(anomaly, { service: name })
       const before = leader
-      leader = known
+      leader = leaders
         .present()
         .reduce<Leader | undefined>(
-          (latest, one) => (latest && latest.token > one.token ? latest : one),
+          (latest, other) => (latest && latest.token > other.token ? latest : other),
           undefined,
         )
-      first.markApplied(first.version())
+      firstUpdate.markApplied(firstUpdate.version())
       if (leader?.token !== before?.token) changes.notify()
     },
   })
   return {
     state: () => leader,
     subscribe: changes.add,
-    ready: first.waitUntilApplied,
+    ready: firstUpdate.waitUntilApplied,
     close() {
-      first.close(new ClosedError(`the election "${name}" was stopped`))
+      firstUpdate.close(new ClosedError(`the election "${name}" was stopped`))
       return watch.close()
     },
   }
 }
 
-function leaderOf(text: string, token: string): Leader | undefined {
+function parseLeader(text: string, token: string): Leader | undefined {
   try {
     const { format, holder } = JSON.parse(text)
     if (format !== 1 || typeof holder !== 'string') return undefined

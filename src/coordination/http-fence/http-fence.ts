@@ -13,10 +13,10 @@ import { requireBigint, requireFunction, requireObject, shownValue } from '../..
 import type { HoldfastNode } from '../../ports/node.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
-import { keyBelow, lastingRecords } from '../ids/tool.ts'
+import { requireDurableRecords, scopedKey } from '../ids/tool.ts'
 import { requireKey } from '../lock/key-path.ts'
-import { livingPart } from '../lock/lock.ts'
-import { leasedRights, type Permit, permitOf, requireRights } from '../lock/rights.ts'
+import { createLeasePart } from '../lock/lock.ts'
+import { createKeyedLeases, type Permit, requireLeaseOptions, toPermit } from '../lock/rights.ts'
 
 const names = optionNames<HttpFenceOptions>({ ttlMs: true })
 
@@ -70,64 +70,69 @@ export function fenceHeaders(held: { readonly token: bigint }): Record<string, s
  * const put = (request: Request) => reports.handle('2026', request, () => new Response('saved'))
  */
 export function httpFence(node: HoldfastNode, name: string, options: HttpFenceOptions): HttpFence {
-  requireRights('fence', node, name, options, names)
+  requireLeaseOptions('fence', node, name, options, names)
   const { ttlMs } = options
   const title = `fence "${name}"`
   return node.part('fence', name, { ttlMs }, () => {
-    const turns = leasedRights(node, { kind: 'fence', name, options: { ttlMs } }, permitOf)
-    const part = livingPart(title, [turns])
+    const locks = createKeyedLeases(node, { kind: 'fence', name, options: { ttlMs } }, toPermit)
+    const part = createLeasePart(title, [locks])
 
     const handle: HttpFence['handle'] = async (key, request, next) => {
       requireKey(name, key)
       requireObject('headers of the request', request?.headers)
       requireFunction('next', next)
-      const token = tokenOf(request)
+      const token = parseToken(request)
       if (typeof token !== 'bigint') return token
-      let turn: Permit | undefined
+      let permit: Permit | undefined
       let hasBegun = false
       try {
-        const records = await lastingRecords(node, title)
-        turn = await turns.tryAcquire(key, { waitMs: ttlMs })
-        if (turn && !(await passes(records, keyBelow(name, key), token))) {
-          return refusal(412, `fencing token ${token} is stale: a newer holder has used this key`)
+        const records = await requireDurableRecords(node, title)
+        permit = await locks.tryAcquire(key, { waitMs: ttlMs })
+        if (permit && !(await acceptToken(records, scopedKey(name, key), token))) {
+          return problemResponse(
+            412,
+            `fencing token ${token} is stale: a newer holder has used this key`,
+          )
         }
-        if (!turn?.isHeld()) return refusal(503, 'another request for this key is in progress')
+        if (!permit?.isHeld())
+          return problemResponse(503, 'another request for this key is in progress')
         hasBegun = true
-        return await next({ token, signal: turn.signal })
+        return await next({ token, signal: permit.signal })
       } catch (error) {
         if (hasBegun) throw escapedError(error)
         if (!isHoldfastError(error) || error.outcome === 'invalid') throw error
-        return refusal(503, `the token could not be compared (${error.code})`)
+        return problemResponse(503, `the token could not be compared (${error.code})`)
       } finally {
-        await turn?.[Symbol.asyncDispose]()
+        await permit?.[Symbol.asyncDispose]()
       }
     }
-    return { ...part, handle, start: () => lastingRecords(node, title).then(part.start) }
+    return { ...part, handle, start: () => requireDurableRecords(node, title).then(part.start) }
   })
 }
 
-function tokenOf({ headers }: FencedRequest): bigint | Response {
+function parseToken({ headers }: FencedRequest): bigint | Response {
   const sent =
     typeof headers.get === 'function' ? headers.get(header) : Reflect.get(headers, header)
-  if (sent === null || sent === undefined) return refusal(428, `expected the header ${header}`)
+  if (sent === null || sent === undefined)
+    return problemResponse(428, `expected the header ${header}`)
   if (/^[1-9]\d{0,18}$/.test(sent) && BigInt(sent) < 2n ** 63n) return BigInt(sent)
-  return refusal(
+  return problemResponse(
     400,
     `${header} is ${shownValue(sent)}; expected a whole number from 1 to 2^63 - 1`,
   )
 }
 
-async function passes(records: RecordStore, key: string, token: bigint): Promise<boolean> {
-  const found = await records.get(space, key)
-  const seen = BigInt(found?.value ?? 0)
-  if (token <= seen) return token === seen
-  const expected = found?.version ?? 'absent'
+async function acceptToken(records: RecordStore, key: string, token: bigint): Promise<boolean> {
+  const record = await records.get(space, key)
+  const highest = BigInt(record?.value ?? 0)
+  if (token <= highest) return token === highest
+  const expected = record?.version ?? 'absent'
   if ((await records.put({ space, key, expected, value: String(token) })) !== undefined) return true
   throw new StoreBusyError('a process that had lost the lock of this key wrote the token first')
 }
 
 /** Problem details, RFC 9457. */
-const refusal = (status: number, detail: string): Response =>
+const problemResponse = (status: number, detail: string): Response =>
   Response.json(
     { status, detail },
     { status, headers: { 'content-type': 'application/problem+json' } },

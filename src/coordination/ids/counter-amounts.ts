@@ -13,37 +13,37 @@ export interface CountedChange {
   readonly retainMs: number
 }
 
-const notes = 'counter-amounts'
+const amountSpace = 'counter-amounts'
 const triesMax = 5
 /** No counter meets these bounds, so only a remembered id returns a value. */
 const probe = { by: 0, min: Number.MIN_SAFE_INTEGER, max: Number.MIN_SAFE_INTEGER }
 
 /** Call it before the change. @throws {KeyReusedError} the id has been applied with another amount. */
-export async function noteAmount(
+export async function recordAmount(
   records: RecordStore,
   subject: string,
   { space, key, by, id, retainMs }: CountedChange,
 ): Promise<void> {
-  const note = {
-    space: notes,
+  const record = {
+    space: amountSpace,
     key: `${id.length}:${id}/${key}`,
     value: `${by}`,
     expiresInMs: retainMs,
   }
 
   async function write(): Promise<void> {
-    if ((await records.put({ ...note, expected: 'absent' })) !== undefined) return
-    const found = await records.get(notes, note.key)
-    if (found === undefined) return
+    if ((await records.put({ ...record, expected: 'absent' })) !== undefined) return
+    const existing = await records.get(amountSpace, record.key)
+    if (existing === undefined) return
     if ((await records.add(space, key, { ...probe, id, retainMs })) === undefined) {
       // The earlier call crossed a bound or failed, so its id is free. Its record is replaced, because it would expire too
       // early.
-      await records.put({ ...note, expected: found.version })
+      await records.put({ ...record, expected: existing.version })
       return
     }
-    if (found.value === note.value) return
+    if (existing.value === record.value) return
     throw new KeyReusedError(
-      `the id "${id}" has changed ${subject} by ${found.value}, and now comes with ${by}; give each change its own id, also a reversal`,
+      `the id "${id}" has changed ${subject} by ${existing.value}, and now comes with ${by}; give each change its own id, also a reversal`,
     )
   }
 

@@ -10,8 +10,8 @@ import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkCallOptions } from '../../ports/options/signal-option.ts'
 import type { Addition, RecordStore } from '../../ports/record-store.ts'
-import { noteAmount } from './counter-amounts.ts'
-import { keyBelow, tool } from './tool.ts'
+import { recordAmount } from './counter-amounts.ts'
+import { createToolPart, scopedKey } from './tool.ts'
 
 const names = optionNames<CounterOptions>({ retainMs: true }, { ttlMs: 'retainMs' })
 
@@ -62,7 +62,7 @@ export interface Counter {
 
 const space = 'counter'
 const triesMax = 5
-const { MAX_SAFE_INTEGER: most, MIN_SAFE_INTEGER: least } = Number
+const { MAX_SAFE_INTEGER: safeMax, MIN_SAFE_INTEGER: safeMin } = Number
 
 /**
  * Defines atomic counters that all processes share. Each change is one step on the engine, so concurrent changes are
@@ -80,10 +80,10 @@ export function counter(node: HoldfastNode, name: string, options: CounterOption
   const { retainMs = 86_400_000 } = options
   requireInteger(`retainMs of the counter "${name}"`, retainMs, 1, 604_800_000)
   checkOptionNames(node, `the counter "${name}"`, options, names)
-  return node.part('counter', name, { retainMs }, () => counterPart(node, name, retainMs))
+  return node.part('counter', name, { retainMs }, () => createCounter(node, name, retainMs))
 }
 
-function counterPart(node: HoldfastNode, name: string, retainMs: number): Counter & Part {
+function createCounter(node: HoldfastNode, name: string, retainMs: number): Counter & Part {
   const subjects = {
     add: `add() of the counter "${name}"`,
     tryAdd: `tryAdd() of the counter "${name}"`,
@@ -91,7 +91,7 @@ function counterPart(node: HoldfastNode, name: string, retainMs: number): Counte
 
   function path(key: string): string {
     requireText(`key of the counter "${name}"`, key, 200)
-    return keyBelow(name, key)
+    return scopedKey(name, key)
   }
 
   async function tryAdd(
@@ -99,29 +99,29 @@ function counterPart(node: HoldfastNode, name: string, retainMs: number): Counte
     by: number,
     options: TryAddOptions = {},
   ): Promise<bigint | undefined> {
-    const place = path(key)
-    requireInteger('by', by, least, most)
+    const recordKey = path(key)
+    requireInteger('by', by, safeMin, safeMax)
     requireOptions('options', options)
     const { min, max, id } = options
-    if (min !== undefined) requireInteger('min', min, least, most)
-    if (max !== undefined) requireInteger('max', max, least, most)
+    if (min !== undefined) requireInteger('min', min, safeMin, safeMax)
+    if (max !== undefined) requireInteger('max', max, safeMin, safeMax)
     if (id !== undefined) requireText('id', id, 200)
     const bounds = { ...(min === undefined ? {} : { min }), ...(max === undefined ? {} : { max }) }
     const once = id === undefined ? {} : { id, retainMs }
     const records = await node.port('records')
     if (id !== undefined) {
-      await noteAmount(records, `the key "${key}" of the counter "${name}"`, {
+      await recordAmount(records, `the key "${key}" of the counter "${name}"`, {
         space,
-        key: place,
+        key: recordKey,
         by,
         id,
         retainMs,
       })
     }
-    return addTo(records, place, { by, ...bounds, ...once })
+    return addWithRetries(records, recordKey, { by, ...bounds, ...once })
   }
 
-  return tool(`counter "${name}"`, (requireOpen) => ({
+  return createToolPart(`counter "${name}"`, (requireOpen) => ({
     async add(key, by, options) {
       requireOpen()
       requireOptions('options', options)
@@ -138,15 +138,15 @@ function counterPart(node: HoldfastNode, name: string, retainMs: number): Counte
     },
     async get(key) {
       requireOpen()
-      const place = path(key)
-      const found = await (await node.port('records')).get(space, place)
-      return BigInt(found?.value ?? 0)
+      const recordKey = path(key)
+      const record = await (await node.port('records')).get(space, recordKey)
+      return BigInt(record?.value ?? 0)
     },
   }))
 }
 
 /** An addition with an id is retried after an unknown outcome. */
-async function addTo(
+async function addWithRetries(
   records: RecordStore,
   key: string,
   addition: Addition,

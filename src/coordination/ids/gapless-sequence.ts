@@ -10,7 +10,7 @@ import type { Joined, PartTables, Transaction, TransactionPart } from '../../por
 import { join } from '../../primitives/join/join.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
-import { tool } from './tool.ts'
+import { createToolPart } from './tool.ts'
 
 export interface GaplessSequence {
   /** Takes the next number, starting at 1. If `tx` rolls back, the next caller gets the same number. */
@@ -19,9 +19,9 @@ export interface GaplessSequence {
 
 /** Names are compared exactly, so they are bytes in MariaDB. */
 export const gaplessSequenceTables: PartTables = {
-  postgres: [tableOf('TEXT COLLATE "C"')],
-  mysql: [`${tableOf('VARBINARY(900)')} ENGINE=InnoDB`],
-  sqlite: [tableOf('TEXT')],
+  postgres: [tableDdl('TEXT COLLATE "C"')],
+  mysql: [`${tableDdl('VARBINARY(900)')} ENGINE=InnoDB`],
+  sqlite: [tableDdl('TEXT')],
 }
 
 export const gaplessSequenceSchema: SqlSchema = {
@@ -30,7 +30,7 @@ export const gaplessSequenceSchema: SqlSchema = {
   migrations: [],
 }
 
-function tableOf(text: string): string {
+function tableDdl(text: string): string {
   return `
 CREATE TABLE IF NOT EXISTS holdfast_sequence (
   name ${text} NOT NULL PRIMARY KEY,
@@ -51,7 +51,7 @@ export function gaplessSequence(node: HoldfastNode, name: string): GaplessSequen
   requireNode(node)
   requireText('name of the gapless sequence', name, 100)
   const path = `${node.namespace}/${name}`
-  async function makeTable(): Promise<void> {
+  async function prepareTable(): Promise<void> {
     const database = await node.port('database')
     await ensureSchema(node, database, gaplessSequenceSchema)
     // Create the row in advance. In InnoDB, transactions that wait for a new row deadlock if its insert is rolled back.
@@ -67,8 +67,8 @@ export function gaplessSequence(node: HoldfastNode, name: string): GaplessSequen
       values,
     })
   }
-  const make = (): GaplessSequence & Part =>
-    tool(
+  const create = (): GaplessSequence & Part =>
+    createToolPart(
       `gapless sequence "${name}"`,
       (requireOpen) => ({
         next<Tx extends Transaction>(tx: Tx): Joined<Tx, bigint> {
@@ -77,19 +77,20 @@ export function gaplessSequence(node: HoldfastNode, name: string): GaplessSequen
           return join(
             tx,
             function* (dialect): TransactionPart<bigint> {
-              const { rows } = dialect === 'mysql' ? yield* nextInMysql(path) : yield nextOf(path)
+              const { rows } =
+                dialect === 'mysql' ? yield* nextInMysql(path) : yield incrementStatement(path)
               return BigInt(String(rows[0]?.number))
             },
             node.databaseSchema,
           )
         },
       }),
-      makeTable,
+      prepareTable,
     )
-  return node.part('gapless-sequence', name, {}, make)
+  return node.part('gapless-sequence', name, {}, create)
 }
 
-const nextOf = (path: string) => ({
+const incrementStatement = (path: string) => ({
   text: `INSERT INTO holdfast_sequence AS held (name, number) VALUES (?, 1)
     ON CONFLICT (name) DO UPDATE SET number = held.number + 1
     RETURNING CAST(number AS TEXT) AS number`,

@@ -8,7 +8,7 @@ import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
-import { keyBelow, lastingRecords, tool } from './tool.ts'
+import { createToolPart, requireDurableRecords, scopedKey } from './tool.ts'
 
 const names = optionNames<SequenceOptions>({ step: true }, { cache: 'step', blockSize: 'step' })
 
@@ -62,29 +62,32 @@ export function sequence(
   const { step = 100 } = options
   requireInteger(`step of the sequence "${name}"`, step, 1, 1_000_000)
   checkOptionNames(node, `the sequence "${name}"`, options, names)
-  return node.part('sequence', name, { step }, () => sequencePart(node, name, step))
+  return node.part('sequence', name, { step }, () => createSequence(node, name, step))
 }
 
-function sequencePart(node: HoldfastNode, name: string, step: number): Sequence & Part {
+function createSequence(node: HoldfastNode, name: string, step: number): Sequence & Part {
   const title = `sequence "${name}"`
   const segments: { next: bigint; readonly last: bigint }[] = []
-  const prefetch = trackOutage(node, { task: `the prefetch of the ${title}`, signal: node.signal })
-  let taking: Promise<void> | undefined
+  const prefetchOutage = trackOutage(node, {
+    task: `the prefetch of the ${title}`,
+    signal: node.signal,
+  })
+  let reserving: Promise<void> | undefined
   /** No number up to it may be issued. A store that has lost commits can be behind it. */
   let floor: bigint | undefined
 
-  async function takeSegment(): Promise<void> {
-    const records = await lastingRecords(node, title)
+  async function reserveSegment(): Promise<void> {
+    const records = await requireDurableRecords(node, title)
     for (let [tries, behind] = [1, 0]; ; tries += 1) {
       try {
         floor ??= BigInt((await records.get(space, floorKey))?.value ?? 0)
-        const last = await records.add(space, keyBelow(name, ''), { by: behind + step })
+        const last = await records.add(space, scopedKey(name, ''), { by: behind + step })
         if (last === undefined) throw new LimitExceededError(`the ${title} is exhausted at 2^63`)
         behind = Math.min(Number(floor - last) + step, Number.MAX_SAFE_INTEGER - step)
         if (behind > 0) continue
         floor = last
         segments.push({ next: last - BigInt(step) + 1n, last })
-        return prefetch.recovered()
+        return prefetchOutage.recovered()
       } catch (error) {
         // An unknown outcome is safe to retry, because at worst it leaves a gap.
         if (outcomeOf(error) !== 'unknown' || tries >= triesMax) throw error
@@ -93,23 +96,23 @@ function sequencePart(node: HoldfastNode, name: string, step: number): Sequence 
   }
 
   /** One at a time, or the numbers of this process would not grow. */
-  function take(): Promise<void> {
-    taking ??= takeSegment().finally(() => {
-      taking = undefined
+  function reserve(): Promise<void> {
+    reserving ??= reserveSegment().finally(() => {
+      reserving = undefined
     })
-    return taking
+    return reserving
   }
 
   /** Reserves the next segment when less than a quarter is left, so that callers need not wait for the store. */
-  function takeAhead(left: bigint): void {
-    if (segments.length > 1 || taking !== undefined || left * 4n >= BigInt(step)) return
+  function prefetchIfLow(remaining: bigint): void {
+    if (segments.length > 1 || reserving !== undefined || remaining * 4n >= BigInt(step)) return
     if (step < 4) return
     node.runtime.tasks.spawn('sequence-segment', () =>
-      prefetch.watch(take()).catch(prefetch.failed),
+      prefetchOutage.watch(reserve()).catch(prefetchOutage.failed),
     )
   }
 
-  return tool(
+  return createToolPart(
     title,
     (requireOpen) => ({
       async next() {
@@ -117,17 +120,17 @@ function sequencePart(node: HoldfastNode, name: string, step: number): Sequence 
         for (;;) {
           const [segment] = segments
           if (segment === undefined) {
-            await take()
+            await reserve()
             continue
           }
           const number = segment.next
           segment.next += 1n
           if (number === segment.last) segments.shift()
-          takeAhead(segment.last - number)
+          prefetchIfLow(segment.last - number)
           return number
         }
       },
     }),
-    () => lastingRecords(node, title),
+    () => requireDurableRecords(node, title),
   )
 }

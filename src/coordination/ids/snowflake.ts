@@ -12,8 +12,8 @@ import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { type Outage, trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { keyBelow, lastingRecords, tool } from './tool.ts'
-import { type WorkerTime, workerTimes } from './worker-time.ts'
+import { createToolPart, requireDurableRecords, scopedKey } from './tool.ts'
+import { createWorkerReservations, type WorkerReservation } from './worker-time.ts'
 
 /**
  * Unique 64-bit ids that increase within each process. Between processes, they are ordered as well as the clocks agree.
@@ -47,21 +47,21 @@ const reserveMsDefault = 60_000
 export function snowflake(node: HoldfastNode, name: string): Snowflake {
   requireNode(node)
   requireText('name of the snowflake', name, 100)
-  return node.part('snowflake', name, {}, () => snowflakePart(node, name))
+  return node.part('snowflake', name, {}, () => createSnowflake(node, name))
 }
 
-function snowflakePart(node: HoldfastNode, name: string): Snowflake & Part {
+function createSnowflake(node: HoldfastNode, name: string): Snowflake & Part {
   const title = `snowflake "${name}"`
   let ids: Snowflake | undefined
   async function open(): Promise<Snowflake> {
-    const records = await lastingRecords(node, title)
+    const records = await requireDurableRecords(node, title)
     ids ??= snowflakeIds(node.runtime, records, {
       name,
       outage: trackOutage(node, { task: `the reservation of the ${title}`, signal: node.signal }),
     })
     return ids
   }
-  return tool(
+  return createToolPart(
     title,
     (requireOpen) => ({
       async next() {
@@ -88,24 +88,24 @@ export function snowflakeIds(
   records: RecordStore,
   { name, workers = workersMax, reserveMs = reserveMsDefault, outage }: SnowflakeIdsOptions,
 ): Snowflake {
-  const times = workerTimes({
+  const times = createWorkerReservations({
     ...{ records, random, reserveMs },
-    prefix: keyBelow(name, ''),
+    prefix: scopedKey(name, ''),
     count: workers,
   })
-  let own: WorkerTime | undefined
+  let reservation: WorkerReservation | undefined
   let lastMs = 0
   /** The next number in the last millisecond. */
   let used = perMsMax
   let reserving: Promise<void> | undefined
 
   async function reserveTime(nowMs: number): Promise<void> {
-    const before = own
-    own = await times.reserve(nowMs, before)
+    const before = reservation
+    reservation = await times.reserve(nowMs, before)
     outage?.recovered()
-    if (own.number === before?.number && own.afterMs === before.afterMs) return
+    if (reservation.number === before?.number && reservation.afterMs === before.afterMs) return
     // Skip to the next millisecond, because a lower worker number would make the ids decrease.
-    lastMs = Math.max(lastMs, own.afterMs)
+    lastMs = Math.max(lastMs, reservation.afterMs)
     used = perMsMax
   }
 
@@ -131,17 +131,17 @@ export function snowflakeIds(
         const clockMs = Math.floor(clock.wallMs())
         const ms = Math.max(clockMs, used < perMsMax ? lastMs : lastMs + 1)
         requireSaneClock(clockMs, ms)
-        if (own === undefined || ms > own.untilMs) {
+        if (reservation === undefined || ms > reservation.untilMs) {
           await reserve(ms)
           continue
         }
-        if (ms > own.untilMs - reserveMs / 2) reserveAhead(ms)
+        if (ms > reservation.untilMs - reserveMs / 2) reserveAhead(ms)
         // A millisecond that is borrowed from the future is used in full.
         if (ms !== lastMs) used = ms === clockMs ? firstNumber(ms) : 0
         used += 1
         lastMs = ms
         const time = BigInt(ms - epochMs)
-        return (time << 22n) | BigInt(own.number * perMsMax + used - 1)
+        return (time << 22n) | BigInt(reservation.number * perMsMax + used - 1)
       }
     },
   }

@@ -1,5 +1,5 @@
 /**
- * Helpers for features with the role `tool`, which run no background work. They check their engine at startup, and reject
+ * Helpers for features with the role `createToolPart`, which run no background work. They check their engine at startup, and reject
  * calls after they stop.
  */
 
@@ -12,14 +12,14 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
  * @param title for messages, such as `sequence "customer"`.
  * @param createMethods receives a check that each method must call first.
  */
-export function tool<Methods extends object>(
+export function createToolPart<Methods extends object>(
   title: string,
-  make: (requireOpen: () => void) => Methods,
+  createMethods: (requireOpen: () => void) => Methods,
   start: () => Promise<unknown> = async () => {},
 ): Methods & Part {
   const { running, signal } = createLifecycle(`the ${title}`)
   return {
-    ...make(() => signal.throwIfAborted()),
+    ...createMethods(() => signal.throwIfAborted()),
     ...running,
     start: () => start().then(() => {}),
   }
@@ -30,7 +30,10 @@ export function tool<Methods extends object>(
  * issue them again.
  * @throws {CapabilityMissingError}
  */
-export async function lastingRecords(node: HoldfastNode, title: string): Promise<RecordStore> {
+export async function requireDurableRecords(
+  node: HoldfastNode,
+  title: string,
+): Promise<RecordStore> {
   const records = await node.port('records')
   const { forgets, notes } = records.capabilities
   if (forgets === 'never') return records
@@ -40,4 +43,4 @@ export async function lastingRecords(node: HoldfastNode, title: string): Promise
 }
 
 /** Prefixes a key with a name. The length distinguishes "a/b" and "c" from "a" and "b/c". */
-export const keyBelow = (name: string, key: string): string => `${name.length}:${name}/${key}`
+export const scopedKey = (name: string, key: string): string => `${name.length}:${name}/${key}`

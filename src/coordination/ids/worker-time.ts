@@ -9,7 +9,7 @@ import { CorruptDataError, outcomeOf, UnavailableError } from '../../errors.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import type { RandomSource } from '../../runtime/random.ts'
 
-export interface WorkerTime {
+export interface WorkerReservation {
   readonly number: number
   /** The exclusive start of the range. */
   readonly afterMs: number
@@ -18,7 +18,7 @@ export interface WorkerTime {
   readonly version: bigint
 }
 
-export interface WorkerTimesOptions {
+export interface WorkerReservationsOptions {
   readonly records: RecordStore
   readonly random: RandomSource
   /** Keys of these records begin with it. */
@@ -29,9 +29,9 @@ export interface WorkerTimesOptions {
   readonly reserveMs: number
 }
 
-export interface WorkerTimes {
+export interface WorkerReservations {
   /** Reserves time from `nowMs` on, under the same number if nobody has taken it meanwhile. */
-  reserve(nowMs: number, own: WorkerTime | undefined): Promise<WorkerTime>
+  reserve(nowMs: number, current: WorkerReservation | undefined): Promise<WorkerReservation>
 }
 
 const space = 'snowflake'
@@ -39,7 +39,7 @@ const formatVersion = 1
 const triesMax = 20
 const pageMax = 1_000
 
-export function workerTimes(options: WorkerTimesOptions): WorkerTimes {
+export function createWorkerReservations(options: WorkerReservationsOptions): WorkerReservations {
   const { records, random, prefix, count, reserveMs } = options
 
   /** @returns `undefined` after a conflict or an unknown outcome. The caller then tries another number. */
@@ -57,31 +57,34 @@ export function workerTimes(options: WorkerTimesOptions): WorkerTimes {
     }
   }
 
-  async function readAll(): Promise<Map<number, Pick<WorkerTime, 'untilMs' | 'version'>>> {
-    const found = new Map<number, Pick<WorkerTime, 'untilMs' | 'version'>>()
+  async function readAll(): Promise<Map<number, Pick<WorkerReservation, 'untilMs' | 'version'>>> {
+    const reservations = new Map<number, Pick<WorkerReservation, 'untilMs' | 'version'>>()
     for (let after = prefix; ; ) {
       const page = await records.list(space, { after, limit: pageMax })
       for (const { key, value, version } of page) {
-        if (!key.startsWith(prefix)) return found
-        found.set(Number(key.slice(prefix.length)), { untilMs: untilOf(key, value), version })
+        if (!key.startsWith(prefix)) return reservations
+        reservations.set(Number(key.slice(prefix.length)), {
+          untilMs: parseUntilMs(key, value),
+          version,
+        })
       }
       const last = page.at(-1)
-      if (last === undefined || page.length < pageMax) return found
+      if (last === undefined || page.length < pageMax) return reservations
       after = last.key
     }
   }
 
-  async function take(nowMs: number): Promise<WorkerTime> {
-    const found = await readAll()
+  async function reserveFreeNumber(nowMs: number): Promise<WorkerReservation> {
+    const reservations = await readAll()
     const free = Array.from({ length: count }, (_, number) => number).filter(
-      (number) => (found.get(number)?.untilMs ?? 0) < nowMs,
+      (number) => (reservations.get(number)?.untilMs ?? 0) < nowMs,
     )
     for (let tries = 0; tries < triesMax && free.length > 0; tries += 1) {
       const [number = 0] = free.splice(
         Math.floor(random.fraction('worker-number') * free.length),
         1,
       )
-      const { untilMs: afterMs = 0, version: expected = 'absent' } = found.get(number) ?? {}
+      const { untilMs: afterMs = 0, version: expected = 'absent' } = reservations.get(number) ?? {}
       const untilMs = nowMs + reserveMs
       const version = await put(number, untilMs, expected)
       if (version !== undefined) return { number, afterMs, untilMs, version }
@@ -90,16 +93,16 @@ export function workerTimes(options: WorkerTimesOptions): WorkerTimes {
   }
 
   return {
-    async reserve(nowMs, own) {
-      if (own === undefined) return take(nowMs)
-      const untilMs = Math.max(nowMs + reserveMs, own.untilMs)
-      const version = await put(own.number, untilMs, own.version)
-      return version === undefined ? take(nowMs) : { ...own, untilMs, version }
+    async reserve(nowMs, current) {
+      if (current === undefined) return reserveFreeNumber(nowMs)
+      const untilMs = Math.max(nowMs + reserveMs, current.untilMs)
+      const version = await put(current.number, untilMs, current.version)
+      return version === undefined ? reserveFreeNumber(nowMs) : { ...current, untilMs, version }
     },
   }
 }
 
-function untilOf(key: string, value: string): number {
+function parseUntilMs(key: string, value: string): number {
   const { untilMs } = JSON.parse(value)
   if (Number.isSafeInteger(untilMs)) return untilMs
   throw new CorruptDataError(`the worker number "${key}" cannot be read: ${value.slice(0, 200)}`)

@@ -93,10 +93,11 @@ export function fence<Tx extends Transaction>(
     requireBigint('token', token, 1n)
     requireSchemaName(fenced.schema)
   }
-  function* passAll(dialect: SqlDialect): TransactionPart<void> {
+  function* checkAll(dialect: SqlDialect): TransactionPart<void> {
     for (const fenced of all) {
-      const passes = dialect === 'mysql' ? yield* passInMysql(fenced) : yield* pass(fenced)
-      if (passes) continue
+      const isAccepted =
+        dialect === 'mysql' ? yield* checkTokenInMysql(fenced) : yield* checkToken(fenced)
+      if (isAccepted) continue
       const { name, token } = fenced
       throw new LeaseLostError(
         `fencing token ${token} is stale: a newer holder of "${name}" has used this database; roll back`,
@@ -104,10 +105,10 @@ export function fence<Tx extends Transaction>(
       )
     }
   }
-  return join(tx, passAll, all[0]?.schema)
+  return join(tx, checkAll, all[0]?.schema)
 }
 
-function* pass({ space, name, token }: Fenced): TransactionPart<boolean> {
+function* checkToken({ space, name, token }: Fenced): TransactionPart<boolean> {
   const { rows } = yield {
     text: `INSERT INTO holdfast_fence AS fence (space, name, token) VALUES (?, ?, ?)
       ON CONFLICT (space, name) DO UPDATE SET token = excluded.token
@@ -121,7 +122,7 @@ function* pass({ space, name, token }: Fenced): TransactionPart<boolean> {
  * MySQL's upsert has no WHERE, and its row count depends on client flags, so the token is read back. That read must lock,
  * because the transaction's snapshot may not show the newer token.
  */
-function* passInMysql({ space, name, token }: Fenced): TransactionPart<boolean> {
+function* checkTokenInMysql({ space, name, token }: Fenced): TransactionPart<boolean> {
   yield {
     text: `INSERT INTO holdfast_fence (space, name, token) VALUES (?, ?, ?)
       ON DUPLICATE KEY UPDATE token = GREATEST(token, VALUES(token))`,

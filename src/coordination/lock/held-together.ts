@@ -30,24 +30,28 @@ export async function acquireTogether(
   try {
     for (const key of Array.from(new Set(keys)).sort()) held.set(key, await acquire(key))
     // While we waited for the last, the first may have run out.
-    for (const one of held.values()) {
-      if (!one.isHeld())
-        throw new LeaseLostError(`the lock on "${one.key}" expired before all keys were acquired`)
+    for (const lock of held.values()) {
+      if (!lock.isHeld())
+        throw new LeaseLostError(`the lock on "${lock.key}" expired before all keys were acquired`)
     }
     isComplete = true
-    return together(held, fencedOf)
+    return combineLocks(held, fencedOf)
   } finally {
-    if (!isComplete) await Promise.all(reversed(held).map((one) => one[Symbol.asyncDispose]()))
+    if (!isComplete)
+      await Promise.all(inReleaseOrder(held).map((lock) => lock[Symbol.asyncDispose]()))
   }
 }
 
-function together(held: ReadonlyMap<string, Held>, fencedOf: (held: Held) => Fenced): HeldTogether {
-  const all = reversed(held)
+function combineLocks(
+  held: ReadonlyMap<string, Held>,
+  fencedOf: (held: Held) => Fenced,
+): HeldTogether {
+  const all = inReleaseOrder(held)
   let released: Promise<boolean> | undefined
-  let over: AbortSignal | undefined
+  let combined: AbortSignal | undefined
 
   async function releaseAll(): Promise<boolean> {
-    const results = await Promise.allSettled(all.map((one) => one.release()))
+    const results = await Promise.allSettled(all.map((lock) => lock.release()))
     for (const result of results) if (result.status === 'rejected') throw result.reason
     return results.every((result) => result.status === 'fulfilled' && result.value)
   }
@@ -60,11 +64,11 @@ function together(held: ReadonlyMap<string, Held>, fencedOf: (held: Held) => Fen
     key: [...held.keys()].join(', '),
     held,
     get signal() {
-      over ??= AbortSignal.any(all.map(({ signal }) => signal))
-      return over
+      combined ??= AbortSignal.any(all.map(({ signal }) => signal))
+      return combined
     },
-    isHeld: () => all.every((one) => one.isHeld()),
-    remainingMs: () => Math.min(...all.map((one) => one.remainingMs())),
+    isHeld: () => all.every((lock) => lock.isHeld()),
+    remainingMs: () => Math.min(...all.map((lock) => lock.remainingMs())),
     fence<Tx extends Transaction>(tx: Tx): Joined<Tx, void> {
       // There is at least one, and all callers fence them in the same order.
       return fence(tx, ...([...held.values()].map(fencedOf) as [Fenced, ...Fenced[]]))
@@ -76,6 +80,6 @@ function together(held: ReadonlyMap<string, Held>, fencedOf: (held: Held) => Fen
   }
 }
 
-function reversed(held: ReadonlyMap<string, Held>): Held[] {
+function inReleaseOrder(held: ReadonlyMap<string, Held>): Held[] {
   return Array.from(held.values()).reverse()
 }

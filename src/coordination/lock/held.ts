@@ -21,7 +21,7 @@ export interface Held extends Permit {
   reenter(): Held
 }
 
-interface Shared {
+interface SharedLease {
   readonly key: string
   readonly lease: HeldLease
   readonly node: FencingNode
@@ -31,7 +31,7 @@ interface Shared {
 
 type FencingNode = Pick<HoldfastNode, 'namespace' | 'databaseSchema'>
 
-export function heldOf(node: FencingNode, key: string, lease: HeldLease): Held {
+export function toHeldLock(node: FencingNode, key: string, lease: HeldLease): Held {
   return new LockEntry({ key, lease, node, entries: 0 }, true)
 }
 
@@ -42,12 +42,12 @@ export function heldOf(node: FencingNode, key: string, lease: HeldLease): Held {
 class LockEntry implements Held {
   readonly key: string
   readonly token: bigint
-  private readonly shared: Shared
+  private readonly shared: SharedLease
   private readonly isFirst: boolean
   private released: Promise<boolean> | undefined
-  private over: AbortController | undefined
+  private controller: AbortController | undefined
 
-  constructor(shared: Shared, isFirst: boolean) {
+  constructor(shared: SharedLease, isFirst: boolean) {
     this.key = shared.key
     this.token = shared.lease.token ?? 0n
     this.shared = shared
@@ -59,13 +59,16 @@ class LockEntry implements Held {
   get signal(): AbortSignal {
     const { signal } = this.shared.lease
     if (this.isFirst) return signal
-    if (this.over !== undefined) return this.over.signal
-    const own = new AbortController()
-    this.over = own
-    if (this.released !== undefined) own.abort(this.closed())
-    else if (signal.aborted) own.abort(signal.reason)
-    else signal.addEventListener('abort', () => own.abort(signal.reason), { signal: own.signal })
-    return own.signal
+    if (this.controller !== undefined) return this.controller.signal
+    const controller = new AbortController()
+    this.controller = controller
+    if (this.released !== undefined) controller.abort(this.closedError())
+    else if (signal.aborted) controller.abort(signal.reason)
+    else
+      signal.addEventListener('abort', () => controller.abort(signal.reason), {
+        signal: controller.signal,
+      })
+    return controller.signal
   }
 
   readonly isHeld = (): boolean => this.released === undefined && this.shared.lease.isHeld()
@@ -85,7 +88,7 @@ class LockEntry implements Held {
   }
 
   readonly reenter = (): Held => {
-    if (this.released !== undefined) throw this.closed()
+    if (this.released !== undefined) throw this.closedError()
     this.shared.lease.assertHeld()
     return new LockEntry(this.shared, false)
   }
@@ -99,11 +102,11 @@ class LockEntry implements Held {
     const { shared } = this
     shared.entries -= 1
     if (shared.entries === 0) return shared.lease.release()
-    this.over?.abort(this.closed())
+    this.controller?.abort(this.closedError())
     return Promise.resolve(shared.lease.isHeld())
   }
 
-  private closed(): ClosedError {
+  private closedError(): ClosedError {
     return new ClosedError(`the lock "${this.key}" was released`)
   }
 }

@@ -4,7 +4,7 @@
  */
 import { requireText } from '../../ports/arguments.ts'
 
-export function keysBelow(name: string): string {
+export function escapedKeyPrefix(name: string): string {
   return `${name.replaceAll('%', '%25').replaceAll('/', '%2F')}/`
 }
 

@@ -11,17 +11,17 @@ import type { ClosedError } from '../../errors.ts'
 import { requireList, requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { type Held, heldOf } from './held.ts'
+import { type Held, toHeldLock } from './held.ts'
 import { acquireTogether, type HeldTogether } from './held-together.ts'
-import { keysBelow, requireKey } from './key-path.ts'
+import { escapedKeyPrefix, requireKey } from './key-path.ts'
 import {
-  type LeasedRights,
+  createKeyedLeases,
+  type KeyedLeases,
   type LockOptions,
-  leasedRights,
   type Permit,
-  permitOf,
   type Rights,
-  requireRights,
+  requireLeaseOptions,
+  toPermit,
 } from './rights.ts'
 
 /** A distributed lock with fencing tokens. Each key is locked separately. */
@@ -63,40 +63,40 @@ export function lock(
   name: string,
   options: LockOptions,
 ): Lock | Rights<Permit> {
-  requireRights('lock', node, name, options)
+  requireLeaseOptions('lock', node, name, options)
   return node.part('lock', name, options, (): (Lock | Rights<Permit>) & Part => {
     const definition = { kind: 'lock', name, options } as const
     if (options.fence === false) {
-      const permits = leasedRights(node, definition, permitOf)
-      return { ...permits, ...livingPart(`lock "${name}"`, [permits]) }
+      const permits = createKeyedLeases(node, definition, toPermit)
+      return { ...permits, ...createLeasePart(`lock "${name}"`, [permits]) }
     }
-    const rights = leasedRights(node, definition, (key, lease) => heldOf(node, key, lease))
+    const leases = createKeyedLeases(node, definition, (key, lease) => toHeldLock(node, key, lease))
     const fencedOf = ({ key, token }: Held) => {
       const { namespace: space, databaseSchema: schema } = node
-      return { space, schema, name: `lock/${keysBelow(name)}${key}`, token }
+      return { space, schema, name: `lock/${escapedKeyPrefix(name)}${key}`, token }
     }
     return {
-      ...rights,
-      async acquireAll(keys, waiting) {
+      ...leases,
+      async acquireAll(keys, waitOptions) {
         requireList(`keys of "${name}"`, keys, 100)
-        requireOptions('options', waiting)
+        requireOptions('options', waitOptions)
         for (const key of keys) requireKey(name, key)
-        return acquireTogether(keys, (key) => rights.acquire(key, waiting), fencedOf)
+        return acquireTogether(keys, (key) => leases.acquire(key, waitOptions), fencedOf)
       },
-      ...livingPart(`lock "${name}"`, [rights]),
+      ...createLeasePart(`lock "${name}"`, [leases]),
     }
   })
 }
 
 /** Creates a part that starts and stops these leases with the node. */
-export function livingPart(what: string, all: readonly LeasedRights<Permit>[]): Part {
-  const { running } = createLifecycle(`the ${what}`, {
-    close: (reason) => Promise.all(all.map((rights) => rights.stop(reason as ClosedError))),
+export function createLeasePart(subject: string, all: readonly KeyedLeases<Permit>[]): Part {
+  const { running } = createLifecycle(`the ${subject}`, {
+    close: (reason) => Promise.all(all.map((leases) => leases.stop(reason as ClosedError))),
   })
   return {
     ...running,
     async start() {
-      await Promise.all(all.map((rights) => rights.start()))
+      await Promise.all(all.map((leases) => leases.start()))
     },
   }
 }

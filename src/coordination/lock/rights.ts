@@ -28,7 +28,7 @@ import {
   leaseHolder,
 } from '../../primitives/lease/lease-holder.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { keysBelow, requireKey } from './key-path.ts'
+import { escapedKeyPrefix, requireKey } from './key-path.ts'
 
 export const lockAliases = {
   duration: 'ttlMs',
@@ -116,7 +116,7 @@ export interface Rights<Right extends Permit> {
    */
   run<Result>(
     key: string,
-    work: (right: Right) => Result | Promise<Result>,
+    work: (permit: Right) => Result | Promise<Result>,
     options?: Waiting,
   ): Promise<Result>
   /**
@@ -133,7 +133,7 @@ export interface Rights<Right extends Permit> {
   evict(key: string): Promise<boolean>
 }
 
-export interface RightsDefinition {
+export interface LeaseDefinition {
   /** The prefix of stored lease names, which keeps features apart. It is a stored format. */
   readonly kind: 'lock' | 'semaphore' | 'read-write' | 'fence'
   readonly name: string
@@ -142,7 +142,7 @@ export interface RightsDefinition {
   readonly shared?: boolean
 }
 
-export interface LeasedRights<Right extends Permit> extends Rights<Right> {
+export interface KeyedLeases<Right extends Permit> extends Rights<Right> {
   /** Opens the port and checks its capabilities. */
   start(): Promise<void>
   /** Ends waits, and releases what is held. */
@@ -156,7 +156,7 @@ const readsAtOnce = 50
  * Validates the arguments that all these features share.
  * @throws {InvalidArgumentError}
  */
-export function requireRights(
+export function requireLeaseOptions(
   kind: string,
   node: HoldfastNode,
   name: string,
@@ -165,27 +165,27 @@ export function requireRights(
 ): void {
   requireNode(node)
   requireText(`name of the ${kind}`, name, 100)
-  const of = `of the ${kind} "${name}"`
-  requireObject(`options ${of}`, options)
+  const suffix = `of the ${kind} "${name}"`
+  requireObject(`options ${suffix}`, options)
   const { ttlMs, holdMaxMs, fair, fence } = options
-  requireInteger(`ttlMs ${of}`, ttlMs, 1, 86_400_000)
-  if (holdMaxMs !== undefined) requireInteger(`holdMaxMs ${of}`, holdMaxMs, 1, 31_536_000_000)
-  if (fair !== undefined) requireBoolean(`fair ${of}`, fair)
-  if (fence !== undefined) requireBoolean(`fence ${of}`, fence)
+  requireInteger(`ttlMs ${suffix}`, ttlMs, 1, 86_400_000)
+  if (holdMaxMs !== undefined) requireInteger(`holdMaxMs ${suffix}`, holdMaxMs, 1, 31_536_000_000)
+  if (fair !== undefined) requireBoolean(`fair ${suffix}`, fair)
+  if (fence !== undefined) requireBoolean(`fence ${suffix}`, fence)
   checkOptionNames(node, `the ${kind} "${name}"`, options, names)
 }
 
-export function leasedRights<Right extends Permit>(
+export function createKeyedLeases<Right extends Permit>(
   node: HoldfastNode,
-  definition: RightsDefinition,
-  rightOf: (key: string, lease: HeldLease) => Right,
-): LeasedRights<Right> {
+  definition: LeaseDefinition,
+  wrapLease: (key: string, lease: HeldLease) => Right,
+): KeyedLeases<Right> {
   const { kind, name, options, capacity, shared } = definition
   const { ttlMs, holdMaxMs, fair } = options
-  const below = `${kind}/${keysBelow(name)}`
+  const prefix = `${kind}/${escapedKeyPrefix(name)}`
   const leaseName = (key: string): string => {
     requireKey(name, key)
-    return below + key
+    return prefix + key
   }
   const subject = `the ${kind} "${name}"`
   const subjects = {
@@ -198,26 +198,37 @@ export function leasedRights<Right extends Permit>(
 
   async function open(): Promise<LeaseHolder> {
     const store = await node.port('leases')
-    requirePromises(definition, store.capabilities)
+    requireCapabilities(definition, store.capabilities)
     if (stopped !== undefined) throw stopped
     return leaseHolder(node.runtime, store, {
       ...{ ttlMs, holdMaxMs, fair, capacity, shared, subject },
       observer: node.observer,
       lost: (path, { message }) =>
-        node.emit('leaseLost', { name, key: path.slice(below.length), reason: message }),
+        node.emit('leaseLost', { name, key: path.slice(prefix.length), reason: message }),
       waitsLong: (path, waiting) =>
-        node.observer.event('lockWaitLong', { kind, name, key: path.slice(below.length), waiting }),
+        node.observer.event('lockWaitLong', {
+          kind,
+          name,
+          key: path.slice(prefix.length),
+          waiting,
+        }),
     })
   }
 
-  async function acquire(key: string, waiting: Waiting | undefined, call: string): Promise<Right> {
+  async function acquire(
+    key: string,
+    waitOptions: Waiting | undefined,
+    call: string,
+  ): Promise<Right> {
     const path = leaseName(key)
-    requireOptions('options', waiting)
-    checkSignalOption(node, call, waiting)
-    return rightOf(key, await (opened.current ?? (await opened())).acquire(path, waiting))
+    requireOptions('options', waitOptions)
+    checkSignalOption(node, call, waitOptions)
+    return wrapLease(key, await (opened.current ?? (await opened())).acquire(path, waitOptions))
   }
 
-  async function inspected(): Promise<LeaseStore & Required<Pick<LeaseStore, 'inspection'>>> {
+  async function requireInspection(): Promise<
+    LeaseStore & Required<Pick<LeaseStore, 'inspection'>>
+  > {
     const store = await node.port('leases')
     const { inspection } = store
     if (inspection !== undefined) return { ...store, inspection }
@@ -227,42 +238,42 @@ export function leasedRights<Right extends Permit>(
   }
 
   return {
-    acquire: (key, waiting) => acquire(key, waiting, subjects.acquire),
-    async tryAcquire(key, waiting) {
+    acquire: (key, waitOptions) => acquire(key, waitOptions, subjects.acquire),
+    async tryAcquire(key, waitOptions) {
       const path = leaseName(key)
-      requireOptions('options', waiting)
-      const { waitMs = 0, signal } = waiting ?? {}
+      requireOptions('options', waitOptions)
+      const { waitMs = 0, signal } = waitOptions ?? {}
       requireInteger('waitMs', waitMs, 0, 86_400_000)
-      checkCallOptions(node, subjects.tryAcquire, waiting, tryNames)
-      const using = opened.current ?? (await opened())
-      const lease = await using.tryAcquire(path, { waitMs, signal })
-      return lease === undefined ? undefined : rightOf(key, lease)
+      checkCallOptions(node, subjects.tryAcquire, waitOptions, tryNames)
+      const holder = opened.current ?? (await opened())
+      const lease = await holder.tryAcquire(path, { waitMs, signal })
+      return lease === undefined ? undefined : wrapLease(key, lease)
     },
-    async run(key, work, waiting) {
+    async run(key, work, waitOptions) {
       requireFunction(`work under the ${kind} "${name}"`, work)
-      const right = await acquire(key, waiting, subjects.run)
+      const permit = await acquire(key, waitOptions, subjects.run)
       try {
-        return await work(right)
+        return await work(permit)
       } catch (error) {
         throw escapedError(error)
       } finally {
-        await right[Symbol.asyncDispose]()
+        await permit[Symbol.asyncDispose]()
       }
     },
     async *list() {
-      const store = await inspected()
+      const store = await requireInspection()
       let page: { readonly after?: string } | undefined = {}
       while (page !== undefined) {
-        const { names, next } = await store.inspection.list(below, page)
+        const { names, next } = await store.inspection.list(prefix, page)
         for (let from = 0; from < names.length; from += readsAtOnce) {
-          yield* await holdersOf(store, names.slice(from, from + readsAtOnce), below)
+          yield* await readHolders(store, names.slice(from, from + readsAtOnce), prefix)
         }
         page = next === undefined ? undefined : { after: next }
       }
     },
     async evict(key) {
       const path = leaseName(key)
-      const wasHeld = await (await inspected()).inspection.evict(path)
+      const wasHeld = await (await requireInspection()).inspection.evict(path)
       if (wasHeld) node.observer.event('leaseEvicted', { name: path })
       // If this process is the holder, local waiters need not wait for its next renewal.
       opened.current?.recheck(path)
@@ -279,47 +290,49 @@ export function leasedRights<Right extends Permit>(
   }
 }
 
-async function holdersOf(
+async function readHolders(
   store: LeaseStore,
   names: readonly string[],
-  below: string,
+  prefix: string,
 ): Promise<readonly RightHolder[]> {
-  const found = await Promise.all(names.map((name) => store.read(name)))
-  return found.flatMap((holders, index) =>
+  const results = await Promise.all(names.map((name) => store.read(name)))
+  return results.flatMap((holders, index) =>
     holders.map(({ holder, remainingMs }) => {
-      const key = names[index]?.slice(below.length) ?? ''
+      const key = names[index]?.slice(prefix.length) ?? ''
       return remainingMs === undefined ? { key, holder } : { key, holder, remainingMs }
     }),
   )
 }
 
 /** @throws {CapabilityMissingError} names the feature, the engine's property and what to do. */
-function requirePromises(definition: RightsDefinition, engine: LeaseCapabilities): void {
+function requireCapabilities(definition: LeaseDefinition, engine: LeaseCapabilities): void {
   const { kind, name, options, capacity = 1, shared } = definition
   const { ttlMs, fair = false, fence = true } = options
-  const refuse = (why: string): CapabilityMissingError =>
+  const unsupported = (why: string): CapabilityMissingError =>
     new CapabilityMissingError(`the ${kind} "${name}" ${why}`)
   requireInteger(`ttlMs of the ${kind} "${name}"`, ttlMs, engine.ttlMinMs, 86_400_000)
   if (fence && engine.fencing === 'none') {
-    throw refuse(
+    throw unsupported(
       'needs tokens, and this engine has none (fencing: none); set fence: false if two holders at once do no harm, or choose another engine for leases',
     )
   }
   if (fair && engine.line === 'none') {
-    throw refuse('is fair, and this engine has no wait queue (line: none); remove the option fair')
+    throw unsupported(
+      'is fair, and this engine has no wait queue (line: none); remove the option fair',
+    )
   }
   if (capacity > engine.capacityMax) {
-    const most = `this engine allows at most ${engine.capacityMax} holders of a key (capacityMax)`
-    throw refuse(`has ${capacity} permits, but ${most}; choose another engine for leases`)
+    const limit = `this engine allows at most ${engine.capacityMax} holders of a key (capacityMax)`
+    throw unsupported(`has ${capacity} permits, but ${limit}; choose another engine for leases`)
   }
   if (shared !== undefined && !engine.shared) {
-    throw refuse(
+    throw unsupported(
       'needs shared leases, and this engine has none (shared: false); choose another engine for leases',
     )
   }
 }
 
-export function permitOf(key: string, lease: HeldLease): Permit {
+export function toPermit(key: string, lease: HeldLease): Permit {
   return new LeasePermit(key, lease)
 }
 

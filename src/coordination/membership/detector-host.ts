@@ -37,9 +37,9 @@ export async function hostDetector(
   detector: PeerDetector,
 ): Promise<HostedDetector> {
   const { runtime, observer } = node
-  const list = memberList(node, name)
-  const first = desiredState(undefined)
-  const know = (): void => first.markApplied(first.version())
+  const list = createMemberList(node, name)
+  const firstList = desiredState(undefined)
+  const markReady = (): void => firstList.markApplied(firstList.version())
   let announced: string | null = null
   let renaming: Promise<void> | undefined
   let isClosed = false
@@ -63,8 +63,8 @@ export async function hostDetector(
     await closed
   }
 
-  const open = (own: HoldfastNode, { process } = own.runtime.identity) =>
-    hostMachine<FailureDetector<Message>, Message, DetectorEvent>(own, {
+  const open = (hostNode: HoldfastNode, { process } = hostNode.runtime.identity) =>
+    hostMachine<FailureDetector<Message>, Message, DetectorEvent>(hostNode, {
       replaced() {
         if (!isClosed) renaming ??= rename()
       },
@@ -83,11 +83,11 @@ export async function hostDetector(
       changed(machine, peers, nowMs) {
         const seeds = peers.filter((peer) => peer.process !== process).map(({ address }) => address)
         machine.seeds(nowMs, seeds)
-        if (seeds.length === 0) know()
+        if (seeds.length === 0) markReady()
       },
       event(event) {
         if (event.kind === 'changed') list.apply(event.member)
-        else if (event.kind === 'synchronized') know()
+        else if (event.kind === 'synchronized') markReady()
         else if (event.kind === 'paused')
           observer.event('detectorPaused', { name, forMs: event.forMs })
         else observer.event('memberNameTaken', { name, address: event.address })
@@ -95,10 +95,12 @@ export async function hostDetector(
     })
   let pruning: Timer | undefined
   let host = await open(node)
-  const timer = runtime.timers.schedule(firstListMs, know)
-  const withdraw = observer.snapshot(`membership/${name}`, () => {
+  const timer = runtime.timers.schedule(firstListMs, markReady)
+  const removeSnapshot = observer.snapshot(`membership/${name}`, () => {
     const members = list.state()
-    const suspects = members.filter(({ state }) => state === 'suspect').map((one) => one.process)
+    const suspects = members
+      .filter(({ state }) => state === 'suspect')
+      .map((member) => member.process)
     return {
       detector: detector.detector,
       members: members.length,
@@ -109,7 +111,7 @@ export async function hostDetector(
   return {
     state: list.state,
     subscribe: list.subscribe,
-    ready: first.waitUntilApplied,
+    ready: firstList.waitUntilApplied,
     announce(metadata) {
       announced = metadata
       host.run((machine, nowMs) => machine.announce(nowMs, metadata))
@@ -117,8 +119,8 @@ export async function hostDetector(
     async close() {
       isClosed = true
       timer.cancel()
-      withdraw()
-      first.close(new ClosedError(`the membership "${name}" was stopped`))
+      removeSnapshot()
+      firstList.close(new ClosedError(`the membership "${name}" was stopped`))
       if (renaming !== undefined) await renaming
       pruning?.cancel()
       host.run((machine, nowMs) => machine.leave(nowMs))
@@ -127,7 +129,7 @@ export async function hostDetector(
   }
 }
 
-function memberList({ observer }: HoldfastNode, name: string) {
+function createMemberList({ observer }: HoldfastNode, name: string) {
   const members = new Map<string, Member>()
   const changes = subscribers()
   let sorted: readonly Member[] | undefined
@@ -135,19 +137,19 @@ function memberList({ observer }: HoldfastNode, name: string) {
     subscribe: changes.add,
     state(): readonly Member[] {
       sorted ??= Object.freeze(
-        [...members.values()].sort((one, other) => (one.process < other.process ? -1 : 1)),
+        [...members.values()].sort((a, b) => (a.process < b.process ? -1 : 1)),
       )
       return sorted
     },
     keepOnly(views: readonly MemberView[]): void {
       members.clear()
-      for (const member of views.map(memberOf)) if (member) members.set(member.process, member)
+      for (const member of views.map(toMember)) if (member) members.set(member.process, member)
       sorted = undefined
       changes.notify()
     },
     apply(view: MemberView): void {
       const before = members.get(view.process)
-      const after = memberOf(view)
+      const after = toMember(view)
       if (JSON.stringify(before) === JSON.stringify(after)) return
       if (after === undefined) members.delete(view.process)
       else members.set(view.process, after)
@@ -163,7 +165,7 @@ function memberList({ observer }: HoldfastNode, name: string) {
 }
 
 /** A member whose metadata cannot be read is not listed. */
-function memberOf({ process, state, metadata: text }: MemberView): Member | undefined {
+function toMember({ process, state, metadata: text }: MemberView): Member | undefined {
   if (text === null || !isPresent(state)) return undefined
   try {
     const metadata = Object.freeze(JSON.parse(text) as Member['metadata'])

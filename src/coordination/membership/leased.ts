@@ -37,7 +37,7 @@ export interface LeasedOptions {
 
 /** Bumped when an older reader could misread what a newer writer wrote; extra fields do not count. */
 const formatVersion = 1
-const ownMax = 1_000
+const registrationsMax = 1_000
 
 /**
  * A failure detector for `membership`: a member is alive while its session in the registry is, so all processes
@@ -65,7 +65,7 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
   const prefix = `member/${name}/`
   const joined = new Set<Running>()
   /** The latest entries of this process, which may join several times. */
-  const own = new Set<Registration>()
+  const registrations = new Set<Registration>()
   let alias: string | undefined
 
   return {
@@ -74,9 +74,10 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
       const entry = session.register({ prefix, name: alias ?? process, value })
       const entries = [entry]
       let watch: { close(): Promise<void> } | undefined
-      own.add(entry)
-      const [oldest] = own
-      if (own.size > ownMax && oldest !== undefined) own.delete(oldest)
+      registrations.add(entry)
+      const [oldest] = registrations
+      if (registrations.size > registrationsMax && oldest !== undefined)
+        registrations.delete(oldest)
       function replaced(): void {
         if (!joined.has(member)) return
         alias ??= suffixedName(runtime)
@@ -88,7 +89,10 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
       const { running: member } = createLifecycle(`the member ${process} of "${name}"`, {
         close(_, drainMs) {
           joined.delete(member)
-          const left = Promise.all([watch?.close(), ...entries.map((each) => each.leave())])
+          const left = Promise.all([
+            watch?.close(),
+            ...entries.map((registration) => registration.leave()),
+          ])
           return settledWithin(runtime.timers, drainMs, left)
         },
       })
@@ -97,7 +101,8 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
         await entry.registered(member.signal)
         const registry = await node.port('registry')
         if (alias !== undefined || !joined.has(member)) return member
-        const isOwn = (life: string): boolean => [...own].some((each) => each.id === life)
+        const isOwn = (id: string): boolean =>
+          [...registrations].some((registration) => registration.id === id)
         watch = watchForNameConflict(runtime, registry, {
           prefix,
           registrationId: () => entry.id,
@@ -113,18 +118,18 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
 
     async follow() {
       const registry = await node.port('registry')
-      const known = membershipList({ prefix, read: memberOf })
-      const isOwn = ({ value }: RegistryEntry): boolean => (groupOf(value) ?? name) === name
-      const ownNews = (news: RegistryUpdate): RegistryUpdate =>
-        news.kind === 'changes'
-          ? { ...news, put: news.put.filter(isOwn) }
-          : { ...news, entries: news.entries.filter(isOwn) }
+      const list = membershipList({ prefix, read: parseMember })
+      const isOwn = ({ value }: RegistryEntry): boolean => (parseGroup(value) ?? name) === name
+      const filterUpdate = (update: RegistryUpdate): RegistryUpdate =>
+        update.kind === 'changes'
+          ? { ...update, put: update.put.filter(isOwn) }
+          : { ...update, entries: update.entries.filter(isOwn) }
       const changes = subscribers()
-      const first = desiredState(undefined)
+      const firstUpdate = desiredState(undefined)
       let members: readonly Member[] = []
       const publish = (state: Member['state']): void => {
-        members = membersIn(known, state)
-        first.markApplied(first.version())
+        members = listMembers(list, state)
+        firstUpdate.markApplied(firstUpdate.version())
         changes.notify()
       }
       const watch = watchRegistry(runtime, registry, {
@@ -135,9 +140,9 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
           fields: { name },
           failedEvent: 'membersUnknown',
         },
-        onUpdate(news) {
-          for (const doubt of known.apply(ownNews(news), 0))
-            observer.event(doubt, { service: name })
+        onUpdate(update) {
+          for (const anomaly of list.apply(filterUpdate(update), 0))
+            observer.event(anomaly, { service: name })
           publish('alive')
         },
         silent: () => publish('suspect'),
@@ -145,9 +150,9 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
       return {
         state: () => members,
         subscribe: changes.add,
-        ready: first.waitUntilApplied,
+        ready: firstUpdate.waitUntilApplied,
         close() {
-          first.close(new ClosedError(`the membership "${name}" was stopped`))
+          firstUpdate.close(new ClosedError(`the membership "${name}" was stopped`))
           return watch.close()
         },
       } satisfies StateSource<readonly Member[]>
@@ -160,7 +165,7 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
 }
 
 /** Names of groups and of processes may both have slashes, so the key does not tell. Release 0.2 does not write it. */
-function groupOf(text: string): unknown {
+function parseGroup(text: string): unknown {
   try {
     return (JSON.parse(text) as { group?: unknown }).group
   } catch {
@@ -168,7 +173,7 @@ function groupOf(text: string): unknown {
   }
 }
 
-function memberOf(text: string, process: string): Omit<Member, 'state'> | undefined {
+function parseMember(text: string, process: string): Omit<Member, 'state'> | undefined {
   try {
     const { format, metadata } = JSON.parse(text) as {
       format: number
@@ -181,10 +186,10 @@ function memberOf(text: string, process: string): Omit<Member, 'state'> | undefi
   }
 }
 
-function membersIn(
-  known: MembershipList<Omit<Member, 'state'>>,
+function listMembers(
+  list: MembershipList<Omit<Member, 'state'>>,
   state: Member['state'],
 ): readonly Member[] {
-  const members = known.present().map((member) => Object.freeze({ ...member, state }))
-  return Object.freeze(members.sort((one, other) => (one.process < other.process ? -1 : 1)))
+  const members = list.present().map((member) => Object.freeze({ ...member, state }))
+  return Object.freeze(members.sort((a, b) => (a.process < b.process ? -1 : 1)))
 }

@@ -80,10 +80,10 @@ export function membership(
   }
   checkOptionNames(node, `the membership "${name}"`, options, names)
   reportDeferredOptions(node, detector)
-  return node.part('membership', name, options, () => membershipPart(node, name, detector))
+  return node.part('membership', name, options, () => createMembership(node, name, detector))
 }
 
-function membershipPart(node: HoldfastNode, name: string, detector: Detector): Membership & Part {
+function createMembership(node: HoldfastNode, name: string, detector: Detector): Membership & Part {
   const group = detector.group(node, name)
   const part = observedPart<readonly Member[], StateSource<readonly Member[]>>(node, {
     subject: `membership "${name}"`,

@@ -83,7 +83,7 @@ function peerDetector(detector: string, options: SwimOptions): PeerDetector {
 function group(this: PeerDetector, node: HoldfastNode, name: string): MemberGroup {
   /** With the metadata of each. The latest counts. */
   const joined = new Map<Running, string>()
-  const left = () => new ClosedError(`${node.runtime.identity.process} has left "${name}"`)
+  const leftError = () => new ClosedError(`${node.runtime.identity.process} has left "${name}"`)
   let hasLeft = false
 
   const follow = openOnce(async () => (await loadHost()).hostDetector(node, name, this))
@@ -94,7 +94,7 @@ function group(this: PeerDetector, node: HoldfastNode, name: string): MemberGrou
       const text = JSON.stringify(metadata)
       const hosted = await follow()
       await hosted.ready()
-      if (hasLeft) throw left()
+      if (hasLeft) throw leftError()
       const { running: member } = createLifecycle(
         `the member ${node.runtime.identity.process} of "${name}"`,
         {

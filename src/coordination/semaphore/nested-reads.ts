@@ -7,10 +7,10 @@ import { CancelledError } from '../../errors.ts'
 import { requireFunction } from '../../ports/arguments.ts'
 import type { Waiting } from '../../ports/node.ts'
 import { asyncContext } from '../../runtime/lifecycle/async-context.ts'
-import type { LeasedRights, Permit } from '../lock/rights.ts'
+import type { KeyedLeases, Permit } from '../lock/rights.ts'
 
 interface SharedRead {
-  readonly rights: object
+  readonly leases: object
   readonly permit: Permit
   holders: number
 }
@@ -19,38 +19,46 @@ interface SharedRead {
 const context = asyncContext<readonly SharedRead[]>()
 let running = 0
 
-export function nestedReads(subject: string, rights: LeasedRights<Permit>): LeasedRights<Permit> {
-  function outer(key: string, waiting: Waiting | undefined): SharedRead | undefined {
-    const found = context
+export function withReentrantReads(
+  subject: string,
+  leases: KeyedLeases<Permit>,
+): KeyedLeases<Permit> {
+  function findOuterRead(key: string, waitOptions: Waiting | undefined): SharedRead | undefined {
+    const outer = context
       .getStore()
       ?.find(
-        (one) =>
-          one.rights === rights && one.permit.key === key && one.holders > 0 && one.permit.isHeld(),
+        (read) =>
+          read.leases === leases &&
+          read.permit.key === key &&
+          read.holders > 0 &&
+          read.permit.isHeld(),
       )
-    if (found === undefined || !waiting?.signal?.aborted) return found
-    throw new CancelledError(`waiting for "${key}" was aborted`, { cause: waiting.signal.reason })
+    if (outer === undefined || !waitOptions?.signal?.aborted) return outer
+    throw new CancelledError(`waiting for "${key}" was aborted`, {
+      cause: waitOptions.signal.reason,
+    })
   }
 
   return {
-    ...rights,
-    async acquire(key, waiting) {
-      const shared = outer(key, waiting)
-      return shared === undefined ? rights.acquire(key, waiting) : shareOf(shared)
+    ...leases,
+    async acquire(key, waitOptions) {
+      const shared = findOuterRead(key, waitOptions)
+      return shared === undefined ? leases.acquire(key, waitOptions) : sharePermit(shared)
     },
-    async tryAcquire(key, waiting) {
-      const shared = outer(key, waiting)
-      return shared === undefined ? rights.tryAcquire(key, waiting) : shareOf(shared)
+    async tryAcquire(key, waitOptions) {
+      const shared = findOuterRead(key, waitOptions)
+      return shared === undefined ? leases.tryAcquire(key, waitOptions) : sharePermit(shared)
     },
-    async run(key, work, waiting) {
+    async run(key, work, waitOptions) {
       requireFunction(`work under ${subject}`, work)
-      const shared = outer(key, waiting) ?? {
-        rights,
-        permit: await rights.acquire(key, waiting),
+      const shared = findOuterRead(key, waitOptions) ?? {
+        leases,
+        permit: await leases.acquire(key, waitOptions),
         holders: 0,
       }
-      const permit = shareOf(shared)
+      const permit = sharePermit(shared)
       const inside = [
-        ...(context.getStore() ?? []).filter((one) => one !== shared && one.holders > 0),
+        ...(context.getStore() ?? []).filter((read) => read !== shared && read.holders > 0),
         shared,
       ]
       running += 1
@@ -67,32 +75,32 @@ export function nestedReads(subject: string, rights: LeasedRights<Permit>): Leas
   }
 }
 
-function shareOf(shared: SharedRead): Permit {
+function sharePermit(shared: SharedRead): Permit {
   const { permit } = shared
   let released: Promise<boolean> | undefined
-  let own: AbortController | undefined
+  let controller: AbortController | undefined
   shared.holders += 1
 
   function release(last: () => Promise<boolean>): Promise<boolean> {
     if (released !== undefined) return released
     shared.holders -= 1
     released = shared.holders === 0 ? last() : Promise.resolve(permit.isHeld())
-    abortOwn()
+    abortShare()
     return released
   }
-  function abortOwn(): void {
-    permit.signal.removeEventListener('abort', abortOwn)
-    own?.abort(permit.signal.reason ?? new CancelledError('the read lock was released'))
+  function abortShare(): void {
+    permit.signal.removeEventListener('abort', abortShare)
+    controller?.abort(permit.signal.reason ?? new CancelledError('the read lock was released'))
   }
 
   return {
     key: permit.key,
     get signal() {
-      if (own !== undefined) return own.signal
-      own = new AbortController()
-      if (released !== undefined || permit.signal.aborted) abortOwn()
-      else permit.signal.addEventListener('abort', abortOwn)
-      return own.signal
+      if (controller !== undefined) return controller.signal
+      controller = new AbortController()
+      if (released !== undefined || permit.signal.aborted) abortShare()
+      else permit.signal.addEventListener('abort', abortShare)
+      return controller.signal
     },
     isHeld: () => released === undefined && permit.isHeld(),
     remainingMs: () => (released === undefined ? permit.remainingMs() : 0),

@@ -7,17 +7,17 @@
  */
 
 import type { HoldfastNode, Part } from '../../ports/node.ts'
-import { type Held, heldOf } from '../lock/held.ts'
-import { livingPart } from '../lock/lock.ts'
+import { type Held, toHeldLock } from '../lock/held.ts'
+import { createLeasePart } from '../lock/lock.ts'
 import {
+  createKeyedLeases,
   type LockOptions,
-  leasedRights,
   type Permit,
-  permitOf,
   type Rights,
-  requireRights,
+  requireLeaseOptions,
+  toPermit,
 } from '../lock/rights.ts'
-import { nestedReads } from './nested-reads.ts'
+import { withReentrantReads } from './nested-reads.ts'
 
 /** The two sides of a read-write lock. `list` and `evict` of either side cover readers and the writer. */
 export interface ReadWriteLock {
@@ -39,14 +39,17 @@ export function readWriteLock(
   name: string,
   options: LockOptions,
 ): ReadWriteLock {
-  requireRights('read-write lock', node, name, options)
+  requireLeaseOptions('read-write lock', node, name, options)
   return node.part('read-write lock', name, options, (): ReadWriteLock & Part => {
     const definition = { kind: 'read-write', name, options } as const
     const unfenced = { ...definition, options: { ...options, fence: false }, shared: true }
-    const read = nestedReads(`the read-write "${name}"`, leasedRights(node, unfenced, permitOf))
-    const write = leasedRights(node, { ...definition, shared: false }, (key, lease) =>
-      heldOf(node, key, lease),
+    const read = withReentrantReads(
+      `the read-write "${name}"`,
+      createKeyedLeases(node, unfenced, toPermit),
     )
-    return { read, write, ...livingPart(`read-write lock "${name}"`, [read, write]) }
+    const write = createKeyedLeases(node, { ...definition, shared: false }, (key, lease) =>
+      toHeldLock(node, key, lease),
+    )
+    return { read, write, ...createLeasePart(`read-write lock "${name}"`, [read, write]) }
   })
 }

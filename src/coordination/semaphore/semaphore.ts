@@ -10,15 +10,15 @@
 import { requireInteger } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
-import { livingPart } from '../lock/lock.ts'
+import { createLeasePart } from '../lock/lock.ts'
 import {
+  createKeyedLeases,
   type LockOptions,
-  leasedRights,
   lockAliases,
   type Permit,
-  permitOf,
   type Rights,
-  requireRights,
+  requireLeaseOptions,
+  toPermit,
 } from '../lock/rights.ts'
 
 const names = optionNames<SemaphoreOptions>(
@@ -45,13 +45,13 @@ export function semaphore(
   name: string,
   options: SemaphoreOptions,
 ): Rights<Permit> {
-  requireRights('semaphore', node, name, options, names)
+  requireLeaseOptions('semaphore', node, name, options, names)
   const { permits } = options
   requireInteger(`permits of the semaphore "${name}"`, permits, 1, 1_000)
   return node.part('semaphore', name, options, () => {
     const unfenced = { ...options, fence: false }
     const definition = { kind: 'semaphore', name, options: unfenced, capacity: permits } as const
-    const rights = leasedRights(node, definition, permitOf)
-    return { ...rights, ...livingPart(`semaphore "${name}"`, [rights]) }
+    const leases = createKeyedLeases(node, definition, toPermit)
+    return { ...leases, ...createLeasePart(`semaphore "${name}"`, [leases]) }
   })
 }

@@ -27,12 +27,12 @@ export interface Cut<State, Message = unknown> {
 
 const messageCharactersMax = 65_536
 
-export const messageText = (node: MisuseContext, message: unknown): string =>
-  jsonOf(node, 'message', message, messageCharactersMax)
-export const stateText = (node: MisuseContext, state: unknown): string =>
-  jsonOf(node, 'state', state, localCharactersMax)
+export const encodeMessage = (node: MisuseContext, message: unknown): string =>
+  toJson(node, 'message', message, messageCharactersMax)
+export const encodeState = (node: MisuseContext, state: unknown): string =>
+  toJson(node, 'state', state, localCharactersMax)
 
-function jsonOf(
+function toJson(
   node: MisuseContext,
   subject: string,
   value: unknown,
@@ -57,14 +57,14 @@ function jsonOf(
     checkJson(node, `a ${subject} of a distributed snapshot`, value, text)
     return text
   }
-  const found = text === undefined ? `is ${shownValue(value)}` : `has ${text.length} characters`
+  const problem = text === undefined ? `is ${shownValue(value)}` : `has ${text.length} characters`
   throw new InvalidArgumentError(
-    `${subject} ${found}; expected JSON of at most ${charactersMax} characters`,
+    `${subject} ${problem}; expected JSON of at most ${charactersMax} characters`,
   )
 }
 
-export function cutOf<State, Message>(snapshot: GlobalSnapshot): Cut<State, Message> {
-  const locals = [...snapshot].sort(([one], [other]) => (one < other ? -1 : 1))
+export function toCut<State, Message>(snapshot: GlobalSnapshot): Cut<State, Message> {
+  const locals = [...snapshot].sort(([a], [b]) => (a < b ? -1 : 1))
   const states = new Map<string, State>(
     locals.map(([member, { state }]) => [member, JSON.parse(state)]),
   )
@@ -77,16 +77,16 @@ export function cutOf<State, Message>(snapshot: GlobalSnapshot): Cut<State, Mess
 }
 
 /** @throws {InvalidArgumentError} it is no cut of these members. */
-export function snapshotOf(
+export function toGlobalSnapshot(
   node: MisuseContext,
   cut: Cut<unknown>,
   members: readonly string[],
 ): GlobalSnapshot {
-  const given: unknown = cut?.states
+  const rawStates: unknown = cut?.states
   const states =
-    Array.isArray(given) && given.every(Array.isArray)
-      ? new Map(given as [string, unknown][])
-      : given
+    Array.isArray(rawStates) && rawStates.every(Array.isArray)
+      ? new Map(rawStates as [string, unknown][])
+      : rawStates
   if (!(states instanceof Map) || !Array.isArray(cut.inFlight)) {
     throw new InvalidArgumentError(
       `cut is ${shownValue(cut)}; expected { states: Map, inFlight: [] }, as take() gives`,
@@ -103,10 +103,10 @@ export function snapshotOf(
     requireOneOf('to of a message in the cut', sent.to, members)
   }
   const localOf = (member: string) => ({
-    state: stateText(node, states.get(member)),
+    state: encodeState(node, states.get(member)),
     inFlight: inFlight
       .filter(({ to }) => to === member)
-      .map(({ from, message }) => [from, messageText(node, message)] as const),
+      .map(({ from, message }) => [from, encodeMessage(node, message)] as const),
   })
   return new Map(members.map((member) => [member, localOf(member)]))
 }

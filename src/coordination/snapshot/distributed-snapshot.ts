@@ -18,9 +18,9 @@ import {
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import {
+  createSnapshotPart,
   type DistributedSnapshot,
   type DistributedSnapshotOptions,
-  snapshotPart,
 } from './snapshot-part.ts'
 
 const names = optionNames<DistributedSnapshotOptions<unknown, unknown>>({
@@ -70,5 +70,5 @@ export function distributedSnapshot<State, Message = unknown>(
   requireFunction(`receive ${subject}`, receive)
   if (restore !== undefined) requireFunction(`restore ${subject}`, restore)
   checkOptionNames(node, `the snapshot "${name}"`, options, names)
-  return node.part('snapshot', name, options, () => snapshotPart(node, name, options))
+  return node.part('snapshot', name, options, () => createSnapshotPart(node, name, options))
 }

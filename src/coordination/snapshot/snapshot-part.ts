@@ -35,7 +35,7 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { type Cut, cutOf, messageText, snapshotOf, stateText } from './cut.ts'
+import { type Cut, encodeMessage, encodeState, toCut, toGlobalSnapshot } from './cut.ts'
 
 const requestNames = optionNames<Parameters<DistributedSnapshot<unknown>['take']>[0]>({
   timeoutMs: true,
@@ -79,7 +79,7 @@ export interface DistributedSnapshot<State, Message = unknown> extends Running {
 }
 
 type Host = MachineHost<SnapshotMachine, SnapshotMessage>
-type Answers = Map<number, (cut: GlobalSnapshot) => void>
+type PendingRequests = Map<number, (cut: GlobalSnapshot) => void>
 
 const requestsMax = 16
 /** How often shutdown checks whether all messages have been delivered. */
@@ -87,7 +87,7 @@ const drainEveryMs = 10
 /** How long it waits for a member that has never answered, and may have started just now. */
 const registryLagMs = 2_000
 
-export function snapshotPart<State, Message>(
+export function createSnapshotPart<State, Message>(
   node: HoldfastNode,
   name: string,
   options: DistributedSnapshotOptions<State, Message>,
@@ -95,32 +95,32 @@ export function snapshotPart<State, Message>(
   const { process: self, incarnation } = node.runtime.identity
   const members = [...options.members]
   const others = members.filter((member) => member !== self)
-  const application = applicationOf(node, name, options, () => part.signal.aborted)
+  const application = wrapCallbacks(node, name, options, () => part.signal.aborted)
   const machine = new SnapshotMachine({ self, incarnation, members, application })
-  const { request, flushSoon, ...part } = hosting(node, name, machine)
+  const { request, flushSoon, ...part } = createHostPart(node, name, machine)
   return {
     ...part,
     role: 'worker',
     send(to, message) {
       requireOneOf('to', to, others)
       part.signal.throwIfAborted()
-      if (!machine.send(to, messageText(node, message))) {
+      if (!machine.send(to, encodeMessage(node, message))) {
         throw new LimitExceededError(
           `too many messages of "${name}" wait for ${to}; this one was not sent`,
         )
       }
       flushSoon()
     },
-    async take(given) {
-      requireObject('options of take', given)
-      checkOptionNames(node, `take() of the snapshot "${name}"`, given, requestNames)
-      return cutOf(await request(undefined, given.timeoutMs, given.signal))
+    async take(callOptions) {
+      requireObject('options of take', callOptions)
+      checkOptionNames(node, `take() of the snapshot "${name}"`, callOptions, requestNames)
+      return toCut(await request(undefined, callOptions.timeoutMs, callOptions.signal))
     },
-    async restore(cut, given) {
-      requireOptions('options of restore', given)
-      checkOptionNames(node, `restore() of the snapshot "${name}"`, given, requestNames)
-      const { timeoutMs = 30_000, signal } = given ?? {}
-      const snapshot = snapshotOf(node, cut, members)
+    async restore(cut, callOptions) {
+      requireOptions('options of restore', callOptions)
+      checkOptionNames(node, `restore() of the snapshot "${name}"`, callOptions, requestNames)
+      const { timeoutMs = 30_000, signal } = callOptions ?? {}
+      const snapshot = toGlobalSnapshot(node, cut, members)
       if (options.restore === undefined) {
         throw new ConfigurationError(
           `the snapshot "${name}" has no option restore; expected a function`,
@@ -131,14 +131,14 @@ export function snapshotPart<State, Message>(
   }
 }
 
-function hosting(node: HoldfastNode, name: string, machine: SnapshotMachine) {
+function createHostPart(node: HoldfastNode, name: string, machine: SnapshotMachine) {
   const { timers } = node.runtime
-  const answers: Answers = new Map()
-  const host = openOnce(() => open(node, name, machine, answers))
+  const pending: PendingRequests = new Map()
+  const host = openOnce(() => open(node, name, machine, pending))
   const lifecycle = createLifecycle(`the snapshot "${name}"`, {
     async close(_, drainMs) {
-      const begun = await host.settled()
-      if (begun !== undefined) await drain(node, begun, drainMs)
+      const running = await host.settled()
+      if (running !== undefined) await drain(node, running, drainMs)
       for (const [member, messages] of machine.undelivered())
         node.observer.event('snapshotMessagesDropped', { name, member, messages })
     },
@@ -161,24 +161,25 @@ function hosting(node: HoldfastNode, name: string, machine: SnapshotMachine) {
     requireInteger('timeoutMs', timeoutMs, 1, 3_600_000)
     const { run } = await opened()
     const subject = `the ${cut ? 'restore' : 'snapshot'} of "${name}"`
-    const ends = AbortSignal.any(signal ? [signal, lifecycle.signal] : [lifecycle.signal])
-    const cancelled = () => new CancelledError(`${subject} was cancelled`, { cause: ends.reason })
-    if (ends.aborted) throw cancelled()
-    if (answers.size >= requestsMax)
+    const stopSignal = AbortSignal.any(signal ? [signal, lifecycle.signal] : [lifecycle.signal])
+    const cancelled = () =>
+      new CancelledError(`${subject} was cancelled`, { cause: stopSignal.reason })
+    if (stopSignal.aborted) throw cancelled()
+    if (pending.size >= requestsMax)
       throw new LimitExceededError(`${subject} was refused: ${requestsMax} are in progress`)
     const number = ++requests
     const done = notifier(timers)
-    let answer: GlobalSnapshot | undefined
-    answers.set(number, (given) => {
-      answer = given
+    let result: GlobalSnapshot | undefined
+    pending.set(number, (snapshot) => {
+      result = snapshot
       done.notify()
     })
     run((_, nowMs) => (cut ? machine.restore(nowMs, number, cut) : machine.snapshot(nowMs, number)))
-    await done.wait({ timeoutMs, signal: ends })
-    answers.delete(number)
-    if (answer !== undefined) return answer
+    await done.wait({ timeoutMs, signal: stopSignal })
+    pending.delete(number)
+    if (result !== undefined) return result
     const missing = `${subject} has no answer from ${machine.abandon(number).join(', ')}`
-    if (ends.aborted) throw cut ? new OutcomeUnknownError(missing) : cancelled()
+    if (stopSignal.aborted) throw cut ? new OutcomeUnknownError(missing) : cancelled()
     throw new DeadlineExceededError(
       cut ? 'unknown' : 'not-applied',
       `${missing} after ${timeoutMs} ms`,
@@ -215,43 +216,43 @@ function open(
   node: HoldfastNode,
   name: string,
   machine: SnapshotMachine,
-  answers: Answers,
+  pending: PendingRequests,
 ): Promise<Host> {
   return hostMachine<SnapshotMachine, SnapshotMessage, SnapshotEvent>(node, {
     ...{ kind: 'snapshot', name, transport: 'streams', addressing: 'process' },
     create: () => machine,
     event(event) {
-      if (event.kind === 'done') answers.get(event.number)?.(event.cut)
+      if (event.kind === 'done') pending.get(event.number)?.(event.cut)
       else node.observer.event('snapshotChannelBroken', { name, member: event.member })
     },
   })
 }
 
-function applicationOf<State, Message>(
+function wrapCallbacks<State, Message>(
   node: HoldfastNode,
   name: string,
   { record, receive, restore }: DistributedSnapshotOptions<State, Message>,
   isStopping: () => boolean,
 ): Application {
   /** @returns `undefined` if it failed. */
-  function guarded<Result>(callback: string, work: () => Result): Result | undefined {
+  function tryCallback<Result>(callback: string, work: () => Result): Result | undefined {
     try {
       return work()
     } catch (error) {
-      failed(callback, error)
+      reportFailure(callback, error)
       return undefined
     }
   }
-  function failed(callback: string, error: unknown): void {
+  function reportFailure(callback: string, error: unknown): void {
     if (isStopping() && isHoldfastError(error) && error.code === 'closed') return
     node.observer.event('snapshotCallbackFailed', { name, callback, ...errorFields(error) })
   }
-  function watched<Result>(callback: string, result: Result): Result {
-    catchRejection(result, (error) => failed(callback, error))
+  function reportRejection<Result>(callback: string, result: Result): Result {
+    catchRejection(result, (error) => reportFailure(callback, error))
     return result
   }
-  function restored(state: string): boolean {
-    watched('restore', restore?.(JSON.parse(state)))
+  function restoreState(state: string): boolean {
+    reportRejection('restore', restore?.(JSON.parse(state)))
     return restore !== undefined
   }
   // A member that stops still receives, but cannot send. So its state may be half changed, and is part of no cut.
@@ -259,9 +260,9 @@ function applicationOf<State, Message>(
     record: () =>
       isStopping()
         ? undefined
-        : guarded('record', () => stateText(node, watched('record', record()))),
+        : tryCallback('record', () => encodeState(node, reportRejection('record', record()))),
     receive: (text, from) =>
-      guarded('receive', () => watched('receive', receive(JSON.parse(text), from))),
-    restore: (state) => !isStopping() && guarded('restore', () => restored(state)) === true,
+      tryCallback('receive', () => reportRejection('receive', receive(JSON.parse(text), from))),
+    restore: (state) => !isStopping() && tryCallback('restore', () => restoreState(state)) === true,
   }
 }

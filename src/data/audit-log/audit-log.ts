@@ -7,7 +7,7 @@
  * The price: from `append` until your transaction ends, other writers of this log wait. So append last.
  */
 
-import { tool } from '../../coordination/ids/tool.ts'
+import { createToolPart } from '../../coordination/ids/tool.ts'
 import { CancelledError, InvalidArgumentError } from '../../errors.ts'
 import {
   type DatabaseIdentity,
@@ -102,7 +102,7 @@ export function auditLog(node: HoldfastNode, name: string): AuditLog {
     identity = await loadDatabaseIdentity(node, database, node.signal, storedIdentity)
   }
   return node.part('audit-log', name, {}, () =>
-    tool(
+    createToolPart(
       `audit log "${name}"`,
       (requireOpen) => methods(node, name, path, requireOpen, () => identity),
       start,

@@ -5,7 +5,7 @@
  * `shard(key).transaction()`: it must touch only rows of that key.
  */
 
-import { tool } from '../../coordination/ids/tool.ts'
+import { createToolPart } from '../../coordination/ids/tool.ts'
 import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
 import {
   requireFunction,
@@ -256,7 +256,11 @@ function shardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<Tx> } 
     },
   })
 
-  const part = tool(`shards "${name}"`, (requireOpen) => ({ methods: methods(requireOpen) }), open)
+  const part = createToolPart(
+    `shards "${name}"`,
+    (requireOpen) => ({ methods: methods(requireOpen) }),
+    open,
+  )
   const withdraw = node.observer.snapshot(`shards/${name}`, async () => {
     const opened = await open.attempt
     const owners = opened?.allBuckets().map((bucket) => opened.owners[bucket] ?? '') ?? []

@@ -7,13 +7,13 @@
  * A record is the fingerprint, a line break, and the result as JSON. `sorted` is the fingerprint of the command with its
  * properties sorted, if that differs. It is separate because release 0.2 compares only the first.
  */
-export type StoredAnswers = readonly (readonly [id: string, record: string, sorted?: string])[]
+export type StoredResults = readonly (readonly [id: string, record: string, sorted?: string])[]
 
 /** In characters. Both limits are part of the format, because all members must evict the same results. */
 const shortMax = 128
 const longSizeMax = 8_388_608
 
-export class Answers {
+export class ResultCache {
   /** Both have the oldest first. */
   private readonly records = new Map<string, string>()
   private readonly long = new Set<string>()
@@ -26,42 +26,44 @@ export class Answers {
   private readonly oldest = this.records.keys()
   private readonly oldestLong = this.long.keys()
 
-  constructor(stored: StoredAnswers = []) {
-    for (const [id, record, sorted] of stored) this.keep(id, record, sorted)
+  constructor(stored: StoredResults = []) {
+    for (const [id, record, sorted] of stored) this.add(id, record, sorted)
   }
 
   /** @param fingerprint has no line break. @param run is called if the id is new. */
-  once(id: string, fingerprint: string, sorted: string, run: () => string): string {
+  runOnce(id: string, fingerprint: string, sorted: string, run: () => string): string {
     const head = `${fingerprint}\n`
-    const known = this.records.get(id)
-    if (known !== undefined) {
+    const existing = this.records.get(id)
+    if (existing !== undefined) {
       const isSame =
-        known.startsWith(head) || known.startsWith(`${sorted}\n`) || this.sorted.get(id) === sorted
-      return isSame ? known.slice(known.indexOf('\n') + 1) : '["reused"]'
+        existing.startsWith(head) ||
+        existing.startsWith(`${sorted}\n`) ||
+        this.sorted.get(id) === sorted
+      return isSame ? existing.slice(existing.indexOf('\n') + 1) : '["reused"]'
     }
-    const answer = run()
-    this.keep(id, head + answer, sorted === fingerprint ? undefined : sorted)
-    return answer
+    const result = run()
+    this.add(id, head + result, sorted === fingerprint ? undefined : sorted)
+    return result
   }
 
   trim(idsMax: number): void {
-    while (this.longSize > longSizeMax) this.forgetLongAnswer()
+    while (this.longSize > longSizeMax) this.evictLongResult()
     while (this.records.size > idsMax) {
       const id = this.oldest.next().value as string
-      if (this.long.has(id)) this.forgetLongAnswer()
+      if (this.long.has(id)) this.evictLongResult()
       this.records.delete(id)
       this.sorted.delete(id)
     }
   }
 
-  stored(): StoredAnswers {
+  toStored(): StoredResults {
     return Array.from(this.records, ([id, record]) => {
       const sorted = this.sorted.get(id)
       return sorted === undefined ? [id, record] : [id, record, sorted]
     })
   }
 
-  private keep(id: string, record: string, sorted: string | undefined): void {
+  private add(id: string, record: string, sorted: string | undefined): void {
     this.records.set(id, record)
     if (sorted !== undefined) this.sorted.set(id, sorted)
     if (record.length <= shortMax) return
@@ -69,7 +71,7 @@ export class Answers {
     this.longSize += record.length
   }
 
-  private forgetLongAnswer(): void {
+  private evictLongResult(): void {
     const id = this.oldestLong.next().value as string
     const record = this.records.get(id) as string
     this.long.delete(id)

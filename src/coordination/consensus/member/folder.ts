@@ -8,8 +8,8 @@ import { ConfigurationError } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { parentOf } from '../../../protocol-hosts/raft/storage/storage-recovery.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { Description, GroupPeers } from './group-peers.ts'
-import { stopErrorOf } from './log.ts'
+import type { GroupPeers, MemberDescription } from './group-peers.ts'
+import { toStopError } from './log.ts'
 import type { Definition } from './replica.ts'
 
 export interface ClaimedFolder {
@@ -18,17 +18,17 @@ export interface ClaimedFolder {
   release(): Promise<unknown>
 }
 
-const segmentOf = (name: string): string => encodeURIComponent(name).replace(/^\./, '%2E')
+const toPathSegment = (name: string): string => encodeURIComponent(name).replace(/^\./, '%2E')
 
 /** Longer than a process that has crashed stays registered. */
-const answerMs = 12_000
+const responseTimeoutMs = 12_000
 
 /** Asks again until all registered processes have answered, for up to `withinMs`. Each round takes a second at most. */
 async function describeAll(
   { clock }: Runtime,
   peers: GroupPeers,
   withinMs: number,
-): Promise<readonly (Description | undefined)[]> {
+): Promise<readonly (MemberDescription | undefined)[]> {
   const untilMs = clock.monotonicMs() + withinMs
   for (;;) {
     const all = await Promise.all(peers.current().map((peer) => peers.describe(peer.address)))
@@ -45,24 +45,24 @@ export async function claimFolder(
 ): Promise<ClaimedFolder> {
   const { disk } = runtime
   const { process, address } = peers.self
-  const segments = [namespace, `${kind}-${name}`, process].map(segmentOf)
+  const segments = [namespace, `${kind}-${name}`, process].map(toPathSegment)
   const path = [protocol.folder, ...segments].join('/')
   const create = async (file: string) => (await disk.open(`${path}/${file}`, 'create')).close()
-  const remove = (user: string) => disk.remove(`${path}/user-${segmentOf(user)}`)
-  const otherFounders = (where: string) =>
+  const remove = (user: string) => disk.remove(`${path}/user-${toPathSegment(user)}`)
+  const founderMismatchError = (where: string) =>
     new ConfigurationError(
       `${subject} has ${protocol.protocol}({ members: ${JSON.stringify(protocol.members)} }), unlike ${where}; expected the protocol and the members that it was founded with, also after changeMembers`,
     )
 
   await disk.makeDirectory(`${path}/log`)
-  await create(`user-${segmentOf(address)}`)
+  await create(`user-${toPathSegment(address)}`)
   const files = await disk.list(path)
-  const named = (prefix: string): string[] =>
+  const namesWithPrefix = (prefix: string): string[] =>
     files.flatMap((file) =>
       file.startsWith(prefix) ? decodeURIComponent(file.slice(prefix.length)) : [],
     )
   await Promise.all(
-    named('user-').map(async (user) => {
+    namesWithPrefix('user-').map(async (user) => {
       if (user === address) return
       if ((await peers.describe(user))?.process !== process) return remove(user)
       throw new ConfigurationError(
@@ -71,22 +71,22 @@ export async function claimFolder(
     }),
   )
 
-  const [founded] = named('group-')
+  const [founded] = namesWithPrefix('group-')
   if (founded === undefined) {
     // Raft asks by itself. Paxos asks only the founders, and the group may have outgrown them.
     const mustAsk = protocol.protocol === 'paxos' && protocol.members.includes(process)
-    const others = await describeAll(runtime, peers, mustAsk ? answerMs : 0)
-    const stranger = others.find((other) => other?.isRunning && other.groupId !== groupId)
-    if (stranger) throw otherFounders(`the process "${stranger.process}"`)
+    const others = await describeAll(runtime, peers, mustAsk ? responseTimeoutMs : 0)
+    const foreignMember = others.find((other) => other?.isRunning && other.groupId !== groupId)
+    if (foreignMember) throw founderMismatchError(`the process "${foreignMember.process}"`)
     const hasChanged = others.some(
       (other) => other?.members && `${other.members.toSorted()}` !== `${protocol.members}`,
     )
-    if (mustAsk && hasChanged) throw stopErrorOf({ kind: 'lost-disk' })
+    if (mustAsk && hasChanged) throw toStopError({ kind: 'lost-disk' })
     await disk.syncDirectory(parentOf(protocol.folder))
     for (const depth of segments.keys())
       await disk.syncDirectory([protocol.folder, ...segments.slice(0, depth)].join('/'))
     await create(`group-${groupId}`)
-  } else if (founded !== groupId) throw otherFounders(`its log in ${path}`)
+  } else if (founded !== groupId) throw founderMismatchError(`its log in ${path}`)
   await disk.syncDirectory(path)
   return { path: `${path}/log`, release: () => remove(address).catch(() => false) }
 }

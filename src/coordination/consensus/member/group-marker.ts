@@ -16,23 +16,23 @@ export interface GroupMarker {
   isGroupNew(): boolean
   start(hasLog: () => boolean): void
   /** Call it once the log has entries. Waits for the marker, for a limited time and only once. Never rejects. */
-  written(): Promise<void>
+  waitUntilWritten(): Promise<void>
   close(): Promise<void>
 }
 
 const space = 'raft-groups'
 const pollMs = 250
 /** Longer than a poll, which waits up to a second for a process. */
-const answerValidMs = 2_000
+const checkValidMs = 2_000
 const writeWaitMs = 1_000
 /** On an engine that can lose writes. */
 const rewriteMs = 60_000
 
-export function groupMarker(options: LogOptions): GroupMarker {
+export function createGroupMarker(options: LogOptions): GroupMarker {
   const { node, peers, founders, groupId, subject } = options
   const { clock, timers } = node.runtime
   const { process } = peers.self
-  const isAsked = options.bootstrap === undefined && founders.includes(process)
+  const needsCheck = options.bootstrap === undefined && founders.includes(process)
   const stopped = new AbortController()
   const wake = notifier(timers)
   let newAtMs = -Infinity
@@ -45,13 +45,15 @@ export function groupMarker(options: LogOptions): GroupMarker {
   })
 
   async function checkIsNew(records: RecordStore): Promise<void> {
-    const askedMs = clock.monotonicMs()
+    const checkedAtMs = clock.monotonicMs()
     const others = peers.current().filter((peer) => peer.process !== process)
-    const answers = await Promise.all(others.map((peer) => peers.describe(peer.address)))
+    const responses = await Promise.all(others.map((peer) => peers.describe(peer.address)))
     // Release 0.2 does not report `hasLog`. It still refuses a founder that it knew with another folder.
-    const areEmpty = answers.every((answer) => answer !== undefined && answer.hasLog !== true)
+    const areEmpty = responses.every(
+      (response) => response !== undefined && response.hasLog !== true,
+    )
     const isNew = (await records.get(space, groupId)) === undefined && areEmpty
-    newAtMs = isNew ? askedMs : -Infinity
+    newAtMs = isNew ? checkedAtMs : -Infinity
   }
 
   /** @returns the pause before the next step. */
@@ -64,7 +66,7 @@ export function groupMarker(options: LogOptions): GroupMarker {
       return 0
     }
     if (!hasLog()) {
-      if (isAsked) await checkIsNew(records)
+      if (needsCheck) await checkIsNew(records)
       return pollMs
     }
     const value = JSON.stringify({ group: subject, founders })
@@ -76,7 +78,7 @@ export function groupMarker(options: LogOptions): GroupMarker {
   }
 
   return {
-    isGroupNew: () => clock.monotonicMs() - newAtMs < answerValidMs,
+    isGroupNew: () => clock.monotonicMs() - newAtMs < checkValidMs,
     start(hasLog) {
       const { signal } = stopped
       const task = `the record that ${subject} exists`
@@ -87,7 +89,7 @@ export function groupMarker(options: LogOptions): GroupMarker {
       }
       void repeatUntilStopped(node.runtime, retries, () => step(hasLog))
     },
-    written() {
+    waitUntilWritten() {
       if (firstWait === undefined && writing === undefined) wake.notify()
       firstWait ??= settledWithin(timers, Math.min(writeWaitMs, options.timeoutMs / 2), finished)
       return firstWait

@@ -16,7 +16,7 @@ import type { Peers } from '../../../primitives/peers/types.ts'
 import { type Waiting, waiting } from '../../../protocol-hosts/raft/cancellable-wait.ts'
 import type { Definition } from './replica.ts'
 
-export interface Description {
+export interface MemberDescription {
   readonly process: string
   /** A digest of the names of the group, its protocol and its founders. */
   readonly groupId: string
@@ -42,13 +42,13 @@ export interface Change {
 }
 
 export interface Handlers {
-  describe(): Description
+  describe(): MemberDescription
   change(change: Change): Promise<void>
 }
 
 export interface GroupPeers extends Pick<Peers<never>, 'self' | 'current' | 'hasList' | 'close'> {
   /** @returns `undefined` if no answer came within a second. */
-  describe(to: string): Promise<Description | undefined>
+  describe(to: string): Promise<MemberDescription | undefined>
   change(to: string, change: Change, timeoutMs: number): Promise<unknown>
   /** The receivers of packets, by their address: `PORT/PROCESS`. */
   readonly ports: Map<string, (source: string, text: string) => void>
@@ -71,7 +71,7 @@ type Message =
       readonly text: string
     }
 
-export async function groupPeers(
+export async function openGroupPeers(
   node: HoldfastNode,
   { kind, name }: Definition,
   handlers: Handlers,
@@ -105,8 +105,8 @@ export async function groupPeers(
 
   function request(to: string, change: Change | undefined, timeoutMs: number): Promise<unknown> {
     const id = node.runtime.random.id('consensus-request')
-    const silent = () => new OutcomeUnknownError(`"${to}" does not answer`)
-    const wait = waiting(node.runtime, { timeoutMs }, silent, () => requests.delete(id))
+    const timeoutError = () => new OutcomeUnknownError(`"${to}" does not answer`)
+    const wait = waiting(node.runtime, { timeoutMs }, timeoutError, () => requests.delete(id))
     requests.set(id, wait)
     peers.send(to, { kind: 'request', id, change })
     return wait.promise
@@ -115,7 +115,7 @@ export async function groupPeers(
   return {
     ...{ self: peers.self, current: peers.current, hasList: peers.hasList, ports, change: request },
     describe: (to) =>
-      (request(to, undefined, 1_000) as Promise<Description>).catch(() => undefined),
+      (request(to, undefined, 1_000) as Promise<MemberDescription>).catch(() => undefined),
     post(source, target, text) {
       peers.send(target.slice(target.indexOf('/') + 1), { kind: 'packet', source, target, text })
     },

@@ -51,7 +51,7 @@ export interface LogStatus {
   readonly entries: number
 }
 
-export function stopErrorOf({
+export function toStopError({
   kind,
   error,
 }: {

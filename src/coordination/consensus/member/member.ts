@@ -5,11 +5,11 @@ import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import { requireText } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { claimFolder } from './folder.ts'
-import { groupPeers } from './group-peers.ts'
+import { openGroupPeers } from './group-peers.ts'
 import type { LogOptions, ReplicatedLog } from './log.ts'
-import { paxosLog } from './paxos-log.ts'
-import { raftLog } from './raft-log.ts'
-import { changeRequests, leadChange, requireNewMembers } from './reconfiguration.ts'
+import { openPaxosLog } from './paxos-log.ts'
+import { openRaftLog } from './raft-log.ts'
+import { createChangeRequester, leadChange, requireNewMembers } from './reconfiguration.ts'
 import { type Definition, digestOf, Replica } from './replica.ts'
 
 /** Each method makes one attempt. */
@@ -33,7 +33,7 @@ export async function openMember(node: HoldfastNode, definition: Definition): Pr
   requireText(`the name of a process that runs ${definition.subject}`, process, 64)
   const groupId = digestOf(node, JSON.stringify([node.namespace, kind, name, protocol, founders]))
   let running: { readonly options: LogOptions; readonly log: ReplicatedLog } | undefined
-  const peers = await groupPeers(node, definition, {
+  const peers = await openGroupPeers(node, definition, {
     describe: () => ({
       process,
       groupId,
@@ -63,17 +63,17 @@ export async function openMember(node: HoldfastNode, definition: Definition): Pr
       snapshotEveryEntries: node.runtime.probe.chance('early-snapshots') ? 10 : 1_000,
       timeoutMs: Math.ceil(timeoutMs / 2),
     }
-    const log = await (protocol === 'raft' ? raftLog : paxosLog)(options)
+    const log = await (protocol === 'raft' ? openRaftLog : openPaxosLog)(options)
     running = { options, log }
-    const withdraw = node.observer.snapshot(`${kind}/${name}`, () => ({
+    const removeSnapshot = node.observer.snapshot(`${kind}/${name}`, () => ({
       protocol,
       ...log.status(),
       applied: replica.applied,
     }))
     return {
-      ...callsOf(options, log, version),
+      ...createMemberCalls(options, log, version),
       async close() {
-        withdraw()
+        removeSnapshot()
         await log.close()
         await Promise.all([folder.release(), peers.close()])
       },
@@ -84,7 +84,11 @@ export async function openMember(node: HoldfastNode, definition: Definition): Pr
   }
 }
 
-function callsOf(options: LogOptions, log: ReplicatedLog, version: number): Omit<Member, 'close'> {
+function createMemberCalls(
+  options: LogOptions,
+  log: ReplicatedLog,
+  version: number,
+): Omit<Member, 'close'> {
   const { peers, replica } = options
   const { process, incarnation } = peers.self
   let entries = 0
@@ -115,7 +119,7 @@ function callsOf(options: LogOptions, log: ReplicatedLog, version: number): Omit
     replica,
     whyNoReplica,
     stopped: log.stopped,
-    changeMembers: changeRequests(options, log),
+    changeMembers: createChangeRequester(options, log),
     requireNewMembers: (members) => requireNewMembers(options, log, members),
     async barrier() {
       requireJoined()
@@ -124,15 +128,17 @@ function callsOf(options: LogOptions, log: ReplicatedLog, version: number): Omit
     async requireWritable() {
       requireJoined()
       if (version <= replica.version) return
-      const found = await Promise.all(log.status().members.map(peers.describe))
-      const able = found.filter((member) => member !== undefined && member.version >= version)
-      if (2 * able.length <= found.length)
+      const descriptions = await Promise.all(log.status().members.map(peers.describe))
+      const upgraded = descriptions.filter(
+        (member) => member !== undefined && member.version >= version,
+      )
+      if (2 * upgraded.length <= descriptions.length)
         throw new UnavailableError(`no majority of the members runs version ${version} yet`)
     },
     async append(commands) {
       const awaited: Replica['awaited'] = { tag: `${incarnation}.${++entries}` }
       replica.awaited = awaited
-      await log.append(replica.entryOf(awaited.tag, commands))
+      await log.append(replica.encodeEntry(awaited.tag, commands))
       if (awaited.answers) return awaited.answers
       throw new OutcomeUnknownError(
         'the command was applied through a snapshot, so its result is not known here',

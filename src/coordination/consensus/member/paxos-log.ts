@@ -10,7 +10,7 @@ import { paxosHost } from '../../../protocol-hosts/paxos/host.ts'
 import { quorums } from '../../../protocols/paxos/quorum.ts'
 import type { Network } from '../../../runtime/network.ts'
 import { notifier, type Subscribers, subscribers } from '../../../runtime/notifier.ts'
-import { type LogOptions, type ReplicatedLog, stopErrorOf } from './log.ts'
+import { type LogOptions, type ReplicatedLog, toStopError } from './log.ts'
 import type { Replica } from './replica.ts'
 
 const [encoder, decoder] = [new TextEncoder(), new TextDecoder()]
@@ -18,7 +18,7 @@ const addressOf = (member: string): string => `member/${member}`
 const addressesOf = (members: readonly string[]) =>
   Object.fromEntries(members.map((member) => [member, addressOf(member)]))
 
-export async function paxosLog(options: LogOptions): Promise<ReplicatedLog> {
+export async function openPaxosLog(options: LogOptions): Promise<ReplicatedLog> {
   const { node, peers, replica, folder, founders, timeoutMs, snapshotEveryEntries } = options
   const { clock, timers } = node.runtime
   const id = peers.self.process
@@ -31,7 +31,7 @@ export async function paxosLog(options: LogOptions): Promise<ReplicatedLog> {
     retired: [],
   }
   const host = await paxosHost(runtime, {
-    ...{ id, folder, address: addressOf(id), machine: machineOf(replica, progress) },
+    ...{ id, folder, address: addressOf(id), machine: toPaxosMachine(replica, progress) },
     genesis: { configuration, alpha: 16 },
     ...{
       snapshotEvery: snapshotEveryEntries,
@@ -75,7 +75,7 @@ export async function paxosLog(options: LogOptions): Promise<ReplicatedLog> {
       const { members, retired } = configuration
       return { leader, members, retired, isChanging, entries: lastSlot - firstSlot + 1 }
     },
-    stopped: host.stopped.then(stopErrorOf),
+    stopped: host.stopped.then(toStopError),
     close: async () => void (await Promise.all([writer.close(), reader.close(), host.close()])),
   }
 }
@@ -97,7 +97,7 @@ function networkOverPeers({ node, peers, groupId }: LogOptions): Network {
   }
 }
 
-function machineOf(replica: Replica, progress: Subscribers): PaxosMachine {
+function toPaxosMachine(replica: Replica, progress: Subscribers): PaxosMachine {
   return {
     apply(_, entry) {
       replica.apply(entry)

@@ -8,28 +8,28 @@ import { raftHostOf } from '../../../protocol-hosts/raft/raft-host.ts'
 import { memberNetwork } from '../../../protocol-hosts/raft/transport/member-network.ts'
 import { joined } from '../../../protocols/paxos/multi-decree/catch-up.ts'
 import type { Network } from '../../../runtime/network.ts'
-import { groupMarker } from './group-marker.ts'
+import { createGroupMarker } from './group-marker.ts'
 import type { LogPort } from './group-peers.ts'
-import { type LogOptions, type ReplicatedLog, stopErrorOf } from './log.ts'
+import { type LogOptions, type ReplicatedLog, toStopError } from './log.ts'
 import type { Replica } from './replica.ts'
 
 const pieceBytes = 262_144
-const noAnswer = new Uint8Array()
+const emptyResult = new Uint8Array()
 
-export async function raftLog(options: LogOptions): Promise<ReplicatedLog> {
+export async function openRaftLog(options: LogOptions): Promise<ReplicatedLog> {
   const { node, peers, folder, founders, groupId, timeoutMs, snapshotEveryEntries } = options
   const id = peers.self.process
   const voters = founders.includes(id) ? founders : []
   const addresses = Object.fromEntries(voters.map((voter) => [voter, voter]))
   const { network, port } = networkByName(options)
-  const marker = groupMarker(options)
+  const marker = createGroupMarker(options)
   const host = await raftHostOf(
     {
       ...{ id, folder, clusterId: groupId, listen: id, advertise: id },
       runtime: { ...node.runtime, network },
       bootstrap: { voters, outgoing: [], learners: [], retired: [], addresses },
       bootstrapPolicy: options.bootstrap ?? 'all',
-      machine: machineOf(options.replica),
+      machine: toRaftMachine(options.replica),
       // The host names its section by the member alone, and a process may be in many groups.
       observer: { ...node.observer, snapshot: () => () => {} },
       ...{ snapshotEveryEntries, keepEntries: snapshotEveryEntries / 10, segmentBytes: 4_194_304 },
@@ -48,7 +48,7 @@ export async function raftLog(options: LogOptions): Promise<ReplicatedLog> {
     hasLog,
     async append(entry) {
       await host.propose(entry, { timeoutMs })
-      await marker.written()
+      await marker.waitUntilWritten()
     },
     barrier: () => host.readBarrier('quorum', { timeoutMs }),
     async changeMembers(members) {
@@ -69,7 +69,7 @@ export async function raftLog(options: LogOptions): Promise<ReplicatedLog> {
       const isChanging = outgoing.length > 0 || configurationIndex > commit
       return { leader, members, retired, isChanging, entries: lastIndex - firstIndex + 1 }
     },
-    stopped: host.stopped.then(stopErrorOf),
+    stopped: host.stopped.then(toStopError),
     close: async () => void (await Promise.all([host.close(), marker.close()])),
   }
 }
@@ -90,7 +90,7 @@ function networkByName({ node, peers, groupId }: LogOptions): {
       runtime.network
     )
   }
-  const anyPort = (of: string): string => of.replace(/:\d+$/, ':0')
+  const anyPort = (hostPort: string): string => hostPort.replace(/:\d+$/, ':0')
   let address = ''
   const network: Network = {
     ...runtime.network,
@@ -99,21 +99,21 @@ function networkByName({ node, peers, groupId }: LogOptions): {
       address = advertisedAddress(anyPort(peers.self.address), listener.address)
       return listener
     },
-    async connect(member, how) {
-      const found = await peers.describe(member)
-      if (found?.groupId === groupId && found.port)
-        return securedBy(found.port.key).connect(found.port.address, how)
+    async connect(member, connectOptions) {
+      const description = await peers.describe(member)
+      if (description?.groupId === groupId && description.port)
+        return securedBy(description.port.key).connect(description.port.address, connectOptions)
       throw new UnavailableError(`the member "${member}" is not found`)
     },
   }
   return { network, port: () => ({ address, key }) }
 }
 
-function machineOf(replica: Replica): ReplicatedMachine {
+function toRaftMachine(replica: Replica): ReplicatedMachine {
   return {
     apply(_, entry) {
       replica.apply(entry)
-      return noAnswer
+      return emptyResult
     },
     snapshot() {
       const bytes = replica.snapshot()

@@ -5,22 +5,22 @@ import { InvalidArgumentError, UnavailableError } from '../../../errors.ts'
 import type { Change } from './group-peers.ts'
 import type { LogOptions, ReplicatedLog } from './log.ts'
 
-const areSame = (one: readonly string[], other: readonly string[]): boolean =>
-  one.length === other.length && one.every((member) => other.includes(member))
+const areSame = (a: readonly string[], b: readonly string[]): boolean =>
+  a.length === b.length && a.every((member) => b.includes(member))
 
 /** @returns a function that makes one attempt. The attempts of one call must pass the same array. */
-export function changeRequests(
+export function createChangeRequester(
   { peers, timeoutMs }: LogOptions,
   log: ReplicatedLog,
 ): (members: readonly string[]) => Promise<void> {
-  const begun = new WeakMap<readonly string[], Change>()
+  const changes = new WeakMap<readonly string[], Change>()
   let attempts = 0
   return async (members) => {
-    const isFirst = !begun.has(members)
+    const isFirst = !changes.has(members)
     if (isFirst) await log.barrier()
     const { leader, members: before } = log.status()
-    const change = begun.get(members) ?? { before, members }
-    begun.set(members, change)
+    const change = changes.get(members) ?? { before, members }
+    changes.set(members, change)
     // A member that is being removed does not hear of the next leader, so it asks the others in turn.
     const asksLeader = leader !== undefined && (isFirst || members.includes(peers.self.process))
     const targets = asksLeader ? [leader] : [...new Set([leader ?? [], members].flat())]
@@ -40,26 +40,26 @@ export async function leadChange(
 ): Promise<void> {
   const { peers } = options
   function isNeeded(): boolean {
-    const now = log.status()
-    if (now.isChanging) throw new UnavailableError('a change of members is in progress')
-    if (areSame(now.members, members)) return false
-    const retired = members.find((member) => now.retired.includes(member))
+    const status = log.status()
+    if (status.isChanging) throw new UnavailableError('a change of members is in progress')
+    if (areSame(status.members, members)) return false
+    const retired = members.find((member) => status.retired.includes(member))
     if (retired !== undefined) {
       throw new InvalidArgumentError(
         `members has "${retired}", which was removed; expected a name that the group has not had`,
       )
     }
-    if (now.leader !== peers.self.process) throw new UnavailableError('the leader has changed')
-    if (!areSame(now.members, before))
+    if (status.leader !== peers.self.process) throw new UnavailableError('the leader has changed')
+    if (!areSame(status.members, before))
       throw new UnavailableError('another change of members came first')
     return true
   }
 
   if (!isNeeded()) return
   // A group that is handed to processes which do not run could never be changed again.
-  const absent = await absentOf(options, members)
+  const absent = await findAbsent(options, members)
   if (2 * absent.length >= members.length || absent.some((member) => !before.includes(member))) {
-    throw notRunning(absent)
+    throw notRunningError(absent)
   }
   if (isNeeded()) await log.changeMembers(members)
 }
@@ -74,19 +74,19 @@ export async function requireNewMembers(
   // The leader refuses a removed name, whichever members are running.
   if (members.some((member) => retired.includes(member))) return
   const added = members.filter((member) => !present.includes(member))
-  const absent = await absentOf(options, added)
-  if (absent.length > 0) throw notRunning(absent)
+  const absent = await findAbsent(options, added)
+  if (absent.length > 0) throw notRunningError(absent)
 }
 
-async function absentOf(
+async function findAbsent(
   { peers, groupId }: LogOptions,
   members: readonly string[],
 ): Promise<readonly string[]> {
-  const found = await Promise.all(members.map(peers.describe))
+  const descriptions = await Promise.all(members.map(peers.describe))
   return members.filter(
-    (_, index) => !(found[index]?.isRunning && found[index].groupId === groupId),
+    (_, index) => !(descriptions[index]?.isRunning && descriptions[index].groupId === groupId),
   )
 }
 
-const notRunning = (absent: readonly string[]): Error =>
+const notRunningError = (absent: readonly string[]): Error =>
   new UnavailableError(`${absent.join(', ')} must be running for this change of members`)

@@ -15,9 +15,9 @@ import {
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { canonicalJson } from '../../../primitives/canonical-json.ts'
 import { catchRejection } from '../../../runtime/lifecycle/guarded-call.ts'
-import { exactJson, written } from '../json.ts'
+import { exactJson, guardStringify } from '../json.ts'
 import { entryBytesMax, type Protocol } from '../protocol.ts'
-import { Answers, type StoredAnswers } from './answers.ts'
+import { ResultCache, type StoredResults } from './answers.ts'
 import { restoreState, type StoredState, storeState } from './stored-state.ts'
 
 export interface Definition {
@@ -33,7 +33,7 @@ export interface Definition {
   readonly apply: (state: never, command: never) => unknown
 }
 
-export type Answer =
+export type CommandResult =
   | readonly ['done', result?: unknown]
   | readonly ['refused', reason: string, details: Record<string, unknown>]
   | readonly ['failed', error: string]
@@ -61,7 +61,7 @@ type Entry = readonly [
 ]
 type Snapshot = readonly [
   head: Head & { readonly applied: number },
-  answers: StoredAnswers,
+  answers: StoredResults,
   state: StoredState,
 ]
 
@@ -97,7 +97,7 @@ export class Replica {
   private readonly node: HoldfastNode
   private readonly definition: Definition
   private readonly initial: string
-  private answers = new Answers()
+  private answers = new ResultCache()
 
   constructor(node: HoldfastNode, definition: Definition) {
     this.node = node
@@ -107,7 +107,7 @@ export class Replica {
   }
 
   /** @param commands each with its id, as JSON. */
-  entryOf(tag: string, commands: readonly string[]): Uint8Array {
+  encodeEntry(tag: string, commands: readonly string[]): Uint8Array {
     const { version, idsMax, initial, protocol } = this.definition
     const list = commands.join()
     const hasFirst =
@@ -120,13 +120,13 @@ export class Replica {
 
   apply(entry: Uint8Array): void {
     const [{ tag, idsMax, initial, first }, commands] = this.decode<Entry>('entry', entry)
-    if (this.applied === 0 && initial !== this.initial) this.beginWith(first)
-    const answers = commands.map(([command, id]) =>
-      id === undefined ? this.answerTo(command) : this.answerOnce(command, id),
+    if (this.applied === 0 && initial !== this.initial) this.adoptInitialState(first)
+    const results = commands.map(([command, id]) =>
+      id === undefined ? this.runToJson(command) : this.runOnce(command, id),
     )
     this.answers.trim(idsMax)
     this.applied += 1
-    if (this.awaited?.tag === tag) this.awaited.answers = answers
+    if (this.awaited?.tag === tag) this.awaited.answers = results
   }
 
   /** @throws {UnavailableError} the state is no JSON. The host keeps its log, so a later command can repair the state. */
@@ -135,24 +135,24 @@ export class Replica {
     const subject = `the state of ${this.definition.subject}`
     let state: string
     try {
-      state = written(subject, () => storeState(subject, this.state))
+      state = guardStringify(subject, () => storeState(subject, this.state))
     } catch (cause) {
       const { name } = this.definition
       this.node.observer.event('consensusStateNotJson', { name, ...errorFields(cause) })
       throw new UnavailableError(`${subject} cannot be stored`, { cause })
     }
-    return this.encode('snapshot', `[${head},${JSON.stringify(this.answers.stored())},${state}]`)
+    return this.encode('snapshot', `[${head},${JSON.stringify(this.answers.toStored())},${state}]`)
   }
 
   restore(snapshot: Uint8Array): void {
-    const [{ applied }, answers, state] = this.decode<Snapshot>('snapshot', snapshot)
+    const [{ applied }, results, state] = this.decode<Snapshot>('snapshot', snapshot)
     this.state = restoreState(state)
     this.applied = applied
-    this.answers = new Answers(answers)
+    this.answers = new ResultCache(results)
   }
 
   /** `apply` can see the order of properties, so all members take the order that the log has. */
-  private beginWith(first: unknown): void {
+  private adoptInitialState(first: unknown): void {
     if (first === undefined || sortedJson(first) !== sortedJson(this.state)) {
       throw new ConfigurationError(
         `initial of ${this.definition.subject} has changed; expected the state that the group began with`,
@@ -161,26 +161,26 @@ export class Replica {
     this.state = first
   }
 
-  private answerOnce(command: unknown, id: string): string {
+  private runOnce(command: unknown, id: string): string {
     const fingerprintOf = (text: string): string =>
       text.length < digestLength ? text : digestOf(this.node, text)
     const json = JSON.stringify(command)
     const sorted = json.includes('{') ? sortedOrAsGiven(command, json) : json
     const fingerprint = fingerprintOf(json)
-    const ofSorted = sorted === json ? fingerprint : fingerprintOf(sorted)
-    return this.answers.once(id, fingerprint, ofSorted, () => this.answerTo(command))
+    const sortedFingerprint = sorted === json ? fingerprint : fingerprintOf(sorted)
+    return this.answers.runOnce(id, fingerprint, sortedFingerprint, () => this.runToJson(command))
   }
 
   /** A command that throws does so on all members, so stopping at it would stop the group permanently. */
-  private answerTo(command: unknown): string {
+  private runToJson(command: unknown): string {
     try {
-      return exactJson('its result', this.outcomeOf(command))
+      return exactJson('its result', this.runCommand(command))
     } catch (error) {
       return JSON.stringify(['failed', errorText(error)])
     }
   }
 
-  private outcomeOf(command: unknown): Answer {
+  private runCommand(command: unknown): CommandResult {
     let result: unknown
     try {
       result = this.definition.apply(this.state as never, command as never)

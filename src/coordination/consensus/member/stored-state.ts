@@ -10,7 +10,7 @@ export type StoredState = readonly [json: unknown, marks: readonly [position: nu
 
 /** @returns a `StoredState` as text. @throws {InvalidArgumentError} the state holds a `Map`, a `Date` or the like. */
 export function storeState(subject: string, state: unknown): string {
-  const marks = marksOf(subject, state)
+  const marks = collectMarks(subject, state)
   let position = 0
   function unlessMarked(_: string, value: unknown): unknown {
     const mark = marks.get(position++)
@@ -20,7 +20,7 @@ export function storeState(subject: string, state: unknown): string {
   return `[${json},${JSON.stringify([...marks])}]`
 }
 
-function marksOf(subject: string, state: unknown): ReadonlyMap<number, Mark> {
+function collectMarks(subject: string, state: unknown): ReadonlyMap<number, Mark> {
   const marks = new Map<number, Mark>()
   const positions = new Map<object, number>()
   let count = 0
@@ -46,7 +46,7 @@ export function restoreState([json, list]: StoredState): unknown {
   const marks = new Map(list)
   const objects = new Map<number, object>()
   let count = 0
-  function restored(value: unknown): unknown {
+  function restore(value: unknown): unknown {
     const position = count++
     const mark = marks.get(position)
     if (mark === 'undefined') return undefined
@@ -55,8 +55,8 @@ export function restoreState([json, list]: StoredState): unknown {
     if (mark === 'no-prototype') Object.setPrototypeOf(value, null)
     objects.set(position, value)
     const parts = value as Record<string, unknown>
-    for (const key of Object.keys(parts)) parts[key] = restored(parts[key])
+    for (const key of Object.keys(parts)) parts[key] = restore(parts[key])
     return value
   }
-  return marks.size > 0 ? restored(json) : json
+  return marks.size > 0 ? restore(json) : json
 }
