@@ -5,7 +5,7 @@ const [ofGroup, ofCache] = [of('consensus'), of('mesi')]
 export const agreement = [
   ofGroup(
     'command-id-forgotten',
-    'src/coordination/consensus/member/answers.ts',
+    'src/coordination/consensus/member/result-cache.ts',
     'this.keep(id, head + answer, sorted === fingerprint ? undefined : sorted)',
     '',
     'a repeated command takes effect twice',

@@ -95,7 +95,7 @@ export const rights = [
   mutant(
     'permit-looks-at-its-signal-only',
     'sharing',
-    'src/coordination/lock/rights.ts',
+    'src/coordination/lock/keyed-leases.ts',
     'readonly isHeld = (): boolean => this.lease.isHeld()',
     'readonly isHeld = (): boolean => !this.lease.signal.aborted',
     'a permit is believed in until a timer fires, though another has it',

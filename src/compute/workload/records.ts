@@ -2,7 +2,7 @@
  * The records of workloads: definitions say what is wanted, the plan says where it runs, and the reports of the agents say
  * what is. Every write is a compare-and-set, which also fences a controller that has lost its lease.
  */
-import { encodeRecord, parseRecord } from '../../coordination/barrier/meeting-record.ts'
+import { encodeRecord, parseRecord } from '../../coordination/barrier/shared-record.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import type { Clock } from '../../runtime/clock.ts'
 import { type AllowList, limits, type Resources, type Specification } from './specification.ts'

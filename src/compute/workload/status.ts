@@ -2,7 +2,7 @@
  * The status of workloads, for their owners and for the console: definitions, plan and reports in one view. It is as old
  * as the last report of each agent.
  */
-import { changeRecord } from '../../coordination/barrier/meeting-record.ts'
+import { changeRecord } from '../../coordination/barrier/shared-record.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { noAgent } from './capacity.ts'
 import { leaseName } from './controller.ts'

@@ -6,7 +6,7 @@
  * hand when its machine dies. Give it its work through a queue.
  */
 
-import { changeRecord } from '../../coordination/barrier/meeting-record.ts'
+import { changeRecord } from '../../coordination/barrier/shared-record.ts'
 import { InvalidArgumentError, LimitExceededError } from '../../errors.ts'
 import { requireInteger, requireNode, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'

@@ -20,9 +20,9 @@ import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
-import { scopedKey } from '../ids/tool.ts'
-import { awaitRecord, changeRecord } from './meeting-record.ts'
+import { scopedKey } from '../ids/tool-part.ts'
 import { type BarrierRecord, breakRound, joinRound, leaveRound, roundState } from './rounds.ts'
+import { awaitRecord, changeRecord } from './shared-record.ts'
 
 const names = optionNames<BarrierOptions>({ parties: true, ttlMs: true }, { count: 'parties' })
 

@@ -14,9 +14,9 @@ import type { HoldfastNode, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkCallOptions, checkSignalOption } from '../../ports/options/signal-option.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
-import { scopedKey } from '../ids/tool.ts'
+import { scopedKey } from '../ids/tool-part.ts'
 import { createLeasePart } from '../lock/lock.ts'
-import { awaitRecord, changeRecord } from './meeting-record.ts'
+import { awaitRecord, changeRecord } from './shared-record.ts'
 
 const names = optionNames<LatchOptions>(
   { parties: true, retainMs: true },

@@ -18,7 +18,7 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { createToolPart, scopedKey } from '../ids/tool.ts'
+import { createToolPart, scopedKey } from '../ids/tool-part.ts'
 
 const names = optionNames<HybridClockOptions>(
   { skewMaxMs: true },

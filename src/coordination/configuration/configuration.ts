@@ -38,7 +38,7 @@ import {
   replaceConfiguration,
   watchConfigurations,
 } from './configuration-record.ts'
-import { deepCopy } from './copy-of.ts'
+import { deepCopy } from './deep-copy.ts'
 import { encodeUpdate } from './schema-input.ts'
 
 const names = optionNames<ConfigurationOptions<unknown>>(

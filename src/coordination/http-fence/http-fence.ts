@@ -13,10 +13,15 @@ import { requireBigint, requireFunction, requireObject, shownValue } from '../..
 import type { HoldfastNode } from '../../ports/node.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
-import { requireDurableRecords, scopedKey } from '../ids/tool.ts'
+import { requireDurableRecords, scopedKey } from '../ids/tool-part.ts'
 import { requireKey } from '../lock/key-path.ts'
+import {
+  createKeyedLeases,
+  type Permit,
+  requireLeaseOptions,
+  toPermit,
+} from '../lock/keyed-leases.ts'
 import { createLeasePart } from '../lock/lock.ts'
-import { createKeyedLeases, type Permit, requireLeaseOptions, toPermit } from '../lock/rights.ts'
 
 const names = optionNames<HttpFenceOptions>({ ttlMs: true })
 

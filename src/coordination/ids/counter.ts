@@ -11,7 +11,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { checkCallOptions } from '../../ports/options/signal-option.ts'
 import type { Addition, RecordStore } from '../../ports/record-store.ts'
 import { recordAmount } from './counter-amounts.ts'
-import { createToolPart, scopedKey } from './tool.ts'
+import { createToolPart, scopedKey } from './tool-part.ts'
 
 const names = optionNames<CounterOptions>({ retainMs: true }, { ttlMs: 'retainMs' })
 

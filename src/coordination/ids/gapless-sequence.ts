@@ -10,7 +10,7 @@ import type { Joined, PartTables, Transaction, TransactionPart } from '../../por
 import { join } from '../../primitives/join/join.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
-import { createToolPart } from './tool.ts'
+import { createToolPart } from './tool-part.ts'
 
 export interface GaplessSequence {
   /** Takes the next number, starting at 1. If `tx` rolls back, the next caller gets the same number. */

@@ -8,7 +8,7 @@ import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
-import { createToolPart, requireDurableRecords, scopedKey } from './tool.ts'
+import { createToolPart, requireDurableRecords, scopedKey } from './tool-part.ts'
 
 const names = optionNames<SequenceOptions>({ step: true }, { cache: 'step', blockSize: 'step' })
 

@@ -12,8 +12,8 @@ import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { type Outage, trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { createToolPart, requireDurableRecords, scopedKey } from './tool.ts'
-import { createWorkerReservations, type WorkerReservation } from './worker-time.ts'
+import { createToolPart, requireDurableRecords, scopedKey } from './tool-part.ts'
+import { createWorkerReservations, type WorkerReservation } from './worker-reservations.ts'
 
 /**
  * Unique 64-bit ids that increase within each process. Between processes, they are ordered as well as the clocks agree.

@@ -6,7 +6,7 @@ import { LeaseLostError } from '../../errors.ts'
 import type { Joined, Transaction } from '../../ports/transaction.ts'
 import { type Fenced, fence } from './fence.ts'
 import type { Held } from './held.ts'
-import type { Permit } from './rights.ts'
+import type { Permit } from './keyed-leases.ts'
 
 /** The locks that `acquireAll` acquired. `signal` aborts when any of them ends. */
 export interface HeldTogether extends Permit {

@@ -6,7 +6,7 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import type { Joined, Transaction } from '../../ports/transaction.ts'
 import type { HeldLease } from '../../primitives/lease/lease-holder.ts'
 import { fence } from './fence.ts'
-import type { Permit } from './rights.ts'
+import type { Permit } from './keyed-leases.ts'
 
 /** A held lock with a fencing token, which the protected resource can check. */
 export interface Held extends Permit {

@@ -6,8 +6,8 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { sleep } from '../../runtime/index.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { election } from '../election/election.ts'
+import type { Permit, Rights } from './keyed-leases.ts'
 import { lock } from './lock.ts'
-import type { Permit, Rights } from './rights.ts'
 
 const ttlMs = 3_000
 

@@ -22,7 +22,7 @@ import {
   type Rights,
   requireLeaseOptions,
   toPermit,
-} from './rights.ts'
+} from './keyed-leases.ts'
 
 /** A distributed lock with fencing tokens. Each key is locked separately. */
 export interface Lock extends Rights<Held> {

@@ -17,9 +17,9 @@ import type { SwimMessage } from '../../protocols/swim/message.ts'
 import { Swim } from '../../protocols/swim/swim.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import { subscribers } from '../../runtime/notifier.ts'
-import type { PeerDetector } from './contract.ts'
 import type { Member } from './membership.ts'
 import { requireMetadata } from './metadata.ts'
+import type { PeerDetector } from './types.ts'
 
 export interface HostedDetector extends StateSource<readonly Member[]> {
   /** `null` withdraws the member. The process goes on watching. */

@@ -12,8 +12,8 @@ import type { PhiTuning } from '../../protocols/phi-accrual/phi-accrual.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import type { PeerDetector } from './contract.ts'
 import type { Detector, MemberGroup } from './membership.ts'
+import type { PeerDetector } from './types.ts'
 
 const swimNames = optionNames<SwimOptions>({ everyMs: true }, { interval: 'everyMs' })
 

@@ -7,7 +7,7 @@ import { CancelledError } from '../../errors.ts'
 import { requireFunction } from '../../ports/arguments.ts'
 import type { Waiting } from '../../ports/node.ts'
 import { asyncContext } from '../../runtime/lifecycle/async-context.ts'
-import type { KeyedLeases, Permit } from '../lock/rights.ts'
+import type { KeyedLeases, Permit } from '../lock/keyed-leases.ts'
 
 interface SharedRead {
   readonly leases: object

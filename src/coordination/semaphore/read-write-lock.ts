@@ -8,7 +8,6 @@
 
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { type Held, toHeldLock } from '../lock/held.ts'
-import { createLeasePart } from '../lock/lock.ts'
 import {
   createKeyedLeases,
   type LockOptions,
@@ -16,7 +15,8 @@ import {
   type Rights,
   requireLeaseOptions,
   toPermit,
-} from '../lock/rights.ts'
+} from '../lock/keyed-leases.ts'
+import { createLeasePart } from '../lock/lock.ts'
 import { withReentrantReads } from './nested-reads.ts'
 
 /** The two sides of a read-write lock. `list` and `evict` of either side cover readers and the writer. */

@@ -10,7 +10,6 @@
 import { requireInteger } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
-import { createLeasePart } from '../lock/lock.ts'
 import {
   createKeyedLeases,
   type LockOptions,
@@ -19,7 +18,8 @@ import {
   type Rights,
   requireLeaseOptions,
   toPermit,
-} from '../lock/rights.ts'
+} from '../lock/keyed-leases.ts'
+import { createLeasePart } from '../lock/lock.ts'
 
 const names = optionNames<SemaphoreOptions>(
   { ttlMs: true, holdMaxMs: true, fair: true, permits: true },

@@ -7,7 +7,7 @@
  * The price: from `append` until your transaction ends, other writers of this log wait. So append last.
  */
 
-import { createToolPart } from '../../coordination/ids/tool.ts'
+import { createToolPart } from '../../coordination/ids/tool-part.ts'
 import { CancelledError, InvalidArgumentError } from '../../errors.ts'
 import {
   type DatabaseIdentity,

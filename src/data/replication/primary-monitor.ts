@@ -2,7 +2,7 @@
  * The monitor of the primary: surveys the servers in rounds, keeps the route to the primary, and shows each view to the
  * coordinator. Every process has one, so transactions go on while the store of leases is away.
  */
-import type { Permit, Rights } from '../../coordination/lock/rights.ts'
+import type { Permit, Rights } from '../../coordination/lock/keyed-leases.ts'
 import { CancelledError, UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { type Notifier, notifier, type Subscribers, subscribers } from '../../runtime/notifier.ts'

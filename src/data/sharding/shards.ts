@@ -5,7 +5,7 @@
  * `shard(key).transaction()`: it must touch only rows of that key.
  */
 
-import { createToolPart } from '../../coordination/ids/tool.ts'
+import { createToolPart } from '../../coordination/ids/tool-part.ts'
 import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
 import {
   requireFunction,

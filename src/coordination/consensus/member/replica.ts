@@ -17,7 +17,7 @@ import { canonicalJson } from '../../../primitives/canonical-json.ts'
 import { catchRejection } from '../../../runtime/lifecycle/guarded-call.ts'
 import { exactJson, guardStringify } from '../json.ts'
 import { entryBytesMax, type Protocol } from '../protocol.ts'
-import { ResultCache, type StoredResults } from './answers.ts'
+import { ResultCache, type StoredResults } from './result-cache.ts'
 import { restoreState, type StoredState, storeState } from './stored-state.ts'
 
 export interface Definition {
