@@ -55,7 +55,7 @@ export interface JobClient {
   readonly internals: {
     readonly poller: StatusPoller
     /** Notifications of changes made in this process. They reach its workers sooner than the store's do. */
-    readonly localNotifications: Subscribers<'ready' | 'interrupted'>
+    readonly localNotifications: Subscribers<'added' | 'ready' | 'interrupted'>
     readonly notifyParent: ParentNotifier
     readonly retention: Retention
     readonly recorder: HistoryRecorder

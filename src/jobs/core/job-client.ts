@@ -56,7 +56,7 @@ export function createJobClient(options: JobClientOptions): JobClient {
     closed.signal.aborted ? Promise.reject(closed.signal.reason) : openStore()
   const nameClient = createNameClient(node, openStore, name)
   const poller = createStatusPoller(node, name, subject, closed.signal)
-  const localNotifications = subscribers<'ready' | 'interrupted'>()
+  const localNotifications = subscribers<'added' | 'ready' | 'interrupted'>()
   const notifyParent = createParentNotifier(node, name, openStore, {
     values,
     write: nameClient.write,
@@ -115,7 +115,8 @@ export function createJobClient(options: JobClientOptions): JobClient {
       const added = await nameClient.add(job).catch((error: unknown) => {
         throw addIdToError(error, job.id)
       })
-      if (added.outcome === 'added') localNotifications.notify('ready')
+      const isDue = job.delayMs === 0 && job.dueAtMs === undefined
+      if (added.outcome === 'added') localNotifications.notify(isDue ? 'added' : 'ready')
       return handleAddResult(job, added)
     },
     expectCommit(id) {

@@ -60,3 +60,19 @@ it(
     expect(handled).toHaveLength(2)
   }),
 )
+
+it(
+  'starts a delayed job of another process on time while this one keeps adding its own',
+  withWorkflows(async ({ node, deploy, pass }) => {
+    const handled = []
+    let own: ReturnType<typeof job>
+    await deploy((worker) => {
+      own = job(worker, 'mail')
+      own.consume((input) => void handled.push(input), { concurrency: 8 })
+    })
+    await own.begin('local')
+    await job(node, 'mail').begin('remote', { delayMs: 200 })
+    for (let count = 0; count < 80; count++) await Promise.all([own.begin('local'), pass(3)])
+    expect(handled).toContain('remote')
+  }),
+)

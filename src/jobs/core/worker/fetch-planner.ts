@@ -18,6 +18,8 @@ export type FetchRequest = Omit<Exchange, 'writes'>
 
 export interface FetchPlanner {
   markJobsAvailable(): void
+  /** Called when this process has added a job without a delay, which needs a take but no maintenance. */
+  onLocalAdd(): void
   /** Called on a store notification that jobs may be available. Other workers get it too. */
   onNotification(): void
   /** Refunds the rate limit for a job of the last take that was released without starting. */
@@ -40,6 +42,8 @@ export const retryMaxMs = (ttlMs: number): number => Math.min(5_000, ttlMs / 6)
 
 /** The minimum interval between maintenance runs, unless more jobs are due than one run can handle. */
 const maintenanceEveryMs = 20
+/** The same after a notification, which is rarely about a delayed job. */
+const notifiedMaintenanceEveryMs = 100
 /**
  * The interval between takes while a backlog of due jobs is being promoted. Some groups are not visible yet, so frequent takes
  * would be unfair to them.
@@ -79,14 +83,24 @@ export function createFetchPlanner(
   let reclaimFromMs = 0
   const isInOutage = (): boolean => reclaimFromMs === Number.POSITIVE_INFINITY
 
-  function markJobsAvailable(): void {
+  function requestTake(): void {
     isMarkedSinceRequest = true
     nextTakeAtMs = 0
-    nextMaintenanceAtMs = Math.min(nextMaintenanceAtMs, lastMaintenanceAtMs + maintenanceEveryMs)
+  }
+
+  function requestMaintenance(intervalMs: number): void {
+    nextMaintenanceAtMs = Math.min(nextMaintenanceAtMs, lastMaintenanceAtMs + intervalMs)
   }
 
   return {
-    markJobsAvailable,
+    markJobsAvailable() {
+      requestTake()
+      requestMaintenance(maintenanceEveryMs)
+    },
+    onLocalAdd() {
+      requestTake()
+      notifications.expectEcho()
+    },
     onNotification: notifications.onNotification,
     onNotStarted: (job) => limits?.onNotStarted(job),
     mustWaitForStarts: (starting) =>
@@ -100,7 +114,11 @@ export function createFetchPlanner(
       return Math.max(atMs, lastMaintenanceAtMs + blockedPollMs)
     },
     nextRequest(freeSlots, releasesLeases, nowMs) {
-      if (notifications.consume(nowMs)) markJobsAvailable()
+      const takesAnyway = releasesLeases || nowMs >= nextTakeAtMs
+      if (notifications.consume(nowMs, takesAnyway)) {
+        requestTake()
+        requestMaintenance(notifiedMaintenanceEveryMs)
+      }
       const runsMaintenance = hasMoreDue || nowMs >= Math.max(nextMaintenanceAtMs, reclaimFromMs)
       if (runsMaintenance) {
         lastMaintenanceAtMs = nowMs
@@ -166,6 +184,7 @@ function createLeaseTerms(
 const missesBeforeBackoff = 3
 const waitMsPerMiss = 10
 const waitMsMax = 250
+const echoWithinMs = 10
 
 /**
  * Avoids a thundering herd. A store notification reaches all workers, but only one gets the job, so a worker whose fetches
@@ -176,8 +195,10 @@ interface NotificationBackoff {
   onNotification(): void
   /** The monotonic time at which to act on the pending notification, or infinity if there is none. */
   dueAtMs(): number
-  /** Clears the pending notification if it is due, and returns whether it was. */
-  consume(nowMs: number): boolean
+  /** The store will announce a job that this worker is already fetching, so notifications briefly wait for another take. */
+  expectEcho(): void
+  /** Clears the pending notification if it is due or a take is sent anyway, and returns whether it did. */
+  consume(nowMs: number, takesAnyway: boolean): boolean
   /** Call this after every fetch, whatever triggered it. */
   onFetched(hasFoundJobs: boolean): void
 }
@@ -187,15 +208,21 @@ function createNotificationBackoff({ clock, random }: Runtime): NotificationBack
   let isFetching = false
   let misses = 0
   let notBeforeMs = 0
+  let echoUntilMs = 0
+  const dueAtMs = (): number =>
+    isPending ? Math.max(notBeforeMs, echoUntilMs) : Number.POSITIVE_INFINITY
   return {
     onNotification() {
       isPending = true
     },
-    dueAtMs: () => (isPending ? notBeforeMs : Number.POSITIVE_INFINITY),
-    consume(nowMs) {
-      if (!isPending || nowMs < notBeforeMs) return false
+    dueAtMs,
+    expectEcho() {
+      echoUntilMs = clock.monotonicMs() + echoWithinMs
+    },
+    consume(nowMs, takesAnyway) {
+      if (!isPending || (nowMs < dueAtMs() && !takesAnyway)) return false
       isPending = false
-      isFetching = true
+      isFetching = !takesAnyway
       return true
     },
     onFetched(hasFoundJobs) {

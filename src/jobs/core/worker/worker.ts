@@ -247,18 +247,20 @@ function runWorker(
     mark()
     registration.wake()
   }
-  const onLocalReady = wakeAfter(planner.markJobsAvailable)
+  const onLocal = {
+    added: wakeAfter(planner.onLocalAdd),
+    ready: wakeAfter(planner.markJobsAvailable),
+    interrupted: () => executor.probeSoon(),
+  }
   const subscriptions = [
     store.watch(name, 'ready', wakeAfter(planner.onNotification)),
-    store.watch(name, 'interrupted', () => executor.probeSoon()),
-    client.internals.localNotifications.add((notification) =>
-      notification === 'ready' ? onLocalReady() : executor.probeSoon(),
-    ),
+    store.watch(name, 'interrupted', onLocal.interrupted),
+    client.internals.localNotifications.add((notification) => onLocal[notification]()),
   ]
 
   return {
     executor,
-    onResized: onLocalReady,
+    onResized: onLocal.ready,
     drain: () =>
       new Promise((resolve) => {
         onDrained = resolve
