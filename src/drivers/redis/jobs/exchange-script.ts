@@ -273,5 +273,6 @@ local function forName(request, nameKey)
   flush()
   return { written, taken, isTruncated, maintenance, request.survey and survey(request.survey) or false }
 end
+local requests = decode(ARGV[1])
 ${forEachName}`),
 )

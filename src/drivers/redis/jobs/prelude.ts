@@ -65,10 +65,10 @@ export const inlineFields = (script: string): string =>
     script,
   )
 
-export const prelude: string = `
+/** The part of the prelude that adding a plain job needs. */
+export const basics: string = `
 local call, decode, encode, format = redis.call, cjson.decode, cjson.encode, string.format
 local base = string.sub(KEYS[1], 1, -5)
-${fieldConstants}
 local time = call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 local texts = {}
@@ -85,6 +85,13 @@ local function whole(number)
 end
 local nowText = digits(now)
 
+-- 43 bits number the jobs, and the 10 above them hold the priority.
+local function orderOf(priority, seq) return digits((1000 - priority) * ${sequenceLimit} + seq) end
+local function hint(channel, kind) redis.pcall('PUBLISH', channel .. kind, '') end
+`
+
+export const jobFunctions: string = `
+${fieldConstants}
 local sets, busy, groups = {}, {}, {}
 -- The score false removes the member.
 local function put(part, member, score)
@@ -126,8 +133,6 @@ local function flush()
   return isNewGroup
 end
 
--- 43 bits number the jobs, and the 10 above them hold the priority.
-local function orderOf(priority, seq) return digits((1000 - priority) * ${sequenceLimit} + seq) end
 local function setOptional(job, field, value)
   for at = TAGS, field - 1 do job[at] = job[at] or false end
   job[field] = value
@@ -203,8 +208,9 @@ local function shown(id)
   local fields = call('HMGET', base .. 'job:' .. id, 'r', 'input', 'meta', 'progress', 'result')
   return fields[1] and { id, fields[1], fields[2], fields[3], fields[4], fields[5] }
 end
-local function hint(channel, kind) redis.pcall('PUBLISH', channel .. kind, '') end
 `
+
+export const prelude: string = basics + jobFunctions
 
 /** Follows the prelude in the scripts that end a job's retention. */
 export const expiryFunctions: string = `
@@ -229,13 +235,13 @@ end
 `
 
 /**
- * The main loop of a script for many names. It calls `forName(request, key)` for each element of the JSON array in ARGV[1]. An
+ * The main loop of a script for many names. It calls `forName(request, key)` for each element of `requests`. An
  * error in one name becomes that name's result, as a string. If the server refuses all writes, it does so before the first
  * one, and the whole script fails.
  */
 export const forEachName = `
 local results = {}
-for index, request in ipairs(decode(ARGV[1])) do
+for index, request in ipairs(requests) do
   base = string.sub(KEYS[index], 1, -5)
   local isDone, result = pcall(forName, request, KEYS[index])
   if not isDone then

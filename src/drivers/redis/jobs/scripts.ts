@@ -3,7 +3,7 @@
  */
 import { allowOom } from '../server/out-of-memory.ts'
 import { addPlain } from './plain-jobs.ts'
-import { forEachName, inlineFields, prelude } from './prelude.ts'
+import { basics, forEachName, inlineFields, jobFunctions, prelude } from './prelude.ts'
 
 /** KEYS[1] is any hash. ARGV: field and value. */
 export const setIfAbsentScript: string = allowOom(`
@@ -25,7 +25,12 @@ redis.pcall('PUBLISH', ARGV[1] .. 'ready', '')`)
  * If all jobs are plain, the request holds only their ids and the index of the first input. The result lists the jobs that
  * were not added.
  */
-export const addScript: string = inlineFields(`${prelude}${addPlain}
+export const addScript: string = inlineFields(`${basics}${addPlain}
+local requests = decode(ARGV[1])
+-- Redis creates a script's functions at every call, so the common case returns before the others are defined.
+local only = not requests[2] and requests[1]
+if only and only[3] and addPlain(KEYS[1], only[1], only[2], only[3]) then return { nowText, { {} } } end
+${jobFunctions}
 -- Returns the id under which the key is indexed, and whether a repeat joins that job.
 local function holderOf(key, untilWhen)
   local prefix = uniqueMember(key, '')
