@@ -26,7 +26,7 @@ export interface HalfState {
   readonly isCommitted?: true
   /** Why it is parked. It waits for an operator. */
   readonly reason?: string
-  /** Calls of the user's `checkBackKind` since it was stored or redriven. */
+  /** Calls of the user's `checkBack` since it was stored or redriven. */
   readonly checks?: number
   /** The identity of the database that holds its commit marker. Absent up to 0.3. */
   readonly database?: string
@@ -46,7 +46,7 @@ export interface SenderContext {
 export type HalfKind = DecisionKind<HalfState, LocalOutcome>
 export type HalfOwnership = Ownership<HalfState, LocalOutcome>
 
-/** What differs between commit markers and a `checkBackKind` function. */
+/** What differs between commit markers and a `checkBack` function. */
 export interface Evidence {
   /** `false`: this process has no evidence for the message, which another definition has stored. */
   covers(state: HalfState): boolean
