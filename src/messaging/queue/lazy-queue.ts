@@ -10,11 +10,6 @@ import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { openComposedQueues } from '../composed/open.ts'
 import { requireSupport } from './support.ts'
 
-/** The one place where queues get their engine, with what it lacks added over records. */
-export function openQueueStore(node: HoldfastNode): Promise<QueueStore> {
-  return openComposedQueues(node)
-}
-
 export interface OpenedStore {
   readonly store: QueueStore
   /** As they were when it was opened. */
@@ -59,7 +54,7 @@ export function createLazyQueue(
   }
 
   async function openNow(): Promise<OpenedStore> {
-    const store = await openQueueStore(node)
+    const store = await openComposedQueues(node)
     checkSupport(store)
     await node.nameClaims?.claim('queue', name)
     // Omitted settings keep their stored values.
@@ -85,7 +80,7 @@ export function createLazyQueue(
     open,
     current: () => opened,
     async start() {
-      const store = await openQueueStore(node)
+      const store = await openComposedQueues(node)
       await open().catch((error: unknown) => {
         // Other failures are reported by the consumer or sender that tries again.
         if (outcomeOf(error) === 'invalid') throw error

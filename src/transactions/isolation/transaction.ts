@@ -7,11 +7,11 @@
 
 import { hasErrorCode, messagesOf } from '../../errors/client-error.ts'
 import { errorFields } from '../../errors/describe-error.ts'
+import { throwIfRefusal } from '../../errors/inner-outcome.ts'
 import {
   DeadlineExceededError,
   InvalidArgumentError,
   isHoldfastError,
-  isRefusal,
   type Refusal,
 } from '../../errors.ts'
 import {
@@ -178,11 +178,6 @@ function createTransactionRunner<Tx>(
   }
 
   return { ...createLifecycle(`transaction "${name}"`).running, run }
-}
-
-function throwIfRefusal(value: unknown): unknown {
-  if (isRefusal(value)) throw value
-  return value
 }
 
 /** Serialization failure, deadlock and lock timeout: of Postgres, MariaDB, SQLite and Prisma. */

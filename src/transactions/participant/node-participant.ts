@@ -4,6 +4,7 @@
  */
 
 import { errorText } from '../../errors/describe-error.ts'
+import { throwIfRefusal } from '../../errors/inner-outcome.ts'
 import {
   InvalidArgumentError,
   isRefusal,
@@ -292,6 +293,7 @@ type Transition = (
   },
 ) => Steps
 
+/** A confirm or undo that refuses has failed, so the refusal is thrown and not recorded. */
 const transitions: Readonly<Record<Operation, Transition>> = {
   *apply(id, before, work, { change, textOf, refused }) {
     if (before.state !== 'new') return replayResult(id, before)
@@ -306,20 +308,15 @@ const transitions: Readonly<Record<Operation, Transition>> = {
   *confirm(id, { state, result }, work, { change }) {
     if (state === 'confirmed') return
     if (state !== 'applied') throw outOfOrderError(id, 'confirmed', state)
-    requireDone(yield work())
+    throwIfRefusal(yield work())
     yield change({ state: 'confirmed', result })
   },
   *undo(id, { state }, work, { change }) {
     if (state === 'confirmed') throw outOfOrderError(id, 'undone', state)
     if (state === 'undone' || state === 'refused') return
-    if (state === 'applied') requireDone(yield work())
+    if (state === 'applied') throwIfRefusal(yield work())
     yield change({ state: 'undone', result: 'null' })
   },
-}
-
-/** A confirm or undo that refuses has failed, and must not be recorded. */
-function requireDone(result: unknown): void {
-  if (isRefusal(result)) throw result
 }
 
 function replayResult<Result>(id: string, { state, result }: Marker): Result {
