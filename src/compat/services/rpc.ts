@@ -5,7 +5,7 @@ import { DeadlineExceededError, isRefusal } from '../../errors.ts'
 import { requireInteger, requireText } from '../../ports/arguments.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import * as clients from '../../services/rpc/client.ts'
-import { localPeerName } from '../../services/rpc/connection.ts'
+import { selfName } from '../../services/rpc/connection.ts'
 import type { Headers } from '../../services/rpc/request.ts'
 import type { RpcCall as CurrentCall } from '../../services/rpc/server/server-call.ts'
 import * as servers from '../../services/rpc/server.ts'
@@ -93,7 +93,7 @@ export function rpcClient<P extends Procedures>(
 ): RpcClient<P> {
   const observer = currentObserver(options.observer)
   const client = clients.rpcClient<Procedures>(runtime, service, { ...options, observer })
-  const caller = localPeerName(runtime)
+  const caller = selfName(runtime)
 
   function optionsOf(given: CallOptions): clients.CallOptions {
     const { timeoutMs = options.timeoutMs, callId, parent, headers } = given

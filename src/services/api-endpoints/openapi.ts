@@ -75,7 +75,7 @@ export function openApiDocument(title: string, procedures: readonly ExposedProce
 }
 
 const escapeHtml = (text: string): string =>
-  text.replace(/[&<>"]/g, (one) => `&#${one.charCodeAt(0)};`)
+  text.replace(/[&<>"]/g, (char) => `&#${char.charCodeAt(0)};`)
 
 export function openApiPage(title: string, procedures: readonly ExposedProcedure[]): string {
   const renderSchema = (heading: string, schema: JsonSchema | undefined): string =>

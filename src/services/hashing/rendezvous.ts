@@ -1,6 +1,6 @@
 /**
  * Rendezvous hashing: each node draws a number for the key, and the highest wins. Exactly even, moves only what must move,
- * and needs no table; a pick looks at every node, so it is for some hundred of them. (D. Thaler, C. Ravishankar, "A
+ * and needs no table; a pick scores every node, so it suits a few hundred at most. (D. Thaler, C. Ravishankar, "A
  * Name-Based Mapping Scheme for Rendezvous", 1996; weights by C. Schindelhauer, G. Schomaker, 2005.)
  */
 import { type Hash64, textHash } from './half-sip-hash.ts'

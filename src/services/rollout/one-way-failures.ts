@@ -1,5 +1,5 @@
 /**
- * A server's side of a rollout. The caller of a one-way procedure counts the call and never hears how it ended, so the
+ * A server's side of a rollout. The caller of a one-way procedure counts the call and never learns how it ended, so the
  * server adds the failures to the measurements of its release.
  */
 import { isRefusal } from '../../errors.ts'

@@ -20,7 +20,7 @@ import type { RetryPolicy } from './client/retry-policy.ts'
 import { createStreamPlan, createTarget, readOutput, type Target } from './client/target.ts'
 import { type Codec, jsonCodec } from './codec.ts'
 import { withCompression } from './compression.ts'
-import { type Keepalive, localPeerName } from './connection.ts'
+import { type Keepalive, selfName } from './connection.ts'
 import { noBytes } from './framing/wire-format.ts'
 import type { QueuePlace } from './ordering/call-queues.ts'
 import { encodeHeaders, type Headers, requestFlag, withKey } from './request.ts'
@@ -112,7 +112,7 @@ export function rpcClient<P extends Procedures>(
   const pool = createChannels(runtime, {
     ...settings,
     security,
-    name: localPeerName(runtime),
+    name: selfName(runtime),
     observer,
   })
   const calls = retryLoop(runtime, pool, options.retry)

@@ -72,7 +72,7 @@ export interface RpcConnection {
 const progressEveryMs = 30_000
 
 /** What a process calls itself towards its peers: short enough for a hello, 255 bytes. */
-export function localPeerName({ identity }: Runtime): string {
+export function selfName({ identity }: Runtime): string {
   return `${identity.machine.slice(0, 40)}/${identity.process.slice(0, 40)}`
 }
 

@@ -1,6 +1,6 @@
 /**
- * What a request says before its payload: which procedure, how much time is left, and who asks for the
- * how-manieth time. Time travels as a remaining duration, because two clocks are never compared.
+ * The header of a request: the procedure, the time left, the call id and the attempt number.
+ * The deadline is sent as a remaining duration, because two clocks are never compared.
  *
  *   remainingMs u32 │ flags u8 │ attempt u8 │ service version u16
  *   route length u8, route │ call id length u8, call id │ headers length u16, headers JSON │ payload

@@ -21,7 +21,7 @@ import type { ByteStream } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { NetworkTls } from '../../runtime/tls/credentials.ts'
 import { type Codec, jsonCodec } from './codec.ts'
-import { type Keepalive, localPeerName } from './connection.ts'
+import { type Keepalive, selfName } from './connection.ts'
 import { type KeyLeases, keyLock } from './ordering/key-lock.ts'
 import { orderedSuffix, type Request, requestFlag } from './request.ts'
 import { OverloadedError, RpcProtocolError, UnimplementedError } from './rpc-error.ts'
@@ -222,14 +222,7 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     const session = serverSession(
       runtime,
       stream,
-      {
-        ...limits,
-        codec: codec.name,
-        name: localPeerName(runtime),
-        namespace,
-        handshakeMs,
-        keepalive,
-      },
+      { ...limits, codec: codec.name, name: selfName(runtime), namespace, handshakeMs, keepalive },
       {
         request: withBurstPause(stream, context, onRequest),
         expired,

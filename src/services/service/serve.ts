@@ -237,7 +237,7 @@ function servicePart<P extends Procedures>(
     const leftMs = (): number => Math.max(0, Math.round(endMs - clock.monotonicMs()))
     const started = await starting?.catch(() => undefined)
     if (started !== undefined) {
-      // A registry out of reach must leave time for the calls in flight; the entry expires by itself.
+      // An unreachable registry must leave time for the calls in flight; the entry expires by itself.
       await settledWithin(timers, drainMs / 2, started.registration.leave())
       await sleep(timers, Math.min(propagationMs, leftMs()))
       const { abandoned } = await started.served.stop({ timeoutMs: leftMs() })

@@ -74,8 +74,10 @@ interface InFlight {
   isSettling: boolean
 }
 
+type SettleResult = 'settled' | 'lost' | Promise<never>
+
 interface PendingSettlement extends SettledDelivery {
-  resolve(result: 'settled' | 'lost' | Promise<never>): void
+  resolve(result: SettleResult): void
 }
 
 /** The most settlements, and the most messages, in one exchange. */
@@ -111,7 +113,7 @@ export function createInflow(source: InflowSource, options: InflowOptions): Infl
   const { defer } = timers
   const inFlight = new Map<string, InFlight>()
   const changed = notifier(timers)
-  const others = createHandover(runtime, changed.notify)
+  const handover = createHandover(runtime, changed.notify)
   const idleWait = new AbortController()
   let { inFlightMax } = options
   let pending: PendingSettlement[] = []
@@ -165,8 +167,8 @@ export function createInflow(source: InflowSource, options: InflowOptions): Infl
   /** @returns whether another exchange should follow at once. */
   async function exchange(): Promise<boolean> {
     const settlements = pending.slice(0, exchangeMax)
-    const freeSlots = inFlightMax - inFlight.size + settlements.length
-    const take = isStopping || others.isPaused() ? 0 : Math.max(0, Math.min(exchangeMax, freeSlots))
+    const free = inFlightMax - inFlight.size + settlements.length
+    const take = isStopping || handover.isPaused() ? 0 : Math.max(0, Math.min(exchangeMax, free))
     const sentMs = clock.monotonicMs()
     if (pollAtMs <= sentMs) pollAtMs = Number.POSITIVE_INFINITY
     const heldCount = [...inFlight.values()].filter(({ state }) => state !== 'gone').length
@@ -214,16 +216,13 @@ export function createInflow(source: InflowSource, options: InflowOptions): Infl
     dropAll()
   }
 
-  function finish(
-    { delivery, resolve }: PendingSettlement,
-    result: Parameters<PendingSettlement['resolve']>[0],
-  ): void {
+  function finish({ delivery, resolve }: PendingSettlement, result: SettleResult): void {
     inFlight.delete(delivery.receipt)
     resolve(result)
   }
 
   function waitForWork(): void {
-    if (isWaiting || isStopping || others.isPaused() || inFlight.size >= inFlightMax) return
+    if (isWaiting || isStopping || handover.isPaused() || inFlight.size >= inFlightMax) return
     isWaiting = true
     const maxMs = Math.min(idleWaitMsMax, ttlMs)
     const onWake = (): void => {
@@ -288,7 +287,7 @@ export function createInflow(source: InflowSource, options: InflowOptions): Infl
         const { delivery } = entry
         pending.push({
           delivery,
-          settlement: others.settlementFor(delivery.message.id, settlement),
+          settlement: handover.settlementFor(delivery.message.id, settlement),
           resolve,
         })
         changed.notify()

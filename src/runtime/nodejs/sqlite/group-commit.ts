@@ -177,10 +177,10 @@ export function groupCommit(options: GroupCommitOptions): GroupCommit {
   function runGroup(group: readonly QueuedBatch[]): number {
     const isBare = savepointCommitsLeft === 0 || group.length === 1
     if (savepointCommitsLeft > 0) savepointCommitsLeft -= 1
-    const { verdicts, undone } = runTogether(runner, group, isBare)
-    if (undone) return rollBackAndRetry(group, undone, isBare)
-    const ran = group.slice(0, verdicts.length)
-    const topics = collectTopics(ran, verdicts)
+    const { results, undone } = runTogether(runner, group, isBare)
+    if (undone) return undoGroup(group, undone, isBare)
+    const ran = group.slice(0, results.length)
+    const topics = collectTopics(ran, results)
     let addresses: readonly string[] = []
     try {
       addresses = findPeers(options, database, topics.size > 0)
@@ -188,18 +188,14 @@ export function groupCommit(options: GroupCommitOptions): GroupCommit {
     } catch (cause) {
       return onCommitFailed(ran, cause)
     }
-    for (const [index, result] of verdicts.entries()) settle(ran[index], result)
+    for (const [index, result] of results.entries()) settle(ran[index], result)
     if (topics.size > 0) options.notify(addresses, topics)
     options.onCommit()
     return ran.length
   }
 
   /** No COMMIT was attempted, so nothing was applied. A single batch is settled, and a larger group runs again. */
-  function rollBackAndRetry(
-    group: readonly QueuedBatch[],
-    result: BatchResult,
-    isBare: boolean,
-  ): number {
+  function undoGroup(group: readonly QueuedBatch[], result: BatchResult, isBare: boolean): number {
     rollback(database)
     if (result.kind === 'failed') recordCorruption(result.error)
     if (group.length > 1 && !corruption) {
@@ -293,7 +289,7 @@ function runTogether(
   runner: BatchRunner,
   group: readonly QueuedBatch[],
   isBare: boolean,
-): { readonly verdicts: readonly BatchResult[]; readonly undone?: BatchResult } {
+): { readonly results: readonly BatchResult[]; readonly undone?: BatchResult } {
   const untilMs = monotonicMs() + groupMs
   const results: BatchResult[] = []
   for (const { batch } of group) {
@@ -303,10 +299,10 @@ function runTogether(
     const isLost =
       result.kind === 'failed' &&
       (result.transactionLost || result.error instanceof CorruptDataError)
-    if (needsRollback || isLost) return { verdicts: results, undone: result }
+    if (needsRollback || isLost) return { results, undone: result }
     if (monotonicMs() > untilMs) break
   }
-  return { verdicts: results }
+  return { results }
 }
 
 function findPeers(

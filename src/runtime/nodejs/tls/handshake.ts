@@ -86,12 +86,12 @@ async function withCertificates<Result>(
   tls: MutualTls,
   make: (pems: Tls) => Result,
 ): Promise<Result> {
-  const own = await loadTls(tls, 'mutual')
-  requireValid(own)
-  const problem = nameProblem(parseCertificate(own.cert ?? ''))
+  const local = await loadTls(tls, 'mutual')
+  requireValid(local)
+  const problem = nameProblem(parseCertificate(local.cert ?? ''))
   if (problem !== undefined) throw new ConfigurationError(`tls.cert: ${problem}`)
   try {
-    return make({ ...own, ...baseOptions })
+    return make({ ...local, ...baseOptions })
   } catch (cause) {
     const expected = 'expected the key of tls.cert, in PEM'
     throw new ConfigurationError(`tls.key: ${reasonOf(cause as Error)}; ${expected}`, { cause })

@@ -65,7 +65,7 @@ export function createChannel(
   let failures = 0
   let lastFailure: unknown
   let retryAtMs = 0
-  let isDraining = false
+  let draining = false
   let active = 0
 
   // In the background: a call in flight has a socket, which keeps the process alive.
@@ -73,13 +73,9 @@ export function createChannel(
 
   function reached(this: PendingCall): void {
     const wasWaiting = this.isUnconfirmed && this.outgoing?.state === 'left'
-    const wasNotSent = abandon(this)
-    this.reject(
-      new DeadlineExceededError(
-        wasNotSent ? 'not-applied' : 'unknown',
-        `no answer from ${endpoint.address} before the deadline${wasWaiting ? '; the call was still waiting for its key' : ''}`,
-      ),
-    )
+    const outcome = abandon(this) ? 'not-applied' : 'unknown'
+    const message = `no answer from ${endpoint.address} before the deadline${wasWaiting ? '; the call was still waiting for its key' : ''}`
+    this.reject(new DeadlineExceededError(outcome, message))
   }
 
   /** @returns whether the server can never start it. */
@@ -114,7 +110,7 @@ export function createChannel(
         const calls = [...waiting]
         waiting.clear()
         for (const call of calls) assign(call, current)
-        if (isDraining) current.drain()
+        if (draining) current.drain()
         else ageTimer = replaceWhenOld(current)
       },
       leaving() {
@@ -176,7 +172,7 @@ export function createChannel(
   }
 
   function state(): Channel['state'] {
-    if (isDraining) return 'closed'
+    if (draining) return 'closed'
     if (session?.state === 'open') return 'open'
     if (connecting) return 'connecting'
     return clock.monotonicMs() < retryAtMs ? 'resting' : 'idle'
@@ -228,7 +224,7 @@ export function createChannel(
           call.reject(aborted(abandon(call), reason))
         }
         active += 1
-        if (isDraining)
+        if (draining)
           return call.reject(new ClosedError(`channel to ${endpoint.address} is closed`))
         for (const signal of signals) signal.addEventListener('abort', abort, { once: true })
         expiring.add(call)
@@ -236,13 +232,13 @@ export function createChannel(
       })
     },
     drain() {
-      isDraining = true
+      draining = true
       // A session that is still opening first serves the calls that wait for it.
       if (session?.state === 'open') session.drain()
     },
     close() {
       if (stop.signal.aborted) return
-      isDraining = true
+      draining = true
       stop.abort()
       const error = new ClosedError('the client was closed')
       for (const call of waiting) call.reject(connectionLostError(call, error))

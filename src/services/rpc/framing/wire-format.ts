@@ -1,13 +1,12 @@
 /**
  * The wire format of RPC: everything between two RPC peers is a frame, and this file is its layout.
  * A frame is a head of ten bytes and a body; a message that is longer than one chunk travels as
- * several frames with the same id, so that a large message and many small ones share a connection
- * like lanes share a road.
+ * several frames with the same id, so that a large message and many small ones can share a connection.
  *
  *   length u32 │ kind u8 │ flags u8 │ id u32 │ body (length bytes)        all numbers big-endian
  *
- * The first frame each way is `hello`. It carries the format versions a peer speaks, so old and new can
- * meet; bytes after the fields known here are ignored, so later versions may add some.
+ * The first frame each way is `hello`. It carries the format versions a peer speaks, so different releases can
+ * interoperate. Bytes after the fields known here are ignored, so later versions may add some.
  */
 import { RpcProtocolError } from '../rpc-error.ts'
 
@@ -77,7 +76,7 @@ export interface Hello {
   readonly codec: string
   /** What the peer calls itself. Not proven by anything. */
   readonly name: string
-  /** Of a node's server. Release 0.3 and older send none. */
+  /** The namespace of a node's server. Release 0.3 and older send none. */
   readonly namespace?: string | undefined
 }
 

@@ -103,7 +103,7 @@ export function serverSession(
     session.fail(call, new OverloadedError('the caller does not read its answers'), true)
   }
 
-  /** @returns whether somebody waits for the answer. */
+  /** @returns whether the caller is still waiting for the response. */
   function finish(call: ServerCall): boolean {
     if (call.isFinished) return false
     call.isFinished = true
