@@ -7,7 +7,7 @@ import { requireLoopback } from '../../runtime/tls/credentials.ts'
 import { type ClusterCredentials, defaultClusterId, tlsOf } from './credentials.ts'
 import { clientNetwork } from './shared-port.ts'
 
-/** The runtime with a network that leads to members. */
+/** Returns a runtime whose network connects to members as a client. */
 export function clientRuntime(runtime: Runtime, credentials: ClusterCredentials): Runtime {
   const network = clientNetwork(runtime.network)
   const secured = { tls: tlsOf(credentials), serverName: credentials.clusterId ?? defaultClusterId }
@@ -20,7 +20,7 @@ export function clientRuntime(runtime: Runtime, credentials: ClusterCredentials)
   }
 }
 
-/** @throws {InvalidArgumentError | ConfigurationError} an address that needs credentials, or none at all. */
+/** @throws {InvalidArgumentError | ConfigurationError} The list is invalid, or an address needs credentials. */
 export function requireMembers(members: readonly string[], credentials: ClusterCredentials): void {
   const isPlain = tlsOf(credentials) === undefined
   requireList('members', members, 1_000)

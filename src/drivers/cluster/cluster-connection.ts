@@ -1,11 +1,8 @@
 /**
- * A connection to a cluster instead of to one server. It finds the leader, follows it when it
- * changes, and asks again whatever was not answered: under the same number of the same session, so
- * that a command is carried out once however often it was sent, and an unknown outcome becomes
- * known as soon as anybody answers.
+ * A client's connection to a cluster. It finds the current leader and retries unanswered requests. A retried command keeps its
+ * session and sequence number, so the cluster executes it once and returns the same result.
  *
- * Only when time is up while a command may be under way, or when its session was forgotten meanwhile, is
- * the outcome unknown to the caller, too.
+ * The caller sees an unknown outcome only if the call times out, or its session expires, after a command may have been sent.
  */
 import {
   ClosedError,
@@ -27,11 +24,11 @@ export interface ClusterLinkOptions {
   /** `host:port` of members; not all need be named, and not all need be alive. */
   readonly members: readonly string[]
   readonly namespace: string
-  /** How long a call goes on asking. */
+  /** How long a call is retried. */
   readonly callTimeoutMs: number
   readonly connectTimeoutMs: number
   readonly answerTimeoutMs: number
-  /** Who answers questions and watches: the leader, or whichever member is connected. */
+  /** Which member serves reads and watches: the leader, or whichever one is connected. */
   readonly readFrom: 'leader' | 'any'
 }
 
@@ -51,7 +48,7 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
   }
   function leader(): string {
     const address = hint ?? someMember()
-    // One try: if it is wrong or dead, the others are asked in turn.
+    // The hint is used once. If it is wrong, the client tries the members in turn.
     hint = undefined
     return address
   }
@@ -61,7 +58,10 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
   const toReader = here ? link(runtime, { ...times, address: someMember }) : toLeader
   const numbers = commandNumbers(openSession)
 
-  /** Asks until there is an answer. @throws the last failure once `untilMs` has passed. */
+  /**
+   * Retries transient failures.
+   * @throws The last failure once `untilMs` has passed.
+   */
   async function insist<Answer>(
     untilMs: number,
     ask: () => Promise<Answer>,
@@ -99,7 +99,7 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
       const id = answeredValue(answer)
       if (typeof id === 'string') return id
     } catch (error) {
-      // A session that was opened and never used is forgotten in time: nothing happened.
+      // An unused session expires, so the caller's operation had no effect.
       if (outcomeOf(error) !== 'unknown') throw error
       throw new UnavailableError('no leader answered', { cause: error })
     }
@@ -122,8 +122,7 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
             if (outcomeOf(error) === 'unknown') doubt = error
           },
         ).catch((error: unknown) => {
-          // What the cluster decided comes as an answer. An error speaks of this try alone: a member that
-          // lets nobody in knows nothing of the earlier one that left.
+          // An error describes only the last attempt. An earlier attempt with an unknown outcome may still have taken effect.
           throw doubt === undefined ? error : unknown(call, doubt)
         })
         if (!('refused' in answer)) return answeredValue(answer)
@@ -132,7 +131,7 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
         if (answer.refused === 'too-many-open') {
           throw new LimitExceededError('this client has too many commands in flight')
         }
-        // Never sent before, so never carried out: once more, under a new session.
+        // No attempt was executed, so it is safe to retry in a new session.
         if (clock.monotonicMs() >= untilMs)
           throw new UnavailableError('the client session has expired')
       } finally {
@@ -147,7 +146,7 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
     try {
       return await insist(untilMs, () => toReader.call('read', request))
     } catch (error) {
-      // A question that was not answered has done nothing.
+      // A read has no effect, so its outcome is never unknown.
       if (outcomeOf(error) !== 'unknown') throw error
       throw new UnavailableError(`"${call}" was not answered`, { cause: error })
     }
@@ -182,7 +181,7 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
   }
 }
 
-/** Nobody has decided anything: another try, or another member, may help. */
+/** Whether a retry, possibly at another member, may succeed. */
 export function passes(error: Error & { readonly code: string }): boolean {
   return ['unavailable', 'outcome-unknown', 'busy'].includes(error.code)
 }

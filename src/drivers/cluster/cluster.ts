@@ -64,7 +64,7 @@ export interface ClusterStores extends AsyncDisposable {
   readonly registry: Registry
   readonly records: RecordStore
   readonly rates: RateStore
-  /** Ends the connections. What was not given back ends by itself. Safe to repeat. */
+  /** Closes the connections. Leases that were not released expire. Safe to repeat. */
   close(): Promise<void>
 }
 
@@ -115,7 +115,7 @@ export function cluster(
   }
 }
 
-/** Heartbeats and polls are calls, and a call goes on asking for seconds before it fails. */
+/** Watches calls while they are pending, because a call retries for seconds before it fails. */
 function reported(link: Link, outage: Outage): Link {
   const ended = (error: unknown): void => {
     if (isHoldfastError(error) && passes(error)) outage.failed(error)
@@ -154,7 +154,7 @@ function requireCluster(options: ClusterOptions): void {
   requireInteger('answerTimeoutMs', answerTimeoutMs, 1, 60_000)
 }
 
-/** @param through what trials put between. */
+/** @param wrapLink Lets the driver and tests intercept calls. */
 export function openStores(
   runtime: Runtime,
   options: ClusterOptions & { readonly namespace: string },
@@ -173,7 +173,6 @@ export function openStores(
   return storesOver(runtime, through(link))
 }
 
-/** The ports over a link. */
 function storesOver(runtime: Runtime, link: Link): ClusterStores {
   const close = async (): Promise<void> => link.close()
   const records = remoteRecords(runtime, link, recordCapabilities)
@@ -188,7 +187,7 @@ function storesOver(runtime: Runtime, link: Link): ClusterStores {
   }
 }
 
-/** A safety net: the ends of sessions are announced, too. */
+/** Polling is only a fallback, because members also notify clients when a session expires. */
 const lookEveryMs = 10_000
 
 const notes =

@@ -1,6 +1,5 @@
 /**
- * The client's session for commands, which deduplicates retries: which session, which number is
- * next, and which is the lowest that is still waited for.
+ * Numbers a client's commands within a session, so that the cluster can deduplicate retries.
  */
 import { LimitExceededError } from '../../errors.ts'
 import type { CommandNumber } from '../../protocols/sessions/sessions.ts'
@@ -8,22 +7,22 @@ import type { CommandNumber } from '../../protocols/sessions/sessions.ts'
 export interface CommandNumbers {
   /** A number for one command. Opens a session if there is none. */
   take(): Promise<TakenNumber>
-  /** The cluster knows this session no longer. */
+  /** Discards a session that the cluster no longer knows. */
   forget(session: string): void
 }
 
 export interface TakenNumber {
   readonly session: string
-  /** As it is sent now: the lowest one moves. */
+  /** Call this for each attempt, because the lowest pending number changes. */
   now(): CommandNumber
-  /** Nobody waits for it any longer. */
+  /** Marks the command as no longer pending. */
   done(): void
 }
 
 interface OpenSession {
   readonly id: string
   last: number
-  /** In order of taking, so the first is the lowest. */
+  /** The pending sequence numbers, in ascending order. */
   readonly open: Set<number>
 }
 

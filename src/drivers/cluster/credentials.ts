@@ -83,7 +83,7 @@ function keysOf(subject: string, given: Secret | undefined, name: string): PreSh
   const texts = typeof given === 'string' ? [given] : given
   requireList(subject, texts, 4)
   return texts.map((text) => {
-    // Only the length may stand in a message.
+    // An error message may contain the length, but never the secret.
     const secret = new TextEncoder().encode(typeof text === 'string' ? text : '')
     requireInteger(`length of ${subject} in bytes of text`, secret.length, 16, 1_024)
     return { name, secret }

@@ -14,7 +14,7 @@ export function demoteDeadWaiters({ runtime, host, machine, clock }: MemberParts
     await sleep(runtime.timers, turnMs, { background: true })
     const stamp = clock.stamp()
     if (stamp === undefined) return
-    // From the back, so that at most the first is granted the name, and that for the shortest time.
+    // In reverse order, at most the first waiter can get the lease, and only for the minimum TTL.
     const silent = machine.keyspace(namespace).leases.silentSince(name, wokenMs).toReversed()
     const ttlMs = clusterLimits.leaseTtlMinMs
     const proposals = silent.map(({ attemptId, channel }) => {

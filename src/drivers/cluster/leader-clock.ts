@@ -1,10 +1,9 @@
 /**
- * The cluster's clock, as the leader reads it. A new leader first has it agreed on that its stamps count,
- * and counts on from the time its machine showed then, by its own monotonic clock. Nobody else may stamp a
- * command. See `state-machine/state-machine.ts` for why that can only lengthen leases.
+ * The cluster clock on the leader. A new leader commits `clock.lead`, and then advances the state machine's time by its own
+ * monotonic clock. Only the leader stamps commands. `state-machine/state-machine.ts` explains why this can only lengthen
+ * leases.
  *
- * It also lets time pass when nobody asks for anything: when something ends or comes due, it has a command
- * agreed on that says no more than what time it is.
+ * When something is about to expire in an idle cluster, the leader commits `clock.tick` to advance the time.
  */
 import { isHoldfastError } from '../../errors.ts'
 import type { RaftHost, RaftHostStatus } from '../../protocol-hosts/raft/contract.ts'
@@ -15,7 +14,7 @@ import { type ClockStamp, encodeCommand } from './state-machine/command.ts'
 import type { ClusterMachine, Leadership } from './state-machine/state-machine.ts'
 
 export interface LeaderClock {
-  /** `undefined` unless this member leads and its stamps count. */
+  /** Returns `undefined` unless this member is the leader and has committed `clock.lead`. */
   stamp(): ClockStamp | undefined
   close(): void
 }
@@ -63,7 +62,7 @@ export function leaderClock(
       try {
         await host.propose(command, { timeoutMs: proposeMs, signal })
         if (!leads(term) || machine.state.clockTerm !== term) return
-        // Read after the command was applied: later than when the count began is always safe.
+        // The clock is read after the command was applied, because a late start is always safe.
         base = { term, machineMs: machine.state.timeMs, monotonicMs: clock.monotonicMs() }
         return arm()
       } catch (error) {
@@ -101,7 +100,7 @@ export function leaderClock(
     }
   }
 
-  /** Wakes up when the next thing ends. A timer that is too early asks again. */
+  /** Sets a timer for the next expiry. A timer that fires early is set again. */
   function arm(): void {
     const nextMs = machine.nextMomentMs()
     if (nextMs === undefined || ticking) return

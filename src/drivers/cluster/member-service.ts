@@ -1,7 +1,6 @@
 /**
- * What a member does for clients. Commands go through the leader, because only the leader knows what time
- * it is; questions and watches, too, unless a client asks for this very member, which then makes sure
- * that it is up to date before it answers.
+ * The calls that a member serves to clients. Only the leader accepts commands, because it owns the cluster clock. Reads and
+ * watches also go to the leader, unless the client accepts any member. Each read waits for a read barrier.
  */
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
 import { requireInteger } from '../../ports/arguments.ts'
@@ -27,7 +26,7 @@ export interface MemberParts {
   readonly host: RaftHost
   readonly machine: ClusterMachine
   readonly clock: LeaderClock
-  /** How readers make sure that they are up to date. */
+  /** How the read barrier confirms that this member is up to date. */
   readonly readBy: 'quorum' | 'lease'
 }
 
@@ -44,7 +43,6 @@ export interface ReadRequest {
   readonly here: boolean
 }
 
-/** Of one command, in bytes. */
 export const commandBytesMax: number = 16_777_216
 const waitMs = 5_000
 
@@ -136,7 +134,7 @@ export function requireState(parts: MemberParts): void {
   if (parts.machine.state.clusterId === '') throw moved(parts)
 }
 
-/** Nothing happened here: ask the leader. */
+/** Redirects the client to the leader. The request had no effect. */
 export function moved({ host, machine }: MemberParts): UnavailableError {
   const { leader } = host.status()
   const to =
@@ -146,7 +144,7 @@ export function moved({ host, machine }: MemberParts): UnavailableError {
   })
 }
 
-/** @throws {InvalidArgumentError} there is no such news. */
+/** @throws {InvalidArgumentError} The method is unknown. */
 function watch(
   { machine }: MemberParts,
   namespace: string,
@@ -169,7 +167,7 @@ function watch(
   }
 }
 
-/** A member that hears of no leader, or that is not asked as one, may miss what goes on. */
+/** Ends a watch that could miss changes, because this member lost its leader or its leadership. */
 function endWhenLost({ host }: MemberParts, here: boolean, lost: () => void): () => void {
   const { term: since } = host.status()
   const stop = host.observe(({ role, leader, term }) => {
@@ -182,8 +180,8 @@ function endWhenLost({ host }: MemberParts, here: boolean, lost: () => void): ()
 }
 
 /**
- * Time passes by commands alone, and when nothing ends, no command may come for hours. What is shown as
- * the rest of a time is therefore shortened by what this member has seen pass since.
+ * Measures the local time since the cluster clock last advanced. Only commands advance it, so without this correction an idle
+ * cluster would report stale remaining times.
  */
 function sinceLastStamp({ runtime: { clock }, machine }: MemberParts): () => number {
   let timeMs = machine.state.timeMs
@@ -196,7 +194,7 @@ function sinceLastStamp({ runtime: { clock }, machine }: MemberParts): () => num
   return () => Math.max(0, Math.floor(clock.monotonicMs() - atMs))
 }
 
-/** What has not ended by the agreed time is not shown as ended, however late it is. */
+/** A lease keeps at least 1 ms until it has expired by the cluster clock. */
 function aged(holders: readonly LeaseInfo[], elapsedMs: number): readonly LeaseInfo[] {
   return holders.map(({ remainingMs = 0, ...holder }) => ({
     ...holder,

@@ -1,6 +1,5 @@
 /**
- * A member of the cluster, inside your own process: it keeps its share of the log on disk, agrees with the
- * others, and serves clients at one port.
+ * A cluster member that runs in your process. It stores the Raft log on disk, and serves members and clients on one port.
  */
 
 import type { Observer } from '../../observability/observer.ts'
@@ -106,10 +105,10 @@ const names = optionNames<ClusterMemberOptions>(
 
 export interface ClusterMember extends AsyncDisposable {
   readonly id: MemberId
-  /** With the real port. */
+  /** The member's address, with the port that was actually bound. */
   readonly address: string
   status(): RaftHostStatus
-  /** Ends when this member can go on no more: closed, removed, or its disk failed. */
+  /** Resolves when the member stops because it was closed or removed, or its disk failed. */
   readonly stopped: Promise<StopReason>
   /** Hands leadership over if it has it, then stops. Safe to repeat. */
   close(): Promise<void>
@@ -129,7 +128,7 @@ export function clusterMember(
   return startMember(runtime, options, {})
 }
 
-/** What trials put in place of the real thing. */
+/** Replacements for tests. */
 export interface MemberTrialParts {
   /** Any address is allowed without credentials. */
   readonly trustsNetwork?: boolean
@@ -224,7 +223,7 @@ function raftOptions(
   }
 }
 
-/** The same on every first member, whatever order they were named in. */
+/** Sorts the voters, so that all initial members compute the same configuration. */
 function bootstrapOf(
   id: MemberId,
   address: string,
@@ -252,11 +251,10 @@ function services(parts: MemberParts, requireRole: RoleCheck): ServicesOf {
 
 interface Reception {
   enter(stream: ByteStream): void
-  /** Shows everybody out. */
+  /** Disconnects all clients. */
   close(): void
 }
 
-/** Clients that may be in at once. */
 const visitorsMax = 4_096
 
 function reception(runtime: Runtime, servicesOf: ServicesOf): Reception {

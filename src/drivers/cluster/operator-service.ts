@@ -1,6 +1,5 @@
 /**
- * What a member does for its operators: says where it stands, changes who is a member, and gives out or
- * takes in a whole state.
+ * The calls that a member serves to operators: status, membership changes, backup and restore.
  */
 import { InvalidArgumentError, LimitExceededError, UnavailableError } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
@@ -20,7 +19,7 @@ export const operatorNamespace: string = '\u0000operator'
 export interface MemberReport {
   readonly id: MemberId
   readonly address: string
-  /** Drawn when the cluster first had a leader; a restored cluster has another one. */
+  /** A random id chosen by the cluster's first leader. A restored cluster has a new one. */
   readonly clusterIncarnation: string
   /** The cluster's clock, as far as this member has applied it. */
   readonly timeMs: number
@@ -31,7 +30,7 @@ export interface MemberReport {
 
 const changeMs = 30_000
 const backupsMax = 4
-/** A backup that nobody reads on is let go. */
+/** A member discards an open backup that is not read for this long. */
 const backupIdleMs = 60_000
 
 interface OpenBackup {

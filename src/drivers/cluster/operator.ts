@@ -1,6 +1,5 @@
 /**
- * For whoever runs a cluster: where its members stand, who belongs to it, and copies of its state that can
- * be carried away and put into another cluster.
+ * The administration client of a cluster: status, membership, backup and restore.
  */
 
 import { CorruptDataError, isHoldfastError, UnavailableError } from '../../errors.ts'
@@ -22,7 +21,7 @@ import { answeredValue, type CommandAnswer } from './state-machine/command.ts'
 export type { MemberReport } from './operator-service.ts'
 
 export interface ClusterOperator extends AsyncDisposable {
-  /** What each named member says of itself; `undefined` for those that do not answer. */
+  /** Returns the status of each listed member. One that does not respond has no report. */
   status(): Promise<readonly MemberStatus[]>
   /**
    * Adds a non-voting member. Start it first, with an empty folder and without `peers`. The id of a former member is
@@ -36,7 +35,7 @@ export interface ClusterOperator extends AsyncDisposable {
    * @throws {UnavailableError} no majority of the remaining voters answers, and `force` is not set. Nothing was changed.
    */
   remove(id: MemberId, options?: ChangeOptions): Promise<Configuration>
-  /** Several at once, by joint consensus. New voters must be learners that have caught up. */
+  /** Replaces several members at once by joint consensus. New voters must be learners that have caught up. */
   replace(
     voters: readonly MemberId[],
     learners: readonly MemberId[],
@@ -49,9 +48,9 @@ export interface ClusterOperator extends AsyncDisposable {
   /** Writes the whole state into a new file. @returns its size in bytes. */
   backup(path: string): Promise<number>
   /**
-   * Puts a backup into this cluster, in which nothing was written yet: a new one, with a folder, and best
-   * also a `clusterId`, of its own. All tokens, versions and revisions continue far above the backup's.
-   * @returns how many namespaces came with it.
+   * Restores a backup into this cluster, which must be empty. Give it new folders, and preferably a new `clusterId`. Tokens,
+   * versions and revisions continue far above those of the backup.
+   * @returns The number of restored namespaces.
    */
   restore(path: string): Promise<number>
   close(): Promise<void>
@@ -104,7 +103,7 @@ export function operatorOver(runtime: Runtime, options: OperatorOptions): Cluste
     },
   })
 
-  /** Looks for the leader as long as provably nothing happened. */
+  /** Retries at other members only while the call has certainly had no effect. */
   async function lead<Answer>(call: string, ...values: readonly unknown[]): Promise<Answer> {
     const untilMs = clock.monotonicMs() + patienceMs
     for (;;) {
@@ -176,7 +175,7 @@ export function operatorOver(runtime: Runtime, options: OperatorOptions): Cluste
   }
 }
 
-/** @throws {ConfigurationError} nobody answered and somebody refused the credentials: the cluster is not down. */
+/** @throws {ConfigurationError} No member responded, and at least one rejected the credentials. */
 async function answersOf<Value>(calls: readonly Promise<Value>[]): Promise<(Value | undefined)[]> {
   let refusal: Error | undefined
   const failed = (error: unknown): undefined => {
@@ -192,7 +191,7 @@ const pieceChars = 131_072
 const readBytes = 1_048_576
 const headline = 'holdfast-backup 1\n'
 
-/** The text between a headline and a checksum; under its name only once it is whole and on the disk. */
+/** Writes a header, the state and a checksum to a temporary file, then syncs and renames it. */
 async function writeBackup(
   disk: Disk,
   path: string,

@@ -4,7 +4,10 @@
  */
 import { InvalidArgumentError, isHoldfastError } from '../../errors.ts'
 
-/** Of a write, a read or a watch. @throws {InvalidArgumentError} */
+/**
+ * Validates a write, a read or a watch.
+ * @throws {InvalidArgumentError}
+ */
 export function requireRequest(request: unknown): void {
   const { call, with: values } = Object(request)
   if (typeof call === 'string' && Array.isArray(values)) return
@@ -14,7 +17,10 @@ export function requireRequest(request: unknown): void {
 const isText = (value: unknown): boolean => typeof value === 'string'
 const isTexts = (value: unknown): boolean => Array.isArray(value) && value.every(isText)
 
-/** Of the members. Raft checks what it means. @throws {InvalidArgumentError} */
+/**
+ * Validates the shape of a membership change. Raft validates its meaning.
+ * @throws {InvalidArgumentError}
+ */
 export function requireChange(change: unknown): void {
   const { kind, member, address, voters, learners } = Object(change)
   if (kind === 'add-learner' && isText(member) && isText(address)) return
@@ -23,7 +29,10 @@ export function requireChange(change: unknown): void {
   throw new InvalidArgumentError('the change of members is malformed')
 }
 
-/** Runs a function that changes nothing on unchecked arguments, with the same verdict as the state machine gives a command. */
+/**
+ * Runs a read-only function on unvalidated arguments. Like the state machine, it reports an unexpected exception as a
+ * malformed request.
+ */
 export function unlessMalformed<Result>(call: string, run: () => Result): Result {
   try {
     return run()

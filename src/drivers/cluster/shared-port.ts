@@ -1,19 +1,18 @@
 /**
- * One port for two kinds of visitors: members who speak Raft, and clients who want something. Each says
- * which it is in its first four bytes, before anything else, and is handed on with the rest of its words.
+ * Lets Raft members and clients share one port. Each connection starts with a four-byte tag, which selects the handler for the
+ * rest of the stream.
  */
 import type { ByteStream, Listener, Network, StreamReceiver } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
 type Visitor = 'member' | 'client'
 
-/** `HF`, the visitor, and the version of what is agreed on. Version 0.1 said 1, and is shown out. */
+/** `HF`, the kind of peer, and the protocol version. Release 0.1 sent 1, which is rejected. */
 const tags: Readonly<Record<Visitor, Uint8Array>> = {
   member: Uint8Array.of(0x48, 0x46, 0x4d, 2),
   client: Uint8Array.of(0x48, 0x46, 0x43, 2),
 }
 const tagBytes = 4
-/** A visitor that does not say what it is by then is shown out. */
 const tagMs = 5_000
 
 /** The network as members see it; clients that come to the same port are given to `client`. */
@@ -50,7 +49,7 @@ type Accepts = Readonly<Record<Visitor, (stream: ByteStream) => void>>
 function sort({ timers }: Runtime, raw: ByteStream, accepts: Accepts): void {
   let heard = new Uint8Array(0)
   let receiver: StreamReceiver | undefined
-  // What comes between the tag and the next receiver is kept for it.
+  // Events that arrive after the tag, before the handler has set its receiver.
   const kept: ((to: StreamReceiver) => void)[] = []
   const tell = (event: (to: StreamReceiver) => void): void => {
     if (receiver === undefined) kept.push(event)

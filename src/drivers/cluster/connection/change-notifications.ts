@@ -1,22 +1,21 @@
 /**
- * Change notifications over a connection that breaks: the client follows again, and is told after each new
- * beginning that it may have missed something.
+ * Subscriptions that survive a lost connection. After it resubscribes, the client tells the listener that it may have missed
+ * notifications.
  */
 import { isHoldfastError } from '../../../errors.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Link } from './client-connection.ts'
 
-/** How long to rest before a broken following is begun anew. */
 const againMs = 250
 
 export interface ChangeListener {
   message(news: unknown): void
-  /** Not everything was heard: look. */
+  /** Notifications may have been lost, so the listener should read the current state. */
   missed(): void
 }
 
-/** @returns stops; the listener is not called after that. */
+/** @returns A function that unsubscribes. The listener is not called after that. */
 export function followChanges(
   runtime: Pick<Runtime, 'timers'>,
   link: Link,
@@ -51,7 +50,7 @@ export function followChanges(
   }
 }
 
-/** For those who only want to know when to look. */
+/** Calls `wake` for each notification, and whenever one may have been lost. */
 export function followHints(
   runtime: Pick<Runtime, 'timers'>,
   link: Link,

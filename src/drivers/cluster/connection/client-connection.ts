@@ -1,10 +1,8 @@
 /**
- * The client's side of a connection, and the one place where the outcome of a failure is decided:
- * no connection, nothing happened; a request that left and was not answered may have happened, now
- * or later. A request that is not answered in time costs the connection, as with most client
- * libraries.
+ * The client side of a connection. It classifies failures: a request that was never sent had no effect, and one that was sent
+ * without a response may take effect now or later. A response timeout closes the connection.
  *
- * Not promised: order. Two calls made at once may be answered in either order.
+ * Concurrent calls may complete in any order.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { ClosedError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
@@ -19,12 +17,12 @@ export interface Link {
   /** @throws the server's error, `UnavailableError` or `OutcomeUnknownError`. */
   call<Answer>(method: string, ...values: readonly unknown[]): Promise<Answer>
   /**
-   * Asks for news of something. `over` is called once, with the reason, when no more news will come:
-   * what happened after it is not known, so look, and follow again.
-   * @returns stops; neither is called after that.
+   * Subscribes to notifications. `over` is called once when the subscription ends; the subscriber must then read the current
+   * state and subscribe again.
+   * @returns A function that unsubscribes. No callback runs after that.
    */
   follow(method: string, values: readonly unknown[], follower: LinkFollower): () => void
-  /** Breaks the connection; what is under way ends as unknown. Safe to repeat. */
+  /** Closes the connection. Calls in flight fail with an unknown outcome. Safe to repeat. */
   close(): void
   readonly closed: boolean
 }
@@ -35,7 +33,7 @@ export interface LinkFollower {
 }
 
 export interface LinkOptions {
-  /** Where to connect: asked anew for each connection, since a primary may move. */
+  /** Called for each new connection, because the leader may change. */
   address(): Promise<string> | string
   readonly namespace: string
   /** 1 to 600_000, default 1_000. */
@@ -59,7 +57,7 @@ interface Connection {
   pinging: boolean
 }
 
-/** Who only listens would never learn that the other side is gone. */
+/** Without pings, a client that only subscribes would not notice a dead server. */
 const pingEveryMs = 1_000
 
 export function link(runtime: Runtime, options: LinkOptions): Link {
@@ -104,7 +102,7 @@ export function link(runtime: Runtime, options: LinkOptions): Link {
         } catch (error) {
           fault = `${address} sent a malformed frame: ${errorMessage(error)}`
         }
-        // Outside the `try`, because an error of a follower is not the fault of the server.
+        // This is outside the `try`, because an error in a subscriber is not a malformed frame.
         for (const frame of frames.splice(0)) {
           hear(connection, frame)
           if (frame.error?.code === movedCode)
@@ -168,7 +166,7 @@ export function link(runtime: Runtime, options: LinkOptions): Link {
     })
   }
 
-  /** Goes on as long as somebody follows something on this connection. */
+  /** Keeps pinging while the connection has subscribers. */
   function ping(connection: Connection): void {
     const followed = [...connection.pending.values()].some((pending) => pending.follows)
     connection.pinging = followed && !connection.broken
@@ -177,7 +175,7 @@ export function link(runtime: Runtime, options: LinkOptions): Link {
     const again = (): void => {
       runtime.timers.schedule(pingEveryMs, next, { background: true })
     }
-    // A lost ping has told all followers by itself.
+    // A failed ping drops the connection, which notifies all subscribers.
     answered(connection, pingMethod, []).then(again, () => {})
   }
 

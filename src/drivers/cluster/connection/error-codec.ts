@@ -1,7 +1,6 @@
 /**
- * Encodes and decodes errors that cross the wire: code, outcome and words travel, and become the
- * same class on the other side, so that a caller cannot tell a refusal of the model from one of a
- * real driver.
+ * Encodes errors for the wire. The client rebuilds the error class from the code, so callers see the same errors as with a
+ * local driver.
  */
 import {
   CancelledError,
@@ -20,7 +19,7 @@ import {
   UnavailableError,
 } from '../../../errors.ts'
 
-/** The server is not the one to ask: ask elsewhere, on a new connection. */
+/** Redirects the client, which must connect to another member. */
 export const movedCode: string = 'moved'
 
 const classes: Readonly<
@@ -37,7 +36,7 @@ const classes: Readonly<
   cancelled: CancelledError,
   'lease-lost': LeaseLostError,
   'outcome-unknown': OutcomeUnknownError,
-  // A store that closes behind the server is, for a client, a server that went away.
+  // To a client, a closed store on the server means that the server is unavailable.
   closed: UnavailableError,
   [movedCode]: UnavailableError,
 }
@@ -45,13 +44,13 @@ const classes: Readonly<
 export interface WireError {
   readonly code: string
   readonly message: string
-  /** With `moved`: whom to ask, if known. */
+  /** With `moved`, the address of the leader if it is known. */
   readonly to?: string
   /** Why a change of members was refused. */
   readonly reason?: string
 }
 
-/** @returns `undefined` for an error that is nobody's answer: a bug, which must fail the run. */
+/** @returns `undefined` for anything but a Holdfast error, which indicates a bug. */
 export function wireError(error: unknown): WireError | undefined {
   if (!isHoldfastError(error)) return undefined
   const { moved, to, reason } = error.details

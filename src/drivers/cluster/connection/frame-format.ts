@@ -9,10 +9,10 @@ import { unmarkedJson } from './marked-json.ts'
 
 export const linkVersion: number = 1
 
-/** Answered by every server at once, so that a follower notices when nobody is there any more. */
+/** The server answers this immediately, so that subscribers can detect a dead connection. */
 export const pingMethod: string = 'ping'
 
-/** Of one frame: room for the largest batch that any port allows. */
+/** Large enough for the largest batch that any port allows. */
 export const frameBytesMax: number = 268_435_456
 
 const decoder = new TextDecoder()

@@ -1,6 +1,6 @@
 /**
- * All that is said in one turn leaves in one piece, written straight into it: a system call, a buffer and,
- * under TLS, a record for each answer would cost more than all the rest of it.
+ * Batches the frames of one tick into one write. A system call, a buffer and a TLS record for each response would dominate the
+ * cost.
  */
 import { LimitExceededError } from '../../../errors.ts'
 import type { ByteStream } from '../../../runtime/network.ts'
@@ -8,19 +8,22 @@ import { frameBytesMax, linkVersion } from './frame-format.ts'
 import { markedJson } from './marked-json.ts'
 
 export interface FrameWriter {
-  /** Leaves in a moment. @throws {LimitExceededError} the message is too large: nothing of it leaves. */
+  /**
+   * Queues a message for the next flush.
+   * @throws {LimitExceededError} The message is too large. No part of it is sent.
+   */
   send(message: object): void
-  /** The same for `{ id, answer }` with an answer that is JSON already, and that nobody reads on its way. */
+  /** Queues `{ id, answer }` without parsing an answer that is already JSON. */
   sendAnswer(id: number, json: Uint8Array): void
 }
 
 const encoder = new TextEncoder()
 const headBytes = 4
 const pieceBytesMin = 1_024
-/** Beyond it, room is made for what is there, not for what may be. */
+/** Above this size, the writer reserves the exact size instead of an estimate. */
 const guessBytesMax = 65_536
 
-/** `wrote` is told what left, and whether the stream has room for more. */
+/** @param onFlush Receives the number of bytes written, and whether the stream accepts more. */
 export function frameWriter(
   stream: ByteStream,
   wrote: (bytes: number, room: boolean) => void = () => {},

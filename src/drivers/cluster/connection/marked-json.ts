@@ -1,19 +1,18 @@
 /**
- * JSON has no 64-bit integers, so a `bigint` is written as text behind a mark, and a text that looks like a
- * marked one gets a mark of its own. `undefined` in objects is left out, as in JSON.
+ * JSON with bigints. A `bigint` becomes a string with a prefix, and a string that starts with the prefix is escaped. As in
+ * JSON, `undefined` properties are omitted.
  *
- * The parts are looked at here and not by the function that JSON itself would call for each of them, which
- * costs several times as much as all the rest.
+ * The code walks values itself, because a replacer or reviver function is several times slower.
  */
 
 const mark = '~'
 
-/** Of plain data. */
+/** The value must be plain data. */
 export function markedJson(value: unknown): string {
   return JSON.stringify(marked(value))
 }
 
-/** @throws {SyntaxError} not such a text. */
+/** @throws {SyntaxError} The text is malformed. */
 export function unmarkedJson(text: string): unknown {
   const value: unknown = JSON.parse(text)
   return text.includes(`"${mark}`) ? unmarked(value) : value
@@ -31,7 +30,7 @@ function unmarked(part: unknown): unknown {
   return part[1] === 'n' ? BigInt(part.slice(2)) : part.slice(2)
 }
 
-/** A copy with every part changed; itself if none does. */
+/** Maps the elements or properties of a value, and copies it only if one of them changes. */
 function withParts(whole: unknown, change: (part: unknown) => unknown): unknown {
   if (typeof whole !== 'object' || whole === null) return whole
   if (Array.isArray(whole)) {

@@ -1,6 +1,6 @@
 /**
- * LeaseStore over a connection. The server counts by its own clock and says how long a lease lives; the client counts
- * that from before its request left, so that time on the way is never promised to anybody.
+ * A remote `LeaseStore`. The server returns the remaining time of a lease. The client counts it from before it sent the
+ * request, so that network delay never extends the lease.
  */
 import type {
   Lease,
@@ -25,13 +25,12 @@ import { followChanges } from './change-notifications.ts'
 import type { Link } from './client-connection.ts'
 import type { LinkService } from './server-connection.ts'
 
-/** A request as it travels: instead of a function, a place in line and the channel that its wakes go to. */
+/** Replaces the request's callback with a queueing mode and a notification channel. */
 export interface SentRequest extends Omit<LeaseRequest, 'line'> {
   readonly place: 'fair' | 'unfair' | 'none'
   readonly channel: string
 }
 
-/** A lease as it is named to the server. */
 export type LeaseName = Omit<Lease, 'validUntilMs'>
 
 type ListPage = Awaited<ReturnType<LeaseInspection['list']>>
@@ -39,7 +38,7 @@ type ListPage = Awaited<ReturnType<LeaseInspection['list']>>
 /** What the server does. Errors as in `LeaseStore`. */
 export interface ServedLeases {
   acquire(request: SentRequest): Promise<LeaseReply>
-  /** @returns how long it lives now; 0: it is gone. */
+  /** @returns The remaining time in milliseconds, or 0 if the lease is lost. */
   renew(lease: LeaseName, ttlMs: number): Promise<number>
   release(
     lease: LeaseName,
@@ -49,7 +48,10 @@ export interface ServedLeases {
   read(name: string): Promise<readonly LeaseInfo[]>
   list(prefix: string, page: { readonly after?: string }): Promise<ListPage>
   evict(name: string): Promise<boolean>
-  /** Tells whose turn it may be: the attempt, a blank, and for how many milliseconds to wait. @returns stops. */
+  /**
+   * Subscribes to wake-ups of the form `<attemptId> <delayMs>`.
+   * @returns A function that unsubscribes.
+   */
   wakes(channel: string, tell: (wake: string) => void): () => void
 }
 

@@ -1,4 +1,4 @@
-/** RecordStore over a connection: nothing to translate but the calls. */
+/** A remote `RecordStore`, which validates each call and forwards it. */
 import type {
   RecordCapabilities,
   RecordStore,

@@ -24,7 +24,7 @@ export function registryService(registry: RegistryEngine): LinkService {
   }
 }
 
-/** @param lookEveryMs how often a watch looks unasked. */
+/** @param pollMs How often a watch polls without a notification. */
 export function remoteRegistry(
   runtime: Runtime,
   link: Link,

@@ -1,7 +1,6 @@
 /**
- * The server's side of a connection: each connection brings requests, each request is answered
- * once, and a request to follow something is answered with news until either side has enough.
- * Requests of one connection run at the same time: it is for the model to put them in order.
+ * The server side of a connection. A call gets one response, and a subscription gets notifications until either side ends it.
+ * Requests run concurrently, so the service must order them if it needs to.
  */
 import { InvalidArgumentError, UnavailableError } from '../../../errors.ts'
 import type { ByteStream, Listener } from '../../../runtime/network.ts'
@@ -10,36 +9,39 @@ import { wireError } from './error-codec.ts'
 import { messageReader, pingMethod } from './frame-format.ts'
 import { frameWriter } from './frame-writer.ts'
 
-/** An answer in bytes is taken for JSON, marked as in `marked-json.ts`, and passed on unread. */
+/** A result in bytes must be JSON as in `marked-json.ts`, and is sent without parsing. */
 export type LinkCall = (...values: never[]) => Promise<unknown>
 
 export interface LinkTeller {
   news(news: unknown): void
-  /** No more news will come. */
+  /** Ends the subscription. */
   over(reason: Error): void
 }
 
-/** Tells the follower news until it is stopped. @returns stops. */
+/**
+ * Starts a subscription.
+ * @returns A function that ends it.
+ */
 export type LinkSource = (teller: LinkTeller, ...values: never[]) => () => void
 
-/** What a model offers under names. */
+/** The calls and subscriptions of a server, by method name. */
 export interface LinkService {
   readonly calls: Readonly<Record<string, LinkCall>>
   readonly sources: Readonly<Record<string, LinkSource>>
 }
 
 export interface LinkServerOptions {
-  /** `host:port` of the own machine. */
+  /** The `host:port` to listen on. */
   readonly address: string
   /** The service for a client's namespace. */
   service(namespace: string): Promise<LinkService>
-  /** Of one request. Default 268_435_456. */
+  /** @defaultValue 268_435_456 */
   readonly requestBytesMax?: number
 }
 
-/** Requests of one connection that may be under way at once. */
+/** The limit of concurrent requests on one connection. */
 const underWayMax = 4_096
-/** A client that does not read what it asked for is cut off when this much waits for it. */
+/** The server disconnects a client that leaves this much output unread. */
 const waitingBytesMax = 67_108_864
 
 /** Accepts until the process dies or the listener is closed. */
@@ -50,7 +52,7 @@ export function linkServer(runtime: Runtime, options: LinkServerOptions): Promis
   )
 }
 
-/** Serves one connection to its end. Words that are not of this protocol end it. */
+/** Serves a connection until it closes. A malformed frame closes it. */
 export function serveLink(
   runtime: Runtime,
   options: Omit<LinkServerOptions, 'address'>,
@@ -132,7 +134,7 @@ function serve(
           message: 'the member failed while handling the request',
         },
       })
-      // A bug: the runtime tells whoever looks after this process, too.
+      // The error is a bug, so the runtime must report it too.
       if (told === undefined) throw error
     } finally {
       underWay -= 1

@@ -1,7 +1,6 @@
 /**
- * What is written into the agreed log, and what comes out of it: JSON with a format version. A command says
- * what to do, under which number of which client, and what time it is by the clock of the leader who
- * wrote it: no member ever looks at a clock while it carries a command out.
+ * The versioned JSON format of commands in the Raft log and of their results. A command carries the leader's timestamp, so
+ * that members never read a clock while they apply it.
  */
 import type { CommandNumber } from '../../../protocols/sessions/sessions.ts'
 import { errorOf, type WireError } from '../connection/error-codec.ts'
@@ -16,7 +15,7 @@ export interface Command {
   /** The namespace, for calls on stores. */
   readonly in?: string
   readonly with: readonly unknown[]
-  /** Absent: repeating it is harmless. */
+  /** Deduplicates retries. It is absent if the command is safe to repeat. */
   readonly number?: CommandNumber
   /** The leader's reading of the cluster's clock, and the term in which it leads. */
   readonly stamp?: ClockStamp
@@ -27,9 +26,9 @@ export interface ClockStamp {
   readonly nowMs: number
 }
 
-/** Not carried out, and why. */
+/** The reason why a command was not executed. */
 export type CommandRefusal =
-  /** Its stamp is of a leader who leads no more: nothing happened by this copy of the command. */
+  /** A former leader stamped this attempt, so it had no effect. */
   'stale-stamp' | 'session-over' | 'forgotten' | 'too-many-open'
 
 export type CommandAnswer =

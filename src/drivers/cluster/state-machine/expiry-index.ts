@@ -1,7 +1,6 @@
 /**
- * An index of expiries: what ends or comes due when, in order of time and then of name. Every name
- * stands in it at most once, so that renewing a thing a thousand times leaves one place, not a
- * thousand.
+ * An index of expiry or due times, ordered by time and then by name. Each name appears at most once, so renewals do not grow
+ * the index.
  */
 import { type OrderedMap, orderedMap } from './ordered-map.ts'
 
@@ -56,7 +55,7 @@ export function timeIndex(): TimeIndex {
   }
 }
 
-/** So that the order of texts is that of numbers. */
+/** Pads the number, so that string order equals numeric order. */
 function placeOf(atMs: number): string {
   return String(Math.ceil(atMs)).padStart(16, '0')
 }

@@ -11,18 +11,16 @@ export interface Keyspace {
   readonly leases: LeaseTable
   readonly registry: RegistryTable
   readonly records: RecordTable
-  /** Ends what has run out. */
   expire(nowMs: number): void
-  /** When something ends next. */
   firstEndMs(): number | undefined
 }
 
 export interface KeyspaceOptions {
-  /** Of tokens, incarnations and versions alike. Larger with each call. */
+  /** Returns increasing numbers for tokens, incarnations and versions. */
   nextNumber(): bigint
-  /** Tells the topic `registry` or `records SPACE`. */
+  /** Notifies subscribers of the topic `registry` or `records SPACE`. */
   changed(topic: string): void
-  /** It may be the turn of this attempt, whose process listens to this channel. */
+  /** Wakes a waiter through the channel of its process. */
   wake(channel: string, attemptId: string): void
   turnMissed(name: string): void
 }
@@ -85,7 +83,7 @@ interface Page {
   readonly limit: number
 }
 
-/** The questions that change nothing. */
+/** The read-only calls. */
 export const readCalls: Readonly<Record<string, Call>> = {
   'leases.read': ({ leases }, nowMs, name: string) => leases.read(name, nowMs),
   'leases.list': ({ leases }, _, prefix: string, page: { readonly after?: string }) =>

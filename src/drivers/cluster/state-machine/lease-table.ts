@@ -1,8 +1,8 @@
 /**
- * Leases as a replicated table: who holds a name until when, and who stands in line. It is told the time and reads no
- * clock, so the same calls lead to the same table on every member.
+ * The replicated table of lease holders and wait queues. Callers pass the time, so the same calls produce the same table on
+ * every member.
  *
- * Rows are replaced, never changed: a snapshot that is being read shares them.
+ * Rows are immutable, because open snapshots share them.
  */
 import { LimitExceededError } from '../../../errors.ts'
 import {
@@ -22,7 +22,7 @@ export interface LeaseRow {
   readonly name: string
   /** In the order of their tokens. */
   readonly holders: readonly Holder[]
-  /** First come, first. */
+  /** The wait queue, in order of arrival. */
   readonly line: readonly Place[]
 }
 
@@ -31,27 +31,27 @@ interface Holder {
   readonly attemptId: string
   readonly holder: string
   readonly endsMs: number
-  /** How many may be there at once, this one included. */
+  /** The maximum number of holders, including this one. */
   readonly capacity: number
 }
 
 interface Place {
   readonly attemptId: string
-  /** Where its wakes go. */
+  /** The channel on which the waiter is woken. */
   readonly channel: string
-  /** Nobody who comes later gets the name first. */
+  /** Whether later requests must wait behind this one. */
   readonly fair: boolean
   readonly capacity: number
-  /** Who has not asked again by then is dead. */
+  /** The waiter expires unless it repeats its request by this time. */
   readonly endsMs: number
-  /** It was woken, and has until then to ask. */
+  /** A waiter that was woken must repeat its request by this time. */
   readonly turnEndsMs?: number
 }
 
 export interface LeaseTableOptions {
   /** Larger with each call. */
   nextToken(): bigint
-  /** It may be the turn of this attempt. */
+  /** Wakes a waiter that may now get the lease. */
   wake(channel: string, attemptId: string): void
   /** A waiter has missed its turn, and all others of this name were woken. */
   turnMissed?(name: string): void
@@ -59,7 +59,7 @@ export interface LeaseTableOptions {
 
 export interface LeaseTable {
   acquire(request: SentRequest, nowMs: number): LeaseReply
-  /** @returns how long it lives now; 0: it is gone. */
+  /** @returns The remaining time in milliseconds, or 0 if the lease is lost. */
   renew(lease: LeaseName, ttlMs: number, nowMs: number): number
   release(
     lease: LeaseName,
@@ -75,21 +75,20 @@ export interface LeaseTable {
   ): { readonly names: readonly string[]; readonly next?: string }
   /** The fair waiters that have not asked since then. */
   silentSince(name: string, sinceMs: number): readonly Place[]
-  /** Ends what has run out, before anything else is asked at this time. */
+  /** Removes expired holders and waiters. Call it first whenever the time advances. */
   expire(nowMs: number): void
-  /** When `expire` has something to do next. */
   firstEndMs(): number | undefined
   load(row: LeaseRow): void
   picture(): Iterable<LeaseRow>
 }
 
 const ttlMaxMs = 86_400_000
-/** A place lives so long without its owner asking. */
+/** A waiter expires this long after its last request. */
 const placeTtlMs = 30_000
-/** Who waits asks again at least so often, in case that a wake was lost. */
+/** Waiters retry at least this often, in case a wake-up was lost. */
 const askAgainMaxMs = 10_000
 const pageMax = 1_000
-/** Readers of a name at once: each one more costs a look at the others. */
+/** The limit of shared holders of one name. Each acquisition scans all of them. */
 const readersMax = 10_000
 
 export function leaseTable({ nextToken, wake, turnMissed }: LeaseTableOptions): LeaseTable {
@@ -105,7 +104,7 @@ export function leaseTable({ nextToken, wake, turnMissed }: LeaseTableOptions): 
     ends.put(name, isEmpty ? undefined : nextEndMs(row))
   }
 
-  /** The first in line has its turn, if there is room for it. */
+  /** Stores the row, and wakes the first waiter if there is capacity for it. */
   function store(row: LeaseRow, nowMs: number): void {
     const [first, ...others] = row.line
     if (first && first.turnEndsMs === undefined && hasRoom(row, first.capacity)) {
@@ -118,7 +117,7 @@ export function leaseTable({ nextToken, wake, turnMissed }: LeaseTableOptions): 
       wake(firstFair.channel, firstFair.attemptId)
   }
 
-  /** @returns the row as it is then, and what is answered. */
+  /** @returns The updated row and the reply. */
   function asked(row: LeaseRow, request: SentRequest, nowMs: number): [LeaseRow, LeaseReply] {
     const { attemptId, ttlMs, holder = '' } = request
     const mine = row.holders.find((one) => one.attemptId === attemptId)
@@ -233,7 +232,7 @@ function refused(row: LeaseRow, request: SentRequest, nowMs: number): [LeaseRow,
   if (!known && row.line.length >= lineMax) return [row, { token: -1n, ms: 0 }]
   const fair = place === 'fair' || request.shared !== undefined
   const endsMs = nowMs + placeTtlMs
-  // Who asks is alive. If it had its turn and was refused all the same, another turn will come.
+  // The request renews the waiter. If it was woken in vain, it will be woken again.
   const own = { attemptId, channel, fair, capacity: capacityOf(request), endsMs }
   const line = known
     ? row.line.map((one) => (one.attemptId === attemptId ? own : one))

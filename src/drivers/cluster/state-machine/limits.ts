@@ -17,7 +17,7 @@ export const clusterLimits = {
   capacityMax: 1_000,
 } as const
 
-/** The first in line has so long to ask, once it was woken. */
+/** How long the first waiter has to repeat its request after it is woken. */
 export const turnMs = 1_000
-/** Places in one line; each process needs one. */
+/** The maximum length of a wait queue. Each process takes one entry. */
 export const lineMax = 1_000

@@ -1,9 +1,8 @@
 /**
- * A map in order of key, cut into short runs like the pages of a book: finding, changing and walking cost
- * the same however long the book gets. A picture of it is a list of its pages; from then on a page that is
- * changed is copied first, so the picture can be read at leisure while the map goes on.
+ * A sorted map that is split into pages of bounded size, so that updates stay cheap as it grows. Snapshots share pages by
+ * copy-on-write, and can be read while the map changes.
  *
- * Keys are compared by UTF-16 code units, on every machine the same.
+ * Keys are compared by UTF-16 code units, which gives the same order on every machine.
  */
 
 export interface OrderedMap<Value> {
@@ -23,7 +22,7 @@ export interface OrderedMap<Value> {
 interface Page<Value> {
   keys: string[]
   values: Value[]
-  /** Part of a picture: to be copied before it is changed. */
+  /** Whether a snapshot refers to this page, which must then be copied before a change. */
   shared: boolean
 }
 

@@ -11,10 +11,10 @@ import { clusterLimits } from './limits.ts'
 import { type RecordTable, yearsMs } from './record-table.ts'
 
 export const rateSpace = 'holdfast.rates'
-/** Strangers choose the keys, so limits leave half of the table to other records. */
+/** Keys may come from untrusted callers, so rate limits may fill only half of the table. */
 const rowsMax = clusterLimits.rowsMax / 2
 
-/** Answers the questions one after the other. If it throws, nothing was taken. */
+/** Applies the requests in order. If it throws, nothing was consumed. */
 export function takeRates(
   records: RecordTable,
   questions: readonly (readonly RateAsk[])[],

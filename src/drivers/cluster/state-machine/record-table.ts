@@ -1,6 +1,5 @@
 /**
- * Records as a replicated table: small documents by key and version, when they are due and when they end. Told the
- * time, like the table of leases.
+ * The replicated table of versioned records, with their due and expiry times. Callers pass the time.
  */
 import { InvalidArgumentError, LimitExceededError } from '../../../errors.ts'
 import { requireInteger, requireLength, requireText } from '../../../ports/arguments.ts'
@@ -21,7 +20,7 @@ export interface RecordRow extends StoredRecord {
   readonly endsMs?: number
 }
 
-/** What was answered to an addition with an id. */
+/** The result of an addition with an id, kept to deduplicate retries. */
 export interface AdditionRow {
   readonly key: string
   readonly id: string
@@ -44,21 +43,20 @@ export interface RecordTable {
     space: string,
     page: { readonly after?: string; readonly limit: number },
   ): readonly StoredRecord[]
-  /** Of all spaces together. */
+  /** The number of rows in all spaces. */
   size(): number
-  /** Deletes what has ended, before anything else is asked at this time. */
+  /** Deletes expired records. Call it first whenever the time advances. */
   expire(nowMs: number): void
-  /** When `expire` has something to do next. */
   firstEndMs(): number | undefined
   load(picture: SpacePicture): void
-  /** As it is now; later changes do not show in it. */
+  /** Later changes do not affect the snapshot. */
   picture(): readonly SpacePicture[]
 }
 
 export interface RecordTableOptions {
   /** Larger with each call. */
   nextVersion(): bigint
-  /** Somebody should look at this space at once. */
+  /** Notifies the watchers of a space. */
   wake(space: string): void
 }
 
@@ -72,7 +70,10 @@ interface Space {
 const int64Max = 2n ** 63n - 1n
 export const yearsMs: number = 100 * 366 * 86_400_000
 const retainMsDefault = 86_400_000
-/** Of the values in one answer: until its client asks for something else, the answer is part of the state. */
+/**
+ * Limits the total length of the values that `take` returns, because the client's session keeps the result in the replicated
+ * state.
+ */
 const takenLengthMax = 1_000_000
 
 export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTable {

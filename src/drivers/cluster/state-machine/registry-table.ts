@@ -1,6 +1,5 @@
 /**
- * The registry as a replicated table: sessions and their entries. Told the time, like the table of leases; watches look
- * when it says that it changed.
+ * The replicated table of registry sessions and their entries. Callers pass the time.
  */
 import { LimitExceededError } from '../../../errors.ts'
 import { requireInteger, requireLength, requireText } from '../../../ports/arguments.ts'
@@ -16,9 +15,8 @@ export interface RegistryTable {
   deregister(session: bigint, key: string): boolean
   close(session: bigint): void
   list(prefix: string): readonly RegistryEntry[]
-  /** Ends the sessions that have run out, before anything else is asked at this time. */
+  /** Closes expired sessions. Call it first whenever the time advances. */
   expire(nowMs: number): void
-  /** When `expire` has something to do next. */
   firstEndMs(): number | undefined
   load(picture: RegistryPicture): void
   picture(): RegistryPicture
@@ -30,7 +28,7 @@ export interface SessionRow {
   readonly endsMs: number
 }
 
-/** All of it as it is now; later changes do not show in it. */
+/** Later changes do not affect a snapshot. */
 export interface RegistryPicture {
   readonly sessions: Iterable<SessionRow>
   readonly entries: Iterable<RegistryEntry>
@@ -39,7 +37,7 @@ export interface RegistryPicture {
 export interface RegistryTableOptions {
   /** Larger with each call. */
   nextIncarnation(): bigint
-  /** There is news for watches. */
+  /** Notifies watchers. */
   changed(): void
 }
 

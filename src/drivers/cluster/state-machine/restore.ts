@@ -1,10 +1,9 @@
 /**
- * Putting a backup into a new cluster, by commands: the text comes in pieces, each agreed on like any other
- * command, and the last one puts it in place on all members at once.
+ * Restores a backup into a new cluster. Each chunk is committed as a command, and a final command installs the state on all
+ * members.
  *
- * A backup is the past. Tokens, incarnations and versions were given out after it that it knows nothing of, so their
- * counter jumps far ahead: whoever holds an old token is refused by whatever remembers a new one. Time
- * goes on from where the backup or this cluster stood, whichever is later. Client sessions stay behind.
+ * The old cluster may have issued tokens, incarnations and versions after the backup, so the counter jumps far ahead to keep
+ * fencing safe. The clock continues from the later of the two times. Client sessions are not restored.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import { clientSessions } from '../../../protocols/sessions/sessions.ts'

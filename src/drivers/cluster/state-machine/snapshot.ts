@@ -1,9 +1,8 @@
 /**
- * The machine's state as text, one thing per line, each line JSON with a word in front that says what it
- * is. The first line names the format, the last one counts the lines. The same text is a snapshot, cut
- * into pieces, and a backup.
+ * The text format of snapshots and backups. Each line is a JSON array of a tag and a value. The first line names the format,
+ * and the last one counts the lines.
  *
- * Taking it copies no rows: the tables give pictures, and whatever is changed later is copied first.
+ * Taking a snapshot copies no rows, because the tables use copy-on-write.
  */
 import { CorruptDataError, FormatTooNewError } from '../../../errors.ts'
 import type { RegistryEntry } from '../../../ports/registry.ts'
@@ -17,7 +16,6 @@ import type { MachineState } from './state.ts'
 
 /** Version 0.1 wrote 1. */
 export const snapshotFormat: number = 2
-/** Of one piece, in bytes. */
 export const pieceBytesMax: number = 262_144
 /** Lines are gathered until they have this many characters. */
 const textChars = 65_536
@@ -44,7 +42,7 @@ export type Line =
   | readonly ['addition', AdditionRow]
   | readonly ['end', number]
 
-/** Texts that are the state as of this call, however late they are read. */
+/** Returns the state at the time of this call, even if the result is read later. */
 export function snapshotTexts(state: Readonly<MachineState>): Iterable<string> {
   const { clusterId, timeMs, wallOffsetMs, lastNumber, clockTerm } = state
   const { sessions, keyspaces, restoring } = state
@@ -92,7 +90,7 @@ export function* gathered(lines: () => Iterable<unknown>): Generator<string, voi
   yield `${text}${markedJson(['end', count])}\n`
 }
 
-/** The texts as bytes, in pieces of at most `pieceBytesMax`. */
+/** Returns the snapshot in chunks of at most `chunkBytesMax`. */
 export function snapshotPieces(state: Readonly<MachineState>): Iterable<Uint8Array> {
   return piecesOf(snapshotTexts(state))
 }
@@ -109,7 +107,8 @@ export function* piecesOf(texts: Iterable<string>): Generator<Uint8Array> {
 
 /**
  * Replaces the state.
- * @throws {CorruptDataError} not such a text, or not all of it. @throws {FormatTooNewError}
+ * @throws {CorruptDataError} The snapshot is malformed or incomplete.
+ * @throws {FormatTooNewError}
  */
 export function loadSnapshot(
   state: MachineState,
@@ -140,7 +139,7 @@ interface ReadKeyspace {
   readonly spaces: { space: string; rows: RecordRow[]; additions: AdditionRow[] }[]
 }
 
-/** As `loadSnapshot`, from text cut anywhere. Nothing is changed before all of it was understood. */
+/** Like `loadSnapshot`, for text split at any point. It parses everything before it changes the state. */
 export function loadTexts(
   state: MachineState,
   texts: Iterable<string>,

@@ -1,12 +1,10 @@
 /**
- * The replicated state machine: the same commands in the same order lead to the same locks, entries
- * and records everywhere. It has no clock of its own. Time is what the leader's stamps say, and it
- * never goes back:
+ * The deterministic state machine behind leases, registry entries and records. It takes its time from the leader's stamps, and
+ * that time never decreases.
  *
- * A new leader first has `clock.lead` agreed on. From then on only its stamps count, and it counts them
- * from the time the machine showed at that moment. So the cluster's clock may stand still between two
- * leaders, but it never runs ahead of the one before: a lease only gets longer by a change of leader,
- * never shorter. A command with a stamp of a former leader is refused, not carried out at a wrong time.
+ * A new leader first commits `clock.lead`. From then on only its stamps are accepted, and they continue from the machine's
+ * time at that point. The clock may therefore pause between leaders but never jumps ahead, so a change of leader can only
+ * lengthen a lease. Commands stamped by a former leader are rejected.
  */
 
 import { InvalidArgumentError, isHoldfastError, LimitExceededError } from '../../../errors.ts'
@@ -31,24 +29,30 @@ export interface ClusterMachine extends ReplicatedMachine {
   readonly state: Readonly<MachineState>
   /** The namespace as it is; an empty one if nothing was ever written there. */
   keyspace(namespace: string): Keyspace
-  /** Told after commands, under `NAMESPACE registry` or `NAMESPACE records SPACE`. */
+  /** Notified after commands, on the topics `NAMESPACE registry` and `NAMESPACE records SPACE`. */
   readonly subscribers: TopicSubscribers
-  /** Told whose turn it may be in the lines of leases. @returns stops. */
+  /**
+   * Subscribes to wake-ups for lease waiters.
+   * @returns A function that unsubscribes.
+   */
   listen(namespace: string, channel: string, listener: WakeListener): () => void
   /** Sets who is told, during a command, that a waiter of a lease has missed its turn. */
   onTurnMissed(listener: (namespace: string, name: string) => void): void
-  /** When something ends or comes due next, so that somebody must write a command to let time pass. */
+  /** The time of the next expiry, at which the leader must commit a command to advance the clock. */
   nextMomentMs(): number | undefined
   /** The state as text, for a backup. */
   texts(): Iterable<string>
-  /** Calls back after each command and each restore. @returns stops. */
+  /**
+   * Calls back after each command and each restore.
+   * @returns A function that unsubscribes.
+   */
   observe(applied: () => void): () => void
 }
 
 export interface WakeListener {
-  /** An attempt, a blank, and for how many milliseconds to wait. */
+  /** Receives `<attemptId> <delayMs>`. */
   wake(attempt: string): void
-  /** A snapshot was put in place: wakes before it were not heard. */
+  /** Called after a snapshot is installed, because earlier wake-ups were skipped. */
   missed(): void
 }
 
@@ -246,13 +250,13 @@ export function clusterMachine(): ClusterMachine {
   }
 }
 
-/** Of a member that leads from now on. */
+/** The argument of `clock.lead`, which describes the new leader. */
 export interface Leadership {
   readonly term: number
   readonly id: string
   /** Where clients reach it. */
   readonly door: string
-  /** Counts if it is the first. */
+  /** Only the first leader's value is kept. */
   readonly clusterId: string
   readonly wallMs: number
 }

@@ -15,17 +15,16 @@ export interface MachineState {
    * one store to the next.
    */
   lastNumber: bigint
-  /** The term whose leader's stamps count. */
+  /** The term from which stamps are accepted. */
   clockTerm: number
   /** Where clients reach each member that ever led. */
   readonly doors: Map<string, string>
   readonly sessions: ClientSessions<string>
   readonly keyspaces: OrderedMap<Keyspace>
-  /** A backup on its way in. */
   restoring: Restoring | undefined
 }
 
-/** Part of the state, too: a member may be restarted half-way. */
+/** A restore in progress. It is replicated, because a member may restart before it ends. */
 export interface Restoring {
   readonly id: string
   readonly texts: readonly string[]
