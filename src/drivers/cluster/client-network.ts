@@ -4,13 +4,16 @@
 import { requireList, requireText } from '../../ports/arguments.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { requireLoopback } from '../../runtime/tls/credentials.ts'
-import { type ClusterCredentials, defaultClusterId, tlsOf } from './credentials.ts'
+import { type ClusterCredentials, defaultClusterId, resolveTls } from './credentials.ts'
 import { clientNetwork } from './shared-port.ts'
 
 /** Returns a runtime whose network connects to members as a client. */
 export function clientRuntime(runtime: Runtime, credentials: ClusterCredentials): Runtime {
   const network = clientNetwork(runtime.network)
-  const secured = { tls: tlsOf(credentials), serverName: credentials.clusterId ?? defaultClusterId }
+  const secured = {
+    tls: resolveTls(credentials),
+    serverName: credentials.clusterId ?? defaultClusterId,
+  }
   return {
     ...runtime,
     network: {
@@ -22,7 +25,7 @@ export function clientRuntime(runtime: Runtime, credentials: ClusterCredentials)
 
 /** @throws {InvalidArgumentError | ConfigurationError} The list is invalid, or an address needs credentials. */
 export function requireMembers(members: readonly string[], credentials: ClusterCredentials): void {
-  const isPlain = tlsOf(credentials) === undefined
+  const isPlain = resolveTls(credentials) === undefined
   requireList('members', members, 1_000)
   for (const address of members) {
     requireText('a member’s address', address, 300)

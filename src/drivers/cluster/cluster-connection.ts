@@ -15,9 +15,9 @@ import {
 import { exponentialMs, withJitterMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { commandNumbers } from './command-session.ts'
-import { type Link, type LinkFollower, link } from './connection/client-connection.ts'
-import { answeredValue, type CommandAnswer } from './state-machine/command.ts'
+import { createSequencer } from './command-session.ts'
+import { createLink, type Link, type LinkSubscriber } from './connection/client-connection.ts'
+import { type CommandAnswer, unwrapAnswer } from './state-machine/command.ts'
 import { readCalls } from './state-machine/keyspace.ts'
 
 export interface ClusterLinkOptions {
@@ -39,49 +39,49 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
   const { clock, timers, random } = runtime
   const stopped = new AbortController()
   let next = Math.floor(random.fraction('cluster-member') * members.length)
-  let hint: string | undefined
+  let leaderHint: string | undefined
 
-  function someMember(): string {
+  function nextMember(): string {
     const address = members[next % members.length]
     next += 1
     return address ?? ''
   }
-  function leader(): string {
-    const address = hint ?? someMember()
+  function leaderAddress(): string {
+    const address = leaderHint ?? nextMember()
     // The hint is used once. If it is wrong, the client tries the members in turn.
-    hint = undefined
+    leaderHint = undefined
     return address
   }
-  const times = { namespace, connectTimeoutMs, answerTimeoutMs }
-  const toLeader = link(runtime, { ...times, address: leader })
+  const linkOptions = { namespace, connectTimeoutMs, answerTimeoutMs }
+  const toLeader = createLink(runtime, { ...linkOptions, address: leaderAddress })
   const here = options.readFrom === 'any'
-  const toReader = here ? link(runtime, { ...times, address: someMember }) : toLeader
-  const numbers = commandNumbers(openSession)
+  const toReader = here ? createLink(runtime, { ...linkOptions, address: nextMember }) : toLeader
+  const numbers = createSequencer(openSession)
 
   /**
    * Retries transient failures.
    * @throws The last failure once `untilMs` has passed.
    */
-  async function insist<Answer>(
+  async function retryUntil<Answer>(
     untilMs: number,
-    ask: () => Promise<Answer>,
-    failed: (error: Error) => void = () => {},
+    send: () => Promise<Answer>,
+    onFailure: (error: Error) => void = () => {},
   ): Promise<Answer> {
     for (let failures = 1; ; failures++) {
       try {
-        return await ask()
+        return await send()
       } catch (error) {
-        if (!isHoldfastError(error) || !passes(error)) throw error
-        failed(error)
-        if (typeof error.details.to === 'string') hint = error.details.to
-        const restMs = exponentialMs(backoff, failures)
-        if (clock.monotonicMs() + restMs >= untilMs) throw error
-        await rest(restMs)
+        if (!isHoldfastError(error) || !isTransient(error)) throw error
+        onFailure(error)
+        if (typeof error.details.to === 'string') leaderHint = error.details.to
+        const delayMs = exponentialMs(backoff, failures)
+        if (clock.monotonicMs() + delayMs >= untilMs) throw error
+        await backOff(delayMs)
       }
     }
   }
 
-  async function rest(ms: number): Promise<void> {
+  async function backOff(ms: number): Promise<void> {
     try {
       await sleep(timers, withJitterMs(ms, 0.5, random, 'cluster-retry'), {
         signal: stopped.signal,
@@ -95,8 +95,8 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
     const untilMs = clock.monotonicMs() + options.callTimeoutMs
     const request = { call: 'sessions.open', with: [] }
     try {
-      const answer = await insist(untilMs, () => toLeader.call<CommandAnswer>('write', request))
-      const id = answeredValue(answer)
+      const answer = await retryUntil(untilMs, () => toLeader.call<CommandAnswer>('write', request))
+      const id = unwrapAnswer(answer)
       if (typeof id === 'string') return id
     } catch (error) {
       // An unused session expires, so the caller's operation had no effect.
@@ -110,24 +110,24 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
     const untilMs = clock.monotonicMs() + options.callTimeoutMs
     for (;;) {
       const number = await numbers.take()
-      let doubt: Error | undefined
+      let unknownOutcome: Error | undefined
       try {
-        const answer = await insist(
+        const answer = await retryUntil(
           untilMs,
           () => {
-            const numbered = { call, with: values, number: number.now() }
+            const numbered = { call, with: values, number: number.toWire() }
             return toLeader.call<CommandAnswer>('write', numbered)
           },
           (error) => {
-            if (outcomeOf(error) === 'unknown') doubt = error
+            if (outcomeOf(error) === 'unknown') unknownOutcome = error
           },
         ).catch((error: unknown) => {
           // An error describes only the last attempt. An earlier attempt with an unknown outcome may still have taken effect.
-          throw doubt === undefined ? error : unknown(call, doubt)
+          throw unknownOutcome === undefined ? error : outcomeUnknownError(call, unknownOutcome)
         })
-        if (!('refused' in answer)) return answeredValue(answer)
+        if (!('refused' in answer)) return unwrapAnswer(answer)
         numbers.forget(number.session)
-        if (doubt !== undefined) throw unknown(call, doubt)
+        if (unknownOutcome !== undefined) throw outcomeUnknownError(call, unknownOutcome)
         if (answer.refused === 'too-many-open') {
           throw new LimitExceededError('this client has too many commands in flight')
         }
@@ -144,7 +144,7 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
     const untilMs = clock.monotonicMs() + options.callTimeoutMs
     const request = { call, with: values, here }
     try {
-      return await insist(untilMs, () => toReader.call('read', request))
+      return await retryUntil(untilMs, () => toReader.call('read', request))
     } catch (error) {
       // A read has no effect, so its outcome is never unknown.
       if (outcomeOf(error) !== 'unknown') throw error
@@ -155,16 +155,16 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
   return {
     async call<Answer>(method: string, ...values: readonly unknown[]): Promise<Answer> {
       if (stopped.signal.aborted) throw new ClosedError('the connection to the cluster is closed')
-      const ask = Object.hasOwn(readCalls, method) ? read : write
-      return (await ask(method, values)) as Answer
+      const send = Object.hasOwn(readCalls, method) ? read : write
+      return (await send(method, values)) as Answer
     },
-    follow(method, values, follower: LinkFollower) {
+    follow(method, values, follower: LinkSubscriber) {
       const request = { call: method, with: values, here }
       return toReader.follow('watch', [request], {
         news: follower.news,
         over(reason) {
           if (isHoldfastError(reason) && typeof reason.details.to === 'string') {
-            hint = reason.details.to
+            leaderHint = reason.details.to
           }
           follower.over(reason)
         },
@@ -182,11 +182,11 @@ export function clusterLink(runtime: Runtime, options: ClusterLinkOptions): Link
 }
 
 /** Whether a retry, possibly at another member, may succeed. */
-export function passes(error: Error & { readonly code: string }): boolean {
+export function isTransient(error: Error & { readonly code: string }): boolean {
   return ['unavailable', 'outcome-unknown', 'busy'].includes(error.code)
 }
 
-function unknown(call: string, cause: Error): OutcomeUnknownError {
+function outcomeUnknownError(call: string, cause: Error): OutcomeUnknownError {
   return new OutcomeUnknownError(
     `"${call}" was sent, but no member confirmed it; it may have taken effect`,
     {

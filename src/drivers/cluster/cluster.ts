@@ -22,7 +22,7 @@ import { driverOutages } from '../shared/connection/outages.ts'
 import { checkCredentialNames } from '../shared/credentials.ts'
 import { rateStore } from '../shared/rates/rate-store.ts'
 import { clientRuntime, requireMembers } from './client-network.ts'
-import { clusterLink, passes } from './cluster-connection.ts'
+import { clusterLink, isTransient } from './cluster-connection.ts'
 import type { Link } from './connection/client-connection.ts'
 import { remoteLeases } from './connection/remote-leases.ts'
 import { takeWithConversion } from './connection/remote-rates.ts'
@@ -102,7 +102,7 @@ export function cluster(
       const { outages, close: endReports } = driverOutages(context)
       const outage = outages('the connection to the cluster')
       const stores = openStores(runtime, { ...options, namespace }, (link) =>
-        reported(link, outage),
+        withOutageReports(link, outage),
       )
       return {
         ...stores,
@@ -116,14 +116,14 @@ export function cluster(
 }
 
 /** Watches calls while they are pending, because a call retries for seconds before it fails. */
-function reported(link: Link, outage: Outage): Link {
-  const ended = (error: unknown): void => {
-    if (isHoldfastError(error) && passes(error)) outage.failed(error)
+function withOutageReports(link: Link, outage: Outage): Link {
+  const onError = (error: unknown): void => {
+    if (isHoldfastError(error) && isTransient(error)) outage.failed(error)
   }
   return {
     call<Answer>(method: string, ...values: readonly unknown[]) {
       const answer = outage.watch(link.call<Answer>(method, ...values))
-      answer.then(outage.recovered, ended)
+      answer.then(outage.recovered, onError)
       return answer
     },
     follow: link.follow,
@@ -158,7 +158,7 @@ function requireCluster(options: ClusterOptions): void {
 export function openStores(
   runtime: Runtime,
   options: ClusterOptions & { readonly namespace: string },
-  through: (link: Link) => Link = (link) => link,
+  wrapLink: (link: Link) => Link = (link) => link,
 ): ClusterStores {
   const { members, namespace, readFrom = 'leader' } = options
   const { callTimeoutMs = 10_000, connectTimeoutMs = 1_000, answerTimeoutMs = 2_000 } = options
@@ -170,16 +170,16 @@ export function openStores(
     readFrom,
     ...times,
   })
-  return storesOver(runtime, through(link))
+  return createStores(runtime, wrapLink(link))
 }
 
-function storesOver(runtime: Runtime, link: Link): ClusterStores {
+function createStores(runtime: Runtime, link: Link): ClusterStores {
   const close = async (): Promise<void> => link.close()
   const records = remoteRecords(runtime, link, recordCapabilities)
-  const take = takeWithConversion((questions) => link.call('rates.take', questions), records)
+  const take = takeWithConversion((requests) => link.call('rates.take', requests), records)
   return {
     leases: remoteLeases(runtime, link, leaseCapabilities),
-    registry: remoteRegistry(runtime, link, registryCapabilities, lookEveryMs),
+    registry: remoteRegistry(runtime, link, registryCapabilities, registryPollMs),
     records,
     rates: rateStore({ capabilities: rateCapabilities, take }, runtime.timers),
     close,
@@ -188,7 +188,7 @@ function storesOver(runtime: Runtime, link: Link): ClusterStores {
 }
 
 /** Polling is only a fallback, because members also notify clients when a session expires. */
-const lookEveryMs = 10_000
+const registryPollMs = 10_000
 
 const notes =
   'An acknowledged write is synced to disk on a majority of the members. The cluster clock stops while there is no leader: ' +

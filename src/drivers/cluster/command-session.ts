@@ -4,17 +4,17 @@
 import { LimitExceededError } from '../../errors.ts'
 import type { CommandNumber } from '../../protocols/sessions/sessions.ts'
 
-export interface CommandNumbers {
+export interface CommandSequencer {
   /** A number for one command. Opens a session if there is none. */
-  take(): Promise<TakenNumber>
+  take(): Promise<ReservedNumber>
   /** Discards a session that the cluster no longer knows. */
   forget(session: string): void
 }
 
-export interface TakenNumber {
+export interface ReservedNumber {
   readonly session: string
   /** Call this for each attempt, because the lowest pending number changes. */
-  now(): CommandNumber
+  toWire(): CommandNumber
   /** Marks the command as no longer pending. */
   done(): void
 }
@@ -27,10 +27,10 @@ interface OpenSession {
 }
 
 /** A little less than the cluster allows for one session. */
-const openMax = 1_000
+const inFlightMax = 1_000
 const waitingMax = 10_000
 
-export function commandNumbers(openSession: () => Promise<string>): CommandNumbers {
+export function createSequencer(openSession: () => Promise<string>): CommandSequencer {
   let current: OpenSession | undefined
   let opening: Promise<OpenSession> | undefined
   const waiting: (() => void)[] = []
@@ -51,23 +51,23 @@ export function commandNumbers(openSession: () => Promise<string>): CommandNumbe
   return {
     async take() {
       let owner = await session()
-      while (owner.last + 1 - lowest(owner) >= openMax) {
+      while (owner.last + 1 - lowest(owner) >= inFlightMax) {
         if (waiting.length >= waitingMax) {
           throw new LimitExceededError(`${waitingMax} commands wait to be sent`)
         }
-        await new Promise<void>((go) => waiting.push(go))
+        await new Promise<void>((resume) => waiting.push(resume))
         owner = await session()
       }
-      const of = owner
-      of.last += 1
-      const sequence = of.last
-      of.open.add(sequence)
+      const reservedIn = owner
+      reservedIn.last += 1
+      const sequence = reservedIn.last
+      reservedIn.open.add(sequence)
       return {
-        session: of.id,
-        now: () => ({ session: of.id, sequence, lowest: lowest(of) }),
+        session: reservedIn.id,
+        toWire: () => ({ session: reservedIn.id, sequence, lowest: lowest(reservedIn) }),
         done() {
-          of.open.delete(sequence)
-          if (waiting.length > 0) for (const go of waiting.splice(0, openMax)) go()
+          reservedIn.open.delete(sequence)
+          if (waiting.length > 0) for (const resume of waiting.splice(0, inFlightMax)) resume()
         },
       }
     },

@@ -3,8 +3,8 @@ import { type Runtime, sleep } from '../../runtime/index.ts'
 import { inVirtualTime } from '../../testing/index.ts'
 import { simulatedCertificate } from '../../testing/simulator/index.ts'
 import { clientRuntime } from './client-network.ts'
-import { link } from './connection/client-connection.ts'
-import { type MemberCredentials, roleCheck, tlsOf } from './credentials.ts'
+import { createLink } from './connection/client-connection.ts'
+import { type MemberCredentials, resolveTls, roleCheck } from './credentials.ts'
 import { clusterMember, clusterOperator, clusterStores } from './index.ts'
 
 const secretOf = (name: string) => ({ secret: `a long secret of the ${name}` })
@@ -72,7 +72,7 @@ describe.each([byKeys, byCertificates])('roles by $kind', ({ of, roles }) => {
     'SC-3: a client cannot give the commands of operators and leaders as writes',
     withMembers(async (runtime) => {
       for (const address of members) {
-        const direct = link(clientRuntime(runtime, of('client')), {
+        const direct = createLink(clientRuntime(runtime, of('client')), {
           namespace: 'n',
           address: () => address,
         })
@@ -108,8 +108,8 @@ describe.each([byKeys, byCertificates])('roles by $kind', ({ of, roles }) => {
 
 it('SC-1: credentials that would give more rights than they seem to are refused', () => {
   const { secret } = secretOf('member')
-  expect(() => tlsOf({ secret, clientSecret: secret })).toThrow('given twice')
-  expect(() => tlsOf({ clientSecret: secret })).toThrow('expected one for members')
-  expect(() => tlsOf({ secret, ...certificateOf('a') })).toThrow('both tls and a secret')
+  expect(() => resolveTls({ secret, clientSecret: secret })).toThrow('given twice')
+  expect(() => resolveTls({ clientSecret: secret })).toThrow('expected one for members')
+  expect(() => resolveTls({ secret, ...certificateOf('a') })).toThrow('both tls and a secret')
   expect(() => roleCheck({ secret, ...byCertificates.roles })).toThrow('expected tls')
 })

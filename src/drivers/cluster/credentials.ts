@@ -53,14 +53,14 @@ export interface MemberCredentials extends ClusterCredentials {
 export const defaultClusterId: string = 'holdfast'
 
 /** @throws {InvalidArgumentError | ConfigurationError} */
-export function tlsOf(credentials: MemberCredentials): NetworkTls | undefined {
+export function resolveTls(credentials: MemberCredentials): NetworkTls | undefined {
   const { tls, secret, clientSecret, operatorSecret, clusterId = defaultClusterId } = credentials
   requireText('clusterId', clusterId, 128)
   if (tls !== undefined) requireTls('tls of the cluster', tls, 'mutual')
   const keys = [
-    ...keysOf('secret', secret, clusterId),
-    ...keysOf('clientSecret', clientSecret, keyName('clients', clusterId)),
-    ...keysOf('operatorSecret', operatorSecret, keyName('operators', clusterId)),
+    ...toPreSharedKeys('secret', secret, clusterId),
+    ...toPreSharedKeys('clientSecret', clientSecret, keyName('clients', clusterId)),
+    ...toPreSharedKeys('operatorSecret', operatorSecret, keyName('operators', clusterId)),
   ]
   if (keys.length === 0) return tls
   if (tls !== undefined)
@@ -78,9 +78,13 @@ export function tlsOf(credentials: MemberCredentials): NetworkTls | undefined {
 
 const keyName = (role: Role, clusterId: string): string => `${role} of ${clusterId}`
 
-function keysOf(subject: string, given: Secret | undefined, name: string): PreSharedKey[] {
-  if (given === undefined) return []
-  const texts = typeof given === 'string' ? [given] : given
+function toPreSharedKeys(
+  subject: string,
+  secrets: Secret | undefined,
+  name: string,
+): PreSharedKey[] {
+  if (secrets === undefined) return []
+  const texts = typeof secrets === 'string' ? [secrets] : secrets
   requireList(subject, texts, 4)
   return texts.map((text) => {
     // An error message may contain the length, but never the secret.

@@ -5,7 +5,7 @@
  */
 import { isHoldfastError } from '../../errors.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import type { SentRequest } from './connection/remote-leases.ts'
+import type { WireLeaseRequest } from './connection/remote-leases.ts'
 import { type MemberParts, propose } from './member-service.ts'
 import { clusterLimits, turnMs } from './state-machine/limits.ts'
 
@@ -18,7 +18,7 @@ export function demoteDeadWaiters({ runtime, host, machine, clock }: MemberParts
     const silent = machine.keyspace(namespace).leases.silentSince(name, wokenMs).toReversed()
     const ttlMs = clusterLimits.leaseTtlMinMs
     const proposals = silent.map(({ attemptId, channel }) => {
-      const request: SentRequest = { name, attemptId, channel, ttlMs, place: 'unfair' }
+      const request: WireLeaseRequest = { name, attemptId, channel, ttlMs, place: 'unfair' }
       return propose(host, { call: 'leases.acquire', in: namespace, with: [request], stamp })
     })
     try {

@@ -24,14 +24,14 @@ export interface LeaderClockOptions {
   readonly door: string
 }
 
-interface Base {
+interface ClockBase {
   readonly term: number
   readonly machineMs: number
   readonly monotonicMs: number
 }
 
-const proposeMs = 5_000
-const againMs = 50
+const proposeTimeoutMs = 5_000
+const retryMs = 50
 
 export function leaderClock(
   runtime: Runtime,
@@ -43,38 +43,38 @@ export function leaderClock(
   const stopped = new AbortController()
   const { signal } = stopped
   let announcedTerm = 0
-  let base: Base | undefined
+  let base: ClockBase | undefined
   let alarm: { readonly timer: Timer; readonly atMs: number } | undefined
   let ticking = false
 
   let role = host.status().role
   let currentTerm = host.status().term
 
-  const leads = (term: number): boolean =>
+  const isLeaderIn = (term: number): boolean =>
     !signal.aborted && role === 'leader' && currentTerm === term
 
   async function announce(term: number): Promise<void> {
     const clusterId = random.id('cluster-id')
-    while (leads(term)) {
+    while (isLeaderIn(term)) {
       const wallMs = Math.floor(clock.wallMs())
       const leadership: Leadership = { term, id: host.id, door, clusterId, wallMs }
       const command = encodeCommand({ call: 'clock.lead', with: [leadership] })
       try {
-        await host.propose(command, { timeoutMs: proposeMs, signal })
-        if (!leads(term) || machine.state.clockTerm !== term) return
+        await host.propose(command, { timeoutMs: proposeTimeoutMs, signal })
+        if (!isLeaderIn(term) || machine.state.clockTerm !== term) return
         // The clock is read after the command was applied, because a late start is always safe.
         base = { term, machineMs: machine.state.timeMs, monotonicMs: clock.monotonicMs() }
         return arm()
       } catch (error) {
         if (!isHoldfastError(error)) throw error
         // No majority answers, which the Raft transport reports.
-        await sleep(timers, againMs, { signal, background: true }).catch(() => {})
+        await sleep(timers, retryMs, { signal, background: true }).catch(() => {})
       }
     }
   }
 
   function stamp(): ClockStamp | undefined {
-    if (base === undefined || machine.state.clockTerm !== base.term || !leads(base.term)) {
+    if (base === undefined || machine.state.clockTerm !== base.term || !isLeaderIn(base.term)) {
       return undefined
     }
     const elapsedMs = clock.monotonicMs() - base.monotonicMs
@@ -87,13 +87,13 @@ export function leaderClock(
     ticking = true
     try {
       await host.propose(encodeCommand({ call: 'clock.tick', with: [], stamp: now }), {
-        timeoutMs: proposeMs,
+        timeoutMs: proposeTimeoutMs,
         signal,
       })
     } catch (error) {
       if (!isHoldfastError(error)) throw error
       // No majority answers, which the Raft transport reports.
-      await sleep(timers, againMs, { signal, background: true }).catch(() => {})
+      await sleep(timers, retryMs, { signal, background: true }).catch(() => {})
     } finally {
       ticking = false
       arm()
@@ -102,26 +102,28 @@ export function leaderClock(
 
   /** Sets a timer for the next expiry. A timer that fires early is set again. */
   function arm(): void {
-    const nextMs = machine.nextMomentMs()
+    const nextMs = machine.nextExpiryMs()
     if (nextMs === undefined || ticking) return
     if (alarm !== undefined && alarm.atMs <= nextMs) return
     const now = stamp()
     if (now === undefined) return
     alarm?.timer.cancel()
-    const timer = timers.schedule(Math.max(0, nextMs - now.nowMs) + 1, ring, { background: true })
+    const timer = timers.schedule(Math.max(0, nextMs - now.nowMs) + 1, onAlarm, {
+      background: true,
+    })
     alarm = { timer, atMs: nextMs }
   }
 
-  function ring(): void {
+  function onAlarm(): void {
     alarm = undefined
     const now = stamp()
-    const nextMs = machine.nextMomentMs()
+    const nextMs = machine.nextExpiryMs()
     if (now === undefined || nextMs === undefined) return
     if (nextMs <= now.nowMs) tasks.spawn('advance the cluster clock', tick)
     else arm()
   }
 
-  function follow(status: RaftHostStatus): void {
+  function onStatus(status: RaftHostStatus): void {
     const { term } = status
     role = status.role
     currentTerm = term
@@ -137,15 +139,15 @@ export function leaderClock(
     tasks.spawn('take over the cluster’s clock', () => announce(term))
   }
 
-  const stopFollowing = host.observe(follow)
+  const stopObserving = host.observe(onStatus)
   const stopArming = machine.observe(arm)
-  follow(host.status())
+  onStatus(host.status())
 
   return {
     stamp,
     close() {
       stopped.abort()
-      stopFollowing()
+      stopObserving()
       stopArming()
       alarm?.timer.cancel()
     },

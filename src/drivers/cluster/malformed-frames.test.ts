@@ -3,7 +3,7 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { inVirtualTime } from '../../testing/index.ts'
 import { clusterWorld } from '../../testing/scenarios/cluster/cluster-world.sim.ts'
-import { link } from './connection/client-connection.ts'
+import { createLink } from './connection/client-connection.ts'
 import { messageReader } from './connection/frame-format.ts'
 import { frameWriter } from './connection/frame-writer.ts'
 import { operatorNamespace } from './operator-service.ts'
@@ -83,7 +83,7 @@ it.each([Uint8Array.of(0, 0, 0, 2, 0x7b, 0x7d), { id: 1, error: null }, { id: 1,
           answer instanceof Uint8Array ? stream.write(answer) : frameWriter(stream).send(answer)
         stream.receive({ data, ended() {}, failed() {} })
       })
-      const client = link(runtime, { address: () => 'machine:7', namespace: 'n' })
+      const client = createLink(runtime, { address: () => 'machine:7', namespace: 'n' })
       await expect(client.call('read')).rejects.toMatchObject({
         outcome: 'unknown',
         message: expect.stringContaining('malformed frame'),

@@ -8,9 +8,9 @@ import type { LeaseInfo } from '../../ports/lease-store.ts'
 import type { RaftHost } from '../../protocol-hosts/raft/contract.ts'
 import type { CommandNumber } from '../../protocols/sessions/sessions.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { LinkService, LinkTeller } from './connection/server-connection.ts'
+import type { LinkNotifier, LinkService } from './connection/server-connection.ts'
 import type { LeaderClock } from './leader-clock.ts'
-import { requireRequest, unlessMalformed } from './request-checks.ts'
+import { requireRequest, runUnchecked } from './request-checks.ts'
 import {
   type Command,
   type CommandAnswer,
@@ -58,7 +58,7 @@ export function memberService(parts: MemberParts): (namespace: string) => LinkSe
       throw new InvalidArgumentError(`the member has no method "${call}"`)
     }
     const stamp = clock.stamp()
-    if (stamp === undefined) throw moved(parts)
+    if (stamp === undefined) throw notLeaderError(parts)
     const command: Command = {
       call,
       in: namespace,
@@ -66,13 +66,13 @@ export function memberService(parts: MemberParts): (namespace: string) => LinkSe
       stamp,
       ...(number === undefined ? {} : { number }),
     }
-    const answer = await proposed(host, command)
-    if (isStale(answer)) throw moved(parts)
+    const answer = await proposeRaw(host, command)
+    if (isStale(answer)) throw notLeaderError(parts)
     return answer
   }
 
   async function barrier(here: boolean): Promise<void> {
-    if (!here && clock.stamp() === undefined) throw moved(parts)
+    if (!here && clock.stamp() === undefined) throw notLeaderError(parts)
     await host.readBarrier(parts.readBy, { timeoutMs: waitMs })
     requireState(parts)
   }
@@ -80,13 +80,15 @@ export function memberService(parts: MemberParts): (namespace: string) => LinkSe
   async function read(namespace: string, request: ReadRequest) {
     requireRequest(request)
     const { call, with: values, here } = request
-    const look = Object.hasOwn(readCalls, call) ? readCalls[call] : undefined
-    if (look === undefined) throw new InvalidArgumentError(`the member has no method "${call}"`)
+    const runRead = Object.hasOwn(readCalls, call) ? readCalls[call] : undefined
+    if (runRead === undefined) throw new InvalidArgumentError(`the member has no method "${call}"`)
     await barrier(here)
-    const answer = unlessMalformed(call, () =>
-      look(machine.keyspace(namespace), machine.state.timeMs, ...(values as never[])),
+    const answer = runUnchecked(call, () =>
+      runRead(machine.keyspace(namespace), machine.state.timeMs, ...(values as never[])),
     )
-    return call === 'leases.read' ? aged(answer as readonly LeaseInfo[], elapsed()) : answer
+    return call === 'leases.read'
+      ? subtractElapsed(answer as readonly LeaseInfo[], elapsed())
+      : answer
   }
 
   return (namespace) => ({
@@ -96,12 +98,12 @@ export function memberService(parts: MemberParts): (namespace: string) => LinkSe
       barrier: (here: boolean) => barrier(here),
     },
     sources: {
-      watch: (teller, request: ReadRequest) => {
+      watch: (notifier, request: ReadRequest) => {
         requireRequest(request)
-        const stop = unlessMalformed(request.call, () => watch(parts, namespace, request, teller))
+        const stop = runUnchecked(request.call, () => watch(parts, namespace, request, notifier))
         const stopGuard = endWhenLost(parts, request.here, () => {
           stop()
-          teller.over(moved(parts))
+          notifier.over(notLeaderError(parts))
         })
         return () => {
           stop()
@@ -113,11 +115,11 @@ export function memberService(parts: MemberParts): (namespace: string) => LinkSe
 }
 
 export async function propose(host: RaftHost, command: Command): Promise<CommandAnswer> {
-  return decodeAnswer(await proposed(host, command))
+  return decodeAnswer(await proposeRaw(host, command))
 }
 
 /** @returns the encoded answer. */
-async function proposed(host: RaftHost, command: Command): Promise<Uint8Array> {
+async function proposeRaw(host: RaftHost, command: Command): Promise<Uint8Array> {
   const bytes = encodeCommand(command)
   requireInteger('the size of a command', bytes.length, 0, commandBytesMax)
   return host.propose(bytes, { timeoutMs: waitMs })
@@ -131,11 +133,11 @@ function isStale(answer: Uint8Array): boolean {
 
 /** The data of release 0.1 is not in the machine until a leader of this release has announced itself. */
 export function requireState(parts: MemberParts): void {
-  if (parts.machine.state.clusterId === '') throw moved(parts)
+  if (parts.machine.state.clusterId === '') throw notLeaderError(parts)
 }
 
 /** Redirects the client to the leader. The request had no effect. */
-export function moved({ host, machine }: MemberParts): UnavailableError {
+export function notLeaderError({ host, machine }: MemberParts): UnavailableError {
   const { leader } = host.status()
   const to =
     leader === undefined || leader === host.id ? undefined : machine.state.doors.get(leader)
@@ -149,32 +151,32 @@ function watch(
   { machine }: MemberParts,
   namespace: string,
   { call, with: [subject] }: ReadRequest,
-  teller: LinkTeller,
+  notifier: LinkNotifier,
 ): () => void {
-  const hint = (): void => teller.news(0)
+  const notify = (): void => notifier.news(0)
   switch (call) {
     case 'leases.wakes':
       return machine.listen(namespace, String(subject), {
-        wake: teller.news,
-        missed: () => teller.over(new UnavailableError('notifications were missed')),
+        wake: notifier.news,
+        missed: () => notifier.over(new UnavailableError('notifications were missed')),
       })
     case 'records.watch':
-      return machine.subscribers.add(`${namespace} records ${String(subject)}`, hint)
+      return machine.subscribers.add(`${namespace} records ${String(subject)}`, notify)
     case 'registry.watch':
-      return machine.subscribers.add(`${namespace} registry`, hint)
+      return machine.subscribers.add(`${namespace} registry`, notify)
     default:
       throw new InvalidArgumentError(`the member has no method "${call}"`)
   }
 }
 
 /** Ends a watch that could miss changes, because this member lost its leader or its leadership. */
-function endWhenLost({ host }: MemberParts, here: boolean, lost: () => void): () => void {
+function endWhenLost({ host }: MemberParts, here: boolean, onLost: () => void): () => void {
   const { term: since } = host.status()
   const stop = host.observe(({ role, leader, term }) => {
     const serves = here ? leader !== undefined : role === 'leader' && term === since
     if (serves) return
     stop()
-    lost()
+    onLost()
   })
   return stop
 }
@@ -195,7 +197,7 @@ function sinceLastStamp({ runtime: { clock }, machine }: MemberParts): () => num
 }
 
 /** A lease keeps at least 1 ms until it has expired by the cluster clock. */
-function aged(holders: readonly LeaseInfo[], elapsedMs: number): readonly LeaseInfo[] {
+function subtractElapsed(holders: readonly LeaseInfo[], elapsedMs: number): readonly LeaseInfo[] {
   return holders.map(({ remainingMs = 0, ...holder }) => ({
     ...holder,
     remainingMs: Math.max(1, remainingMs - elapsedMs),

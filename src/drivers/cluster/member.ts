@@ -24,8 +24,8 @@ import {
   defaultClusterId,
   type MemberCredentials,
   type RoleCheck,
+  resolveTls,
   roleCheck,
-  tlsOf,
 } from './credentials.ts'
 import { demoteDeadWaiters } from './dead-waiters.ts'
 import { type LeaderClock, leaderClock } from './leader-clock.ts'
@@ -129,7 +129,7 @@ export function clusterMember(
 }
 
 /** Replacements for tests. */
-export interface MemberTrialParts {
+export interface MemberOverrides {
   /** Any address is allowed without credentials. */
   readonly trustsNetwork?: boolean
   readonly machine?: ClusterMachine
@@ -140,7 +140,7 @@ export interface MemberTrialParts {
 export async function startMember(
   runtime: Runtime,
   options: ClusterMemberOptions,
-  trial: MemberTrialParts,
+  overrides: MemberOverrides,
 ): Promise<ClusterMember> {
   requireRuntime(runtime)
   requireObject('options of the member', options)
@@ -156,9 +156,9 @@ export async function startMember(
   const folder = await raftFolder(runtime, options.folder)
   const { upgradingMachine } = await upgradeCode()
   const requireRole = roleCheck(options)
-  const machine = trial.machine ?? clusterMachine()
-  let visit = (stream: ByteStream): void => stream.destroy()
-  const network = sharedPort(runtime, (stream) => visit(stream))
+  const machine = overrides.machine ?? clusterMachine()
+  let acceptClient = (stream: ByteStream): void => stream.destroy()
+  const network = sharedPort(runtime, (stream) => acceptClient(stream))
   const host = await raftHostOf(
     {
       ...raftOptions(options),
@@ -166,17 +166,17 @@ export async function startMember(
       runtime: { ...runtime, network },
       machine: upgradingMachine(machine),
     },
-    { ...trial.host, trustsNetwork: trial.trustsNetwork ?? false },
+    { ...overrides.host, trustsNetwork: overrides.trustsNetwork ?? false },
   )
   const real = leaderClock(runtime, host, machine, { door: host.address })
-  const clock = trial.clock?.(real, host, machine) ?? real
+  const clock = overrides.clock?.(real, host, machine) ?? real
   const parts = { runtime, host, machine, clock, readBy: options.readBy ?? 'quorum' } as const
   demoteDeadWaiters(parts)
-  const visitors = reception(runtime, services(parts, requireRole))
-  visit = visitors.enter
+  const clients = createClientAcceptor(runtime, services(parts, requireRole))
+  acceptClient = clients.accept
   const stopped = host.stopped.then((reason) => {
     clock.close()
-    visitors.close()
+    clients.close()
     return reason
   })
   const close = (): Promise<void> => host.close()
@@ -206,11 +206,11 @@ function raftOptions(
     id,
     clusterId,
     listen,
-    bootstrap: bootstrapOf(id, advertise ?? listen, peers),
+    bootstrap: initialConfiguration(id, advertise ?? listen, peers),
     bootstrapPolicy: options.bootstrap ?? 'all',
     commandBytesMax,
     ...(advertise === undefined ? {} : { advertise }),
-    tls: tlsOf(options),
+    tls: resolveTls(options),
     ...(options.observer === undefined ? {} : { observer: options.observer }),
     ...(options.snapshotEveryEntries === undefined
       ? {}
@@ -224,7 +224,7 @@ function raftOptions(
 }
 
 /** Sorts the voters, so that all initial members compute the same configuration. */
-function bootstrapOf(
+function initialConfiguration(
   id: MemberId,
   address: string,
   peers: Readonly<Record<MemberId, string>> | undefined,
@@ -237,49 +237,49 @@ function bootstrapOf(
   return { ...none, voters, addresses }
 }
 
-type ServicesOf = (stream: ByteStream) => LinkServerOptions['service']
+type ServiceResolver = (stream: ByteStream) => LinkServerOptions['service']
 
-function services(parts: MemberParts, requireRole: RoleCheck): ServicesOf {
+function services(parts: MemberParts, requireRole: RoleCheck): ServiceResolver {
   const forUsers = memberService(parts)
   const forOperators = operatorService(parts)
   return (stream) => async (namespace) => {
-    const operates = namespace === operatorNamespace
-    requireRole(stream, operates ? 'operators' : 'clients')
-    return operates ? forOperators : forUsers(namespace)
+    const isOperator = namespace === operatorNamespace
+    requireRole(stream, isOperator ? 'operators' : 'clients')
+    return isOperator ? forOperators : forUsers(namespace)
   }
 }
 
-interface Reception {
-  enter(stream: ByteStream): void
+interface ClientAcceptor {
+  accept(stream: ByteStream): void
   /** Disconnects all clients. */
   close(): void
 }
 
-const visitorsMax = 4_096
+const clientsMax = 4_096
 
-function reception(runtime: Runtime, servicesOf: ServicesOf): Reception {
-  const inside = new Set<ByteStream>()
+function createClientAcceptor(runtime: Runtime, resolveService: ServiceResolver): ClientAcceptor {
+  const streams = new Set<ByteStream>()
   let closed = false
   return {
-    enter(raw) {
-      if (closed || inside.size >= visitorsMax) {
+    accept(raw) {
+      if (closed || streams.size >= clientsMax) {
         raw.destroy()
         return
       }
-      inside.add(raw)
+      streams.add(raw)
       runtime.tasks.spawn('cluster-client', async () => {
         try {
-          const options = { requestBytesMax: 2 * commandBytesMax, service: servicesOf(raw) }
+          const options = { requestBytesMax: 2 * commandBytesMax, service: resolveService(raw) }
           await serveLink(runtime, options, raw)
         } finally {
-          inside.delete(raw)
+          streams.delete(raw)
         }
       })
     },
     close() {
       closed = true
-      for (const stream of [...inside]) stream.destroy()
-      inside.clear()
+      for (const stream of [...streams]) stream.destroy()
+      streams.clear()
     },
   }
 }

@@ -8,7 +8,7 @@ import type { ConfigurationChange } from '../../protocols/raft/contract.ts'
 import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import type { LinkService } from './connection/server-connection.ts'
-import { type MemberParts, moved, propose, requireState } from './member-service.ts'
+import { type MemberParts, notLeaderError, propose, requireState } from './member-service.ts'
 import { requireChange } from './request-checks.ts'
 import type { CommandAnswer } from './state-machine/command.ts'
 import { restoreCalls } from './state-machine/restore.ts'
@@ -28,7 +28,7 @@ export interface MemberReport {
   readonly raft: RaftHostStatus
 }
 
-const changeMs = 30_000
+const changeTimeoutMs = 30_000
 const backupsMax = 4
 /** A member discards an open backup that is not read for this long. */
 const backupIdleMs = 60_000
@@ -44,11 +44,11 @@ export function operatorService(parts: MemberParts): LinkService {
   const { state } = machine
 
   function requireLeader(): void {
-    if (host.status().role !== 'leader') throw moved(parts)
+    if (host.status().role !== 'leader') throw notLeaderError(parts)
   }
-  function letGoLater(id: string): Timer {
-    const letGo = (): void => void backups.delete(id)
-    return runtime.timers.schedule(backupIdleMs, letGo, { background: true })
+  function scheduleDiscard(id: string): Timer {
+    const discard = (): void => void backups.delete(id)
+    return runtime.timers.schedule(backupIdleMs, discard, { background: true })
   }
 
   const calls = {
@@ -64,12 +64,12 @@ export function operatorService(parts: MemberParts): LinkService {
     async 'operator.change'(change: ConfigurationChange, force?: boolean): Promise<Configuration> {
       requireChange(change)
       requireLeader()
-      return host.change(change, { timeoutMs: changeMs, force: force === true })
+      return host.change(change, { timeoutMs: changeTimeoutMs, force: force === true })
     },
     async 'operator.transfer'(target: MemberId): Promise<void> {
       requireText('the member to transfer to', target, 1_000)
       requireLeader()
-      await host.transfer(target, { timeoutMs: changeMs })
+      await host.transfer(target, { timeoutMs: changeTimeoutMs })
     },
     'operator.snapshot': (): Promise<number> => host.compact(),
     async 'operator.backup'(): Promise<string> {
@@ -77,11 +77,11 @@ export function operatorService(parts: MemberParts): LinkService {
       if (backups.size >= backupsMax) {
         throw new LimitExceededError(`${backupsMax} backups are being read`)
       }
-      await host.readBarrier('quorum', { timeoutMs: changeMs })
+      await host.readBarrier('quorum', { timeoutMs: changeTimeoutMs })
       requireState(parts)
       const id = runtime.random.id('cluster-backup')
       const texts = machine.texts()[Symbol.iterator]()
-      backups.set(id, { texts, timer: letGoLater(id) })
+      backups.set(id, { texts, timer: scheduleDiscard(id) })
       return id
     },
     async 'operator.backupNext'(id: string): Promise<string | undefined> {
@@ -93,13 +93,13 @@ export function operatorService(parts: MemberParts): LinkService {
         backups.delete(id)
         return undefined
       }
-      backup.timer = letGoLater(id)
+      backup.timer = scheduleDiscard(id)
       return next.value
     },
     async 'operator.restore'(call: string, ...values: unknown[]): Promise<CommandAnswer> {
       requireText('the step of the restore', call, 100)
       const stamp = clock.stamp()
-      if (stamp === undefined) throw moved(parts)
+      if (stamp === undefined) throw notLeaderError(parts)
       if (!Object.hasOwn(restoreCalls, call)) throw new InvalidArgumentError(`no "${call}"`)
       return propose(host, { call, with: values, stamp })
     },

@@ -14,9 +14,9 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { clientRuntime, requireMembers } from './client-network.ts'
 import type { ClusterOptions } from './cluster.ts'
-import { link } from './connection/client-connection.ts'
+import { createLink } from './connection/client-connection.ts'
 import { type MemberReport, operatorNamespace } from './operator-service.ts'
-import { answeredValue, type CommandAnswer } from './state-machine/command.ts'
+import { type CommandAnswer, unwrapAnswer } from './state-machine/command.ts'
 
 export type { MemberReport } from './operator-service.ts'
 
@@ -67,8 +67,8 @@ type OperatorOptions = Pick<ClusterOptions, 'members' | 'secret' | 'tls' | 'clus
 const connectTimeoutMs = 2_000
 /** Longer than any change takes. */
 const answerTimeoutMs = 40_000
-const patienceMs = 30_000
-const againMs = 200
+const retryForMs = 30_000
+const retryMs = 200
 const upgradeCode = lazyModule(() => import('../../compat/data/cluster/convert.ts'))
 
 /**
@@ -79,51 +79,51 @@ export function clusterOperator(runtime: Runtime, options: OperatorOptions): Clu
   requireRuntime(runtime)
   requireObject('options of the operator', options)
   requireMembers(options.members, options)
-  return operatorOver(runtime, options)
+  return createOperator(runtime, options)
 }
 
-export function operatorOver(runtime: Runtime, options: OperatorOptions): ClusterOperator {
+export function createOperator(runtime: Runtime, options: OperatorOptions): ClusterOperator {
   const { members } = options
   const { clock, timers, disk } = runtime
-  const doors = clientRuntime(runtime, options)
-  const times = { namespace: operatorNamespace, connectTimeoutMs, answerTimeoutMs }
+  const linkRuntime = clientRuntime(runtime, options)
+  const linkOptions = { namespace: operatorNamespace, connectTimeoutMs, answerTimeoutMs }
   const toMembers = members.map((address) => ({
     address,
-    link: link(doors, { ...times, address: () => address }),
+    link: createLink(linkRuntime, { ...linkOptions, address: () => address }),
   }))
-  let hint: string | undefined
+  let leaderHint: string | undefined
   let next = 0
-  const toLeader = link(doors, {
-    ...times,
+  const toLeader = createLink(linkRuntime, {
+    ...linkOptions,
     address() {
-      const address = hint ?? members[next % members.length] ?? ''
-      hint = undefined
+      const address = leaderHint ?? members[next % members.length] ?? ''
+      leaderHint = undefined
       next += 1
       return address
     },
   })
 
   /** Retries at other members only while the call has certainly had no effect. */
-  async function lead<Answer>(call: string, ...values: readonly unknown[]): Promise<Answer> {
-    const untilMs = clock.monotonicMs() + patienceMs
+  async function callLeader<Answer>(call: string, ...values: readonly unknown[]): Promise<Answer> {
+    const untilMs = clock.monotonicMs() + retryForMs
     for (;;) {
       try {
         return await toLeader.call<Answer>(call, ...values)
       } catch (error) {
         if (!isHoldfastError(error) || error.code !== 'unavailable') throw error
         if (error.details.reason === 'no-majority') throw error
-        if (clock.monotonicMs() + againMs > untilMs) throw error
-        if (typeof error.details.to === 'string') hint = error.details.to
-        await sleep(timers, againMs)
+        if (clock.monotonicMs() + retryMs > untilMs) throw error
+        if (typeof error.details.to === 'string') leaderHint = error.details.to
+        await sleep(timers, retryMs)
       }
     }
   }
 
-  const change = (wanted: ConfigurationChange, options?: ChangeOptions): Promise<Configuration> =>
-    lead('operator.change', wanted, options?.force === true)
+  const change = (request: ConfigurationChange, options?: ChangeOptions): Promise<Configuration> =>
+    callLeader('operator.change', request, options?.force === true)
 
-  async function* texts(): AsyncGenerator<string, void, undefined> {
-    const id = await lead<string>('operator.backup')
+  async function* chunks(): AsyncGenerator<string, void, undefined> {
+    const id = await callLeader<string>('operator.backup')
     for (;;) {
       const text = await toLeader.call<string | undefined>('operator.backupNext', id)
       if (text === undefined) return
@@ -134,13 +134,13 @@ export function operatorOver(runtime: Runtime, options: OperatorOptions): Cluste
   async function restore(path: string): Promise<number> {
     const text = (await upgradeCode()).convertedBackup(await readBackup(disk, path))
     const id = runtime.random.id('cluster-restore')
-    const ask = async (call: string, ...values: unknown[]): Promise<unknown> =>
-      answeredValue(await lead<CommandAnswer>('operator.restore', call, id, ...values))
-    await ask('restore.begin')
-    for (let at = 0; at * pieceChars < text.length; at += 1) {
-      await ask('restore.piece', at, text.slice(at * pieceChars, (at + 1) * pieceChars))
+    const runStep = async (call: string, ...values: unknown[]): Promise<unknown> =>
+      unwrapAnswer(await callLeader<CommandAnswer>('operator.restore', call, id, ...values))
+    await runStep('restore.begin')
+    for (let at = 0; at * chunkChars < text.length; at += 1) {
+      await runStep('restore.piece', at, text.slice(at * chunkChars, (at + 1) * chunkChars))
     }
-    return Number(await ask('restore.end'))
+    return Number(await runStep('restore.end'))
   }
 
   async function close(): Promise<void> {
@@ -150,25 +150,25 @@ export function operatorOver(runtime: Runtime, options: OperatorOptions): Cluste
 
   return {
     async status() {
-      const reports = await answersOf(
+      const reports = await collectResponses(
         toMembers.map(({ link }) => link.call<MemberReport>('operator.report')),
       )
       return members.map((address, index) => ({ address, report: reports[index] }))
     },
     addLearner: (member, address) => change({ kind: 'add-learner', member, address }),
-    promote: (member, how) => change({ kind: 'promote', member }, how),
-    remove: (member, how) => change({ kind: 'remove', member }, how),
-    replace: (voters, learners, how) => change({ kind: 'replace', voters, learners }, how),
+    promote: (member, options) => change({ kind: 'promote', member }, options),
+    remove: (member, options) => change({ kind: 'remove', member }, options),
+    replace: (voters, learners, options) => change({ kind: 'replace', voters, learners }, options),
     async transfer(id) {
-      await lead('operator.transfer', id)
+      await callLeader('operator.transfer', id)
     },
     async snapshot() {
-      const taken = await answersOf(
+      const taken = await collectResponses(
         toMembers.map(({ link }) => link.call<number>('operator.snapshot')),
       )
       return taken.filter((index) => index !== undefined).length
     },
-    backup: (path) => writeBackup(disk, path, texts()),
+    backup: (path) => writeBackup(disk, path, chunks()),
     restore,
     close,
     [Symbol.asyncDispose]: close,
@@ -176,26 +176,28 @@ export function operatorOver(runtime: Runtime, options: OperatorOptions): Cluste
 }
 
 /** @throws {ConfigurationError} No member responded, and at least one rejected the credentials. */
-async function answersOf<Value>(calls: readonly Promise<Value>[]): Promise<(Value | undefined)[]> {
+async function collectResponses<Value>(
+  calls: readonly Promise<Value>[],
+): Promise<(Value | undefined)[]> {
   let refusal: Error | undefined
-  const failed = (error: unknown): undefined => {
+  const onError = (error: unknown): undefined => {
     if (!isHoldfastError(error)) throw error
     if (error.code === 'configuration') refusal = error
   }
-  const answers = await Promise.all(calls.map((call) => call.catch(failed)))
+  const answers = await Promise.all(calls.map((call) => call.catch(onError)))
   if (refusal !== undefined && answers.every((answer) => answer === undefined)) throw refusal
   return answers
 }
 
-const pieceChars = 131_072
+const chunkChars = 131_072
 const readBytes = 1_048_576
-const headline = 'holdfast-backup 1\n'
+const header = 'holdfast-backup 1\n'
 
 /** Writes a header, the state and a checksum to a temporary file, then syncs and renames it. */
 async function writeBackup(
   disk: Disk,
   path: string,
-  texts: AsyncIterable<string>,
+  chunks: AsyncIterable<string>,
 ): Promise<number> {
   const encoder = new TextEncoder()
   const temporary = `${path}.new`
@@ -210,8 +212,8 @@ async function writeBackup(
     position += bytes.length
   }
   try {
-    await write(headline)
-    for await (const text of texts) await write(text)
+    await write(header)
+    for await (const text of chunks) await write(text)
     await write(`crc32c ${hex(checksum)}\n`)
     await file.sync()
   } finally {
@@ -239,9 +241,9 @@ async function readBackup(disk: Disk, path: string): Promise<string> {
       text += decoder.decode(bytes, { stream: true })
     }
     const last = new TextDecoder().decode(await file.readAt(Math.max(0, end), lastLineBytes))
-    if (!text.startsWith(headline)) throw new CorruptDataError(`"${path}" is not a backup`)
+    if (!text.startsWith(header)) throw new CorruptDataError(`"${path}" is not a backup`)
     if (last !== `crc32c ${hex(checksum)}\n`) throw new CorruptDataError(`"${path}" is damaged`)
-    return text.slice(headline.length)
+    return text.slice(header.length)
   } finally {
     await file.close()
   }

@@ -33,7 +33,7 @@ export function requireChange(change: unknown): void {
  * Runs a read-only function on unvalidated arguments. Like the state machine, it reports an unexpected exception as a
  * malformed request.
  */
-export function unlessMalformed<Result>(call: string, run: () => Result): Result {
+export function runUnchecked<Result>(call: string, run: () => Result): Result {
   try {
     return run()
   } catch (cause) {

@@ -5,32 +5,36 @@
 import type { ByteStream, Listener, Network, StreamReceiver } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
-type Visitor = 'member' | 'client'
+type PeerKind = 'member' | 'client'
 
 /** `HF`, the kind of peer, and the protocol version. Release 0.1 sent 1, which is rejected. */
-const tags: Readonly<Record<Visitor, Uint8Array>> = {
+const tags: Readonly<Record<PeerKind, Uint8Array>> = {
   member: Uint8Array.of(0x48, 0x46, 0x4d, 2),
   client: Uint8Array.of(0x48, 0x46, 0x43, 2),
 }
 const tagBytes = 4
-const tagMs = 5_000
+const tagTimeoutMs = 5_000
 
 /** The network as members see it; clients that come to the same port are given to `client`. */
 export function sharedPort(runtime: Runtime, client: (stream: ByteStream) => void): Network {
   const { network } = runtime
   return {
-    ...tagged(network, 'member'),
+    ...withTag(network, 'member'),
     listen: (address, accept, options): Promise<Listener> =>
-      network.listen(address, (raw) => sort(runtime, raw, { member: accept, client }), options),
+      network.listen(
+        address,
+        (raw) => routeByTag(runtime, raw, { member: accept, client }),
+        options,
+      ),
   }
 }
 
 /** The network as clients see it. */
 export function clientNetwork(network: Network): Network {
-  return tagged(network, 'client')
+  return withTag(network, 'client')
 }
 
-function tagged(network: Network, visitor: Visitor): Network {
+function withTag(network: Network, kind: PeerKind): Network {
   return {
     listen: (address, accept, options) => network.listen(address, accept, options),
     bind: (address, receive) => network.bind(address, receive),
@@ -38,43 +42,43 @@ function tagged(network: Network, visitor: Visitor): Network {
     request: (request) => network.request(request),
     async connect(address, options) {
       const stream = await network.connect(address, options)
-      stream.write(tags[visitor].slice())
+      stream.write(tags[kind].slice())
       return stream
     },
   }
 }
 
-type Accepts = Readonly<Record<Visitor, (stream: ByteStream) => void>>
+type Acceptors = Readonly<Record<PeerKind, (stream: ByteStream) => void>>
 
-function sort({ timers }: Runtime, raw: ByteStream, accepts: Accepts): void {
-  let heard = new Uint8Array(0)
+function routeByTag({ timers }: Runtime, raw: ByteStream, acceptors: Acceptors): void {
+  let received = new Uint8Array(0)
   let receiver: StreamReceiver | undefined
   // Events that arrive after the tag, before the handler has set its receiver.
-  const kept: ((to: StreamReceiver) => void)[] = []
-  const tell = (event: (to: StreamReceiver) => void): void => {
-    if (receiver === undefined) kept.push(event)
+  const buffered: ((to: StreamReceiver) => void)[] = []
+  const deliver = (event: (to: StreamReceiver) => void): void => {
+    if (receiver === undefined) buffered.push(event)
     else event(receiver)
   }
-  const late = timers.schedule(tagMs, () => raw.destroy(), { background: true })
-  let sorted = false
+  const timeout = timers.schedule(tagTimeoutMs, () => raw.destroy(), { background: true })
+  let isRouted = false
   let destroyed = false
 
-  function hear(bytes: Uint8Array): void {
-    const all = new Uint8Array(heard.length + bytes.length)
-    all.set(heard)
-    all.set(bytes, heard.length)
-    heard = all
-    if (heard.length < tagBytes) return
-    late.cancel()
-    sorted = true
-    const visitor = visitorOf(heard)
-    if (visitor === undefined) {
+  function readTag(bytes: Uint8Array): void {
+    const all = new Uint8Array(received.length + bytes.length)
+    all.set(received)
+    all.set(bytes, received.length)
+    received = all
+    if (received.length < tagBytes) return
+    timeout.cancel()
+    isRouted = true
+    const kind = parseTag(received)
+    if (kind === undefined) {
       raw.destroy()
       return
     }
-    const rest = heard.slice(tagBytes)
-    if (rest.length > 0) tell((to) => to.data(rest))
-    accepts[visitor](stream)
+    const rest = received.slice(tagBytes)
+    if (rest.length > 0) deliver((to) => to.data(rest))
+    acceptors[kind](stream)
   }
 
   const stream: ByteStream = {
@@ -84,7 +88,7 @@ function sort({ timers }: Runtime, raw: ByteStream, accepts: Accepts): void {
       // Not before this call has returned: a receiver may not be ready to answer yet.
       queueMicrotask(() => {
         receiver = next
-        for (const event of kept.splice(0)) if (!destroyed) event(next)
+        for (const event of buffered.splice(0)) if (!destroyed) event(next)
       })
     },
     write: (bytes) => raw.write(bytes),
@@ -98,24 +102,24 @@ function sort({ timers }: Runtime, raw: ByteStream, accepts: Accepts): void {
   }
   raw.receive({
     data(bytes) {
-      if (sorted) tell((to) => to.data(bytes))
-      else hear(bytes)
+      if (isRouted) deliver((to) => to.data(bytes))
+      else readTag(bytes)
     },
     ended() {
-      late.cancel()
-      if (sorted) tell((to) => to.ended())
+      timeout.cancel()
+      if (isRouted) deliver((to) => to.ended())
       else raw.destroy()
     },
     failed(error) {
-      late.cancel()
-      if (sorted) tell((to) => to.failed(error))
+      timeout.cancel()
+      if (isRouted) deliver((to) => to.failed(error))
     },
   })
 }
 
-function visitorOf(heard: Uint8Array): Visitor | undefined {
-  const is = (visitor: Visitor): boolean =>
-    tags[visitor].every((byte, index) => heard[index] === byte)
-  if (is('member')) return 'member'
-  return is('client') ? 'client' : undefined
+function parseTag(received: Uint8Array): PeerKind | undefined {
+  const matches = (kind: PeerKind): boolean =>
+    tags[kind].every((byte, index) => received[index] === byte)
+  if (matches('member')) return 'member'
+  return matches('client') ? 'client' : undefined
 }

@@ -11,9 +11,9 @@ import type { WorkStore } from '../../compat/restored/ports/work-store.ts'
 import { withWork } from '../../compat/simulation/engines.ts'
 import { answeringBoth } from '../../compat/stores/lease-answers.ts'
 import {
+  createLink,
   type Link,
   type LinkOptions,
-  link,
 } from '../../drivers/cluster/connection/client-connection.ts'
 import { leaseService, remoteLeases } from '../../drivers/cluster/connection/remote-leases.ts'
 import { recordService, remoteRecords } from '../../drivers/cluster/connection/remote-records.ts'
@@ -106,7 +106,7 @@ export function embeddedEngine(world: World, options: EmbeddedEngineOptions = {}
   function connect(runtime: Runtime, asked: EngineClientOptions = {}): EmbeddedEngineStores {
     const { namespace = 'world', ...times } = asked
     const linked: LinkOptions = { ...times, namespace, address: () => address }
-    const connection: Link = link(runtime, linked)
+    const connection: Link = createLink(runtime, linked)
     const queues = remoteQueues(runtime, connection, capabilities.queues)
     const logs = remoteLogs(runtime, connection, capabilities.logs)
     return withWork(runtime, {

@@ -1,7 +1,7 @@
 /**
  * JobStore over a connection. It has no `database`, because no transaction of a client can reach the store's machine.
  */
-import { followHints } from '../../drivers/cluster/connection/change-notifications.ts'
+import { subscribeToWakes } from '../../drivers/cluster/connection/change-notifications.ts'
 import type { Link } from '../../drivers/cluster/connection/client-connection.ts'
 import type { LinkService } from '../../drivers/cluster/connection/server-connection.ts'
 import type { JobHint, JobStore } from '../../ports/jobs/job-store.ts'
@@ -59,6 +59,6 @@ export function remoteJobs(runtime: Runtime, link: Link): JobStore {
       addHistory: (buckets) => link.call('jobs.addHistory', buckets),
       history: (range) => link.call('jobs.history', range),
     },
-    watch: (name, hint, wake) => followHints(runtime, link, 'jobs.watch', [name, hint], wake),
+    watch: (name, hint, wake) => subscribeToWakes(runtime, link, 'jobs.watch', [name, hint], wake),
   }
 }

@@ -1,5 +1,5 @@
 /** Logs over a connection: the calls of a log engine, and its notifications. */
-import { followChanges } from '../../drivers/cluster/connection/change-notifications.ts'
+import { subscribeToChanges } from '../../drivers/cluster/connection/change-notifications.ts'
 import type { Link } from '../../drivers/cluster/connection/client-connection.ts'
 import type { LinkService } from '../../drivers/cluster/connection/server-connection.ts'
 import type { ClosableLogStore, LogEngine } from '../../drivers/shared/logs/log-engine.ts'
@@ -52,7 +52,7 @@ export function remoteLogs(
     stats: ask('logs.stats'),
     sweep: ask('logs.sweep'),
     listen: (log, listener) =>
-      followChanges(runtime, link, 'logs.listen', [log], {
+      subscribeToChanges(runtime, link, 'logs.listen', [log], {
         message: (changed) => (changed === 'entries' ? listener.entries() : listener.members()),
         missed() {
           listener.entries()

@@ -2,9 +2,9 @@
  * QueueStore over a connection. Consumers ask and are woken, as those of Redis and Postgres: an answer that was lost
  * may have brought messages, which the next question gives back.
  */
-import { followHints } from '../../drivers/cluster/connection/change-notifications.ts'
+import { subscribeToWakes } from '../../drivers/cluster/connection/change-notifications.ts'
 import type { Link } from '../../drivers/cluster/connection/client-connection.ts'
-import { errorOf, type WireError } from '../../drivers/cluster/connection/error-codec.ts'
+import { fromWireError, type WireError } from '../../drivers/cluster/connection/error-codec.ts'
 import { createBatcher } from '../../drivers/shared/batcher.ts'
 import type { ExchangeResponse, InflowSource } from '../../drivers/shared/inflow/inflow.ts'
 import { type ClosableQueueStore, openInflows } from '../../drivers/shared/inflow/inflows.ts'
@@ -62,7 +62,7 @@ export function remoteQueues(
       requireQueue(queue)
       requireMessage(message, capabilities)
       const answer = await senderOf(queue)(message)
-      if (typeof answer === 'object') throw errorOf(answer)
+      if (typeof answer === 'object') throw fromWireError(answer)
       return answer
     },
     receive(queue, wanted, receiver) {
@@ -130,7 +130,7 @@ function remoteConsumer(
   return {
     abandon,
     async exchange({ settlements, take }): Promise<ExchangeResponse> {
-      stopListening ??= followHints({ timers }, link, 'queues.wakes', [queue], woken.notify)
+      stopListening ??= subscribeToWakes({ timers }, link, 'queues.wakes', [queue], woken.notify)
       woken.clear()
       const askedMs = clock.monotonicMs()
       questions += 1

@@ -2,9 +2,9 @@
  * The server's side of leases: a LeaseStore on this machine for clients on others, who are woken over their connections.
  */
 import type {
-  LeaseName,
-  SentRequest,
+  LeaseIdentity,
   ServedLeases,
+  WireLeaseRequest,
 } from '../../drivers/cluster/connection/remote-leases.ts'
 import type { LeaseReply } from '../../drivers/shared/lease-replies.ts'
 import { LimitExceededError } from '../../errors.ts'
@@ -21,13 +21,13 @@ export function servedLeases(leases: LeaseStore, clock: Clock): ServedLeases {
   const { inspection } = leases
   if (inspection === undefined) throw new TypeError('the store has no inspection')
   const channels = new Map<string, (wake: string) => void>()
-  const leaseOf = (named: LeaseName): Lease => ({ ...named, validUntilMs: 0 })
+  const leaseOf = (named: LeaseIdentity): Lease => ({ ...named, validUntilMs: 0 })
 
   /** The client takes its margin off again. */
   const wholeMs = ({ validUntilMs }: Lease, sentMs: number): number =>
     (validUntilMs - sentMs) / (1 - leaseDriftMargin)
 
-  function requestOf({ place, channel, ...request }: SentRequest): LeaseRequest {
+  function requestOf({ place, channel, ...request }: WireLeaseRequest): LeaseRequest {
     if (place === 'none') return request
     const wake = (): void => channels.get(channel)?.(`${request.attemptId} 0`)
     return { ...request, line: { fair: place === 'fair', wake } }

@@ -3,7 +3,7 @@
  * each exchange brings what it needs.
  */
 
-import { type WireError, wireError } from '../../drivers/cluster/connection/error-codec.ts'
+import { toWireError, type WireError } from '../../drivers/cluster/connection/error-codec.ts'
 import type { LinkService } from '../../drivers/cluster/connection/server-connection.ts'
 import type { SettledDelivery } from '../../drivers/shared/inflow/inflow.ts'
 import { advanceCounter } from '../../drivers/sqlite/counter.ts'
@@ -123,7 +123,7 @@ export function queueService({ file, clock, namespace, queues }: ServedQueuesOpt
     return Promise.all(
       messages.map((message) =>
         queues.publish(queue, message).catch((error: unknown) => {
-          const told = wireError(error)
+          const told = toWireError(error)
           if (told === undefined) throw error
           return told
         }),

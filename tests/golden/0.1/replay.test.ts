@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { upgradingMachine } from '../../../src/compat/data/cluster/upgrading-machine.ts'
-import { markedJson } from '../../../src/drivers/cluster/connection/marked-json.ts'
+import { toMarkedJson } from '../../../src/drivers/cluster/connection/marked-json.ts'
 import { clusterMachine } from '../../../src/drivers/cluster/state-machine/state-machine.ts'
 
 const stamp = { term: 1, nowMs: 100 }
@@ -21,7 +21,7 @@ const log = [
     { call: 'records.putAll', with: put('stale leader', 'any'), stamp: { term: 0, nowMs: 100 } },
   ].map((command) => ({ v: 1, in: 'shop', stamp, ...command })),
   { v: 2, call: 'clock.tick', with: [], stamp },
-].map((command) => new TextEncoder().encode(markedJson(command)))
+].map((command) => new TextEncoder().encode(toMarkedJson(command)))
 
 it.each(log.map((_, index) => index))(
   'a member that restarts from a snapshot before entry %i of the old log gets the same state',

@@ -2,7 +2,7 @@
  * Converts the state of a cluster of release 0.1 into a snapshot of format 2. It depends on that state alone, so every member
  * gets the same result.
  */
-import { gathered } from '../../../drivers/cluster/state-machine/snapshot.ts'
+import { encodeLines } from '../../../drivers/cluster/state-machine/snapshot.ts'
 import { convertedRecords, counterKey, counterSpace } from '../records.ts'
 import type { Keyspace } from './format-1/keyspace.ts'
 import type { RecordRow } from './format-1/record-table.ts'
@@ -14,7 +14,7 @@ export function convertedSnapshot(state: State): Iterable<string> {
   const keyspaces = [...state.keyspaces.from('')]
   const lastNumber = keyspaces.reduce((last, [, { writes }]) => (writes > last ? writes : last), 1n)
   const doors = [...state.doors].sort()
-  return gathered(function* lines(): Generator<unknown> {
+  return encodeLines(function* lines(): Generator<unknown> {
     yield ['holdfast-cluster', 2]
     yield ['machine', { clusterId, timeMs, wallOffsetMs: 0, lastNumber, clockTerm, doors }]
     for (const [name, space] of keyspaces) {

@@ -3,7 +3,7 @@
  * converted one by one. Instead each member replays the old commands, and converts its state at the first command of today's
  * format: the same log index on all of them.
  */
-import { piecesOf, textsOf } from '../../../drivers/cluster/state-machine/snapshot.ts'
+import { decodeChunks, encodeChunks } from '../../../drivers/cluster/state-machine/snapshot.ts'
 import type { ClusterMachine } from '../../../drivers/cluster/state-machine/state-machine.ts'
 import type { ReplicatedMachine } from '../../../protocol-hosts/raft/contract.ts'
 import { convertedSnapshot } from './convert.ts'
@@ -25,15 +25,15 @@ export function upgradingMachine(machine: ClusterMachine): ReplicatedMachine {
         replay(old, index, command)
         return noAnswer
       }
-      if (old !== undefined) machine.restore([...piecesOf(convertedSnapshot(old))])
+      if (old !== undefined) machine.restore([...encodeChunks(convertedSnapshot(old))])
       old = undefined
       return machine.apply(index, command)
     },
-    snapshot: () => (old === undefined ? machine.snapshot() : piecesOf(snapshotTexts(old))),
+    snapshot: () => (old === undefined ? machine.snapshot() : encodeChunks(snapshotTexts(old))),
     restore(pieces) {
       old = startsWith(pieces[0], oldSnapshot) ? emptyState() : undefined
       if (old === undefined) machine.restore(pieces)
-      else loadText(old, textsOf(pieces))
+      else loadText(old, decodeChunks(pieces))
     },
   }
 }

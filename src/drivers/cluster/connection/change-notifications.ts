@@ -7,7 +7,7 @@ import type { Timer } from '../../../runtime/clock.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Link } from './client-connection.ts'
 
-const againMs = 250
+const resubscribeMs = 250
 
 export interface ChangeListener {
   message(news: unknown): void
@@ -16,7 +16,7 @@ export interface ChangeListener {
 }
 
 /** @returns A function that unsubscribes. The listener is not called after that. */
-export function followChanges(
+export function subscribeToChanges(
   runtime: Pick<Runtime, 'timers'>,
   link: Link,
   method: string,
@@ -27,22 +27,22 @@ export function followChanges(
   let timer: Timer | undefined
   let stop = (): void => {}
 
-  function begin(): void {
+  function subscribe(): void {
     if (stopped || link.closed) return
     stop = link.follow(method, values, {
       news: (news) => stopped || listener.message(news),
       over(reason) {
         if (stopped || (isHoldfastError(reason) && reason.outcome === 'invalid')) return
-        timer = runtime.timers.schedule(againMs, again, { background: true })
+        timer = runtime.timers.schedule(resubscribeMs, resubscribe, { background: true })
       },
     })
   }
-  function again(): void {
-    begin()
+  function resubscribe(): void {
+    subscribe()
     if (!stopped) listener.missed()
   }
 
-  begin()
+  subscribe()
   return () => {
     stopped = true
     timer?.cancel()
@@ -51,12 +51,12 @@ export function followChanges(
 }
 
 /** Calls `wake` for each notification, and whenever one may have been lost. */
-export function followHints(
+export function subscribeToWakes(
   runtime: Pick<Runtime, 'timers'>,
   link: Link,
   method: string,
   values: readonly unknown[],
   wake: () => void,
 ): () => void {
-  return followChanges(runtime, link, method, values, { message: wake, missed: wake })
+  return subscribeToChanges(runtime, link, method, values, { message: wake, missed: wake })
 }

@@ -9,7 +9,7 @@ import { ClosedError, OutcomeUnknownError, UnavailableError } from '../../../err
 import type { Timer } from '../../../runtime/clock.ts'
 import type { ByteStream } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { errorOf, movedCode, type WireError } from './error-codec.ts'
+import { fromWireError, movedCode, type WireError } from './error-codec.ts'
 import { messageReader, pingMethod } from './frame-format.ts'
 import { type FrameWriter, frameWriter } from './frame-writer.ts'
 
@@ -21,13 +21,13 @@ export interface Link {
    * state and subscribe again.
    * @returns A function that unsubscribes. No callback runs after that.
    */
-  follow(method: string, values: readonly unknown[], follower: LinkFollower): () => void
+  follow(method: string, values: readonly unknown[], subscriber: LinkSubscriber): () => void
   /** Closes the connection. Calls in flight fail with an unknown outcome. Safe to repeat. */
   close(): void
   readonly closed: boolean
 }
 
-export interface LinkFollower {
+export interface LinkSubscriber {
   news(news: unknown): void
   over(reason: Error): void
 }
@@ -42,17 +42,17 @@ export interface LinkOptions {
   readonly answerTimeoutMs?: number
 }
 
-interface Pending {
-  answer(value: unknown): void
+interface PendingRequest {
+  resolve(value: unknown): void
   fail(error: Error): void
   news(value: unknown): void
-  readonly follows: boolean
+  readonly isSubscription: boolean
 }
 
 interface Connection {
   readonly stream: ByteStream
   readonly writer: FrameWriter
-  readonly pending: Map<number, Pending>
+  readonly pending: Map<number, PendingRequest>
   broken: boolean
   pinging: boolean
 }
@@ -60,21 +60,21 @@ interface Connection {
 /** Without pings, a client that only subscribes would not notice a dead server. */
 const pingEveryMs = 1_000
 
-export function link(runtime: Runtime, options: LinkOptions): Link {
+export function createLink(runtime: Runtime, options: LinkOptions): Link {
   const { namespace, connectTimeoutMs = 1_000, answerTimeoutMs = 3_000 } = options
   let connecting: Promise<Connection> | undefined
   let current: Connection | undefined
   let lastId = 0
   let closed = false
 
-  function lose(connection: Connection, reason: string): void {
+  function dropConnection(connection: Connection, reason: string): void {
     if (connection.broken) return
     connection.broken = true
     if (current === connection) current = undefined
     connection.stream.destroy()
     for (const pending of [...connection.pending.values()]) {
       pending.fail(
-        pending.follows
+        pending.isSubscription
           ? new UnavailableError(reason)
           : new OutcomeUnknownError(`no answer: ${reason}`),
       )
@@ -93,7 +93,7 @@ export function link(runtime: Runtime, options: LinkOptions): Link {
       pinging: false,
     }
     const frames: Frame[] = []
-    const reader = messageReader((message) => void frames.push(checkedFrame(message)))
+    const reader = messageReader((message) => void frames.push(parseFrame(message)))
     stream.receive({
       data(bytes) {
         let fault: string | undefined
@@ -104,25 +104,25 @@ export function link(runtime: Runtime, options: LinkOptions): Link {
         }
         // This is outside the `try`, because an error in a subscriber is not a malformed frame.
         for (const frame of frames.splice(0)) {
-          hear(connection, frame)
+          handleFrame(connection, frame)
           if (frame.error?.code === movedCode)
-            lose(connection, `${address} cannot serve this request`)
+            dropConnection(connection, `${address} cannot serve this request`)
         }
-        if (fault !== undefined) lose(connection, fault)
+        if (fault !== undefined) dropConnection(connection, fault)
       },
-      ended: () => lose(connection, `${address} ended the connection`),
+      ended: () => dropConnection(connection, `${address} ended the connection`),
       failed: (error) =>
-        lose(connection, `the connection to ${address} broke: ${errorMessage(error)}`),
+        dropConnection(connection, `the connection to ${address} broke: ${errorMessage(error)}`),
     })
     if (closed) {
-      lose(connection, 'closed')
+      dropConnection(connection, 'closed')
       throw new ClosedError('the connection to the cluster is closed')
     }
     current = connection
     return connection
   }
 
-  async function connected(): Promise<Connection> {
+  async function getConnection(): Promise<Connection> {
     if (closed) throw new ClosedError('the connection to the cluster is closed')
     if (current !== undefined) return current
     connecting ??= connect().finally(() => {
@@ -133,23 +133,23 @@ export function link(runtime: Runtime, options: LinkOptions): Link {
     return connection
   }
 
-  function ask(connection: Connection, frame: object, pending: Pending): number {
+  function sendRequest(connection: Connection, frame: object, pending: PendingRequest): number {
     const id = ++lastId
     connection.writer.send({ id, in: namespace, ...frame })
     connection.pending.set(id, pending)
     return id
   }
 
-  function answered<Answer>(
+  function request<Answer>(
     connection: Connection,
     method: string,
     values: readonly unknown[],
   ): Promise<Answer> {
     return new Promise<Answer>((resolve, reject) => {
       let timer: Timer | undefined
-      const pending: Pending = {
-        follows: false,
-        answer(value) {
+      const pending: PendingRequest = {
+        isSubscription: false,
+        resolve(value) {
           timer?.cancel()
           resolve(value as Answer)
         },
@@ -159,61 +159,63 @@ export function link(runtime: Runtime, options: LinkOptions): Link {
         },
         news() {},
       }
-      ask(connection, { call: method, with: values }, pending)
+      sendRequest(connection, { call: method, with: values }, pending)
       timer = runtime.timers.schedule(answerTimeoutMs, () =>
-        lose(connection, `"${method}" was not answered in ${answerTimeoutMs} ms`),
+        dropConnection(connection, `"${method}" was not answered in ${answerTimeoutMs} ms`),
       )
     })
   }
 
   /** Keeps pinging while the connection has subscribers. */
   function ping(connection: Connection): void {
-    const followed = [...connection.pending.values()].some((pending) => pending.follows)
-    connection.pinging = followed && !connection.broken
+    const hasSubscribers = [...connection.pending.values()].some(
+      (pending) => pending.isSubscription,
+    )
+    connection.pinging = hasSubscribers && !connection.broken
     if (!connection.pinging) return
     const next = (): void => ping(connection)
-    const again = (): void => {
+    const scheduleNext = (): void => {
       runtime.timers.schedule(pingEveryMs, next, { background: true })
     }
     // A failed ping drops the connection, which notifies all subscribers.
-    answered(connection, pingMethod, []).then(again, () => {})
+    request(connection, pingMethod, []).then(scheduleNext, () => {})
   }
 
   return {
     async call<Answer>(method: string, ...values: readonly unknown[]): Promise<Answer> {
-      return answered<Answer>(await connected(), method, values)
+      return request<Answer>(await getConnection(), method, values)
     },
-    follow(method, values, follower) {
-      const follow = { stopped: false, stop: (): void => {} }
+    follow(method, values, subscriber) {
+      const subscription = { stopped: false, stop: (): void => {} }
       const over = (reason: Error): void => {
-        if (follow.stopped) return
-        follow.stopped = true
-        follower.over(reason)
+        if (subscription.stopped) return
+        subscription.stopped = true
+        subscriber.over(reason)
       }
       const begin = (connection: Connection): void => {
-        if (follow.stopped) return
-        const pending: Pending = {
-          follows: true,
-          answer() {},
+        if (subscription.stopped) return
+        const pending: PendingRequest = {
+          isSubscription: true,
+          resolve() {},
           fail: over,
-          news: (news) => follow.stopped || follower.news(news),
+          news: (news) => subscription.stopped || subscriber.news(news),
         }
-        const id = ask(connection, { call: method, with: values }, pending)
+        const id = sendRequest(connection, { call: method, with: values }, pending)
         if (!connection.pinging) ping(connection)
-        follow.stop = () => {
+        subscription.stop = () => {
           if (!connection.pending.delete(id)) return
           connection.writer.send({ id, stop: true })
         }
       }
-      connected().then(begin, over)
+      getConnection().then(begin, over)
       return () => {
-        follow.stopped = true
-        follow.stop()
+        subscription.stopped = true
+        subscription.stop()
       }
     },
     close() {
       closed = true
-      if (current !== undefined) lose(current, 'the connection to the cluster was closed')
+      if (current !== undefined) dropConnection(current, 'the connection to the cluster was closed')
     },
     get closed() {
       return closed
@@ -228,7 +230,7 @@ interface Frame {
   readonly news?: unknown
 }
 
-function checkedFrame(message: Readonly<Record<string, unknown>>): Frame {
+function parseFrame(message: Readonly<Record<string, unknown>>): Frame {
   const { code, message: text } = Object(message.error)
   if (message.error !== undefined && (typeof code !== 'string' || typeof text !== 'string')) {
     throw new TypeError('an error without a code or a message')
@@ -236,7 +238,7 @@ function checkedFrame(message: Readonly<Record<string, unknown>>): Frame {
   return message as unknown as Frame
 }
 
-function hear(connection: Connection, frame: Frame): void {
+function handleFrame(connection: Connection, frame: Frame): void {
   const pending = connection.pending.get(frame.id)
   if (pending === undefined) return
   if ('news' in frame) {
@@ -244,6 +246,6 @@ function hear(connection: Connection, frame: Frame): void {
     return
   }
   connection.pending.delete(frame.id)
-  if (frame.error !== undefined) pending.fail(errorOf(frame.error))
-  else pending.answer(frame.answer)
+  if (frame.error !== undefined) pending.fail(fromWireError(frame.error))
+  else pending.resolve(frame.answer)
 }

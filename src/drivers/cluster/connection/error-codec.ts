@@ -51,7 +51,7 @@ export interface WireError {
 }
 
 /** @returns `undefined` for anything but a Holdfast error, which indicates a bug. */
-export function wireError(error: unknown): WireError | undefined {
+export function toWireError(error: unknown): WireError | undefined {
   if (!isHoldfastError(error)) return undefined
   const { moved, to, reason } = error.details
   if (moved === true) {
@@ -60,8 +60,8 @@ export function wireError(error: unknown): WireError | undefined {
   return { code: error.code, message: error.message, ...(typeof reason === 'string' && { reason }) }
 }
 
-export function errorOf({ code, message, to, reason }: WireError): HoldfastError {
-  const Known = classes[code] ?? OutcomeUnknownError
-  if (reason !== undefined) return new Known(message, { details: { reason } })
-  return new Known(message, to === undefined ? {} : { details: { to } })
+export function fromWireError({ code, message, to, reason }: WireError): HoldfastError {
+  const ErrorClass = classes[code] ?? OutcomeUnknownError
+  if (reason !== undefined) return new ErrorClass(message, { details: { reason } })
+  return new ErrorClass(message, to === undefined ? {} : { details: { to } })
 }

@@ -3,7 +3,7 @@ import { LimitExceededError } from '../../../errors.ts'
 import type { ByteStream } from '../../../runtime/network.ts'
 import { frameBytesMax, messageReader } from './frame-format.ts'
 import { type FrameWriter, frameWriter } from './frame-writer.ts'
-import { markedJson } from './marked-json.ts'
+import { toMarkedJson } from './marked-json.ts'
 
 function readIn(pieces: readonly Uint8Array[]): unknown[] {
   const messages: unknown[] = []
@@ -43,7 +43,7 @@ describe('frames of a link', () => {
   })
 
   it('G-9: an answer that is JSON already is the same frame as one that was not', async () => {
-    const json = new TextEncoder().encode(markedJson(tricky))
+    const json = new TextEncoder().encode(toMarkedJson(tricky))
     const passed = await written(({ sendAnswer }) => sendAnswer(7, json))
     expect(readIn(passed)).toEqual([{ v: 1, id: 7, answer: tricky }])
     expect(passed).toEqual(await written(({ send }) => send({ id: 7, answer: tricky })))

@@ -5,7 +5,7 @@
  */
 import { LimitExceededError } from '../../../errors.ts'
 import { type FrameReader, frameReader } from '../../../runtime/framing/frame-reader.ts'
-import { unmarkedJson } from './marked-json.ts'
+import { parseMarkedJson } from './marked-json.ts'
 
 export const linkVersion: number = 1
 
@@ -19,19 +19,19 @@ const decoder = new TextDecoder()
 
 /** Its `push` throws if the other side does not speak this format. */
 export function messageReader(
-  take: (message: Readonly<Record<string, unknown>>) => void,
+  onMessage: (message: Readonly<Record<string, unknown>>) => void,
   bytesMax: number = frameBytesMax,
 ): FrameReader {
   return frameReader({
     lengthBytes: 4,
     bodyBytesMax: () => bytesMax,
-    accept: (body) => take(messageOf(body)),
+    accept: (body) => onMessage(parseMessage(body)),
     tooLong: (length) => new LimitExceededError(`a frame of ${length} bytes`),
   })
 }
 
-function messageOf(bytes: Uint8Array): Readonly<Record<string, unknown>> {
-  const message = unmarkedJson(decoder.decode(bytes))
+function parseMessage(bytes: Uint8Array): Readonly<Record<string, unknown>> {
+  const message = parseMarkedJson(decoder.decode(bytes))
   if (typeof message !== 'object' || message === null || !('v' in message)) {
     throw new TypeError('a frame without a version')
   }

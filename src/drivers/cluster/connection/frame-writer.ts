@@ -5,7 +5,7 @@
 import { LimitExceededError } from '../../../errors.ts'
 import type { ByteStream } from '../../../runtime/network.ts'
 import { frameBytesMax, linkVersion } from './frame-format.ts'
-import { markedJson } from './marked-json.ts'
+import { toMarkedJson } from './marked-json.ts'
 
 export interface FrameWriter {
   /**
@@ -18,82 +18,82 @@ export interface FrameWriter {
 }
 
 const encoder = new TextEncoder()
-const headBytes = 4
-const pieceBytesMin = 1_024
+const headerBytes = 4
+const bufferBytesMin = 1_024
 /** Above this size, the writer reserves the exact size instead of an estimate. */
 const guessBytesMax = 65_536
 
 /** @param onFlush Receives the number of bytes written, and whether the stream accepts more. */
 export function frameWriter(
   stream: ByteStream,
-  wrote: (bytes: number, room: boolean) => void = () => {},
+  onFlush: (bytes: number, hasRoom: boolean) => void = () => {},
 ): FrameWriter {
-  let piece = new Uint8Array(pieceBytesMin)
+  let buffer = new Uint8Array(bufferBytesMin)
   let size = 0
   /** Where the frame that is being written begins. */
   let start = 0
 
   function reserve(bytes: number): void {
-    if (size + bytes <= piece.length) return
-    const larger = new Uint8Array(Math.max(size + bytes, 2 * piece.length))
-    larger.set(piece.subarray(0, size))
-    piece = larger
+    if (size + bytes <= buffer.length) return
+    const larger = new Uint8Array(Math.max(size + bytes, 2 * buffer.length))
+    larger.set(buffer.subarray(0, size))
+    buffer = larger
   }
 
   function begin(): void {
     start = size
-    reserve(headBytes)
-    size += headBytes
+    reserve(headerBytes)
+    size += headerBytes
   }
 
   function bytes(value: Uint8Array): void {
     reserve(value.length)
-    piece.set(value, size)
+    buffer.set(value, size)
     size += value.length
   }
 
-  function text(value: string): void {
+  function writeText(value: string): void {
     // A UTF-16 unit takes up to three bytes.
-    const most = 3 * value.length
-    if (most > guessBytesMax) {
+    const bytesMax = 3 * value.length
+    if (bytesMax > guessBytesMax) {
       bytes(encoder.encode(value))
       return
     }
-    reserve(most)
-    size += encoder.encodeInto(value, piece.subarray(size)).written
+    reserve(bytesMax)
+    size += encoder.encodeInto(value, buffer.subarray(size)).written
   }
 
   function finish(): void {
-    const length = size - start - headBytes
+    const length = size - start - headerBytes
     if (length > frameBytesMax) {
       size = start
       throw new LimitExceededError(`a frame of ${length} bytes; expected at most ${frameBytesMax}`)
     }
-    new DataView(piece.buffer).setUint32(start, length)
-    if (start === 0) queueMicrotask(leave)
+    new DataView(buffer.buffer).setUint32(start, length)
+    if (start === 0) queueMicrotask(flush)
   }
 
-  function leave(): void {
-    const leaving = piece.subarray(0, size)
+  function flush(): void {
+    const batch = buffer.subarray(0, size)
     // The next one is likely to be as long.
     const guess = Math.min(guessBytesMax, size + (size >> 2))
-    piece = new Uint8Array(Math.max(pieceBytesMin, guess))
+    buffer = new Uint8Array(Math.max(bufferBytesMin, guess))
     size = 0
-    wrote(leaving.length, stream.write(leaving))
+    onFlush(batch.length, stream.write(batch))
   }
 
   return {
     send(message) {
-      const json = markedJson({ v: linkVersion, ...message })
+      const json = toMarkedJson({ v: linkVersion, ...message })
       begin()
-      text(json)
+      writeText(json)
       finish()
     },
     sendAnswer(id, json) {
       begin()
-      text(`{"v":${linkVersion},"id":${id},"answer":`)
+      writeText(`{"v":${linkVersion},"id":${id},"answer":`)
       bytes(json)
-      text('}')
+      writeText('}')
       finish()
     },
   }

@@ -21,28 +21,28 @@ import {
 } from '../../shared/lease-arguments.ts'
 import { type LeaseReply, toLeaseAnswer, toRenewedLease } from '../../shared/lease-replies.ts'
 import { leaseWakes } from '../../shared/lease-wakes.ts'
-import { followChanges } from './change-notifications.ts'
+import { subscribeToChanges } from './change-notifications.ts'
 import type { Link } from './client-connection.ts'
 import type { LinkService } from './server-connection.ts'
 
 /** Replaces the request's callback with a queueing mode and a notification channel. */
-export interface SentRequest extends Omit<LeaseRequest, 'line'> {
+export interface WireLeaseRequest extends Omit<LeaseRequest, 'line'> {
   readonly place: 'fair' | 'unfair' | 'none'
   readonly channel: string
 }
 
-export type LeaseName = Omit<Lease, 'validUntilMs'>
+export type LeaseIdentity = Omit<Lease, 'validUntilMs'>
 
 type ListPage = Awaited<ReturnType<LeaseInspection['list']>>
 
 /** What the server does. Errors as in `LeaseStore`. */
 export interface ServedLeases {
-  acquire(request: SentRequest): Promise<LeaseReply>
+  acquire(request: WireLeaseRequest): Promise<LeaseReply>
   /** @returns The remaining time in milliseconds, or 0 if the lease is lost. */
-  renew(lease: LeaseName, ttlMs: number): Promise<number>
+  renew(lease: LeaseIdentity, ttlMs: number): Promise<number>
   release(
-    lease: LeaseName,
-    next: SentRequest | null,
+    lease: LeaseIdentity,
+    next: WireLeaseRequest | null,
   ): Promise<{ readonly held: boolean; readonly next?: LeaseReply }>
   withdraw(name: string, attemptId: string): Promise<void>
   read(name: string): Promise<readonly LeaseInfo[]>
@@ -52,7 +52,7 @@ export interface ServedLeases {
    * Subscribes to wake-ups of the form `<attemptId> <delayMs>`.
    * @returns A function that unsubscribes.
    */
-  wakes(channel: string, tell: (wake: string) => void): () => void
+  wakes(channel: string, notify: (wake: string) => void): () => void
 }
 
 export function leaseService(leases: ServedLeases): LinkService {
@@ -81,39 +81,43 @@ export function remoteLeases(
 ): LeaseStore {
   const { clock, timers, random } = runtime
   const wakes = leaseWakes(timers, random.id('lease-wakes'), async (channel, listener) => {
-    followChanges(runtime, link, 'leases.wakes', [channel], {
+    subscribeToChanges(runtime, link, 'leases.wakes', [channel], {
       message: (wake) => listener.message(String(wake)),
       missed: listener.missed,
     })
   })
 
-  async function sent(request: LeaseRequest): Promise<SentRequest> {
+  async function toWireRequest(request: LeaseRequest): Promise<WireLeaseRequest> {
     const place = places[await wakes.registerWaiter(request)]
     const { line, ...rest } = request
     return { ...rest, place, channel: wakes.channel }
   }
 
-  function answered(request: LeaseRequest, sentMs: number, answer: LeaseReply): LeaseAnswer {
+  function handleReply(request: LeaseRequest, sentMs: number, answer: LeaseReply): LeaseAnswer {
     const isOver = answer.token !== 0n
     if (isOver) wakes.forget(request.attemptId)
     return toLeaseAnswer(request, sentMs, answer)
   }
 
-  const named = ({ name, attemptId, token = 0n }: Lease): LeaseName => ({ name, attemptId, token })
+  const toIdentity = ({ name, attemptId, token = 0n }: Lease): LeaseIdentity => ({
+    name,
+    attemptId,
+    token,
+  })
 
   return {
     capabilities,
     async acquire(request) {
       requireRequest(request, capabilities)
       const sentMs = clock.monotonicMs()
-      const answer = await link.call<LeaseReply>('leases.acquire', await sent(request))
-      return answered(request, sentMs, answer)
+      const answer = await link.call<LeaseReply>('leases.acquire', await toWireRequest(request))
+      return handleReply(request, sentMs, answer)
     },
     async renew(lease, ttlMs) {
       requireLeaseName(lease.name)
       requireTtl(ttlMs, capabilities)
       const sentMs = clock.monotonicMs()
-      const ms = await link.call<number>('leases.renew', named(lease), ttlMs)
+      const ms = await link.call<number>('leases.renew', toIdentity(lease), ttlMs)
       return toRenewedLease(lease, sentMs, ms)
     },
     async release(lease, next) {
@@ -122,11 +126,11 @@ export function remoteLeases(
       const sentMs = clock.monotonicMs()
       const released = await link.call<Awaited<ReturnType<ServedLeases['release']>>>(
         'leases.release',
-        named(lease),
-        next ? await sent(next) : null,
+        toIdentity(lease),
+        next ? await toWireRequest(next) : null,
       )
       const { held, next: answer } = released
-      return next && answer ? { held, next: answered(next, sentMs, answer) } : { held }
+      return next && answer ? { held, next: handleReply(next, sentMs, answer) } : { held }
     },
     async withdraw(name, attemptId) {
       requireLeaseName(name)

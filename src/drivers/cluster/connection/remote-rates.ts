@@ -14,16 +14,16 @@ import {
 } from '../../shared/rates/stored-rate.ts'
 import { rateSpace } from '../state-machine/rate-limits.ts'
 
-type Take = (questions: readonly (readonly RateAsk[])[]) => Promise<readonly RateTakeResult[]>
+type Take = (requests: readonly (readonly RateAsk[])[]) => Promise<readonly RateTakeResult[]>
 
 export function takeWithConversion(take: Take, records: RecordStore): RateEngine['take'] {
   async function takeConverted(limits: readonly Limit[]): Promise<RateTakeResult> {
     const asks = limits.map(({ ask }) => ask)
-    const [look] = await take([asks.map((ask) => ({ ...ask, cost: 0 }))])
-    const nowMs = look?.states[0]?.nowMs ?? 0
+    const [probe] = await take([asks.map((ask) => ({ ...ask, cost: 0 }))])
+    const nowMs = probe?.states[0]?.nowMs ?? 0
     const stateOf = ({ ask, converted }: Limit): RateState => stateAt(nowMs, ask, converted)
     const allowed = limits.every(
-      (one) => one.ask.cost * one.ask.everyMs <= availableShares(one.ask, stateOf(one)),
+      (limit) => limit.ask.cost * limit.ask.everyMs <= availableShares(limit.ask, stateOf(limit)),
     )
     // Only a call that consumes may write, because processes with the other rule may still rely on the value.
     if (!allowed || asks.every(({ cost }) => cost === 0))
@@ -32,12 +32,12 @@ export function takeWithConversion(take: Take, records: RecordStore): RateEngine
     return (await take([asks]))[0] as RateTakeResult
   }
 
-  return async (questions) => {
-    const keys = [...new Set(questions.flat().map(({ key }) => key))]
+  return async (requests) => {
+    const keys = [...new Set(requests.flat().map(({ key }) => key))]
     const rows = new Map(
       await Promise.all(keys.map(async (key) => [key, await records.get(rateSpace, key)] as const)),
     )
-    const all = questions.map((asks) => asks.map((ask) => limitOf(ask, rows.get(ask.key))))
+    const all = requests.map((asks) => asks.map((ask) => toLimit(ask, rows.get(ask.key))))
     const unchanged = all.filter((limits) => limits.every(({ write }) => write === undefined))
     const answers = await take(unchanged.map((limits) => limits.map(({ ask }) => ask)))
     return all.map((limits) => answers[unchanged.indexOf(limits)] ?? takeConverted(limits))
@@ -51,7 +51,7 @@ interface Limit {
   readonly write?: RecordWrite
 }
 
-function limitOf(ask: RateAsk, row: StoredRecord | undefined): Limit {
+function toLimit(ask: RateAsk, row: StoredRecord | undefined): Limit {
   if (row === undefined) return { ask }
   const stored = JSON.parse(row.value) as StoredRate
   const converted = convertRate(ask, stored, isFromBucket(ask, stored))

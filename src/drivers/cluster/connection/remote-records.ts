@@ -14,7 +14,7 @@ import {
   requireTake,
   requireWrite,
 } from '../../shared/record-arguments.ts'
-import { followHints } from './change-notifications.ts'
+import { subscribeToWakes } from './change-notifications.ts'
 import type { Link } from './client-connection.ts'
 import type { LinkService } from './server-connection.ts'
 
@@ -66,7 +66,7 @@ export function remoteRecords(
     },
     watch(space, wake) {
       requireName('space', space, 100)
-      return followHints(runtime, link, 'records.watch', [space], wake)
+      return subscribeToWakes(runtime, link, 'records.watch', [space], wake)
     },
   }
 }

@@ -4,7 +4,7 @@
 import type { Registry, RegistryCapabilities, RegistryEntry } from '../../../ports/registry.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { createRegistry, type RegistryEngine } from '../../shared/registry-store.ts'
-import { followHints } from './change-notifications.ts'
+import { subscribeToWakes } from './change-notifications.ts'
 import type { Link } from './client-connection.ts'
 import type { LinkService } from './server-connection.ts'
 
@@ -29,7 +29,7 @@ export function remoteRegistry(
   runtime: Runtime,
   link: Link,
   capabilities: RegistryCapabilities,
-  lookEveryMs: number,
+  pollMs: number,
 ): Registry {
   const calls: RegistryEngine = {
     open: (ttlMs, owner) => link.call<bigint>('registry.open', ttlMs, owner),
@@ -40,7 +40,7 @@ export function remoteRegistry(
       await link.call('registry.close', session)
     },
     list: (prefix) => link.call<readonly RegistryEntry[]>('registry.list', prefix),
-    subscribe: (changed) => followHints(runtime, link, 'registry.watch', [], changed),
+    subscribe: (changed) => subscribeToWakes(runtime, link, 'registry.watch', [], changed),
   }
-  return createRegistry(runtime, calls, capabilities, lookEveryMs)
+  return createRegistry(runtime, calls, capabilities, pollMs)
 }

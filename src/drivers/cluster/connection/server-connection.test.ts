@@ -5,7 +5,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { Tasks } from '../../../runtime/tasks.ts'
 import { inVirtualTime } from '../../../testing/index.ts'
-import { link } from './client-connection.ts'
+import { createLink } from './client-connection.ts'
 import { frameWriter } from './frame-writer.ts'
 import { linkServer } from './server-connection.ts'
 
@@ -57,7 +57,7 @@ async function saidGoodbye(runtime: Runtime, say: (stream: ByteStream) => void):
 describe('the server of a link', () => {
   it('G-9, G-11: shows out who speaks something else, or too much, and goes on with the others', () =>
     withServer(async (runtime) => {
-      const good = link(runtime, { address: () => address, namespace: 'n' })
+      const good = createLink(runtime, { address: () => address, namespace: 'n' })
       expect(await good.call('echo', 'a')).toBe('a')
       const much = { id: 1, call: 'echo', in: 'n', with: ['x'.repeat(2_000)] }
       const say = (bytes: Uint8Array) => (stream: ByteStream) => void stream.write(bytes)
@@ -74,7 +74,7 @@ describe('the server of a link', () => {
 
   it('G-1: who asks the wrong one hears whom to ask, and that nothing happened', () =>
     withServer(async (runtime) => {
-      const one = link(runtime, { address: () => address, namespace: 'n' })
+      const one = createLink(runtime, { address: () => address, namespace: 'n' })
       const failure = await one.call('refuse').catch((error: unknown) => error)
       expect(failure).toBeInstanceOf(UnavailableError)
       expect(failure).toMatchObject({ outcome: 'not-applied', details: { to: 'other:1' } })
@@ -83,7 +83,7 @@ describe('the server of a link', () => {
 
   it('G-1: a bug of the server is an unknown outcome at once, and told to its runtime', () =>
     withServer(async (runtime, bugs) => {
-      const one = link(runtime, { address: () => address, namespace: 'n' })
+      const one = createLink(runtime, { address: () => address, namespace: 'n' })
       const sentMs = runtime.clock.monotonicMs()
       const failure = await one.call('length', null).catch((error: unknown) => error)
       expect(failure).toMatchObject({

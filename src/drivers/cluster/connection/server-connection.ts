@@ -5,14 +5,14 @@
 import { InvalidArgumentError, UnavailableError } from '../../../errors.ts'
 import type { ByteStream, Listener } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { wireError } from './error-codec.ts'
+import { toWireError } from './error-codec.ts'
 import { messageReader, pingMethod } from './frame-format.ts'
 import { frameWriter } from './frame-writer.ts'
 
 /** A result in bytes must be JSON as in `marked-json.ts`, and is sent without parsing. */
 export type LinkCall = (...values: never[]) => Promise<unknown>
 
-export interface LinkTeller {
+export interface LinkNotifier {
   news(news: unknown): void
   /** Ends the subscription. */
   over(reason: Error): void
@@ -22,7 +22,7 @@ export interface LinkTeller {
  * Starts a subscription.
  * @returns A function that ends it.
  */
-export type LinkSource = (teller: LinkTeller, ...values: never[]) => () => void
+export type LinkSource = (notifier: LinkNotifier, ...values: never[]) => () => void
 
 /** The calls and subscriptions of a server, by method name. */
 export interface LinkService {
@@ -40,9 +40,9 @@ export interface LinkServerOptions {
 }
 
 /** The limit of concurrent requests on one connection. */
-const underWayMax = 4_096
+const inFlightMax = 4_096
 /** The server disconnects a client that leaves this much output unread. */
-const waitingBytesMax = 67_108_864
+const bufferedBytesMax = 67_108_864
 
 /** Accepts until the process dies or the listener is closed. */
 export function linkServer(runtime: Runtime, options: LinkServerOptions): Promise<Listener> {
@@ -58,59 +58,59 @@ export function serveLink(
   options: Omit<LinkServerOptions, 'address'>,
   stream: ByteStream,
 ): Promise<void> {
-  return new Promise((over) => serve(runtime, options, stream, over))
+  return new Promise((onClose) => serve(runtime, options, stream, onClose))
 }
 
 function serve(
   runtime: Runtime,
   options: Omit<LinkServerOptions, 'address'>,
   stream: ByteStream,
-  over: () => void,
+  onClose: () => void,
 ): void {
-  const following = new Map<number, () => void>()
+  const subscriptions = new Map<number, () => void>()
   let open = true
-  let underWay = 0
-  let waitingBytes = 0
+  let inFlight = 0
+  let bufferedBytes = 0
 
   function close(): void {
     open = false
-    for (const stop of following.values()) stop()
-    following.clear()
+    for (const stop of subscriptions.values()) stop()
+    subscriptions.clear()
     stream.destroy()
-    over()
+    onClose()
   }
 
-  const writer = frameWriter(stream, (bytes, room) => {
-    if (room || !open) return
-    if (waitingBytes === 0) {
+  const writer = frameWriter(stream, (bytes, hasRoom) => {
+    if (hasRoom || !open) return
+    if (bufferedBytes === 0) {
       void stream.drained().then(() => {
-        waitingBytes = 0
+        bufferedBytes = 0
       })
     }
-    waitingBytes += bytes
-    if (waitingBytes > waitingBytesMax) close()
+    bufferedBytes += bytes
+    if (bufferedBytes > bufferedBytesMax) close()
   })
 
   function send(message: object): void {
     if (open) writer.send(message)
   }
 
-  const tellerOf = (id: number): LinkTeller => ({
+  const createNotifier = (id: number): LinkNotifier => ({
     news: (news) => send({ id, news }),
     over(reason) {
-      following.delete(id)
-      send({ id, error: wireError(reason) ?? { code: 'unavailable', message: reason.message } })
+      subscriptions.delete(id)
+      send({ id, error: toWireError(reason) ?? { code: 'unavailable', message: reason.message } })
     },
   })
 
-  async function answer(request: Request): Promise<void> {
+  async function handleRequest(request: Request): Promise<void> {
     const { id, method, values, namespace } = request
     if (method === pingMethod) return send({ id })
-    underWay += 1
+    inFlight += 1
     try {
-      if (underWay > underWayMax)
+      if (inFlight > inFlightMax)
         throw new UnavailableError(
-          `${underWayMax} requests are already in flight on this connection`,
+          `${inFlightMax} requests are already in flight on this connection`,
         )
       const { calls, sources } = await options.service(namespace)
       const call = Object.hasOwn(calls, method) ? calls[method] : undefined
@@ -122,22 +122,22 @@ function serve(
       const source = Object.hasOwn(sources, method) ? sources[method] : undefined
       if (source === undefined)
         throw new InvalidArgumentError(`the member has no method "${method}"`)
-      const stop = source(tellerOf(id), ...(values as never[]))
-      if (open) following.set(id, stop)
+      const stop = source(createNotifier(id), ...(values as never[]))
+      if (open) subscriptions.set(id, stop)
       else stop()
     } catch (error) {
-      const told = wireError(error)
+      const encodedError = toWireError(error)
       send({
         id,
-        error: told ?? {
+        error: encodedError ?? {
           code: 'outcome-unknown',
           message: 'the member failed while handling the request',
         },
       })
       // The error is a bug, so the runtime must report it too.
-      if (told === undefined) throw error
+      if (encodedError === undefined) throw error
     } finally {
-      underWay -= 1
+      inFlight -= 1
     }
   }
 
@@ -148,12 +148,12 @@ function serve(
       typeof call === 'string' && typeof namespace === 'string' && Array.isArray(values)
     if (!Number.isSafeInteger(id) || !(isCall || stop === true)) return close()
     if (stop === true) {
-      following.get(id)?.()
-      following.delete(id)
+      subscriptions.get(id)?.()
+      subscriptions.delete(id)
       return
     }
     const request = { id, method: call, values, namespace }
-    runtime.tasks.spawn(`answer ${call}`, () => answer(request))
+    runtime.tasks.spawn(`answer ${call}`, () => handleRequest(request))
   }, options.requestBytesMax)
 
   stream.receive({

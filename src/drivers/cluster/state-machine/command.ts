@@ -3,8 +3,8 @@
  * that members never read a clock while they apply it.
  */
 import type { CommandNumber } from '../../../protocols/sessions/sessions.ts'
-import { errorOf, type WireError } from '../connection/error-codec.ts'
-import { markedJson, unmarkedJson } from '../connection/marked-json.ts'
+import { fromWireError, type WireError } from '../connection/error-codec.ts'
+import { parseMarkedJson, toMarkedJson } from '../connection/marked-json.ts'
 
 /** Version 0.1 wrote 1. */
 export const commandFormat: number = 2
@@ -40,13 +40,13 @@ const encoder = new TextEncoder()
 const decoder = new TextDecoder()
 
 export function encodeCommand(command: Command): Uint8Array {
-  return encoder.encode(markedJson({ v: commandFormat, ...command }))
+  return encoder.encode(toMarkedJson({ v: commandFormat, ...command }))
 }
 
 /** @returns `undefined` if these bytes are no command of this format. */
 export function decodeCommand(bytes: Uint8Array): Command | undefined {
   try {
-    const command = unmarkedJson(decoder.decode(bytes)) as Command & { v: number }
+    const command = parseMarkedJson(decoder.decode(bytes)) as Command & { v: number }
     return isCommand(command) ? command : undefined
   } catch {
     return undefined
@@ -57,26 +57,32 @@ function isCommand(value: Partial<Command> & { v?: unknown }): value is Command 
   const { v, call, with: values, in: namespace = '', number, stamp } = value
   if (v !== commandFormat || typeof call !== 'string' || !Array.isArray(values)) return false
   if (typeof namespace !== 'string') return false
-  if (stamp !== undefined && !(isWhole(stamp.term) && isWhole(stamp.nowMs))) return false
+  if (
+    stamp !== undefined &&
+    !(isNonNegativeInteger(stamp.term) && isNonNegativeInteger(stamp.nowMs))
+  )
+    return false
   if (number === undefined) return true
   const { session, sequence, lowest } = number
-  return typeof session === 'string' && isWhole(sequence) && isWhole(lowest)
+  return (
+    typeof session === 'string' && isNonNegativeInteger(sequence) && isNonNegativeInteger(lowest)
+  )
 }
 
-function isWhole(value: unknown): boolean {
+function isNonNegativeInteger(value: unknown): boolean {
   return Number.isSafeInteger(value) && Number(value) >= 0
 }
 
 export function encodeAnswer(answer: CommandAnswer): string {
-  return markedJson({ v: commandFormat, ...answer })
+  return toMarkedJson({ v: commandFormat, ...answer })
 }
 
 export function decodeAnswer(bytes: Uint8Array): CommandAnswer {
-  return unmarkedJson(decoder.decode(bytes)) as CommandAnswer
+  return parseMarkedJson(decoder.decode(bytes)) as CommandAnswer
 }
 
 /** What the command returned. @throws the error it ended with. */
-export function answeredValue(answer: CommandAnswer): unknown {
-  if ('error' in answer) throw errorOf(answer.error)
+export function unwrapAnswer(answer: CommandAnswer): unknown {
+  if ('error' in answer) throw fromWireError(answer.error)
   return 'answer' in answer ? answer.answer : undefined
 }

@@ -4,7 +4,7 @@
  */
 import { type OrderedMap, orderedMap } from './ordered-map.ts'
 
-export interface TimeIndex {
+export interface ExpiryIndex {
   /** Moves the name to this time; `undefined` takes it out. Whole milliseconds, 0 or more. */
   put(name: string, atMs: number | undefined): void
   /** The earliest time. */
@@ -16,26 +16,26 @@ export interface TimeIndex {
   clear(): void
 }
 
-interface Moment {
+interface Expiry {
   readonly name: string
   readonly atMs: number
 }
 
-export function timeIndex(): TimeIndex {
-  const byTime: OrderedMap<Moment> = orderedMap()
+export function createExpiryIndex(): ExpiryIndex {
+  const byTime: OrderedMap<Expiry> = orderedMap()
   const timeOf = new Map<string, number>()
 
   return {
     put(name, atMs) {
       const before = timeOf.get(name)
       if (before === atMs) return
-      if (before !== undefined) byTime.delete(placeOf(before) + name)
+      if (before !== undefined) byTime.delete(toSortKey(before) + name)
       if (atMs === undefined) {
         timeOf.delete(name)
         return
       }
       timeOf.set(name, atMs)
-      byTime.set(placeOf(atMs) + name, { name, atMs })
+      byTime.set(toSortKey(atMs) + name, { name, atMs })
     },
     firstMs: () => byTime.first()?.[1].atMs,
     *until(nowMs) {
@@ -45,7 +45,7 @@ export function timeIndex(): TimeIndex {
       }
     },
     nextAfter(nowMs) {
-      for (const [, { atMs }] of byTime.from(placeOf(Math.floor(nowMs) + 1))) return atMs
+      for (const [, { atMs }] of byTime.from(toSortKey(Math.floor(nowMs) + 1))) return atMs
       return undefined
     },
     clear() {
@@ -56,6 +56,6 @@ export function timeIndex(): TimeIndex {
 }
 
 /** Pads the number, so that string order equals numeric order. */
-function placeOf(atMs: number): string {
+function toSortKey(atMs: number): string {
   return String(Math.ceil(atMs)).padStart(16, '0')
 }

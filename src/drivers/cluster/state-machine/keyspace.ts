@@ -1,7 +1,7 @@
 /** What one namespace holds: its leases, its registry and its records. */
 import type { RateAsk } from '../../../ports/rate-store.ts'
 import type { Addition, RecordWrite, TakeOptions } from '../../../ports/record-store.ts'
-import type { LeaseName, SentRequest } from '../connection/remote-leases.ts'
+import type { LeaseIdentity, WireLeaseRequest } from '../connection/remote-leases.ts'
 import { type LeaseTable, leaseTable } from './lease-table.ts'
 import { takeRates } from './rate-limits.ts'
 import { type RecordTable, recordTable } from './record-table.ts'
@@ -12,7 +12,7 @@ export interface Keyspace {
   readonly registry: RegistryTable
   readonly records: RecordTable
   expire(nowMs: number): void
-  firstEndMs(): number | undefined
+  nextExpiryMs(): number | undefined
 }
 
 export interface KeyspaceOptions {
@@ -41,8 +41,8 @@ export function keyspace({ nextNumber, changed, wake, turnMissed }: KeyspaceOpti
     expire(nowMs) {
       for (const table of tables) table.expire(nowMs)
     },
-    firstEndMs() {
-      const all = tables.flatMap((table) => table.firstEndMs() ?? [])
+    nextExpiryMs() {
+      const all = tables.flatMap((table) => table.nextExpiryMs() ?? [])
       return all.length === 0 ? undefined : Math.min(...all)
     },
   }
@@ -52,10 +52,11 @@ type Call = (space: Keyspace, nowMs: number, ...values: never[]) => unknown
 
 /** The commands that change a keyspace. Errors and answers as in the ports. */
 export const writeCalls: Readonly<Record<string, Call>> = {
-  'leases.acquire': ({ leases }, nowMs, request: SentRequest) => leases.acquire(request, nowMs),
-  'leases.renew': ({ leases }, nowMs, lease: LeaseName, ttlMs: number) =>
+  'leases.acquire': ({ leases }, nowMs, request: WireLeaseRequest) =>
+    leases.acquire(request, nowMs),
+  'leases.renew': ({ leases }, nowMs, lease: LeaseIdentity, ttlMs: number) =>
     leases.renew(lease, ttlMs, nowMs),
-  'leases.release': ({ leases }, nowMs, lease: LeaseName, next: SentRequest | null) =>
+  'leases.release': ({ leases }, nowMs, lease: LeaseIdentity, next: WireLeaseRequest | null) =>
     leases.release(lease, next, nowMs),
   'leases.withdraw': ({ leases }, nowMs, name: string, attemptId: string) =>
     leases.withdraw(name, attemptId, nowMs),
@@ -74,8 +75,7 @@ export const writeCalls: Readonly<Record<string, Call>> = {
     records.add(space, key, addition, nowMs),
   'records.take': ({ records }, nowMs, space: string, options: TakeOptions) =>
     records.take(space, options, nowMs),
-  'rates.take': ({ records }, nowMs, questions: RateAsk[][]) =>
-    takeRates(records, questions, nowMs),
+  'rates.take': ({ records }, nowMs, requests: RateAsk[][]) => takeRates(records, requests, nowMs),
 }
 
 interface Page {

@@ -13,9 +13,9 @@ import {
 } from '../../../ports/arguments.ts'
 import type { LeaseInfo } from '../../../ports/lease-store.ts'
 import type { LeaseReply } from '../../shared/lease-replies.ts'
-import type { LeaseName, SentRequest } from '../connection/remote-leases.ts'
-import { timeIndex } from './expiry-index.ts'
-import { clusterLimits, lineMax, turnMs } from './limits.ts'
+import type { LeaseIdentity, WireLeaseRequest } from '../connection/remote-leases.ts'
+import { createExpiryIndex } from './expiry-index.ts'
+import { clusterLimits, turnMs, waitersMax } from './limits.ts'
 import { type OrderedMap, orderedMap } from './ordered-map.ts'
 
 export interface LeaseRow {
@@ -23,7 +23,7 @@ export interface LeaseRow {
   /** In the order of their tokens. */
   readonly holders: readonly Holder[]
   /** The wait queue, in order of arrival. */
-  readonly line: readonly Place[]
+  readonly line: readonly Waiter[]
 }
 
 interface Holder {
@@ -35,7 +35,7 @@ interface Holder {
   readonly capacity: number
 }
 
-interface Place {
+interface Waiter {
   readonly attemptId: string
   /** The channel on which the waiter is woken. */
   readonly channel: string
@@ -58,12 +58,12 @@ export interface LeaseTableOptions {
 }
 
 export interface LeaseTable {
-  acquire(request: SentRequest, nowMs: number): LeaseReply
+  acquire(request: WireLeaseRequest, nowMs: number): LeaseReply
   /** @returns The remaining time in milliseconds, or 0 if the lease is lost. */
-  renew(lease: LeaseName, ttlMs: number, nowMs: number): number
+  renew(lease: LeaseIdentity, ttlMs: number, nowMs: number): number
   release(
-    lease: LeaseName,
-    next: SentRequest | null,
+    lease: LeaseIdentity,
+    next: WireLeaseRequest | null,
     nowMs: number,
   ): { readonly held: boolean; readonly next?: LeaseReply }
   withdraw(name: string, attemptId: string, nowMs: number): void
@@ -74,26 +74,26 @@ export interface LeaseTable {
     page: { readonly after?: string },
   ): { readonly names: readonly string[]; readonly next?: string }
   /** The fair waiters that have not asked since then. */
-  silentSince(name: string, sinceMs: number): readonly Place[]
+  silentSince(name: string, sinceMs: number): readonly Waiter[]
   /** Removes expired holders and waiters. Call it first whenever the time advances. */
   expire(nowMs: number): void
-  firstEndMs(): number | undefined
+  nextExpiryMs(): number | undefined
   load(row: LeaseRow): void
-  picture(): Iterable<LeaseRow>
+  snapshot(): Iterable<LeaseRow>
 }
 
 const ttlMaxMs = 86_400_000
 /** A waiter expires this long after its last request. */
-const placeTtlMs = 30_000
+const waiterTtlMs = 30_000
 /** Waiters retry at least this often, in case a wake-up was lost. */
-const askAgainMaxMs = 10_000
+const retryAfterMaxMs = 10_000
 const pageMax = 1_000
 /** The limit of shared holders of one name. Each acquisition scans all of them. */
 const readersMax = 10_000
 
 export function leaseTable({ nextToken, wake, turnMissed }: LeaseTableOptions): LeaseTable {
   const rows: OrderedMap<LeaseRow> = orderedMap()
-  const ends = timeIndex()
+  const expiries = createExpiryIndex()
   const rowOf = (name: string): LeaseRow => rows.get(name) ?? { name, holders: [], line: [] }
 
   function load(row: LeaseRow): void {
@@ -101,7 +101,7 @@ export function leaseTable({ nextToken, wake, turnMissed }: LeaseTableOptions): 
     const isEmpty = holders.length + line.length === 0
     if (isEmpty) rows.delete(name)
     else rows.set(name, row)
-    ends.put(name, isEmpty ? undefined : nextEndMs(row))
+    expiries.put(name, isEmpty ? undefined : nextEndMs(row))
   }
 
   /** Stores the row, and wakes the first waiter if there is capacity for it. */
@@ -118,27 +118,31 @@ export function leaseTable({ nextToken, wake, turnMissed }: LeaseTableOptions): 
   }
 
   /** @returns The updated row and the reply. */
-  function asked(row: LeaseRow, request: SentRequest, nowMs: number): [LeaseRow, LeaseReply] {
+  function tryAcquire(
+    row: LeaseRow,
+    request: WireLeaseRequest,
+    nowMs: number,
+  ): [LeaseRow, LeaseReply] {
     const { attemptId, ttlMs, holder = '' } = request
-    const mine = row.holders.find((one) => one.attemptId === attemptId)
-    if (mine) return [row, { token: mine.token, ms: mine.endsMs - nowMs }]
+    const existing = row.holders.find((entry) => entry.attemptId === attemptId)
+    if (existing) return [row, { token: existing.token, ms: existing.endsMs - nowMs }]
     const capacity = capacityOf(request)
     const at = row.line.findIndex((place) => place.attemptId === attemptId)
     const ahead = at < 0 ? row.line : row.line.slice(0, at)
     if (!hasRoom(row, capacity) || ahead.some(({ fair }) => fair)) {
-      return refused(row, request, nowMs)
+      return refuseOrEnqueue(row, request, nowMs)
     }
     const token = nextToken()
-    const taken = { token, attemptId, holder, endsMs: nowMs + ttlMs, capacity }
+    const newHolder = { token, attemptId, holder, endsMs: nowMs + ttlMs, capacity }
     const line = row.line.filter((place) => place.attemptId !== attemptId)
     return [
-      { ...row, holders: [...row.holders, taken], line },
+      { ...row, holders: [...row.holders, newHolder], line },
       { token, ms: ttlMs },
     ]
   }
 
-  function acquire(request: SentRequest, row: LeaseRow, nowMs: number): LeaseReply {
-    const [next, answer] = asked(row, request, nowMs)
+  function acquire(request: WireLeaseRequest, row: LeaseRow, nowMs: number): LeaseReply {
+    const [next, answer] = tryAcquire(row, request, nowMs)
     if (rows.size >= clusterLimits.namesMax && rows.get(row.name) === undefined) {
       throw new LimitExceededError(`${clusterLimits.namesMax} names are held or waited for`)
     }
@@ -147,9 +151,9 @@ export function leaseTable({ nextToken, wake, turnMissed }: LeaseTableOptions): 
   }
 
   const isLease =
-    ({ token, attemptId }: LeaseName) =>
-    (one: Holder): boolean =>
-      one.token === token && one.attemptId === attemptId
+    ({ token, attemptId }: LeaseIdentity) =>
+    (entry: Holder): boolean =>
+      entry.token === token && entry.attemptId === attemptId
 
   return {
     acquire(request, nowMs) {
@@ -162,14 +166,14 @@ export function leaseTable({ nextToken, wake, turnMissed }: LeaseTableOptions): 
       const held = row.holders.find(isLease(lease))
       if (!held) return 0
       const endsMs = Math.max(held.endsMs, nowMs + ttlMs)
-      const holders = row.holders.map((one) => (one === held ? { ...held, endsMs } : one))
+      const holders = row.holders.map((entry) => (entry === held ? { ...held, endsMs } : entry))
       load({ ...row, holders })
       return endsMs - nowMs
     },
     release(lease, next, nowMs) {
       if (next) requireRequest(next)
       const row = rowOf(lease.name)
-      const holders = row.holders.filter((one) => !isLease(lease)(one))
+      const holders = row.holders.filter((entry) => !isLease(lease)(entry))
       const held = holders.length < row.holders.length
       const freed = { ...row, holders }
       if (next) return { held, next: acquire(next, freed, nowMs) }
@@ -178,7 +182,7 @@ export function leaseTable({ nextToken, wake, turnMissed }: LeaseTableOptions): 
     },
     withdraw(name, attemptId, nowMs) {
       const row = rowOf(name)
-      const isOther = (one: Holder | Place): boolean => one.attemptId !== attemptId
+      const isOther = (entry: Holder | Waiter): boolean => entry.attemptId !== attemptId
       store({ name, holders: row.holders.filter(isOther), line: row.line.filter(isOther) }, nowMs)
     },
     evict(name, nowMs) {
@@ -205,9 +209,9 @@ export function leaseTable({ nextToken, wake, turnMissed }: LeaseTableOptions): 
       return { names }
     },
     silentSince: (name, sinceMs) =>
-      rowOf(name).line.filter(({ fair, endsMs }) => fair && endsMs - placeTtlMs < sinceMs),
+      rowOf(name).line.filter(({ fair, endsMs }) => fair && endsMs - waiterTtlMs < sinceMs),
     expire(nowMs) {
-      for (const name of [...ends.until(nowMs)]) {
+      for (const name of [...expiries.until(nowMs)]) {
         const row = rowOf(name)
         const holders = row.holders.filter(({ endsMs }) => endsMs > nowMs)
         const line = row.line.filter(({ endsMs, turnEndsMs = endsMs }) => turnEndsMs > nowMs)
@@ -217,38 +221,44 @@ export function leaseTable({ nextToken, wake, turnMissed }: LeaseTableOptions): 
         turnMissed?.(name)
       }
     },
-    firstEndMs: () => ends.firstMs(),
+    nextExpiryMs: () => expiries.firstMs(),
     load,
-    picture: () => rows.picture(),
+    snapshot: () => rows.snapshot(),
   }
 }
 
-function refused(row: LeaseRow, request: SentRequest, nowMs: number): [LeaseRow, LeaseReply] {
+function refuseOrEnqueue(
+  row: LeaseRow,
+  request: WireLeaseRequest,
+  nowMs: number,
+): [LeaseRow, LeaseReply] {
   const { attemptId, channel, place } = request
   if (place === 'none') {
-    return [row, { token: 0n, ms: Math.min(askAgainMaxMs, nextEndMs(row) - nowMs) }]
+    return [row, { token: 0n, ms: Math.min(retryAfterMaxMs, nextEndMs(row) - nowMs) }]
   }
-  const known = row.line.some((one) => one.attemptId === attemptId)
-  if (!known && row.line.length >= lineMax) return [row, { token: -1n, ms: 0 }]
+  const isQueued = row.line.some((entry) => entry.attemptId === attemptId)
+  if (!isQueued && row.line.length >= waitersMax) return [row, { token: -1n, ms: 0 }]
   const fair = place === 'fair' || request.shared !== undefined
-  const endsMs = nowMs + placeTtlMs
+  const endsMs = nowMs + waiterTtlMs
   // The request renews the waiter. If it was woken in vain, it will be woken again.
-  const own = { attemptId, channel, fair, capacity: capacityOf(request), endsMs }
-  const line = known
-    ? row.line.map((one) => (one.attemptId === attemptId ? own : one))
-    : [...row.line, own]
+  const waiter = { attemptId, channel, fair, capacity: capacityOf(request), endsMs }
+  const line = isQueued
+    ? row.line.map((entry) => (entry.attemptId === attemptId ? waiter : entry))
+    : [...row.line, waiter]
   return [
     { ...row, line },
-    { token: 0n, ms: askAgainMaxMs },
+    { token: 0n, ms: retryAfterMaxMs },
   ]
 }
 
-const capacityOf = ({ shared, capacity = 1 }: SentRequest): number =>
+const capacityOf = ({ shared, capacity = 1 }: WireLeaseRequest): number =>
   shared ? readersMax : capacity
 
 /** A name used in two ways never has more holders than the smallest capacity among them. */
 function hasRoom({ holders }: LeaseRow, capacity: number): boolean {
-  return holders.length < holders.reduce((least, one) => Math.min(least, one.capacity), capacity)
+  return (
+    holders.length < holders.reduce((least, entry) => Math.min(least, entry.capacity), capacity)
+  )
 }
 
 function nextEndMs({ holders, line }: LeaseRow): number {
@@ -258,7 +268,7 @@ function nextEndMs({ holders, line }: LeaseRow): number {
   }, ofHolders)
 }
 
-function requireRequest(request: SentRequest): void {
+function requireRequest(request: WireLeaseRequest): void {
   const { name, ttlMs, attemptId, holder = '', capacity = 1, place, channel } = request
   requireText('name', name, 512)
   requireText('attemptId', attemptId, 64)

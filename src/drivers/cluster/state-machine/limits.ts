@@ -20,4 +20,4 @@ export const clusterLimits = {
 /** How long the first waiter has to repeat its request after it is woken. */
 export const turnMs = 1_000
 /** The maximum length of a wait queue. Each process takes one entry. */
-export const lineMax = 1_000
+export const waitersMax = 1_000

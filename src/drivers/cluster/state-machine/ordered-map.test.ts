@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { numbers } from '../../../testing/scenarios/cluster/seeded-random.sim.ts'
-import { timeIndex } from './expiry-index.ts'
+import { createExpiryIndex } from './expiry-index.ts'
 import { orderedMap } from './ordered-map.ts'
 
 describe('the ordered map', () => {
@@ -19,7 +19,7 @@ describe('the ordered map', () => {
           model.set(key, change)
         }
         if (change % 1_000 === 500) {
-          pictures.push({ taken: map.picture(), expected: sorted().map(([, value]) => value) })
+          pictures.push({ taken: map.snapshot(), expected: sorted().map(([, value]) => value) })
         }
       }
       const label = `seed ${seed}`
@@ -44,7 +44,7 @@ describe('the ordered map', () => {
 
 describe('the index of times', () => {
   it('keeps one place per name, in order of time and then of name', () => {
-    const index = timeIndex()
+    const index = createExpiryIndex()
     for (const [name, atMs] of [
       ['b', 5],
       ['a', 5],

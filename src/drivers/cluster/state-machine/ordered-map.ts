@@ -14,7 +14,7 @@ export interface OrderedMap<Value> {
   from(from: string): IterableIterator<readonly [key: string, value: Value]>
   first(): readonly [key: string, value: Value] | undefined
   /** The values as they are now, in order of key. */
-  picture(): Iterable<Value>
+  snapshot(): Iterable<Value>
   clear(): void
   readonly size: number
 }
@@ -44,7 +44,7 @@ export function orderedMap<Value>(): OrderedMap<Value> {
     return low
   }
 
-  function own(index: number): Page<Value> {
+  function writablePage(index: number): Page<Value> {
     const page = pages[index]
     if (page === undefined) throw new RangeError(`there is no page ${index}`)
     if (!page.shared) return page
@@ -62,7 +62,7 @@ export function orderedMap<Value>(): OrderedMap<Value> {
   function* walk(from: string): IterableIterator<readonly [string, Value]> {
     for (let index = pageFor(from); index < pages.length; index += 1) {
       const { keys, values } = pages[index] as Page<Value>
-      for (let at = placeIn(keys, from); at < keys.length; at += 1) {
+      for (let at = lowerBound(keys, from); at < keys.length; at += 1) {
         yield [keys[at] as string, values[at] as Value]
       }
     }
@@ -72,13 +72,13 @@ export function orderedMap<Value>(): OrderedMap<Value> {
     get(key) {
       const page = pages[pageFor(key)]
       if (page === undefined) return undefined
-      const at = placeIn(page.keys, key)
+      const at = lowerBound(page.keys, key)
       return page.keys[at] === key ? page.values[at] : undefined
     },
     set(key, value) {
       const index = pageFor(key)
-      const page = own(index)
-      const at = placeIn(page.keys, key)
+      const page = writablePage(index)
+      const at = lowerBound(page.keys, key)
       if (page.keys[at] === key) {
         page.values[at] = value
         return
@@ -90,9 +90,9 @@ export function orderedMap<Value>(): OrderedMap<Value> {
     },
     delete(key) {
       const index = pageFor(key)
-      const at = placeIn(pages[index]?.keys ?? [], key)
+      const at = lowerBound(pages[index]?.keys ?? [], key)
       if (pages[index]?.keys[at] !== key) return false
-      const page = own(index)
+      const page = writablePage(index)
       page.keys.splice(at, 1)
       page.values.splice(at, 1)
       size -= 1
@@ -105,7 +105,7 @@ export function orderedMap<Value>(): OrderedMap<Value> {
       const key = page?.keys[0]
       return page === undefined || key === undefined ? undefined : [key, page.values[0] as Value]
     },
-    picture() {
+    snapshot() {
       for (const page of pages) page.shared = true
       return valuesOf(pages.slice())
     },
@@ -124,7 +124,7 @@ function* valuesOf<Value>(pages: readonly Page<Value>[]): Generator<Value, void,
 }
 
 /** Where `key` is, or would have to be put. */
-function placeIn(keys: readonly string[], key: string): number {
+function lowerBound(keys: readonly string[], key: string): number {
   let low = 0
   let high = keys.length
   while (low < high) {

@@ -8,7 +8,7 @@ import { type RateTakeResult, requireRateRules } from '../../shared/rates/rate-s
 import { availableShares } from '../../shared/rates/remaining.ts'
 import { type StoredRate, stateAt } from '../../shared/rates/stored-rate.ts'
 import { clusterLimits } from './limits.ts'
-import { type RecordTable, yearsMs } from './record-table.ts'
+import { durationMaxMs, type RecordTable } from './record-table.ts'
 
 export const rateSpace = 'holdfast.rates'
 /** Keys may come from untrusted callers, so rate limits may fill only half of the table. */
@@ -17,11 +17,11 @@ const rowsMax = clusterLimits.rowsMax / 2
 /** Applies the requests in order. If it throws, nothing was consumed. */
 export function takeRates(
   records: RecordTable,
-  questions: readonly (readonly RateAsk[])[],
+  requests: readonly (readonly RateAsk[])[],
   nowMs: number,
 ): RateTakeResult[] {
-  for (const asks of questions) requireRateRules(asks)
-  const added = questions
+  for (const asks of requests) requireRateRules(asks)
+  const added = requests
     .flat()
     .filter(({ key }) => records.get(rateSpace, key) === undefined).length
   if (added > 0 && records.size() + added > rowsMax) {
@@ -29,7 +29,7 @@ export function takeRates(
       `there are ${records.size()} records; new rate limits need fewer than ${rowsMax}`,
     )
   }
-  return questions.map((asks) => {
+  return requests.map((asks) => {
     const limits = asks.map((ask) => {
       const row = records.get(rateSpace, ask.key)
       return { ask, row, state: stateAt(nowMs, ask, row && (JSON.parse(row.value) as StoredRate)) }
@@ -42,7 +42,7 @@ export function takeRates(
       const isBucket = algorithm === 'bucket'
       const used = state.used + (isBucket ? cost * everyMs : cost)
       const value = JSON.stringify([nowMs, used, state.previous, everyMs] satisfies StoredRate)
-      const expiresInMs = Math.min(yearsMs, isBucket ? Math.ceil(used / count) : 2 * everyMs)
+      const expiresInMs = Math.min(durationMaxMs, isBucket ? Math.ceil(used / count) : 2 * everyMs)
       records.put(
         { space: rateSpace, key, value, expiresInMs, expected: row?.version ?? 'absent' },
         nowMs,

@@ -11,7 +11,7 @@ import type {
   TakeOptions,
 } from '../../../ports/record-store.ts'
 import { utf8SortKey } from '../../../runtime/text/utf8-order.ts'
-import { type TimeIndex, timeIndex } from './expiry-index.ts'
+import { createExpiryIndex, type ExpiryIndex } from './expiry-index.ts'
 import { clusterLimits } from './limits.ts'
 import { type OrderedMap, orderedMap } from './ordered-map.ts'
 
@@ -28,7 +28,7 @@ export interface AdditionRow {
   readonly forgetMs: number
 }
 
-export interface SpacePicture {
+export interface SpaceSnapshot {
   readonly space: string
   readonly rows: Iterable<RecordRow>
   readonly additions: Iterable<AdditionRow>
@@ -47,10 +47,10 @@ export interface RecordTable {
   size(): number
   /** Deletes expired records. Call it first whenever the time advances. */
   expire(nowMs: number): void
-  firstEndMs(): number | undefined
-  load(picture: SpacePicture): void
+  nextExpiryMs(): number | undefined
+  load(snapshot: SpaceSnapshot): void
   /** Later changes do not affect the snapshot. */
-  picture(): readonly SpacePicture[]
+  snapshot(): readonly SpaceSnapshot[]
 }
 
 export interface RecordTableOptions {
@@ -62,13 +62,13 @@ export interface RecordTableOptions {
 
 interface Space {
   readonly rows: OrderedMap<RecordRow>
-  readonly due: TimeIndex
+  readonly due: ExpiryIndex
   readonly additions: OrderedMap<AdditionRow>
-  readonly forgets: TimeIndex
+  readonly forgets: ExpiryIndex
 }
 
 const int64Max = 2n ** 63n - 1n
-export const yearsMs: number = 100 * 366 * 86_400_000
+export const durationMaxMs: number = 100 * 366 * 86_400_000
 const retainMsDefault = 86_400_000
 /**
  * Limits the total length of the values that `take` returns, because the client's session keeps the result in the replicated
@@ -78,46 +78,46 @@ const takenLengthMax = 1_000_000
 
 export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTable {
   const spaces: OrderedMap<Space> = orderedMap()
-  const ends = timeIndex()
+  const expiries = createExpiryIndex()
   let size = 0
 
-  function spaceOf(name: string): Space {
-    const known = spaces.get(name)
-    if (known) return known
-    const [due, forgets] = [timeIndex(), timeIndex()]
-    const made: Space = { rows: orderedMap(), due, additions: orderedMap(), forgets }
-    spaces.set(name, made)
-    return made
+  function getOrCreateSpace(name: string): Space {
+    const existing = spaces.get(name)
+    if (existing) return existing
+    const [due, forgets] = [createExpiryIndex(), createExpiryIndex()]
+    const created: Space = { rows: orderedMap(), due, additions: orderedMap(), forgets }
+    spaces.set(name, created)
+    return created
   }
   function requireRoom(): void {
     if (size >= clusterLimits.rowsMax) throw new LimitExceededError(`${size} records`)
   }
-  function keep(space: string, row: RecordRow): void {
-    const { rows, due } = spaceOf(space)
+  function storeRow(space: string, row: RecordRow): void {
+    const { rows, due } = getOrCreateSpace(space)
     const before = rows.size
     rows.set(utf8SortKey(row.key), row)
     size += rows.size - before
     due.put(row.key, row.dueMs)
-    ends.put(`${space}\0${row.key}`, row.endsMs)
+    expiries.put(`${space}\0${row.key}`, row.endsMs)
   }
   function remove(space: string, key: string): void {
-    const { rows, due, additions } = spaceOf(space)
+    const { rows, due, additions } = getOrCreateSpace(space)
     if (rows.delete(utf8SortKey(key))) size -= 1
     due.put(key, undefined)
-    ends.put(`${space}\0${key}`, undefined)
+    expiries.put(`${space}\0${key}`, undefined)
     if (rows.size + additions.size === 0) spaces.delete(space)
   }
   const rowOf = (space: string, key: string): RecordRow | undefined =>
     spaces.get(space)?.rows.get(utf8SortKey(key))
 
-  function remember(space: string, row: AdditionRow): void {
-    const { additions, forgets } = spaceOf(space)
+  function storeAddition(space: string, row: AdditionRow): void {
+    const { additions, forgets } = getOrCreateSpace(space)
     const name = `${row.key}\0${row.id}`
     additions.set(name, row)
     forgets.put(name, row.forgetMs)
     size += 1
   }
-  function forget({ additions, forgets }: Space, nowMs: number): void {
+  function expireAdditions({ additions, forgets }: Space, nowMs: number): void {
     for (const name of [...forgets.until(nowMs)]) {
       additions.delete(name)
       forgets.put(name, undefined)
@@ -129,7 +129,7 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
     size: () => size,
     get(space, key) {
       const row = rowOf(space, key)
-      return row && shown(row)
+      return row && toStoredRecord(row)
     },
     put(write, nowMs) {
       requireWrite(write)
@@ -140,32 +140,32 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
       const version = nextVersion()
       if (expiresInMs === 0) remove(space, key)
       else {
-        const dueMs = dueInMs === undefined ? row?.dueMs : momentOf(dueInMs, nowMs)
+        const dueMs = dueInMs === undefined ? row?.dueMs : toDueMs(dueInMs, nowMs)
         const endsMs = expiresInMs === undefined ? row?.endsMs : nowMs + expiresInMs
-        keep(space, rowWith({ key, value: value ?? row?.value ?? '', version }, dueMs, endsMs))
+        storeRow(space, rowWith({ key, value: value ?? row?.value ?? '', version }, dueMs, endsMs))
       }
       if (write.wakes) wake(space)
       return version
     },
     add(space, key, addition, nowMs) {
-      requirePlace(space, key)
+      requireSpaceAndKey(space, key)
       requireAddition(addition)
       const { by, min, max, id, retainMs = retainMsDefault } = addition
-      const there = spaces.get(space)
-      if (there) forget(there, nowMs)
-      const known = id === undefined ? undefined : there?.additions.get(`${key}\0${id}`)
-      if (known) return known.answer
+      const current = spaces.get(space)
+      if (current) expireAdditions(current, nowMs)
+      const existing = id === undefined ? undefined : current?.additions.get(`${key}\0${id}`)
+      if (existing) return existing.answer
       const row = rowOf(space, key)
-      const sum = numberIn(key, row?.value) + BigInt(by)
+      const sum = parseCounter(key, row?.value) + BigInt(by)
       const isWithin = sum <= int64Max && sum >= -int64Max
       if (!isWithin || (min !== undefined && sum < min) || (max !== undefined && sum > max)) {
         return undefined
       }
       requireRoom()
       const written = { key, value: String(sum), version: nextVersion() }
-      keep(space, rowWith(written, row?.dueMs, row?.endsMs))
+      storeRow(space, rowWith(written, row?.dueMs, row?.endsMs))
       if (id !== undefined) {
-        remember(space, { key, id, answer: sum, forgetMs: nowMs + retainMs })
+        storeAddition(space, { key, id, answer: sum, forgetMs: nowMs + retainMs })
       }
       return sum
     },
@@ -181,36 +181,36 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
         length += row.value.length
         if (records.length > 0 && length > takenLengthMax) break
         const taken = { ...row, version: nextVersion(), dueMs: nowMs + holdMs }
-        keep(space, taken)
-        records.push(shown(taken))
+        storeRow(space, taken)
+        records.push(toStoredRecord(taken))
       }
       const nextMs = due?.firstMs()
       return nextMs === undefined ? { records } : { records, nextInMs: Math.max(0, nextMs - nowMs) }
     },
     list(space, { after, limit }) {
       requireInteger('limit', limit, 1, 1_000)
-      const found: StoredRecord[] = []
+      const records: StoredRecord[] = []
       const from = after === undefined ? '' : utf8SortKey(after)
-      for (const [place, row] of spaces.get(space)?.rows.from(from) ?? []) {
-        if (after === undefined || place > from) found.push(shown(row))
-        if (found.length === limit) break
+      for (const [sortKey, row] of spaces.get(space)?.rows.from(from) ?? []) {
+        if (after === undefined || sortKey > from) records.push(toStoredRecord(row))
+        if (records.length === limit) break
       }
-      return found
+      return records
     },
     expire(nowMs) {
-      for (const name of [...ends.until(nowMs)]) {
+      for (const name of [...expiries.until(nowMs)]) {
         const at = name.indexOf('\0')
         remove(name.slice(0, at), name.slice(at + 1))
       }
     },
-    firstEndMs: () => ends.firstMs(),
+    nextExpiryMs: () => expiries.firstMs(),
     load({ space, rows, additions }) {
-      for (const row of rows) keep(space, row)
-      for (const row of additions) remember(space, row)
+      for (const row of rows) storeRow(space, row)
+      for (const row of additions) storeAddition(space, row)
     },
-    picture: () =>
+    snapshot: () =>
       [...spaces.from('')].map(([space, { rows, additions }]) => ({
-        ...{ space, rows: rows.picture(), additions: additions.picture() },
+        ...{ space, rows: rows.snapshot(), additions: additions.snapshot() },
       })),
   }
 }
@@ -224,7 +224,11 @@ function* first<Value>(values: Iterable<Value>, limit: number): Generator<Value>
   }
 }
 
-const shown = ({ key, value, version }: RecordRow): StoredRecord => ({ key, value, version })
+const toStoredRecord = ({ key, value, version }: RecordRow): StoredRecord => ({
+  key,
+  value,
+  version,
+})
 
 function rowWith(record: StoredRecord, dueMs?: number, endsMs?: number): RecordRow {
   return {
@@ -234,11 +238,11 @@ function rowWith(record: StoredRecord, dueMs?: number, endsMs?: number): RecordR
   }
 }
 
-const momentOf = (inMs: number | 'never', nowMs: number): number | undefined =>
+const toDueMs = (inMs: number | 'never', nowMs: number): number | undefined =>
   inMs === 'never' ? undefined : nowMs + inMs
 
 /** Canonical decimal digits, below 2^63 either way. @throws {InvalidArgumentError} */
-function numberIn(key: string, value = '0'): bigint {
+function parseCounter(key: string, value = '0'): bigint {
   if (/^(0|-?[1-9]\d{0,18})$/.test(value)) {
     const number = BigInt(value)
     if (number <= int64Max && number >= -int64Max) return number
@@ -246,17 +250,18 @@ function numberIn(key: string, value = '0'): bigint {
   throw new InvalidArgumentError(`the record "${key.slice(0, 60)}" holds no number`)
 }
 
-function requirePlace(space: string, key: string): void {
+function requireSpaceAndKey(space: string, key: string): void {
   requireText('space', space, 100)
   requireText('key', key, 512)
 }
 
 function requireWrite({ space, key, value, dueInMs, expiresInMs, expected }: RecordWrite): void {
-  requirePlace(space, key)
+  requireSpaceAndKey(space, key)
   if (value !== undefined) requireLength('value', value, clusterLimits.valueMaxBytes)
   else if (expected === 'absent') throw new InvalidArgumentError('a new record has no value')
-  if (dueInMs !== undefined && dueInMs !== 'never') requireInteger('dueInMs', dueInMs, 0, yearsMs)
-  if (expiresInMs !== undefined) requireInteger('expiresInMs', expiresInMs, 0, yearsMs)
+  if (dueInMs !== undefined && dueInMs !== 'never')
+    requireInteger('dueInMs', dueInMs, 0, durationMaxMs)
+  if (expiresInMs !== undefined) requireInteger('expiresInMs', expiresInMs, 0, durationMaxMs)
 }
 
 function requireAddition({ by, id, retainMs }: Addition): void {

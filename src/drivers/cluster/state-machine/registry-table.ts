@@ -4,7 +4,7 @@
 import { LimitExceededError } from '../../../errors.ts'
 import { requireInteger, requireLength, requireText } from '../../../ports/arguments.ts'
 import type { RegistryEntry } from '../../../ports/registry.ts'
-import { timeIndex } from './expiry-index.ts'
+import { createExpiryIndex } from './expiry-index.ts'
 import { clusterLimits } from './limits.ts'
 import { type OrderedMap, orderedMap } from './ordered-map.ts'
 
@@ -17,9 +17,9 @@ export interface RegistryTable {
   list(prefix: string): readonly RegistryEntry[]
   /** Closes expired sessions. Call it first whenever the time advances. */
   expire(nowMs: number): void
-  firstEndMs(): number | undefined
-  load(picture: RegistryPicture): void
-  picture(): RegistryPicture
+  nextExpiryMs(): number | undefined
+  load(snapshot: RegistrySnapshot): void
+  snapshot(): RegistrySnapshot
 }
 
 export interface SessionRow {
@@ -29,7 +29,7 @@ export interface SessionRow {
 }
 
 /** Later changes do not affect a snapshot. */
-export interface RegistryPicture {
+export interface RegistrySnapshot {
   readonly sessions: Iterable<SessionRow>
   readonly entries: Iterable<RegistryEntry>
 }
@@ -45,28 +45,28 @@ const ttlMaxMs = 3_600_000
 
 export function registryTable({ nextIncarnation, changed }: RegistryTableOptions): RegistryTable {
   const sessions: OrderedMap<SessionRow> = orderedMap()
-  const ends = timeIndex()
+  const expiries = createExpiryIndex()
   const entries: OrderedMap<RegistryEntry> = orderedMap()
-  const keysOf = new Map<bigint, Set<string>>()
+  const keysBySession = new Map<bigint, Set<string>>()
 
-  function keepSession(row: SessionRow): void {
+  function storeSession(row: SessionRow): void {
     const name = String(row.incarnation)
     sessions.set(name, row)
-    ends.put(name, row.endsMs)
+    expiries.put(name, row.endsMs)
   }
-  function keepEntry(entry: RegistryEntry): void {
+  function storeEntry(entry: RegistryEntry): void {
     entries.set(entry.key, entry)
-    const keys = keysOf.get(entry.incarnation) ?? new Set()
-    keysOf.set(entry.incarnation, keys.add(entry.key))
+    const keys = keysBySession.get(entry.incarnation) ?? new Set()
+    keysBySession.set(entry.incarnation, keys.add(entry.key))
   }
   function close(session: bigint): void {
     const name = String(session)
     sessions.delete(name)
-    ends.put(name, undefined)
-    const keys = keysOf.get(session)
+    expiries.put(name, undefined)
+    const keys = keysBySession.get(session)
     if (keys === undefined) return
     for (const key of keys) entries.delete(key)
-    keysOf.delete(session)
+    keysBySession.delete(session)
     changed()
   }
 
@@ -77,13 +77,13 @@ export function registryTable({ nextIncarnation, changed }: RegistryTableOptions
       const { sessionsMax } = clusterLimits
       if (sessions.size >= sessionsMax) throw new LimitExceededError(`${sessionsMax} sessions`)
       const incarnation = nextIncarnation()
-      keepSession({ incarnation, owner, endsMs: nowMs + ttlMs })
+      storeSession({ incarnation, owner, endsMs: nowMs + ttlMs })
       return incarnation
     },
     keepAlive(session, ttlMs, nowMs) {
       requireInteger('ttlMs', ttlMs, clusterLimits.sessionTtlMinMs, ttlMaxMs)
       const row = sessions.get(String(session))
-      if (row) keepSession({ ...row, endsMs: Math.max(row.endsMs, nowMs + ttlMs) })
+      if (row) storeSession({ ...row, endsMs: Math.max(row.endsMs, nowMs + ttlMs) })
       return row !== undefined
     },
     register(session, key, value) {
@@ -91,39 +91,39 @@ export function registryTable({ nextIncarnation, changed }: RegistryTableOptions
       requireLength('value', value, 16_384)
       const owner = sessions.get(String(session))
       if (!owner) return 'over'
-      const there = entries.get(key)
-      if (there && there.incarnation !== session) return 'taken'
-      if (!there && entries.size >= clusterLimits.entriesMax) {
+      const existing = entries.get(key)
+      if (existing && existing.incarnation !== session) return 'taken'
+      if (!existing && entries.size >= clusterLimits.entriesMax) {
         throw new LimitExceededError(`${clusterLimits.entriesMax} entries are in the registry`)
       }
-      keepEntry({ key, value, incarnation: owner.incarnation })
+      storeEntry({ key, value, incarnation: owner.incarnation })
       changed()
       return 'registered'
     },
     deregister(session, key) {
       if (entries.get(key)?.incarnation !== session) return false
       entries.delete(key)
-      keysOf.get(session)?.delete(key)
+      keysBySession.get(session)?.delete(key)
       changed()
       return true
     },
     close,
     list(prefix) {
-      const found: RegistryEntry[] = []
+      const matches: RegistryEntry[] = []
       for (const [key, entry] of entries.from(prefix)) {
         if (!key.startsWith(prefix)) break
-        found.push(entry)
+        matches.push(entry)
       }
-      return found
+      return matches
     },
     expire(nowMs) {
-      for (const name of [...ends.until(nowMs)]) close(BigInt(name))
+      for (const name of [...expiries.until(nowMs)]) close(BigInt(name))
     },
-    firstEndMs: () => ends.firstMs(),
-    load(picture) {
-      for (const session of picture.sessions) keepSession(session)
-      for (const entry of picture.entries) keepEntry(entry)
+    nextExpiryMs: () => expiries.firstMs(),
+    load(snapshot) {
+      for (const session of snapshot.sessions) storeSession(session)
+      for (const entry of snapshot.entries) storeEntry(entry)
     },
-    picture: () => ({ sessions: sessions.picture(), entries: entries.picture() }),
+    snapshot: () => ({ sessions: sessions.snapshot(), entries: entries.snapshot() }),
   }
 }

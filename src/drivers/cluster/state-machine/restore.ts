@@ -10,13 +10,17 @@ import { clientSessions } from '../../../protocols/sessions/sessions.ts'
 import type { Keyspace } from './keyspace.ts'
 import { orderedMap } from './ordered-map.ts'
 import { loadTexts } from './snapshot.ts'
-import type { MachineState, Restoring } from './state.ts'
+import type { MachineState, PendingRestore } from './state.ts'
 
 /** More than a cluster gives out between a backup and its loss. */
 export const counterJump: bigint = 2n ** 40n
 
-type Make = (namespace: string) => Keyspace
-type RestoreCall = (state: MachineState, make: Make, ...values: never[]) => unknown
+type KeyspaceFactory = (namespace: string) => Keyspace
+type RestoreCall = (
+  state: MachineState,
+  createKeyspace: KeyspaceFactory,
+  ...values: never[]
+) => unknown
 
 export const restoreCalls: Readonly<Record<string, RestoreCall>> = {
   'restore.begin': (state, _, id: string) => {
@@ -24,15 +28,15 @@ export const restoreCalls: Readonly<Record<string, RestoreCall>> = {
     state.restoring = { id, texts: [] }
   },
   'restore.piece': (state, _, id: string, at: number, text: string) => {
-    const { texts } = underWay(state, id)
+    const { texts } = requireRestore(state, id)
     if (at !== texts.length) throw new InvalidArgumentError(`piece ${at} after ${texts.length}`)
     state.restoring = { id, texts: [...texts, text] }
   },
-  'restore.end': (state, make, id: string) => {
+  'restore.end': (state, createKeyspace, id: string) => {
     requireEmpty(state)
-    const { texts } = underWay(state, id)
-    const restored = blank()
-    loadTexts(restored, texts, make)
+    const { texts } = requireRestore(state, id)
+    const restored = emptyState()
+    loadTexts(restored, texts, createKeyspace)
     state.restoring = undefined
     state.timeMs = Math.max(state.timeMs, restored.timeMs)
     const last = restored.lastNumber > state.lastNumber ? restored.lastNumber : state.lastNumber
@@ -47,12 +51,12 @@ function requireEmpty({ keyspaces }: MachineState): void {
   throw new InvalidArgumentError('only a cluster in which nothing was written takes a backup')
 }
 
-function underWay({ restoring }: MachineState, id: string): Restoring {
+function requireRestore({ restoring }: MachineState, id: string): PendingRestore {
   if (restoring?.id === id) return restoring
   throw new InvalidArgumentError('this restore was not begun, or another one was')
 }
 
-function blank(): MachineState {
+function emptyState(): MachineState {
   return {
     clusterId: '',
     timeMs: 0,

@@ -7,7 +7,7 @@
 import { CorruptDataError, FormatTooNewError } from '../../../errors.ts'
 import type { RegistryEntry } from '../../../ports/registry.ts'
 import type { SessionPicture } from '../../../protocols/sessions/sessions.ts'
-import { markedJson, unmarkedJson } from '../connection/marked-json.ts'
+import { parseMarkedJson, toMarkedJson } from '../connection/marked-json.ts'
 import type { Keyspace } from './keyspace.ts'
 import type { LeaseRow } from './lease-table.ts'
 import type { AdditionRow, RecordRow } from './record-table.ts'
@@ -16,18 +16,18 @@ import type { MachineState } from './state.ts'
 
 /** Version 0.1 wrote 1. */
 export const snapshotFormat: number = 2
-export const pieceBytesMax: number = 262_144
+export const chunkBytesMax: number = 262_144
 /** Lines are gathered until they have this many characters. */
 const textChars = 65_536
 
-interface Machine
+interface MachineHeader
   extends Pick<MachineState, 'clusterId' | 'timeMs' | 'wallOffsetMs' | 'lastNumber' | 'clockTerm'> {
   readonly doors: readonly (readonly [id: string, address: string])[]
 }
 
 export type Line =
   | readonly ['holdfast-cluster', number]
-  | readonly ['machine', Machine]
+  | readonly ['machine', MachineHeader]
   | readonly ['client', SessionPicture<string>]
   | readonly ['restoring', string]
   | readonly ['restoring-text', string]
@@ -50,20 +50,20 @@ export function snapshotTexts(state: Readonly<MachineState>): Iterable<string> {
   const machine = { clusterId, timeMs, wallOffsetMs, lastNumber, clockTerm, doors }
   const clients = sessions.picture()
   const spaces = [...keyspaces.from('')].map(([name, space]) => keyspaceLines(name, space))
-  return gathered(function* lines(): Generator<Line> {
+  return encodeLines(function* lines(): Generator<Line> {
     yield ['holdfast-cluster', snapshotFormat]
     yield ['machine', machine]
     for (const client of clients) yield ['client', client]
     if (restoring !== undefined) yield ['restoring', restoring.id]
     for (const text of restoring?.texts ?? []) yield ['restoring-text', text]
-    for (const of of spaces) yield* of()
+    for (const spaceLines of spaces) yield* spaceLines()
   })
 }
 
 function keyspaceLines(name: string, keyspace: Keyspace): () => Generator<Line> {
-  const leases = keyspace.leases.picture()
-  const { sessions, entries } = keyspace.registry.picture()
-  const spaces = keyspace.records.picture()
+  const leases = keyspace.leases.snapshot()
+  const { sessions, entries } = keyspace.registry.snapshot()
+  const spaces = keyspace.records.snapshot()
   return function* lines() {
     yield ['keyspace', name]
     for (const row of leases) yield ['lease', row]
@@ -77,30 +77,30 @@ function keyspaceLines(name: string, keyspace: Keyspace): () => Generator<Line> 
   }
 }
 
-export function* gathered(lines: () => Iterable<unknown>): Generator<string, void, undefined> {
+export function* encodeLines(lines: () => Iterable<unknown>): Generator<string, void, undefined> {
   let text = ''
   let count = 0
   for (const line of lines()) {
-    text += `${markedJson(line)}\n`
+    text += `${toMarkedJson(line)}\n`
     count += 1
     if (text.length < textChars) continue
     yield text
     text = ''
   }
-  yield `${text}${markedJson(['end', count])}\n`
+  yield `${text}${toMarkedJson(['end', count])}\n`
 }
 
 /** Returns the snapshot in chunks of at most `chunkBytesMax`. */
-export function snapshotPieces(state: Readonly<MachineState>): Iterable<Uint8Array> {
-  return piecesOf(snapshotTexts(state))
+export function snapshotChunks(state: Readonly<MachineState>): Iterable<Uint8Array> {
+  return encodeChunks(snapshotTexts(state))
 }
 
-export function* piecesOf(texts: Iterable<string>): Generator<Uint8Array> {
+export function* encodeChunks(texts: Iterable<string>): Generator<Uint8Array> {
   const encoder = new TextEncoder()
   for (const text of texts) {
     const bytes = encoder.encode(text)
-    for (let at = 0; at < bytes.length; at += pieceBytesMax) {
-      yield bytes.subarray(at, at + pieceBytesMax)
+    for (let at = 0; at < bytes.length; at += chunkBytesMax) {
+      yield bytes.subarray(at, at + chunkBytesMax)
     }
   }
 }
@@ -112,26 +112,26 @@ export function* piecesOf(texts: Iterable<string>): Generator<Uint8Array> {
  */
 export function loadSnapshot(
   state: MachineState,
-  pieces: readonly Uint8Array[],
-  make: (namespace: string) => Keyspace,
+  chunks: readonly Uint8Array[],
+  createKeyspace: (namespace: string) => Keyspace,
 ): void {
-  loadTexts(state, textsOf(pieces), make)
+  loadTexts(state, decodeChunks(chunks), createKeyspace)
 }
 
-export function* textsOf(pieces: readonly Uint8Array[]): Generator<string> {
+export function* decodeChunks(chunks: readonly Uint8Array[]): Generator<string> {
   const decoder = new TextDecoder('utf-8', { fatal: true })
-  for (const piece of pieces) yield decoder.decode(piece, { stream: true })
+  for (const chunk of chunks) yield decoder.decode(chunk, { stream: true })
   yield decoder.decode()
 }
 
-interface Reading {
-  machine: Machine | undefined
+interface ParsedSnapshot {
+  machine: MachineHeader | undefined
   restoring: { readonly id: string; readonly texts: string[] } | undefined
   readonly clients: SessionPicture<string>[]
-  readonly keyspaces: ReadKeyspace[]
+  readonly keyspaces: ParsedKeyspace[]
 }
 
-interface ReadKeyspace {
+interface ParsedKeyspace {
   readonly name: string
   readonly leases: LeaseRow[]
   readonly sessions: SessionRow[]
@@ -143,10 +143,10 @@ interface ReadKeyspace {
 export function loadTexts(
   state: MachineState,
   texts: Iterable<string>,
-  make: (namespace: string) => Keyspace,
+  createKeyspace: (namespace: string) => Keyspace,
 ): void {
-  const reading = read(texts)
-  const { machine, clients, keyspaces, restoring } = reading
+  const parsed = parseSnapshot(texts)
+  const { machine, clients, keyspaces, restoring } = parsed
   if (machine === undefined) throw new CorruptDataError('a snapshot without its machine')
   state.clusterId = machine.clusterId
   state.timeMs = machine.timeMs
@@ -158,58 +158,63 @@ export function loadTexts(
   for (const [id, address] of machine.doors) state.doors.set(id, address)
   state.sessions.restore(clients)
   state.keyspaces.clear()
-  for (const one of keyspaces) {
-    const space = make(one.name)
-    for (const row of one.leases) space.leases.load(row)
-    space.registry.load(one)
-    for (const part of one.spaces) space.records.load(part)
-    state.keyspaces.set(one.name, space)
+  for (const saved of keyspaces) {
+    const space = createKeyspace(saved.name)
+    for (const row of saved.leases) space.leases.load(row)
+    space.registry.load(saved)
+    for (const part of saved.spaces) space.records.load(part)
+    state.keyspaces.set(saved.name, space)
   }
 }
 
-function read(texts: Iterable<string>): Reading {
-  const reading: Reading = { machine: undefined, restoring: undefined, clients: [], keyspaces: [] }
+function parseSnapshot(texts: Iterable<string>): ParsedSnapshot {
+  const parsed: ParsedSnapshot = {
+    machine: undefined,
+    restoring: undefined,
+    clients: [],
+    keyspaces: [],
+  }
   let count = 0
   let ended = false
-  for (const text of linesOf(texts)) {
+  for (const text of splitLines(texts)) {
     if (ended) throw new CorruptDataError('a snapshot that goes on after its end')
-    const line = lineOf(text)
+    const line = parseLine(text)
     if (count === 0) requireFormat(line)
-    else if (line[0] !== 'end') take(reading, line)
+    else if (line[0] !== 'end') addLine(parsed, line)
     else if (line[1] === count) ended = true
     else throw new CorruptDataError(`a snapshot of ${count} lines that counts ${line[1]}`)
     count += 1
   }
   if (!ended) throw new CorruptDataError('a snapshot without its end')
-  return reading
+  return parsed
 }
 
-function requireFormat([word, format]: Line): void {
-  if (word !== 'holdfast-cluster') throw new CorruptDataError('not a snapshot of this machine')
+function requireFormat([tag, format]: Line): void {
+  if (tag !== 'holdfast-cluster') throw new CorruptDataError('not a snapshot of this machine')
   if (format === snapshotFormat) return
   throw new FormatTooNewError(
     `a snapshot of format ${format}; this version knows ${snapshotFormat}`,
   )
 }
 
-function take(reading: Reading, line: Line): void {
-  const space = reading.keyspaces.at(-1)
+function addLine(parsed: ParsedSnapshot, line: Line): void {
+  const space = parsed.keyspaces.at(-1)
   const records = space?.spaces.at(-1)
   switch (line[0]) {
     case 'machine':
-      reading.machine = line[1]
+      parsed.machine = line[1]
       return
     case 'client':
-      reading.clients.push(line[1])
+      parsed.clients.push(line[1])
       return
     case 'restoring':
-      reading.restoring = { id: line[1], texts: [] }
+      parsed.restoring = { id: line[1], texts: [] }
       return
     case 'restoring-text':
-      reading.restoring?.texts.push(line[1])
+      parsed.restoring?.texts.push(line[1])
       return
     case 'keyspace':
-      reading.keyspaces.push({ name: line[1], leases: [], sessions: [], entries: [], spaces: [] })
+      parsed.keyspaces.push({ name: line[1], leases: [], sessions: [], entries: [], spaces: [] })
       return
     case 'lease':
       space?.leases.push(line[1])
@@ -234,9 +239,9 @@ function take(reading: Reading, line: Line): void {
   }
 }
 
-export function lineOf(text: string): Line {
+export function parseLine(text: string): Line {
   try {
-    return unmarkedJson(text) as Line
+    return parseMarkedJson(text) as Line
   } catch (cause) {
     throw new CorruptDataError(`a snapshot with a line that cannot be read: ${text.slice(0, 60)}`, {
       cause,
@@ -244,7 +249,7 @@ export function lineOf(text: string): Line {
   }
 }
 
-export function* linesOf(texts: Iterable<string>): Generator<string, void, undefined> {
+export function* splitLines(texts: Iterable<string>): Generator<string, void, undefined> {
   let rest = ''
   for (const text of texts) {
     const lines = (rest + text).split('\n')

@@ -2,11 +2,11 @@ import { describe, expect, it } from 'vitest'
 import { LimitExceededError } from '../../../errors.ts'
 import { numbers } from '../../../testing/scenarios/cluster/seeded-random.sim.ts'
 import {
-  answeredValue,
   type Command,
   type CommandAnswer,
   decodeAnswer,
   encodeCommand,
+  unwrapAnswer,
 } from './command.ts'
 import { type ClusterMachine, clusterMachine } from './state-machine.ts'
 
@@ -51,7 +51,7 @@ const wallMs = 1_900_000_000_000
 const acquire = (name: string, attemptId: string, more: object = {}): readonly unknown[] => [
   { name, attemptId, ttlMs: 1_000, place: 'none', channel: 'c', ...more },
 ]
-const value = (answer: CommandAnswer): unknown => answeredValue(answer)
+const value = (answer: CommandAnswer): unknown => unwrapAnswer(answer)
 const tokenOf = (answer: CommandAnswer): bigint => (value(answer) as { token: bigint }).token
 const text = ({ machine }: Bench): string => [...machine.texts()].join('')
 

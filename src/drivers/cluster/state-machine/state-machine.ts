@@ -16,13 +16,13 @@ import {
   type TopicSubscribers,
   topicSubscribers,
 } from '../../../runtime/notifier.ts'
-import { wireError } from '../connection/error-codec.ts'
+import { toWireError } from '../connection/error-codec.ts'
 import { type Command, type CommandAnswer, decodeCommand, encodeAnswer } from './command.ts'
-import { timeIndex } from './expiry-index.ts'
+import { createExpiryIndex } from './expiry-index.ts'
 import { type Keyspace, keyspace, writeCalls } from './keyspace.ts'
 import { orderedMap } from './ordered-map.ts'
 import { restoreCalls } from './restore.ts'
-import { loadSnapshot, snapshotPieces, snapshotTexts } from './snapshot.ts'
+import { loadSnapshot, snapshotChunks, snapshotTexts } from './snapshot.ts'
 import type { MachineState } from './state.ts'
 
 export interface ClusterMachine extends ReplicatedMachine {
@@ -39,7 +39,7 @@ export interface ClusterMachine extends ReplicatedMachine {
   /** Sets who is told, during a command, that a waiter of a lease has missed its turn. */
   onTurnMissed(listener: (namespace: string, name: string) => void): void
   /** The time of the next expiry, at which the leader must commit a command to advance the clock. */
-  nextMomentMs(): number | undefined
+  nextExpiryMs(): number | undefined
   /** The state as text, for a backup. */
   texts(): Iterable<string>
   /**
@@ -63,7 +63,7 @@ export const sessionLimits = {
   openMax: 1_024,
 } as const
 export const namespacesMax: number = 1_000
-const doorsMax = 1_000
+const endpointsMax = 1_000
 const numbersPerMs = 1_024
 /** The year 2248: until then numbers are exact as doubles. */
 const wallMsMax = 2 ** 43
@@ -75,7 +75,7 @@ export function clusterMachine(): ClusterMachine {
   const listeners = new Map<string, WakeListener>()
   const subscribers = topicSubscribers()
   let turnMissed: ((namespace: string, name: string) => void) | undefined
-  const moments = timeIndex()
+  const expiries = createExpiryIndex()
   const observers = newSubscribers()
   const state: MachineState = {
     clusterId: '',
@@ -96,7 +96,7 @@ export function clusterMachine(): ClusterMachine {
     return state.lastNumber
   }
 
-  function make(namespace: string): Keyspace {
+  function createKeyspace(namespace: string): Keyspace {
     return keyspace({
       nextNumber,
       changed: (topic) => void topics.add(`${namespace} ${topic}`),
@@ -106,63 +106,65 @@ export function clusterMachine(): ClusterMachine {
     })
   }
 
-  function noteMoment(namespace: string): void {
-    moments.put(namespace, state.keyspaces.get(namespace)?.firstEndMs())
+  function updateExpiry(namespace: string): void {
+    expiries.put(namespace, state.keyspaces.get(namespace)?.nextExpiryMs())
   }
 
   function advance(nowMs: number): void {
     if (nowMs > state.timeMs) state.timeMs = nowMs
-    for (const namespace of [...moments.until(state.timeMs)]) {
+    for (const namespace of [...expiries.until(state.timeMs)]) {
       state.keyspaces.get(namespace)?.expire(state.timeMs)
-      noteMoment(namespace)
+      updateExpiry(namespace)
     }
     state.sessions.expire(state.timeMs)
   }
 
-  function lead({ term, id, door, clusterId, wallMs }: Leadership): CommandAnswer {
+  function applyLeadership({ term, id, door, clusterId, wallMs }: Leadership): CommandAnswer {
     if (term > state.clockTerm) state.clockTerm = term
     state.wallOffsetMs = Math.max(state.wallOffsetMs, wallMs - state.timeMs)
     if (state.clusterId === '') state.clusterId = clusterId
-    if (state.doors.has(id) || state.doors.size < doorsMax) state.doors.set(id, door)
+    if (state.doors.has(id) || state.doors.size < endpointsMax) state.doors.set(id, door)
     return { answer: { clockTerm: state.clockTerm, timeMs: state.timeMs } }
   }
 
-  function carryOut(index: number, { call, with: values, in: namespace = '' }: Command): unknown {
+  function execute(index: number, { call, with: values, in: namespace = '' }: Command): unknown {
     const newId = `${state.clusterId.slice(0, 8)}-${index.toString(36)}`
     if (call === 'clock.tick') return undefined
     if (call === 'sessions.open') {
       return state.sessions.open(newId, state.timeMs) ? newId : undefined
     }
-    const restore = own(restoreCalls, call)
+    const restore = getOwn(restoreCalls, call)
     if (restore !== undefined) {
-      const answer = restore(state, make, ...(values as never[]))
-      for (const [name] of state.keyspaces.from('')) noteMoment(name)
+      const answer = restore(state, createKeyspace, ...(values as never[]))
+      for (const [name] of state.keyspaces.from('')) updateExpiry(name)
       return answer
     }
-    const write = own(writeCalls, call)
+    const write = getOwn(writeCalls, call)
     if (write === undefined) throw new InvalidArgumentError(`there is no "${call}"`)
     requireText('namespace', namespace, 100)
-    const known = state.keyspaces.get(namespace)
-    if (known === undefined && state.keyspaces.size >= namespacesMax) {
+    const existing = state.keyspaces.get(namespace)
+    if (existing === undefined && state.keyspaces.size >= namespacesMax) {
       throw new LimitExceededError(`there are ${namespacesMax} namespaces already`)
     }
-    const space = known ?? make(namespace)
-    if (known === undefined) state.keyspaces.set(namespace, space)
+    const space = existing ?? createKeyspace(namespace)
+    if (existing === undefined) state.keyspaces.set(namespace, space)
     const answer = write(space, state.timeMs, ...(values as never[]))
-    noteMoment(namespace)
+    updateExpiry(namespace)
     return answer
   }
 
   function answer(index: number, command: Command): CommandAnswer {
     try {
-      return { answer: carryOut(index, command) }
+      return { answer: execute(index, command) }
     } catch (error) {
-      const told = isHoldfastError(error) ? wireError(error) : undefined
-      return { error: told ?? { code: 'invalid-argument', message: `${command.call}: malformed` } }
+      const encodedError = isHoldfastError(error) ? toWireError(error) : undefined
+      return {
+        error: encodedError ?? { code: 'invalid-argument', message: `${command.call}: malformed` },
+      }
     }
   }
 
-  function numbered(index: number, command: Command): string {
+  function executeOnce(index: number, command: Command): string {
     const { number } = command
     if (number === undefined) return encodeAnswer(answer(index, command))
     const admission = state.sessions.admit(number, state.timeMs)
@@ -183,7 +185,7 @@ export function clusterMachine(): ClusterMachine {
     }
   }
 
-  function applied(index: number, bytes: Uint8Array): string {
+  function applyCommand(index: number, bytes: Uint8Array): string {
     const command = decodeCommand(bytes)
     if (command === undefined) {
       return encodeAnswer({ error: { code: 'invalid-argument', message: 'not a command' } })
@@ -193,7 +195,7 @@ export function clusterMachine(): ClusterMachine {
       const [leadership] = values
       return encodeAnswer(
         isLeadership(leadership)
-          ? lead(leadership)
+          ? applyLeadership(leadership)
           : { error: { code: 'invalid-argument', message: `${call}: malformed` } },
       )
     }
@@ -201,16 +203,16 @@ export function clusterMachine(): ClusterMachine {
       return encodeAnswer({ refused: 'stale-stamp' })
     }
     advance(stamp.nowMs)
-    return numbered(index, command)
+    return executeOnce(index, command)
   }
 
   function notify(): void {
     const changed = [...topics]
     topics.clear()
     for (const topic of changed) subscribers.notify(topic)
-    const begun = wakes
+    const pending = wakes
     wakes = []
-    for (const { channel, attempt } of begun) listeners.get(channel)?.wake(attempt)
+    for (const { channel, attempt } of pending) listeners.get(channel)?.wake(attempt)
     observers.notify()
   }
 
@@ -218,16 +220,16 @@ export function clusterMachine(): ClusterMachine {
     state,
     subscribers,
     apply(index, bytes) {
-      const encoded = applied(index, bytes)
+      const encoded = applyCommand(index, bytes)
       notify()
       return encoder.encode(encoded)
     },
-    snapshot: () => snapshotPieces(state),
+    snapshot: () => snapshotChunks(state),
     texts: () => snapshotTexts(state),
     restore(pieces) {
-      loadSnapshot(state, pieces, make)
-      moments.clear()
-      for (const [namespace] of state.keyspaces.from('')) noteMoment(namespace)
+      loadSnapshot(state, pieces, createKeyspace)
+      expiries.clear()
+      for (const [namespace] of state.keyspaces.from('')) updateExpiry(namespace)
       topics.clear()
       wakes = []
       subscribers.notifyAll()
@@ -241,11 +243,11 @@ export function clusterMachine(): ClusterMachine {
         if (listeners.get(key) === listener) listeners.delete(key)
       }
     },
-    keyspace: (namespace) => state.keyspaces.get(namespace) ?? make(namespace),
+    keyspace: (namespace) => state.keyspaces.get(namespace) ?? createKeyspace(namespace),
     onTurnMissed(listener) {
       turnMissed = listener
     },
-    nextMomentMs: () => moments.firstMs(),
+    nextExpiryMs: () => expiries.firstMs(),
     observe: observers.add,
   }
 }
@@ -267,6 +269,6 @@ function isLeadership(value: unknown): value is Leadership {
   return isNumbered && [id, door, clusterId].every((text) => typeof text === 'string')
 }
 
-function own<Value>(table: Readonly<Record<string, Value>>, name: string): Value | undefined {
+function getOwn<Value>(table: Readonly<Record<string, Value>>, name: string): Value | undefined {
   return Object.hasOwn(table, name) ? table[name] : undefined
 }

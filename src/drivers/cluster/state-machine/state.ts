@@ -21,11 +21,11 @@ export interface MachineState {
   readonly doors: Map<string, string>
   readonly sessions: ClientSessions<string>
   readonly keyspaces: OrderedMap<Keyspace>
-  restoring: Restoring | undefined
+  restoring: PendingRestore | undefined
 }
 
 /** A restore in progress. It is replicated, because a member may restart before it ends. */
-export interface Restoring {
+export interface PendingRestore {
   readonly id: string
   readonly texts: readonly string[]
 }

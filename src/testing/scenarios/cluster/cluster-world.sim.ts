@@ -7,10 +7,10 @@ import { type ClusterStores, openStores } from '../../../drivers/cluster/cluster
 import type { Link } from '../../../drivers/cluster/connection/client-connection.ts'
 import {
   type ClusterMember,
-  type MemberTrialParts,
+  type MemberOverrides,
   startMember,
 } from '../../../drivers/cluster/member.ts'
-import { type ClusterOperator, operatorOver } from '../../../drivers/cluster/operator.ts'
+import { type ClusterOperator, createOperator } from '../../../drivers/cluster/operator.ts'
 import {
   type ClusterMachine,
   clusterMachine,
@@ -31,7 +31,7 @@ export interface ClusterWorldOptions {
   /** Small, so that snapshots happen. Default 100_000. */
   readonly snapshotEveryEntries?: number
   /** Plants bugs. */
-  readonly trial?: (runtime: Runtime, machine: ClusterMachine) => MemberTrialParts
+  readonly trial?: (runtime: Runtime, machine: ClusterMachine) => MemberOverrides
   /** Plants bugs between the ports and the cluster. */
   readonly through?: (link: Link) => Link
   /** Default 300. */
@@ -126,7 +126,7 @@ export function clusterWorld(world: World, options: ClusterWorldOptions = {}): C
       for (const process of processes) process.kill()
       for (const process of processes) process.restart()
     },
-    operator: (runtime) => operatorOver(runtime, { members: machines.map(addressOf) }),
+    operator: (runtime) => createOperator(runtime, { members: machines.map(addressOf) }),
     joiner: (name) => start(name, true),
     living,
     leader() {

@@ -3,7 +3,7 @@
  * parts, to show that the judges would find them.
  */
 import type { LeaderClock } from '../../../drivers/cluster/leader-clock.ts'
-import type { MemberTrialParts } from '../../../drivers/cluster/member.ts'
+import type { MemberOverrides } from '../../../drivers/cluster/member.ts'
 import {
   type Command,
   decodeCommand,
@@ -27,7 +27,7 @@ export interface PlantedBug {
   readonly firstSeed?: number
 }
 
-type Plant = (runtime: Runtime, machine: ClusterMachine) => MemberTrialParts
+type Plant = (runtime: Runtime, machine: ClusterMachine) => MemberOverrides
 
 /** Every snapshot is changed on its way back into the machine. */
 function restoredThrough(change: (line: string) => string): Plant {

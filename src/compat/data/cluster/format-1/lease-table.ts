@@ -3,7 +3,7 @@
  * that record versions share, so a replay must grant and refuse exactly as 0.1 did.
  */
 
-import { timeIndex } from '../../../../drivers/cluster/state-machine/expiry-index.ts'
+import { createExpiryIndex } from '../../../../drivers/cluster/state-machine/expiry-index.ts'
 import {
   type OrderedMap,
   orderedMap,
@@ -51,7 +51,7 @@ const never = Number.NEGATIVE_INFINITY
 
 export function leaseTable(nextToken: () => bigint): LeaseTable {
   const rows: OrderedMap<LeaseRow> = orderedMap()
-  const ends = timeIndex()
+  const ends = createExpiryIndex()
 
   function load(row: LeaseRow): void {
     const { name, attemptId, line } = row
@@ -118,7 +118,7 @@ export function leaseTable(nextToken: () => bigint): LeaseTable {
       }
     },
     load,
-    picture: () => rows.picture(),
+    picture: () => rows.snapshot(),
   }
 }
 

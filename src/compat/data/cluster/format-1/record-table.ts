@@ -3,8 +3,8 @@
  */
 
 import {
-  type TimeIndex,
-  timeIndex,
+  createExpiryIndex,
+  type ExpiryIndex,
 } from '../../../../drivers/cluster/state-machine/expiry-index.ts'
 import {
   type OrderedMap,
@@ -57,7 +57,7 @@ export interface CounterRow {
 interface Space {
   readonly rows: OrderedMap<RecordRow>
   readonly sums: OrderedMap<CounterRow>
-  readonly ends: TimeIndex
+  readonly ends: ExpiryIndex
 }
 
 const rowsMax = 1_000_000
@@ -70,7 +70,7 @@ export function recordTable(nextVersion: () => bigint): RecordTable {
   const spaceOf = (space: string): Space => {
     const known = spaces.get(space)
     if (known !== undefined) return known
-    const made = { rows: orderedMap(), sums: orderedMap(), ends: timeIndex() }
+    const made = { rows: orderedMap(), sums: orderedMap(), ends: createExpiryIndex() }
     spaces.set(space, made as Space)
     return made as Space
   }
@@ -143,7 +143,7 @@ export function recordTable(nextVersion: () => bigint): RecordTable {
     },
     picture: () => ({
       spaces: [...spaces.from('')].map(([space, { rows, sums }]) => {
-        return { space, rows: rows.picture(), sums: sums.picture() }
+        return { space, rows: rows.snapshot(), sums: sums.snapshot() }
       }),
     }),
     load(picture) {

@@ -1,7 +1,11 @@
 /**
  * Snapshots of format 1. They are also written, because a member may take a snapshot while it replays the log of 0.1.
  */
-import { gathered, lineOf, linesOf } from '../../../../drivers/cluster/state-machine/snapshot.ts'
+import {
+  encodeLines,
+  parseLine,
+  splitLines,
+} from '../../../../drivers/cluster/state-machine/snapshot.ts'
 import { CorruptDataError } from '../../../../errors.ts'
 import type { SessionPicture } from '../../../../protocols/sessions/sessions.ts'
 import type { State } from './contract.ts'
@@ -38,7 +42,7 @@ export function snapshotTexts(state: State): Iterable<string> {
   const keyspaces = [...state.keyspaces.from('')].map(([name, { writes, leases, records }]) => {
     return { name, writes, leases: leases.picture(), spaces: records.picture().spaces }
   })
-  return gathered(function* lines(): Generator<Line> {
+  return encodeLines(function* lines(): Generator<Line> {
     yield ['holdfast-cluster', 1]
     yield ['machine', machine]
     for (const client of clients) yield ['client', client]
@@ -69,8 +73,8 @@ export function loadText(state: State, texts: Iterable<string>): void {
   let spaces: { space: string; rows: RecordRow[]; sums: CounterRow[] }[] = []
   let count = 0
   let isWhole = false
-  for (const text of linesOf(texts)) {
-    const [word, value] = lineOf(text) as unknown as Line
+  for (const text of splitLines(texts)) {
+    const [word, value] = parseLine(text) as unknown as Line
     isWhole = word === 'end' && value === count
     count += 1
     if (word === 'machine') {

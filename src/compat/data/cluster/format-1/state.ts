@@ -1,7 +1,7 @@
 /**
  * Replays the commands of release 0.1. Their answers went to clients that have stopped, so none is computed.
  */
-import { unmarkedJson } from '../../../../drivers/cluster/connection/marked-json.ts'
+import { parseMarkedJson } from '../../../../drivers/cluster/connection/marked-json.ts'
 import type { Command } from '../../../../drivers/cluster/state-machine/command.ts'
 import { orderedMap } from '../../../../drivers/cluster/state-machine/ordered-map.ts'
 import { requireText } from '../../../../ports/arguments.ts'
@@ -31,7 +31,7 @@ export function emptyState(): State {
 }
 
 export function replay(state: State, index: number, bytes: Uint8Array): void {
-  const command = unmarkedJson(decoder.decode(bytes)) as Command
+  const command = parseMarkedJson(decoder.decode(bytes)) as Command
   const { call, stamp, number } = command
   if (call === 'clock.lead') {
     const [term, id, door, clusterId] = command.with
