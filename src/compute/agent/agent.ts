@@ -1,9 +1,8 @@
 /**
- * The agent of a machine: it offers resources, runs the copies that the plan gives it, and reports how they are. The agents
- * elect the scheduler among themselves, so copies are placed while no other process runs.
+ * The agent of a machine offers resources, runs the replicas that the plan assigns to it, and reports their health. The agents
+ * elect the scheduler among themselves, so placement needs no other process.
  *
- * Promised: it runs only what `allow` names, and its copies end with it, also after SIGKILL. Not promised: a sandbox. A copy
- * has the user, the folder and the environment of its agent.
+ * A replica inherits the user, the working directory and the environment of its agent.
  */
 
 import { CapabilityMissingError, LimitExceededError } from '../../errors.ts'
@@ -143,7 +142,7 @@ function agentPart(node: HoldfastNode, name: string, options: Required<AgentOpti
         }
         // Checked after the read, so that `before` cannot be the report of a successor.
         if (!lease.isHeld()) return
-        // A store that has lost the plan stops nothing.
+        // If the store has lost the plan, the replicas keep running.
         if (plan !== undefined) copies.follow(plan.value)
         const report = { ...facts, isLeaving, copies: copies.reports() }
         const states = `${isLeaving} ${report.copies.map(({ id, state }) => id + state)}`
@@ -151,7 +150,7 @@ function agentPart(node: HoldfastNode, name: string, options: Required<AgentOpti
         if (await records.put(address, before, report)) lastStates = states
       },
       async ended() {
-        // A term that ends with its lease held has drained.
+        // If the lease is still held, this is a shutdown and the replicas have already drained.
         if (!lease.isHeld())
           return runtime.tasks.spawn('agent', () => standBy(records, copies, term))
         const last = await records.get(space, name)
@@ -160,7 +159,10 @@ function agentPart(node: HoldfastNode, name: string, options: Required<AgentOpti
     }
   }
 
-  /** The lease may never come back: another process can have the name. Copies that were placed anew must end here. */
+  /**
+   * Keeps following the plan after the lease is lost, so that replicas that were rescheduled elsewhere stop here. The lease
+   * may never return, because another process can take the name.
+   */
   async function standBy(
     records: WorkloadRecords,
     copies: LocalCopies,
@@ -219,7 +221,7 @@ function agentPart(node: HoldfastNode, name: string, options: Required<AgentOpti
   }
 }
 
-/** Says so if another process has the name of the agent. The delay leaves time for its own first attempt at the lease. */
+/** Emits an event if another process holds the agent's name. The delay lets this agent try to acquire the lease first. */
 function reportStandby(node: HoldfastNode, name: string, isWaiting: () => boolean): void {
   async function look(): Promise<void> {
     if (!isWaiting()) return
@@ -230,7 +232,7 @@ function reportStandby(node: HoldfastNode, name: string, isWaiting: () => boolea
   node.runtime.timers.schedule(1_000, () => void look().catch(() => {}), { background: true })
 }
 
-/** Keeps the deadline of fenced copies a tenth of `ttlMs` before the end of the lease: that is the time to die in. */
+/** Keeps the kill deadline of fenced replicas a tenth of `ttlMs` before the lease expires, which gives them time to exit. */
 function fenceWith(
   { runtime }: HoldfastNode,
   processes: ChildProcesses,

@@ -1,6 +1,6 @@
 /**
- * The life cycle of one copy on its agent: it starts, exits, rests and starts again, until it is stopped. This needs no
- * store, so it goes on during an outage.
+ * Runs one replica on its agent, and restarts it with backoff until it is stopped. This needs no store, so it continues during
+ * an outage.
  */
 import { errorText } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -17,16 +17,19 @@ export interface RunnerContext {
   readonly node: HoldfastNode
   readonly processes: ChildProcesses
   readonly environment: Readonly<Record<string, string>>
-  /** Does the agent hold the lease of this term? */
+  /** Returns whether the agent holds the lease of this term. */
   holds(term: string): boolean
   changed(): void
 }
 
 export interface CopyRunner {
-  /** Takes the orders of the latest plan. */
+  /** Applies the assignment from the latest plan. */
   follow(assignment: Assignment): void
   report(): CopyReport
-  /** For good. @param drainMsMax shortens the `drainMs` of the workload. */
+  /**
+   * Stops the replica permanently.
+   * @param drainMsMax shortens the `drainMs` of the workload.
+   */
   stop(drainMsMax?: number): void
   readonly stopped: Promise<void>
 }
@@ -54,7 +57,7 @@ export function copyRunner(
   const mayRun = () =>
     !signal.aborted && !assignment.isQuarantined && (!fence || context.holds(assignment.term))
 
-  /** @returns how it ended. */
+  /** Resolves with a description of how the process exited. */
   async function live(): Promise<string> {
     const port = health && (await freePort(context.node))
     if (!mayRun()) return 'not started'
@@ -126,7 +129,7 @@ export function copyRunner(
   }
 }
 
-/** If another program takes it first, the copy fails and gets another. */
+/** If another program takes the port first, the replica fails and restarts with a new one. */
 async function freePort({ runtime }: HoldfastNode): Promise<number> {
   const listener = await runtime.network.listen('127.0.0.1:0', (stream) => stream.destroy())
   await listener.close()

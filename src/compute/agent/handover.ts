@@ -1,6 +1,6 @@
 /**
- * The handover of a stopping agent: each of its ready copies keeps running until the replacements on other agents are
- * ready, or until it is clear that none will be.
+ * When an agent stops, each of its ready replicas keeps running until the replacements on other agents are ready, or until it
+ * is clear that none will be.
  */
 import type { Runtime } from '../../runtime/runtime.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
@@ -43,7 +43,7 @@ export async function handOver({ timers }: Runtime, handover: Handover): Promise
   isOver = true
 }
 
-/** The ids of the agent's copies for which a replacement may still become ready. */
+/** Returns the ids of the agent's replicas for which a replacement may still become ready. */
 function awaitedCopies(
   plan: Plan,
   agent: string,
@@ -61,7 +61,7 @@ function awaitedCopies(
   const awaited = plan.copies.filter(
     (copy) =>
       copy.agent === agent &&
-      // A fenced copy must end before its replacement starts.
+      // A fenced replica must exit before its replacement starts.
       plan.specifications[copy.revision]?.fence === false &&
       (!copy.isLeaving || starting.has(copy.workload)),
   )

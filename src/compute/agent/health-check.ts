@@ -14,11 +14,14 @@ export interface Checked {
   readonly child: Child
   readonly health: Required<HealthCheck> | undefined
   readonly port: number | undefined
-  /** The state has changed. */
+  /** Called when the state changes. */
   changed(): void
 }
 
-/** Without a health check. It keeps a release that dies at once from replacing all copies. */
+/**
+ * A replica without a health check is ready after this time. The delay stops a release that crashes at startup from replacing
+ * all replicas.
+ */
 const readyAfterMs = 1_000
 /** Processor time comes in ticks of 10 ms, so shorter samples are mostly noise. */
 const sampleMsMin = 500
@@ -62,7 +65,7 @@ export function checkHealth(
       unanswered += 1
       become('unready')
     }
-    // A copy that starts is asked sooner, so that it counts as soon as it can.
+    // A starting replica is probed more often, so that it becomes ready as soon as possible.
     const soonMs = Math.min(everyMs, 20 + askedMs / 4)
     await pause(state === 'starting' ? soonMs : askedMs + everyMs - uptimeMs())
   }
@@ -75,7 +78,7 @@ export function checkHealth(
 
   return () => {
     const [usage, atMs] = [child.usage(), Math.round(uptimeMs())]
-    // The processor time of the start says nothing about the load.
+    // CPU time during startup does not reflect the load.
     if (usage === undefined || state === 'starting') sample = undefined
     else if (sample === undefined) sample = { atMs, cpuMs: usage.cpuMs }
     else if (atMs - sample.atMs >= sampleMsMin) {

@@ -1,6 +1,6 @@
 /**
- * The copies on one agent, reconciled with the plan. The plan comes from a store that others can write, so each
- * specification is checked here before anything runs.
+ * Reconciles the replicas on one agent with the plan. Others can write to the store that holds the plan, so each specification
+ * is validated before it runs.
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import { refuse } from '../../errors.ts'
@@ -17,9 +17,12 @@ import { type CopyRunner, copyRunner, type RunnerContext } from './copy-runner.t
 export interface LocalCopies {
   follow(plan: Plan): void
   reports(): CopyReport[]
-  /** The agent is stopping: ready copies with these ids run on though the plan retires them, and all others drain. */
+  /**
+   * Drains all replicas except the ready ones with these ids, which keep running even if the plan retires them. Used while the
+   * agent stops.
+   */
   keepOnly(ids: ReadonlySet<string>): void
-  /** Stops all, and starts no more. */
+  /** Stops all replicas and starts no new ones. */
   drain(drainMs: number): Promise<void>
 }
 
@@ -46,7 +49,7 @@ export function localCopies(context: RunnerContext, agent: string, allow: AllowL
     follow(plan) {
       const own = plan.copies.filter((copy) => copy.agent === agent).slice(0, limits.copiesMax)
       for (const assignment of own) {
-        // What was given to an earlier process of this name is placed anew.
+        // The scheduler reassigns replicas that belonged to an earlier process with this name.
         if (!runners.has(assignment.id) && !context.holds(assignment.term)) continue
         const runner = runners.get(assignment.id) ?? runnerOf(assignment, plan)
         runners.set(assignment.id, runner)
@@ -76,7 +79,7 @@ export function localCopies(context: RunnerContext, agent: string, allow: AllowL
   }
 }
 
-/** It keeps its place, so that it is seen and is not placed again and again. */
+/** A refused replica keeps its assignment, so that it is visible and is not rescheduled in a loop. */
 function refused(id: string, lastExit: string): CopyRunner {
   let state: CopyReport['state'] = 'unready'
   return {

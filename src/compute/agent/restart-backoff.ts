@@ -1,8 +1,6 @@
 /**
- * The backoff before a dead process is restarted: a little longer after each quick death, back to
- * the beginning once it has lived for a while. One that keeps dying by itself is quarantined, so
- * that a broken build does not eat the machine. A kill that an operator asked for says nothing
- * about the program's health and never quarantines.
+ * The restart backoff grows with each quick crash and resets once the process has run for a while. A process in a crash loop
+ * is quarantined, so that a broken build does not overload the machine. A deliberate kill never leads to quarantine.
  */
 import { exponentialMs } from '../../runtime/backoff.ts'
 
@@ -20,12 +18,12 @@ export interface RestartBackoff {
 }
 
 export const restartLimits = {
-  /** Rest after the first quick death; doubled with each further one. */
+  /** The delay after the first quick crash. It doubles with each further one. */
   baseMs: 100,
   capMs: 5_000,
   /** A process that lived this long has recovered. */
   steadyMs: 10_000,
-  /** So many deaths of its own within the window put it into quarantine. */
+  /** This many crashes within the window quarantine the process. */
   loopDeaths: 12,
   loopWindowMs: 60_000,
   quarantineMs: 30_000,

@@ -1,8 +1,8 @@
 /**
- * The autoscaler sets the number of copies of a workload to the largest need of its loads. One process of all decides.
+ * The autoscaler sets the replica count of a workload to the largest need of its loads, and reports the reason for each
+ * change. One elected process decides.
  *
- * Promised: it stays within its bounds, says why it acts, and does not shrink while a load has no measurement. Not promised:
- * that the agents have room, or that a target is kept while new copies start.
+ * It does not guarantee that the agents have capacity, or that a target is met while new replicas start.
  */
 
 import { type ErrorFields, errorFields } from '../../errors/describe-error.ts'
@@ -176,13 +176,13 @@ function rounds(node: HoldfastNode, { records, lease }: Term, settings: Settings
   return { round }
 }
 
-/** With so many calls of a meter unanswered, no further one is made. */
+/** A meter is not called again while this many of its calls are pending. */
 const unansweredMax = 10
 const reportEveryMs = 60_000
 
 /**
- * A meter that throws or hangs has no measurement, which is reported at most once a minute. One that only has no value is
- * reported from the third round in a row.
+ * Treats a meter that throws or hangs as having no measurement, and reports that at most once a minute. A meter that merely
+ * returns no value is reported from the third consecutive round.
  */
 function guarded(
   { runtime, observer }: HoldfastNode,

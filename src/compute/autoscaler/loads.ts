@@ -1,6 +1,6 @@
 /**
- * Loads: each turns a measurement into the number of copies that it needs. The needs are absolute, so a measurement that
- * is stuck asks for the same number again and never for more and more.
+ * A load converts a measurement into a replica count. The count is absolute, so a stuck measurement cannot cause unbounded
+ * growth.
  */
 
 import {
@@ -21,23 +21,23 @@ export interface Load {
 export interface Situation {
   readonly nowMs: number
   readonly wanted: number
-  /** Those that have a place, also if they drain; `undefined` where there is no fresh report. */
+  /** The report of each placed replica, including draining ones, or `undefined` if it is stale. */
   readonly copies: readonly (CopyReport | undefined)[]
   /** `needs.cpu` of the workload. */
   readonly cpu: number
 }
 
 export interface Need {
-  /** With a fraction. */
+  /** May be fractional. */
   readonly copies: number
   readonly reason: string
 }
 
-/** `undefined`: there is no measurement. */
+/** Resolves with `undefined` if there is no measurement. */
 export type Meter = (situation: Situation) => Promise<Need | undefined>
 
 export interface MeasuredLoad extends Load {
-  /** It is measured on the copies, so it cannot wake a workload that has none. */
+  /** Whether the load is measured on the replicas, in which case it cannot scale up from zero. */
   readonly isOfCopies: boolean
   /** For the export to Kubernetes. */
   readonly metric: ScalingMetric
@@ -62,7 +62,7 @@ export function cpuLoad(options: { readonly share: number }): Load {
     if (used.length === 0 && wanted > 0) return undefined
     const cores = used.reduce((sum, one) => sum + one, 0)
     const measured = cores / (cpu * share)
-    // A copy without a measurement counts as idle for growing, and as busy for shrinking.
+    // An unmeasured replica counts as idle when scaling up, and as busy when scaling down.
     const cautious = Math.min(wanted, measured + copies.length - used.length)
     return {
       copies: Math.max(measured, cautious),
@@ -75,9 +75,9 @@ export function cpuLoad(options: { readonly share: number }): Load {
 }
 
 export interface CustomLoadOptions {
-  /** The total over all copies, such as requests per second. `undefined` if it is unknown or old. */
+  /** Returns the total over all replicas, such as requests per second, or `undefined` if it is unknown or stale. */
   readonly read: () => number | undefined | Promise<number | undefined>
-  /** How much of it one copy should take. 0.001 to 1e12. */
+  /** How much of the total one replica should handle. Range: 0.001 to 1e12. */
   readonly perCopy: number
 }
 

@@ -1,6 +1,7 @@
 /**
- * The load of a queue. The age of its oldest message says when to grow, but not by how much, and it is zero both for enough
- * copies and for too many. So growing goes by the rate of arrivals, and shrinking by the handlers that are busy.
+ * The load of a queue. The age of the oldest message shows when to scale up, but not by how much, and it is zero both with
+ * enough replicas and with too many. Scaling up therefore follows the arrival rate, and scaling down follows the number of
+ * busy handlers.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
@@ -41,12 +42,12 @@ interface Reading {
   readonly oldestMs: number
 }
 
-/** It shrinks until this share of the handlers is busy. Growing aims higher, so that the two do not undo each other. */
+/** Scaling down stops when this share of the handlers is busy. Scaling up aims higher, to avoid flapping. */
 const busyShare = 0.7
 const headroom = 1.15
-/** Where busy handlers cannot be seen, it tries this share of the copies in each window. */
+/** If busy handlers are not visible, each window tries this share of the replicas. */
 const probeShare = 0.85
-/** A backlog should be gone after so many rounds. */
+/** A backlog should be cleared within this many rounds. */
 const catchUpRounds = 12
 
 const queueLoadNames = optionNames<{ oldestMs: number }>({ oldestMs: true })
@@ -97,9 +98,12 @@ async function readSource(
 
 function queueMeter(source: QueueSource, targetMs: number): Meter {
   let last: Reading | undefined
-  /** The most that a copy was seen to handle at once. */
+  /** The highest concurrency observed per replica. */
   let concurrency = 1
-  /** RabbitMQ does not say what other processes have in flight. That shows when messages wait beside ready copies. */
+  /**
+   * RabbitMQ does not report what other processes have in flight. The meter detects this when messages wait although replicas
+   * are ready.
+   */
   let handlers: 'unknown' | 'seen' | 'hidden' = 'unknown'
   return async ({ nowMs, wanted, copies }) => {
     const { backlog, inFlight, oldestMs } = await readSource(source)
@@ -118,19 +122,19 @@ function queueMeter(source: QueueSource, targetMs: number): Meter {
       const busy = Math.max(used, Math.min(1, backlog))
       return { copies: oldestMs > targetMs / 2 ? wanted : Math.min(wanted, busy), reason }
     }
-    // An age that does not move is stuck.
+    // An unchanged age means that the measurement is stuck.
     if (before?.oldestMs === oldestMs) return undefined
-    // All handlers are busy, which corrects an estimate that the messages of dead copies have raised.
+    // All handlers are busy, so correct an estimate that messages of crashed replicas have inflated.
     if (ready === copies.length && ready === before?.ready) concurrency = Math.max(1, perCopy)
     const needed = before === undefined ? 0 : copiesToCatchUp(before, last)
     return { copies: Math.max(wanted, needed), reason }
   }
 }
 
-/** At most twice the ready copies: those that still start are not asked for a second time. */
+/** Returns at most twice the ready replicas, so that starting ones are not requested again. */
 function copiesToCatchUp(before: Reading, now: Reading): number {
   const roundMs = Math.max(1, now.nowMs - before.nowMs)
-  // All that waits has arrived since the oldest, and what did not add to the backlog was handled.
+  // The whole backlog arrived after the oldest message. Arrivals that did not add to it were handled.
   const arriving = now.backlog / now.oldestMs
   const handled = arriving - (now.backlog - before.backlog) / roundMs
   const required = arriving + now.backlog / (catchUpRounds * roundMs)

@@ -1,6 +1,6 @@
 /**
- * Stabilization turns needs into a number of copies that does not flap: it grows at once, and shrinks only to the largest
- * need of a window. The rules are those of the Horizontal Pod Autoscaler of Kubernetes.
+ * Stabilization keeps the replica count from flapping: it scales up immediately, and scales down only to the largest need
+ * within a window. The rules are those of the Kubernetes Horizontal Pod Autoscaler.
  */
 
 export interface Bounds {
@@ -12,16 +12,16 @@ export interface Bounds {
 /** A need within this share of the present number changes nothing. */
 const tolerance = 0.1
 
-/** After so many rounds in a row without a measurement, the window starts again. */
+/** The window restarts after this many consecutive rounds without a measurement. */
 export const blindRoundsMax = 3
 
-/** @returns gives the next number of copies. A need that is `undefined` forbids shrinking in that round. */
+/** Returns a function that computes the next replica count. An `undefined` need prevents scaling down in that round. */
 export function stabilizer({
   copiesMin,
   copiesMax,
   stabilizationMs,
 }: Bounds): (nowMs: number, present: number, needs: readonly (number | undefined)[]) => number {
-  /** Falling from the first to the last, so the first is the largest of the window. */
+  /** In descending order, so the first entry is the maximum of the window. */
   let peaks: { readonly atMs: number; readonly copies: number }[] = []
   let blindRounds = 0
   const wanted = (need: number, present: number): number =>
@@ -33,7 +33,7 @@ export function stabilizer({
     const measured = wanted(Math.max(0, ...known), present)
     const recommended = isBlind ? Math.max(present, measured) : measured
     peaks = peaks.filter(({ atMs }) => nowMs - atMs < stabilizationMs)
-    // A new leader does not know the past, and neither does one that could not look for a whole window.
+    // The history is unknown to a new leader, and after missed measurements.
     const isUnknown = peaks.length === 0 || blindRounds >= blindRoundsMax
     const copies = isUnknown ? Math.max(present, measured) : measured
     peaks = [...peaks.filter((peak) => peak.copies > copies), { atMs: nowMs, copies }]

@@ -22,7 +22,7 @@ interface NestedType extends DuckdbType {
   readonly isTuple?: boolean
 }
 
-/** The same for its value classes. */
+/** The fields of all of the client's value classes. */
 interface Wrapped {
   readonly value: bigint
   readonly scale: number

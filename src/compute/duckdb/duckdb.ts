@@ -128,7 +128,10 @@ async function configure(
   return { canStream: !/^v[01]\./.test(`${version}`) }
 }
 
-/** DuckDB forgets an interrupt that comes before a statement starts, so it is repeated. @returns stops. */
+/**
+ * Reports progress and forwards an abort until the returned function is called. The interrupt is repeated, because DuckDB
+ * ignores one that arrives before the statement starts.
+ */
 function watch(connection: DuckdbConnection, { signal, progress }: SqlQueryOptions): () => void {
   const interrupt = (): void => connection.interrupt()
   const timer = setInterval(() => {

@@ -6,7 +6,7 @@ import { CorruptDataError, isHoldfastError } from '../../errors.ts'
 
 export class BadRecord {
   readonly reason: string
-  /** Of the error, if the job fails for it. */
+  /** The error code to use if this record fails the job. */
   readonly code: string
 
   constructor(cause: unknown, code = 'schema-mismatch') {
@@ -28,7 +28,7 @@ export function reasonOf(error: unknown): string {
   return (isHoldfastError(error) ? error.message : errorText(error)).slice(0, 500)
 }
 
-/** What a library throws about a whole file. It is never skipped, because nobody knows how many records are lost. */
+/** Wraps a library's error about a whole file. It is never skipped, because the number of lost records is unknown. */
 export function damagedFile(path: string, cause: unknown): Error {
   if (isHoldfastError(cause)) return cause
   return new CorruptDataError(`${path} cannot be read: ${errorText(cause)}`, { cause })

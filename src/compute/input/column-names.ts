@@ -17,7 +17,7 @@ export function missingColumn(path: string, name: string, names: readonly string
   return new SchemaMismatchError(`${path} has no column "${name}"; it has ${found}`)
 }
 
-/** @returns a stand-in for the record, and the names that have been read from it. */
+/** Returns a proxy of the record, and the property names that have been read through it. */
 export function watched(record: object): { proxy: object; names: ReadonlySet<string | symbol> } {
   const names = new Set<string | symbol>()
   const proxy = new Proxy(record, {
@@ -29,7 +29,7 @@ export function watched(record: object): { proxy: object; names: ReadonlySet<str
   return { proxy, names }
 }
 
-/** Finds a name that was read in vain, while the column that was meant was not read. */
+/** Finds a missing name that was read, while a similarly spelled column was not. */
 export function misspelling(
   record: object,
   read: ReadonlySet<string | symbol>,

@@ -7,7 +7,7 @@ import type { BadRecord } from './bad-record.ts'
 import type { Split } from './splits.ts'
 
 export interface InputCounts {
-  /** Those that were used. Each counts once, however often its task ran. */
+  /** The number of records used. Each counts once, however often its task ran. */
   readonly records: number
   readonly skipped: number
   /** The first ten that were skipped. `line` begins at 1; in Parquet and in a JSON array it counts the records. */

@@ -20,18 +20,21 @@ export interface ScanContext {
   readonly disk: Disk
   readonly source: FileSource
   readonly schema: Schema<unknown> | undefined
-  /** Gives the records in place of the split's file: those of a query. */
+  /** The rows of a query, to read instead of the split's file. */
   readonly batches?: AsyncIterable<Batch>
-  /** Lets the event loop turn if it has been held for long. Then it rejects if the work is no longer wanted. */
+  /** Yields to the event loop if it has been blocked for long, and then rejects if the task was cancelled. */
   pause(): Promise<void> | undefined
 }
 
 export interface Sink<Converted> {
   /** Replaces the records of a batch before they are converted. */
   readonly prepare?: ((batch: Batch) => Promise<Batch>) | undefined
-  /** Calls the user's code, and keeps nothing. What it throws makes a bad record. */
+  /** Calls the user's code and stores nothing. An exception makes the record a bad record. */
   convert(record: unknown): Converted
-  /** What it throws fails the task. @param line counted from the start of the split. */
+  /**
+   * An exception fails the task.
+   * @param line counted from the start of the split.
+   */
   add(converted: Converted, line: number): Promise<void> | undefined
 }
 

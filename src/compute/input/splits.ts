@@ -49,7 +49,7 @@ export function splitsOf(
   return splits
 }
 
-/** The rest of a job that 0.2 began is read as its finished tasks were, so that they add up. */
+/** A job that release 0.2 started keeps that release's defaults, so that its remaining tasks agree with its finished ones. */
 export function withOptionsOf02(split: Split): Split {
   if (split.partition !== undefined) return split
   const old = { bigIntegers: 'number', array: false, totalRow: 'keep', headerLine: 1 } as const

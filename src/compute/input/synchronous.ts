@@ -1,6 +1,6 @@
 /**
- * The check that a function which is called for each record is not `async`. Nobody awaits it: its promise would pass for a
- * value, and its rejection would end one worker after the other.
+ * Checks that a per-record function is not `async`. It is not awaited, so its promise would be treated as a value, and a
+ * rejection would crash one worker after another.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireFunction } from '../../ports/arguments.ts'

@@ -25,7 +25,7 @@ export interface TextFile {
   readonly read: ReadAt
   /** `false`: it is compressed or in UTF-16, so it can be read only from its start. */
   readonly isSplittable: boolean
-  /** Of `bytes`. */
+  /** The encoding of what `bytes()` yields. */
   readonly encoding: string
   /** The content without compression and byte order mark. UTF-16 and UTF-32 come as UTF-8. */
   bytes(pieceBytes?: number): AsyncGenerator<Uint8Array>
@@ -37,7 +37,7 @@ export interface TextFile {
 
 export interface Sample {
   readonly text: string
-  /** It is the whole file. */
+  /** Whether the sample is the whole file. */
   readonly isWhole: boolean
   /** Set if no text precedes the first unreadable line. */
   readonly unreadable: UnreadableLine | undefined

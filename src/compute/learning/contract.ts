@@ -32,6 +32,6 @@ export interface ModelData<Parameters = unknown> extends InputCounts {
   readonly dimensions: number
   readonly parameters: Parameters
   readonly rounds: number
-  /** `false`: `roundsMax` ended it. */
+  /** `false` if training stopped at `roundsMax`. */
   readonly converged: boolean
 }

@@ -1,6 +1,6 @@
 /**
- * k-means clustering by Lloyd's algorithm. The first round draws a sample, from which k-means++ chooses the first centroids.
- * Its chance comes from hashes, so the same rows give the same clusters. They are a local optimum, as with any k-means.
+ * k-means clustering by Lloyd's algorithm. The first round draws a sample, from which k-means++ chooses the initial centroids.
+ * Randomness comes from hashes, so the same rows give the same clusters. As with any k-means, the result is a local optimum.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'

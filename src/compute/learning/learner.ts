@@ -8,9 +8,9 @@ import { at, type Vector } from './vector.ts'
 
 export interface Learner<Prediction, Parameters = unknown, State = unknown> {
   readonly learner: string
-  /** More would not fit into the record of a task. */
+  /** The most features whose statistics fit into the record of a task. */
   readonly featuresMax: number
-  /** What `typeof` says of a label. Absent: it takes none. */
+  /** The `typeof` of a label. Absent if the learner takes no labels. */
   readonly labelType?: 'number' | 'boolean' | 'string'
   /** Adds the terms of one row. @param state JSON; `undefined` in the first round. */
   add(into: Statistics, state: State | undefined, features: Vector, label: Prediction): void
@@ -19,13 +19,13 @@ export interface Learner<Prediction, Parameters = unknown, State = unknown> {
 }
 
 export interface Step<Parameters, State> {
-  /** The best so far. There from the second round on. */
+  /** The best parameters so far. Present from the second round on. */
   readonly parameters?: Parameters
-  /** For the next round. Absent: it has converged. */
+  /** The state for the next round. Absent once the learner has converged. */
   readonly state?: State
 }
 
-/** The first of those with the least cost. */
+/** Returns the index of the first element with the lowest cost. */
 export function indexOfLeast<Element>(
   list: readonly Element[],
   costOf: (element: Element) => number,

@@ -7,7 +7,7 @@ import { at, type Vector } from './vector.ts'
 
 export interface GaussianClass {
   readonly label: string
-  /** Of all rows. */
+  /** The fraction of all rows that are in this class. */
   readonly share: number
   readonly means: Vector
   readonly variances: Vector

@@ -37,7 +37,7 @@ export interface Statistics {
 /** These limits keep the statistics of a task, and a model, within a record of 1 MB, also when it is encrypted. */
 export const featuresMax = 1_024
 export const groupsMax = 100
-/** Of all groups together. Each group may have one more. */
+/** The limit for all groups together. Each group may have one extra term. */
 export const termsMax = 12_000
 const sampleMax = 256
 const sampledNumbersMax = 61_440

@@ -1,10 +1,9 @@
 /**
- * Distributed training in synchronous rounds: all started processes add up statistics of their splits, and a learner makes a
+ * Distributed training in synchronous rounds. All started processes sum the statistics of their splits, and a learner builds a
  * model from the totals.
  *
- * Promised: each row counts once in each round, whichever processes die. The model is that of one machine, up to the rounding
- * of the last digits, however the rows are split or ordered.
- * Not promised: that the model is good. Test it on rows that it has not seen.
+ * The model does not depend on how the rows are split or ordered, apart from rounding. Its quality is not guaranteed, so test
+ * it on held-out rows.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
@@ -29,7 +28,7 @@ export interface Model<Item, Prediction, Parameters = unknown> extends ModelData
 
 export interface Training<Item, Prediction, Parameters = unknown>
   extends Jobs<Model<Item, Prediction, Parameters>, Input | SqlInput> {
-  /** Gives `predict` back to a model that was kept as JSON. */
+  /** Restores a model that was saved as JSON, including its `predict` method. */
   restore(data: ModelData<Parameters>): Model<Item, Prediction, Parameters>
 }
 

@@ -19,7 +19,6 @@ export class BlockLostError extends UnavailableError {}
 const localFolder = '.holdfast/shuffle'
 /** A block is the CRC-32C of its text as eight hex digits, and then the text. */
 const checksumLength = 8
-/** At a time. */
 const deletesMax = 32
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()
@@ -71,7 +70,10 @@ export function blockStore(
   }
 }
 
-/** Files in one folder. They need not appear whole: no name is used twice, and none is read before its task has committed. */
+/**
+ * Stores blocks as files in one folder. Writes need not be atomic, because no name is reused and no block is read before its
+ * task has committed.
+ */
 function localObjects(disk: Disk): ObjectStore {
   const pathOf = (key: string): string => `${localFolder}/${key.replace('/', '.')}`
   return {

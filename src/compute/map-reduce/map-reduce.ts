@@ -1,9 +1,9 @@
 /**
- * MapReduce (Dean and Ghemawat, 2004): all started processes map the records of files to pairs, and reduce the values of each key.
+ * MapReduce (Dean and Ghemawat, 2004). All started processes map the records of files to pairs, and reduce the values of each
+ * key.
  *
- * Promised: the answer of one loop over the files in order of their paths, whichever processes die. `reduce` gets the values of
- * a key in that order, and results come in order of their keys.
- * Not promised: that a function is called once. All three must be synchronous, deterministic and without effects.
+ * The result equals that of one loop over the files in path order, even if processes crash. `reduce` receives the values of a
+ * key in that order, and results are sorted by key.
  */
 
 import { CapabilityMissingError, CorruptDataError, InvalidArgumentError } from '../../errors.ts'

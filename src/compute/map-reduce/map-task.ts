@@ -30,7 +30,7 @@ type Mapper = Omit<Sink<readonly Pair[]>, 'add'>
 const bufferBytes = 2 ** 25
 /** The values of a frequent key are cut into entries of about this size. */
 const entryBytes = 2 ** 16
-/** For each partition; more are merged, so that the task's record stays small. */
+/** The most runs per partition. More are merged, so that the task's record stays small. */
 const runsMax = 8
 
 export async function mapTask(
@@ -107,7 +107,7 @@ function spillBuffer({ probe }: Runtime, context: TaskContext, partitions: numbe
       if (own.length > 0)
         runs[partition]?.push(await write([entriesOf(functions, own.sort(), groupOf)]))
     })
-    // None may still be on its way when a failed attempt removes its files.
+    // No write may be in flight when a failed attempt removes its files.
     await Promise.allSettled(writes)
     await Promise.all(writes)
   }

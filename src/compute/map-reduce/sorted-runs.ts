@@ -13,7 +13,7 @@ export interface Entry {
   readonly json: string
 }
 
-/** Its lines, if it is short enough for the record of its task. Otherwise its blocks, which are numbered from 0. */
+/** A run is stored inline if it fits into the record of its task, and otherwise as blocks numbered from 0. */
 export type SortedRun =
   | { readonly text: string }
   | { readonly prefix: string; readonly blocks: number }
@@ -37,7 +37,7 @@ export const fanInMax = 64
 /** What the entries of a block take in memory. */
 const blockBytes = 2 ** 19
 const entryBytes = 96
-/** Of all runs of one task. */
+/** The limit for all inline runs of one task together. */
 const inlineBytesMax = 16_000
 
 export function runWriter(store: BlockStore, attempt: Pick<Attempt, 'id' | 'pause'>): WriteRun {

@@ -16,7 +16,10 @@ export interface UserFunctions {
   readonly reduce: Fold
 }
 
-/** About what a value takes in memory. @throws {InvalidArgumentError} it is not JSON. */
+/**
+ * Estimates the memory that a value takes.
+ * @throws {InvalidArgumentError} if it is not JSON.
+ */
 export function sizeOf(value: unknown): number {
   if (Number.isFinite(value) || typeof value === 'boolean' || value === null) return 8
   if (typeof value === 'string') return 24 + value.length

@@ -1,8 +1,8 @@
 /**
- * A run coordinator for node-cron: of all replicas that ask for one due time, at most one may run it.
+ * A run coordinator for node-cron, which lets at most one replica run each due time.
  *
- * Not promised: that one does. node-cron asks once, so a due time is lost if its replica dies or the store is out of
- * reach. `schedule` runs such a one again.
+ * node-cron asks only once, so a run is lost if its replica crashes or the store is unreachable. `schedule` repeats such a
+ * run.
  */
 import { requireInteger, requireNode, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'

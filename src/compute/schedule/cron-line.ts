@@ -1,5 +1,5 @@
 /**
- * The cron line of a schedule as its record keeps it, and from when a changed one counts.
+ * The stored cron expression and time zone of a schedule, and when a change to them takes effect.
  */
 import { type DueTimes, dueTimes } from '../../primitives/cron/due-times.ts'
 
@@ -13,7 +13,7 @@ export function isSameLine(one: CronLine | undefined, other: CronLine): boolean 
 }
 
 /**
- * The instant after which the due times of a process count, if the record has another line or none.
+ * Returns the instant after which this process's due times apply, if the record has a different cron expression or none.
  * @param seenMs when this process first read the record.
  */
 export function countsAfterMs(
@@ -23,7 +23,7 @@ export function countsAfterMs(
 ): number {
   const { throughMs, line } = stored
   if (throughMs >= seenMs) return throughMs
-  // Release 0.2 stores no line. If its last run is a due time of ours, the line is taken to be the same.
+  // Release 0.2 stores no expression. If its last run matches ours, assume that the expression is unchanged.
   if (line === undefined) return isDue(times, throughMs) ? throughMs : seenMs
   const missedMs = times.last(throughMs, seenMs)
   return missedMs !== undefined && wasDue(line, missedMs) ? missedMs - 1 : seenMs
@@ -37,6 +37,6 @@ function wasDue({ cron, timeZone }: CronLine, atMs: number): boolean {
   try {
     return isDue(dueTimes(cron, timeZone, atMs - 1), atMs)
   } catch {
-    return false // the line has no due time left, or this process does not know its zone
+    return false // The expression has no due time left, or its zone is unknown here.
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Keeps the record of a schedule on the cron line of a living process, so that a changed line counts only from when it was
- * deployed. While processes with different lines run side by side, each runs its own due times and claims the record back.
+ * Keeps the cron expression of a running process in the schedule's record, so that a changed expression applies only from its
+ * deployment. While processes with different expressions overlap, each runs its own due times and reclaims the record.
  */
 import type { HoldfastNode } from '../../ports/node.ts'
 import { isBlockedByClockSkew, recoverPosition } from '../../primitives/cron/clock-gaps.ts'
@@ -9,15 +9,15 @@ import { countsAfterMs, isSameLine } from './cron-line.ts'
 import type { ScheduleRecord, ScheduleState } from './schedule-record.ts'
 
 export interface LineClaim {
-  /** The state, with `throughMs` past all that was not due under the line of this process. */
+  /** Reads the state, and advances `throughMs` past times that were not due under this process's expression. */
   read(nowMs: number): Promise<ScheduleState>
   /** At shutdown: records that nothing was due until now. */
   leave(): Promise<void>
 }
 
-/** Release 0.2 runs any time of its line after `throughMs`. For a rollback to it, that is kept this close to the present. */
+/** Release 0.2 runs any due time after `throughMs`. Keeping it this close to the present makes a rollback safe. */
 const idleMarkMs = 60_000
-/** A process with another line claims the record at least once in this time. */
+/** A process with a different expression claims the record at least this often. */
 const rivalMs = 150_000
 
 export function lineClaim(
@@ -30,7 +30,7 @@ export function lineClaim(
   let reportedThroughMs: number | undefined
   let rivalUntilMs = Number.NEGATIVE_INFINITY
 
-  /** Nothing runs, and nothing of any living process is due up to this instant. */
+  /** Returns whether no run is open and no running process has a due time up to `untilMs`. */
   function isIdle(state: ScheduleState, untilMs: number): boolean {
     if (state.open.length > 0 || clock.monotonicMs() < rivalUntilMs) return false
     return (times.next(state.throughMs) ?? Number.POSITIVE_INFINITY) > untilMs
@@ -71,7 +71,7 @@ export function lineClaim(
       while (!isSameLine(state.line, line)) {
         if (hasRead && state.line !== undefined) rivalUntilMs = clock.monotonicMs() + rivalMs
         const afterMs = countsAfterMs(times, state, seenMs)
-        // Two lines must not take the record from each other in a loop: use it without a second read.
+        // Use the claimed state without reading again, or two processes could reclaim the record forever.
         const version = await record.claim(state, afterMs)
         if (version !== undefined && !hasRead) report(state, afterMs)
         state =

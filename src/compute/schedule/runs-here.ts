@@ -1,5 +1,5 @@
 /**
- * The runs of a schedule in this process: each under a lease, and ended in the record before the lease goes.
+ * The runs of a schedule in this process. Each holds a lease, and records its end before it releases the lease.
  */
 
 import { errorFields } from '../../errors/describe-error.ts'
@@ -16,14 +16,17 @@ import type { EndedRun, OpenRun, ScheduleRecord, ScheduleState } from './schedul
 export interface RunsHere {
   has(run: OpenRun): boolean
   isIdle(): boolean
-  /** @returns `false`: somebody else has begun one. */
+  /** Resolves with `false` if another process started a run first. */
   begin(state: ScheduleState, run: OpenRun): Promise<boolean>
-  /** Runs it again if its process has died. @param isReplaced only ends it: the next one is due. */
+  /**
+   * Repeats the run if its process has crashed.
+   * @param isReplaced ends the run instead, because the next one is due.
+   */
   resume(run: OpenRun, isReplaced: boolean): Promise<void>
-  /** Its signal aborts: the next one is due. */
+  /** Aborts the run's signal, because the next run is due. */
   replace(run: OpenRun): void
   allEnded(): Promise<unknown>
-  /** They stay open, so that other processes run them again. */
+  /** Aborts all runs. They stay open in the record, so that other processes repeat them. */
   abort(reason: Error): Promise<void>
 }
 
@@ -83,7 +86,10 @@ export function runsHere(
     return { ...begun, endedAtMs: nowMs() }
   }
 
-  /** Until the record says so: else it would run again. @returns `false`: it does, elsewhere. */
+  /**
+   * Retries until the end is recorded, because the run would otherwise repeat. Resolves with `false` if another process has
+   * taken it over.
+   */
   function end(open: OpenRun, ended: EndedRun): Promise<boolean> {
     const retry = { outage: ending, signal: stopped.signal, backoff: pause, stream: 'schedule-end' }
     const isFinal = (error: unknown): boolean =>
@@ -139,12 +145,12 @@ export function runsHere(
       if (lease === undefined) return
       let mine: OpenRun | undefined
       try {
-        // It may have ended between the look and the lease.
+        // The run may have ended between the poll and the acquisition of the lease.
         mine = await record.takeOver(open)
         const crashes = mine === undefined ? 0 : mine.attempt - 1 - (mine.stops ?? 0)
         if (mine !== undefined && (isReplaced || crashes >= crashesMax)) {
           const id = idOf(mine.dueMs)
-          // Before the write: if its answer is lost, no process would report it.
+          // Report before the write. If its response were lost, no process would report it.
           if (crashes > 0) observer.event('scheduledRunGivenUp', { name, id, crashes })
           await record.end(mine)
           mine = undefined

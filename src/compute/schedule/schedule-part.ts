@@ -1,6 +1,6 @@
 /**
- * The loop of a schedule in one process: waits for the next due time, and asks for the right to run it. A lease says whose
- * run it is while it lasts; the record says what was begun and has not ended, so that a dead process leaves nothing behind.
+ * The polling loop of a schedule, which waits for the next due time and tries to claim it. A lease identifies the owner of a
+ * run. The record lists the unfinished runs, so that another process can repeat them after a crash.
  */
 import { errorFields } from '../../errors/describe-error.ts'
 import { type ClosedError, outcomeOf } from '../../errors.ts'
@@ -24,9 +24,9 @@ import {
   scheduleSpace,
 } from './schedule-record.ts'
 
-/** A wall clock that was set is noticed after this time at the latest. */
+/** A change of the wall clock is noticed within this time. */
 const lookMsMax = 60_000
-/** Somebody else was faster: what he wrote can be read soon. */
+/** The delay after a failed poll, or after losing the race for a run. */
 const againMs = 1_000
 const openMax = 100
 /** How long a shutdown waits for its last write to the record. */
@@ -106,14 +106,14 @@ export function schedulePart(node: HoldfastNode, definition: ScheduleDefinition)
   }
 }
 
-/** @returns looks what is due, begins it, and says how long to wait for the next look. */
+/** Returns a function that starts what is due, and resolves with the delay until the next poll. */
 function looks(
   { runtime: { clock, random, probe } }: HoldfastNode,
   { name, times, missed, overlap, ttlMs }: ScheduleDefinition,
   claim: LineClaim,
   runs: RunsHere,
 ): () => Promise<number> {
-  /** Runs whose process has died, perhaps. */
+  /** Takes over the open runs whose process has crashed. */
   async function takeOver(open: readonly OpenRun[], isReplaced: boolean): Promise<void> {
     for (const run of open) {
       if (!runs.has(run)) await runs.resume(run, isReplaced)
@@ -144,7 +144,7 @@ function looks(
     if (dueMs !== undefined && hasRoom) return begin(state, dueMs, nowMs)
     await takeOver(state.open, dueMs !== undefined && overlap === 'replace')
     if (Number.isFinite(atMs)) probe.note('scheduleDue', { name, atMs })
-    // The process whose run is in the way may stop after it, so its end is polled for.
+    // Poll for the end of a blocking run, because its process may stop without starting the next.
     const waitedMs = nowMs - (state.requestedAtMs ?? times.next(cursorMs) ?? nowMs)
     const nextMs = dueMs === undefined ? Math.max(1, atMs - nowMs) : Math.max(againMs, waitedMs / 2)
     return Math.min(lookMsMax, nextMs, state.open.length === 0 ? lookMsMax : ttlMs / 2)

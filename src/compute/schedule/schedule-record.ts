@@ -1,6 +1,6 @@
 /**
- * The record of a schedule: up to which due time all have been begun, and which of those have not ended. Every change is
- * made on condition that nobody else made one, so of all processes one begins each due time.
+ * The record of a schedule holds the due time up to which runs have started, and the runs that have not ended. Every write is
+ * a compare-and-set, so only one process starts each due time.
  */
 
 import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
@@ -29,11 +29,11 @@ export interface EndedRun {
 
 export interface ScheduleState extends Position {
   readonly open: readonly OpenRun[]
-  /** The line that last began a run or claimed the record. Release 0.2 drops it when it writes. */
+  /** The cron expression that last started a run or claimed the record. Release 0.2 drops it when it writes. */
   readonly line?: CronLine | undefined
   /** The last runs, oldest first. Release 0.2 drops this and the next two fields as well. */
   readonly recent?: readonly EndedRun[] | undefined
-  /** By an operator. Nothing is due until it is resumed. */
+  /** Set by an operator. Nothing is due until the schedule is resumed. */
   readonly isPaused?: boolean | undefined
   /** An operator has asked for one run, also of a paused schedule. */
   readonly requestedAtMs?: number | undefined
@@ -41,19 +41,25 @@ export interface ScheduleState extends Position {
 }
 
 export interface ScheduleRecord {
-  /** The first process begins with `nowMs`: what was due before there was a schedule is not made up for. */
+  /** Creates a missing record at `nowMs`, so that times before the schedule existed are not caught up. */
   read(nowMs: number): Promise<ScheduleState>
-  /** @returns `false`: somebody else has changed it, so read again. */
+  /** Resolves with `false` on a conflict. The caller must then read again. */
   begin(state: ScheduleState, run: OpenRun): Promise<boolean>
-  /** Stores the line of this process, and passes over all up to `throughMs`. @returns the new version, or `undefined` on a conflict. */
+  /**
+   * Stores this process's cron expression and skips all due times up to `throughMs`.
+   * @returns the new version, or `undefined` on a conflict.
+   */
   claim(state: ScheduleState, throughMs: number): Promise<bigint | undefined>
-  /** Notes that this process shuts down, and leaves the run to another. */
+  /** Records a graceful shutdown, and leaves the run to another process. */
   handOver(run: OpenRun): Promise<void>
   /** Makes the other processes read the record now. */
   wakeOthers(): Promise<void>
-  /** Only with the lease of its slot. @returns the run as it is now, or `undefined`: it has ended after all. */
+  /**
+   * The caller must hold the lease of the run's slot.
+   * @returns the updated run, or `undefined` if it has ended.
+   */
   takeOver(run: OpenRun): Promise<OpenRun | undefined>
-  /** Safe to repeat. @returns `false`: another process has taken it over, and runs it. */
+  /** Idempotent. Resolves with `false` if another process has taken over the run. */
   end(run: OpenRun, ended?: EndedRun): Promise<boolean>
 }
 

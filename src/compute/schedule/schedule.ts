@@ -1,10 +1,9 @@
 /**
- * Distributed cron: of all processes that define a schedule, one runs each due time.
+ * Distributed cron. One of the processes that define a schedule runs each due time.
  *
- * Promised: a due time whose run has ended does not run again, and one whose process died runs again, under the same id.
- * Not promised: that two processes never run it at the same time. A process can be paused for longer than `ttlMs`, so give
- * the id to what must happen once. Due times are those of your machines' clocks: who is wrong about the time runs at the
- * wrong time, but nothing runs twice for it.
+ * A finished run is never repeated, and a run whose process crashed is repeated with the same id. Two processes can overlap if
+ * one is paused for longer than `ttlMs`, so use the id as an idempotency key. Due times follow each machine's clock. A wrong
+ * clock shifts a run but does not duplicate it.
  */
 
 import {

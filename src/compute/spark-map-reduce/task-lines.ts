@@ -33,7 +33,7 @@ export type ReduceSummary =
   | { readonly entries: number; readonly results: number }
   | { readonly failure: Failure }
 
-/** ASCII whose bytes, by which Spark sorts, are in the order of the keys' UTF-16 code units, by which JavaScript does. */
+/** Encodes a key as ASCII, so that Spark's byte order equals JavaScript's order by UTF-16 code units. */
 export function sortableKey(key: string): string {
   return key.replace(/[^!-}]/g, (unit) => {
     const code = unit.charCodeAt(0)

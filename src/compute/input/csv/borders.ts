@@ -1,7 +1,7 @@
 /**
- * Split borders in CSV. A line that begins at a border may be the middle of a quoted field. The tasks on both sides parse the
- * 256 KiB before it, which is enough to get in step with the quotes, and so agree where the next record begins. The earlier
- * task knows the truth when it arrives there, and fails the job if the border is wrong.
+ * Split boundaries in CSV. A line that starts at a boundary may be inside a quoted field. The tasks on both sides parse the
+ * preceding 256 KiB to synchronize with the quotes, so they agree on where the next record starts. The earlier task verifies
+ * the boundary when it reaches it, and fails the job if it is wrong.
  */
 import { latin1 } from '../../../runtime/reading/encoding.ts'
 import { lineBytesMax, nextLineStart } from '../../../runtime/reading/lines.ts'
@@ -27,7 +27,7 @@ export async function positionAfter(file: TextFile, lines: number): Promise<numb
   return position
 }
 
-/** Moves a border on, so that the first line that begins at or after it begins a record. */
+/** Advances a boundary so that the first line starting at or after it also starts a record. */
 export async function recordBorder(
   file: TextFile,
   dialect: Dialect,

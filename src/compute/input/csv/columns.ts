@@ -111,7 +111,7 @@ function parsersOf(
   const cellsOf = (index: number) => rows.slice(0, 1_000).map((cells) => cells[index]?.trim() ?? '')
   const allOf = (kinds: RegExp) =>
     names.flatMap((name, index) => (kinds.test(typeOf(name) ?? '') ? cellsOf(index) : []))
-  // What a column does not show itself is taken from the others. Where commas are decimal, they rarely separate fields.
+  // An ambiguous column uses the format of the other columns. A file with decimal commas rarely uses commas as separators.
   const ofFile = decimalOf(allOf(/number|int/)) ?? (delimiter === ',' ? '.' : undefined)
   const orderOf = (cells: string[]) => dateOrderOf(cells.map((cell) => withCentury(cell, yearMin)))
   const orderOfFile = orderOf(allOf(/date/))

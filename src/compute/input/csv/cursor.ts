@@ -41,7 +41,7 @@ export class Cursor {
     this.isPadded = isPadded
   }
 
-  /** Reads the record at `position`, and moves on only if it is one. */
+  /** Parses the record at `position`, and advances only if it is complete and well formed. */
   next(): Found {
     const { text, delimiter, fields } = this
     let at = this.position

@@ -122,7 +122,7 @@ function rowsOf(text: string, dialect: Dialect, firstLine: number, countMax: num
   return rows
 }
 
-/** The most frequent; of equally frequent ones, the last to get there. */
+/** Returns the most frequent number. In a tie, the last to reach that count wins. */
 function modeOf(numbers: readonly number[]): number {
   const counts = new Map<number, number>()
   let mode = 0

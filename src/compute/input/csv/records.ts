@@ -96,9 +96,9 @@ async function hasNoRow(file: TextFile, layout: Layout, position: number): Promi
 
 function recordParser(layout: Layout, recordOf: RecordOf, headerLines: number) {
   let linesToSkip = headerLines
-  /** From the start of a record whose quotes are still open. */
+  /** The unparsed text, from the start of a record whose quote is still open. */
   let open = ''
-  /** It is parsed again only when it has doubled. */
+  /** That text is parsed again only after its length has doubled. */
   let parseAtLength = 0
   let isBelowLabel = false
 

@@ -35,7 +35,10 @@ export function hasTotalLabel(fields: Cells, count: number): boolean {
 const withoutCurrency = (cell = ''): string =>
   cell.replace(/^[A-Z]{3} | [A-Z]{3}$|\s?\p{Sc}\s?/gu, '').trim()
 
-/** Judges the last row of a file, which has the label. @param isWhole the layout's rows are all rows of the file. */
+/**
+ * Decides whether the labelled last row of a file is a total.
+ * @param isWhole whether the layout holds all rows of the file.
+ */
 export function judgeLastRow(
   cells: Cells,
   { rows, header }: Layout,

@@ -31,7 +31,7 @@ function valueCutter({ path, encoding }: TextFile) {
   )
   let line = 1
   let isInArray = false
-  /** Of the value that has begun: its first line, or 0; its bytes in earlier blocks; its open brackets. */
+  /** The state of the current value: its first line (0 between values), its bytes from earlier blocks and its bracket depth. */
   let valueLine = 0
   let pieces: Uint8Array[] = []
   let length = 0
