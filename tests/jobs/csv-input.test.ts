@@ -4,7 +4,7 @@ import { parse } from 'csv-parse/sync'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { type CsvOptions, csv } from '../../src/compute/index.ts'
-import { storedInput } from '../../src/compute/input/input.ts'
+import { toStoredInput } from '../../src/compute/input/input.ts'
 import { type Content, read, rowsOf } from './reading.ts'
 
 const clean = 'sku,city,quantity\ntea,Köln,2\nsoap,"Paris, Nord",3\ntea,Oslo,5\n'
@@ -252,7 +252,7 @@ describe('typed columns', () => {
 })
 
 it('stores an input as 0.2 did, so that both releases take an id for the same job', () => {
-  expect(JSON.stringify(storedInput(csv('a')).input)).toBe(
+  expect(JSON.stringify(toStoredInput(csv('a')).input)).toBe(
     '{"format":"csv","files":"a","skipMax":0,"splitBytes":16777216,"delimiter":",","multiline":false}',
   )
 })

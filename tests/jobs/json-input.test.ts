@@ -2,7 +2,7 @@
 import { gzipSync } from 'node:zlib'
 import { expect, it } from 'vitest'
 import { csv, jsonLines } from '../../src/compute/index.ts'
-import { splitsOf } from '../../src/compute/input/splits.ts'
+import { computeSplits } from '../../src/compute/input/splits.ts'
 import { type Content, type Row, read, rowsOf } from './reading.ts'
 
 const rows = [
@@ -58,7 +58,7 @@ it('ids past 2^53 stay distinct, except in a job that 0.2 began', async () => {
     { id: '9007199254740993' },
     { id: '7' },
   ])
-  const splits: typeof splitsOf = ({ input }, files) => splitsOf({ input }, files)
+  const splits: typeof computeSplits = ({ input }, files) => computeSplits({ input }, files)
   expect(await rowsOf(jsonLines('a'), text, { splits })).toEqual([{ id: 2 ** 53 }, { id: 7 }])
 })
 

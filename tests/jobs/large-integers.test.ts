@@ -1,7 +1,7 @@
 /** Integers keep every digit from the input file to the result. */
 import { expect, it } from 'vitest'
 import { csv, jsonLines, mapReduce } from '../../src/compute/index.ts'
-import { parsersFor } from '../../src/compute/input/parquet/logical-types.ts'
+import { createParsers } from '../../src/compute/input/parquet/logical-types.ts'
 import { listed, writeFile } from '../../src/testing/scenarios/jobs/fixture.sim.ts'
 import { withNode } from '../../src/testing/with-node.ts'
 import { rowsOf } from './reading.ts'
@@ -39,6 +39,6 @@ it('a typed column does not round an integer that is written with a fraction', a
 
 it('a whole Parquet decimal is exact at a scale of 18', () => {
   const wholes = Array.from({ length: 500 }, (_, index) => 123_456_789_000 + index)
-  const { dateFromDays: decimalOf } = parsersFor(18, {})
+  const { dateFromDays: decimalOf } = createParsers(18, {})
   expect(wholes.map((whole) => decimalOf(BigInt(whole) * 10n ** 18n))).toEqual(wholes)
 })

@@ -1,9 +1,9 @@
 /** Reads inputs as the tasks of a job do, from files in memory. */
-import { filesOf } from '../../src/compute/input/files.ts'
-import { type Input, storedInput } from '../../src/compute/input/input.ts'
-import { type InputCounts, inputCounter } from '../../src/compute/input/input-counts.ts'
+import { listFiles } from '../../src/compute/input/files.ts'
+import { type Input, toStoredInput } from '../../src/compute/input/input.ts'
+import { createInputCounter, type InputCounts } from '../../src/compute/input/input-counts.ts'
 import { scan } from '../../src/compute/input/scan.ts'
-import { type Split, splitsOf } from '../../src/compute/input/splits.ts'
+import { computeSplits, type Split } from '../../src/compute/input/splits.ts'
 import type { FileSource } from '../../src/ports/data/object-store.ts'
 import { nodeDisk } from '../../src/runtime/nodejs/disk.ts'
 import { globExpression } from '../../src/runtime/text/glob.ts'
@@ -13,14 +13,14 @@ export type Row = Record<string, unknown>
 
 interface ReadOptions {
   readonly convert?: (record: Row) => unknown
-  readonly splits?: typeof splitsOf
+  readonly splits?: typeof computeSplits
 }
 
 /** @param files by path, or the content of the one file that the input names. */
 export async function read(
   input: Input,
   files: Content | Record<string, Content>,
-  { convert = (record) => ({ ...record }), splits = splitsOf }: ReadOptions = {},
+  { convert = (record) => ({ ...record }), splits = computeSplits }: ReadOptions = {},
 ): Promise<InputCounts & { rows: unknown[] }> {
   const named =
     typeof files === 'string' || files instanceof Uint8Array ? { [input.files]: files } : files
@@ -40,8 +40,8 @@ export async function read(
     convert: convert as (record: unknown) => unknown,
     add: (row: unknown) => void rows.push(row),
   }
-  const counter = inputCounter()
-  for (const made of splits(storedInput(input), await filesOf(source, input))) {
+  const counter = createInputCounter()
+  for (const made of splits(toStoredInput(input), await listFiles(source, input))) {
     const split: Split = JSON.parse(JSON.stringify(made))
     counter.add(split, await scan(context, split, sink))
   }

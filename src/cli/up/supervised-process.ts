@@ -2,7 +2,7 @@
  * One supervised process and its life cycle: it starts, reports ready, dies, rests, and starts
  * again.
  */
-import { restartBackoff } from '../../compute/agent/restart-backoff.ts'
+import { createRestartBackoff } from '../../compute/agent/restart-backoff.ts'
 import { terminate } from '../../runtime/nodejs/processes/signals.ts'
 import { type ChildIpc, childIpc } from './child-ipc.ts'
 import type { DriverNames } from './driver-names.ts'
@@ -57,7 +57,7 @@ export interface Instance {
 
 export function supervisedInstance(options: InstanceOptions): Instance {
   const { service, name, entry, drivers, dataFolder, log, changed } = options
-  const rests = restartBackoff()
+  const rests = createRestartBackoff()
   let child: ChildIpc | undefined
   let state: InstanceState = 'stopped'
   let restarts = 0
@@ -116,7 +116,7 @@ export function supervisedInstance(options: InstanceOptions): Instance {
       return
     }
     const now = Date.now()
-    const rest = rests.died({ atMs: now, livedMs: now - startedAtMs, onPurpose })
+    const rest = rests.onExit({ atMs: now, livedMs: now - startedAtMs, onPurpose })
     const end = how === 'exit 0' ? 'ended by itself, and is restarted' : `died (${how})`
     log(`${name} ${end}${rest.quarantined ? ' again and again: quarantined' : ''}`)
     restTimer = setTimeout(() => {

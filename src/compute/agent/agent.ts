@@ -39,7 +39,7 @@ import {
 } from '../workload/specification.ts'
 import { publishStatus } from '../workload/status.ts'
 import { handOver, handoverMsMax } from './handover.ts'
-import { type LocalCopies, localCopies } from './local-copies.ts'
+import { createLocalReplicas, type LocalReplicas } from './local-copies.ts'
 
 export interface AgentOptions {
   /**
@@ -64,7 +64,7 @@ export interface AgentOptions {
 
 interface Machine {
   readonly processes: ChildProcesses
-  readonly copies: LocalCopies
+  readonly copies: LocalReplicas
 }
 
 const agentNames = optionNames<AgentOptions>(
@@ -106,34 +106,34 @@ export function agent(node: HoldfastNode, name: string, options: AgentOptions): 
   requireInteger(`ttlMs ${of}`, ttlMs, 500, 3_600_000)
   publishStatus(node)
   return node.part('agent', name, options, () =>
-    agentPart(node, name, { allow, offers, environment, ttlMs }),
+    createAgentPart(node, name, { allow, offers, environment, ttlMs }),
   )
 }
 
-function agentPart(node: HoldfastNode, name: string, options: Required<AgentOptions>): Part {
+function createAgentPart(node: HoldfastNode, name: string, options: Required<AgentOptions>): Part {
   const { allow, environment, ttlMs } = options
   const { runtime } = node
-  const placing = scheduler(node, name, ttlMs)
-  const reporting = controller(node, {
+  const schedulerPart = scheduler(node, name, ttlMs)
+  const reporter = controller(node, {
     ...{ kind: 'agent', name, ttlMs, everyMs: ttlMs / reportsPerTtl },
     watches: ['workload-plan'],
-    elected: (term) => rounds(term, machine as Machine),
+    elected: (term) => createRounds(term, machine as Machine),
   })
   let machine: Machine | undefined
-  let held:
+  let currentTerm:
     | { readonly term: string; readonly lease: HeldLease; readonly records: WorkloadRecords }
     | undefined
   let isLeaving = false
 
-  function rounds({ records, lease }: Term, { processes, copies }: Machine): Rounds {
+  function createRounds({ records, lease }: Term, { processes, copies }: Machine): Rounds {
     const term = runtime.random.id('agent-term').slice(0, 16)
     const { resources } = processes
     const { cpu = resources.cpu, memoryMb = resources.memoryMb, labels = {} } = options.offers
-    const facts = { name, term, ttlMs, allow, offers: { cpu, memoryMb, labels } }
+    const identity = { name, term, ttlMs, allow, offers: { cpu, memoryMb, labels } }
     const space = 'workload-agent'
     let lastStates: string | undefined
-    held = { term, lease, records }
-    fenceWith(node, processes, lease, ttlMs)
+    currentTerm = { term, lease, records }
+    keepFenceAhead(node, processes, lease, ttlMs)
     return {
       async round() {
         const [plan, before] = await Promise.all([records.plan(), records.get(space, name)])
@@ -144,7 +144,7 @@ function agentPart(node: HoldfastNode, name: string, options: Required<AgentOpti
         if (!lease.isHeld()) return
         // If the store has lost the plan, the replicas keep running.
         if (plan !== undefined) copies.follow(plan.value)
-        const report = { ...facts, isLeaving, copies: copies.reports() }
+        const report = { ...identity, isLeaving, copies: copies.reports() }
         const states = `${isLeaving} ${report.copies.map(({ id, state }) => id + state)}`
         const address = { space, key: name, wakes: states !== lastStates } as const
         if (await records.put(address, before, report)) lastStates = states
@@ -165,11 +165,11 @@ function agentPart(node: HoldfastNode, name: string, options: Required<AgentOpti
    */
   async function standBy(
     records: WorkloadRecords,
-    copies: LocalCopies,
+    copies: LocalReplicas,
     lostTerm: string,
   ): Promise<void> {
-    const { signal } = reporting
-    const isStandby = () => held?.term === lostTerm && !signal.aborted
+    const { signal } = reporter
+    const isStandby = () => currentTerm?.term === lostTerm && !signal.aborted
     while (isStandby() && copies.reports().length > 0) {
       // The controller reports an outage of the store.
       const plan = await records.plan().catch(() => undefined)
@@ -180,41 +180,41 @@ function agentPart(node: HoldfastNode, name: string, options: Required<AgentOpti
     }
   }
 
-  const stop: Part['stop'] = async (given) => {
-    const askedMs = drainMsOf(given)
-    const drainMs = given?.drainMs === undefined ? Number.POSITIVE_INFINITY : askedMs
+  const stop: Part['stop'] = async (stopOptions) => {
+    const requestedMs = drainMsOf(stopOptions)
+    const drainMs = stopOptions?.drainMs === undefined ? Number.POSITIVE_INFINITY : requestedMs
     const endMs = runtime.clock.monotonicMs() + drainMs
-    const handsOver = !isLeaving && held?.lease.isHeld()
+    const handsOver = !isLeaving && currentTerm?.lease.isHeld()
     isLeaving = true
-    reporting.wake()
-    if (handsOver && machine && held) {
+    reporter.wake()
+    if (handsOver && machine && currentTerm) {
       const { copies } = machine
       copies.keepOnly(new Set(copies.reports().map(({ id }) => id)))
       const withinMs = Math.min(handoverMsMax, Math.floor(drainMs / 2))
-      await handOver(runtime, { agent: name, records: held.records, copies, withinMs })
+      await handOver(runtime, { agent: name, records: currentTerm.records, copies, withinMs })
     }
-    const leftMs = Math.max(0, Math.round(endMs - runtime.clock.monotonicMs()))
-    await Promise.all([placing.stop(given), machine?.copies.drain(leftMs)])
+    const remainingMs = Math.max(0, Math.round(endMs - runtime.clock.monotonicMs()))
+    await Promise.all([schedulerPart.stop(stopOptions), machine?.copies.drain(remainingMs)])
     await machine?.processes.close()
-    await reporting.stop({ drainMs: 2_000 })
+    await reporter.stop({ drainMs: 2_000 })
   }
 
   return {
     role: 'source',
     hasOwnDrainMs: true,
-    signal: reporting.signal,
+    signal: reporter.signal,
     async start() {
       if (runtime.childProcesses === undefined) {
         throw new CapabilityMissingError(`the agent "${name}" needs a runtime with childProcesses`)
       }
       const processes = await runtime.childProcesses()
       if (isLeaving) return
-      const holds = (term: string) => held?.term === term && held.lease.isHeld()
-      const context = { node, processes, environment, holds, changed: reporting.wake }
-      machine ??= { processes, copies: localCopies(context, name, allow) }
-      await reporting.start()
-      await placing.start()
-      reportStandby(node, name, () => held === undefined && !isLeaving)
+      const holds = (term: string) => currentTerm?.term === term && currentTerm.lease.isHeld()
+      const context = { node, processes, environment, holds, changed: reporter.wake }
+      machine ??= { processes, copies: createLocalReplicas(context, name, allow) }
+      await reporter.start()
+      await schedulerPart.start()
+      reportStandby(node, name, () => currentTerm === undefined && !isLeaving)
     },
     stop,
     [Symbol.asyncDispose]: () => stop(),
@@ -223,17 +223,17 @@ function agentPart(node: HoldfastNode, name: string, options: Required<AgentOpti
 
 /** Emits an event if another process holds the agent's name. The delay lets this agent try to acquire the lease first. */
 function reportStandby(node: HoldfastNode, name: string, isWaiting: () => boolean): void {
-  async function look(): Promise<void> {
+  async function check(): Promise<void> {
     if (!isWaiting()) return
     const holders = await (await node.port('leases')).read(leaseName('agent', name))
     if (holders.length > 0 && isWaiting()) node.observer.event('agentNameTaken', { name })
   }
   // The controller reports an outage of the store.
-  node.runtime.timers.schedule(1_000, () => void look().catch(() => {}), { background: true })
+  node.runtime.timers.schedule(1_000, () => void check().catch(() => {}), { background: true })
 }
 
 /** Keeps the kill deadline of fenced replicas a tenth of `ttlMs` before the lease expires, which gives them time to exit. */
-function fenceWith(
+function keepFenceAhead(
   { runtime }: HoldfastNode,
   processes: ChildProcesses,
   lease: HeldLease,

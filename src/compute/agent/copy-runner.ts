@@ -10,8 +10,8 @@ import type { Child, ChildProcesses } from '../../runtime/processes/child-proces
 import { sleep } from '../../runtime/sleep.ts'
 import type { Assignment, CopyReport } from '../workload/records.ts'
 import type { Specification } from '../workload/specification.ts'
-import { checkHealth, type Vitals } from './health-check.ts'
-import { restartBackoff } from './restart-backoff.ts'
+import { startHealthChecks, type Vitals } from './health-check.ts'
+import { createRestartBackoff } from './restart-backoff.ts'
 
 export interface RunnerContext {
   readonly node: HoldfastNode
@@ -22,7 +22,7 @@ export interface RunnerContext {
   changed(): void
 }
 
-export interface CopyRunner {
+export interface ReplicaRunner {
   /** Applies the assignment from the latest plan. */
   follow(assignment: Assignment): void
   report(): CopyReport
@@ -34,22 +34,22 @@ export interface CopyRunner {
   readonly stopped: Promise<void>
 }
 
-export function copyRunner(
+export function createReplicaRunner(
   context: RunnerContext,
   first: Assignment,
   specification: Specification,
-): CopyRunner {
+): ReplicaRunner {
   const { processes, changed } = context
   const { runtime, observer } = context.node
   const { clock, timers, random } = runtime
   const { id, workload: name } = first
   const { command, fence, health, drainMs } = specification
-  const backoff = restartBackoff()
-  const orders = notifier(timers)
+  const backoff = createRestartBackoff()
+  const planChanged = notifier(timers)
   const stopping = new AbortController()
   const { signal } = stopping
   let assignment = first
-  let life: { readonly child: Child; vitals(): Vitals; isEnding: boolean } | undefined
+  let current: { readonly child: Child; vitals(): Vitals; isEnding: boolean } | undefined
   let starts = 0
   let lastExit: string | undefined
   let crashedAfterMs: number | undefined
@@ -58,10 +58,10 @@ export function copyRunner(
     !signal.aborted && !assignment.isQuarantined && (!fence || context.holds(assignment.term))
 
   /** Resolves with a description of how the process exited. */
-  async function live(): Promise<string> {
-    const port = health && (await freePort(context.node))
+  async function runProcess(): Promise<string> {
+    const port = health && (await findFreePort(context.node))
     if (!mayRun()) return 'not started'
-    const own = {
+    const variables = {
       HOLDFAST_SERVICE: name,
       HOLDFAST_INSTANCE: id,
       ...(port && { PORT: String(port) }),
@@ -70,11 +70,11 @@ export function copyRunner(
       command,
       fence,
       drainMs,
-      environment: { ...context.environment, ...own },
+      environment: { ...context.environment, ...variables },
     })
-    life = {
+    current = {
       child,
-      vitals: checkHealth(runtime, { child, health, port, changed }),
+      vitals: startHealthChecks(runtime, { child, health, port, changed }),
       isEnding: false,
     }
     starts += 1
@@ -84,18 +84,18 @@ export function copyRunner(
   async function run(): Promise<void> {
     while (!signal.aborted) {
       if (!mayRun()) {
-        await orders.wait({ signal })
+        await planChanged.wait({ signal })
         continue
       }
       const startedMs = clock.monotonicMs()
-      lastExit = (await live().catch(errorText)).slice(0, 200)
-      const onPurpose = life?.isEnding === true
+      lastExit = (await runProcess().catch(errorText)).slice(0, 200)
+      const onPurpose = current?.isEnding === true
       const atMs = clock.monotonicMs()
       if (!onPurpose) crashedAfterMs = Math.round(atMs - startedMs)
-      life = undefined
+      current = undefined
       changed()
       if (!onPurpose) observer.event('copyExited', { name, copy: id, how: lastExit })
-      const { pauseMs } = backoff.died({ atMs, livedMs: atMs - startedMs, onPurpose })
+      const { pauseMs } = backoff.onExit({ atMs, livedMs: atMs - startedMs, onPurpose })
       await sleep(timers, withJitterMs(pauseMs, 0.2, random, 'copy-restart'), { signal }).catch(
         () => {},
       )
@@ -103,9 +103,9 @@ export function copyRunner(
   }
 
   function terminate(drainMsMax?: number): void {
-    if (life === undefined || (life.isEnding && drainMsMax === undefined)) return
-    life.isEnding = true
-    life.child.terminate(Math.min(drainMs, drainMsMax ?? drainMs))
+    if (current === undefined || (current.isEnding && drainMsMax === undefined)) return
+    current.isEnding = true
+    current.child.terminate(Math.min(drainMs, drainMsMax ?? drainMs))
   }
 
   return {
@@ -113,14 +113,15 @@ export function copyRunner(
     follow(next) {
       assignment = next
       if (next.isQuarantined || next.restartAt === starts - 1) terminate()
-      orders.notify()
+      planChanged.notify()
     },
     report() {
-      const facts = { id, restarts: Math.max(0, starts - 1), lastExit, crashedAfterMs }
-      if (life) return { ...facts, ...life.vitals(), ...(life.isEnding && { state: 'stopping' }) }
-      if (signal.aborted) return { ...facts, state: 'stopped' }
-      if (assignment.isQuarantined) return { ...facts, state: 'quarantined' }
-      return { ...facts, state: lastExit === undefined ? 'starting' : 'resting' }
+      const base = { id, restarts: Math.max(0, starts - 1), lastExit, crashedAfterMs }
+      if (current)
+        return { ...base, ...current.vitals(), ...(current.isEnding && { state: 'stopping' }) }
+      if (signal.aborted) return { ...base, state: 'stopped' }
+      if (assignment.isQuarantined) return { ...base, state: 'quarantined' }
+      return { ...base, state: lastExit === undefined ? 'starting' : 'resting' }
     },
     stop(drainMsMax) {
       stopping.abort()
@@ -130,7 +131,7 @@ export function copyRunner(
 }
 
 /** If another program takes the port first, the replica fails and restarts with a new one. */
-async function freePort({ runtime }: HoldfastNode): Promise<number> {
+async function findFreePort({ runtime }: HoldfastNode): Promise<number> {
   const listener = await runtime.network.listen('127.0.0.1:0', (stream) => stream.destroy())
   await listener.close()
   return Number(listener.address.split(':').at(-1))

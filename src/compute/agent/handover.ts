@@ -11,59 +11,59 @@ import {
   type Plan,
   type WorkloadRecords,
 } from '../workload/records.ts'
-import type { LocalCopies } from './local-copies.ts'
+import type { LocalReplicas } from './local-copies.ts'
 
 export const handoverMsMax = 30_000
-const lookEveryMs = 200
+const pollEveryMs = 200
 
 export interface Handover {
   readonly agent: string
   readonly records: WorkloadRecords
-  readonly copies: LocalCopies
+  readonly copies: LocalReplicas
   readonly withinMs: number
 }
 
 /** Never rejects: without the store there is no handover, and the agent's controller reports that outage. */
 export async function handOver({ timers }: Runtime, handover: Handover): Promise<void> {
   const { agent, records, copies, withinMs } = handover
-  let isOver = false
-  async function look(): Promise<void> {
-    while (!isOver && copies.reports().some(({ state }) => state === 'ready')) {
+  let isDone = false
+  async function poll(): Promise<void> {
+    while (!isDone && copies.reports().some(({ state }) => state === 'ready')) {
       const [stored, reports] = await Promise.all([records.plan(), records.list('workload-agent')])
       const others = reports.filter(({ value }) => value.name !== agent && !value.isLeaving)
       if (stored === undefined || others.length === 0) return
-      const awaited = awaitedCopies(stored.value, agent, others)
+      const awaited = findAwaitingReplacement(stored.value, agent, others)
       copies.keepOnly(awaited)
       if (awaited.size === 0) return
-      await sleep(timers, lookEveryMs)
+      await sleep(timers, pollEveryMs)
     }
   }
-  const looking = look().catch(() => {})
-  await settledWithin(timers, withinMs, looking)
-  isOver = true
+  const polling = poll().catch(() => {})
+  await settledWithin(timers, withinMs, polling)
+  isDone = true
 }
 
 /** Returns the ids of the agent's replicas for which a replacement may still become ready. */
-function awaitedCopies(
+function findAwaitingReplacement(
   plan: Plan,
   agent: string,
   others: readonly { readonly value: AgentReport }[],
 ): ReadonlySet<string> {
   const reported = copiesById(others)
   const staying = new Set(others.map(({ value }) => value.name))
-  function isStarting(copy: Assignment): boolean {
-    if (copy.isLeaving || !staying.has(copy.agent)) return false
-    const { state, lastExit, uptimeMs = 0 } = reported.get(copy.id) ?? {}
-    const { startMs = handoverMsMax } = plan.specifications[copy.revision]?.health ?? {}
+  function isStarting(replica: Assignment): boolean {
+    if (replica.isLeaving || !staying.has(replica.agent)) return false
+    const { state, lastExit, uptimeMs = 0 } = reported.get(replica.id) ?? {}
+    const { startMs = handoverMsMax } = plan.specifications[replica.revision]?.health ?? {}
     return state !== 'ready' && lastExit === undefined && uptimeMs <= startMs
   }
   const starting = new Set(plan.copies.filter(isStarting).map(({ workload }) => workload))
   const awaited = plan.copies.filter(
-    (copy) =>
-      copy.agent === agent &&
+    (replica) =>
+      replica.agent === agent &&
       // A fenced replica must exit before its replacement starts.
-      plan.specifications[copy.revision]?.fence === false &&
-      (!copy.isLeaving || starting.has(copy.workload)),
+      plan.specifications[replica.revision]?.fence === false &&
+      (!replica.isLeaving || starting.has(replica.workload)),
   )
   return new Set(awaited.map(({ id }) => id))
 }

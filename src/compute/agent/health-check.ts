@@ -10,7 +10,7 @@ import type { HealthCheck } from '../workload/specification.ts'
 
 export type Vitals = Omit<CopyReport, 'id' | 'restarts' | 'lastExit' | 'crashedAfterMs'>
 
-export interface Checked {
+export interface HealthTarget {
   readonly child: Child
   readonly health: Required<HealthCheck> | undefined
   readonly port: number | undefined
@@ -26,9 +26,9 @@ const readyAfterMs = 1_000
 /** Processor time comes in ticks of 10 ms, so shorter samples are mostly noise. */
 const sampleMsMin = 500
 
-export function checkHealth(
+export function startHealthChecks(
   runtime: Runtime,
-  { child, health, port, changed }: Checked,
+  { child, health, port, changed }: HealthTarget,
 ): () => Vitals {
   const { clock, timers, network, tasks } = runtime
   const startedMs = clock.monotonicMs()
@@ -43,7 +43,7 @@ export function checkHealth(
   let latencyMs: number | undefined
   let sample: { readonly atMs: number; readonly cpuMs: number; readonly cpu?: number } | undefined
 
-  function become(next: Vitals['state']): void {
+  function setState(next: Vitals['state']): void {
     if (next === state) return
     state = next
     stateSinceMs = Math.round(uptimeMs())
@@ -51,28 +51,28 @@ export function checkHealth(
   }
 
   async function probe({ path, everyMs, startMs }: Required<HealthCheck>): Promise<void> {
-    const askedMs = uptimeMs()
+    const sentMs = uptimeMs()
     const [address, timeoutMs] = ['127.0.0.1', Math.min(everyMs, 600_000)]
     const url = `http://${address}:${port}${path}`
-    const answer = await network
+    const response = await network
       .request({ method: 'GET', url, address, headers: {}, timeoutMs, signal })
       .catch(() => undefined)
-    if (answer !== undefined) {
+    if (response !== undefined) {
       unanswered = 0
-      latencyMs = Math.round(uptimeMs() - askedMs)
-      become(answer.status < 400 ? 'ready' : 'unready')
-    } else if (state !== 'starting' || askedMs >= startMs) {
+      latencyMs = Math.round(uptimeMs() - sentMs)
+      setState(response.status < 400 ? 'ready' : 'unready')
+    } else if (state !== 'starting' || sentMs >= startMs) {
       unanswered += 1
-      become('unready')
+      setState('unready')
     }
     // A starting replica is probed more often, so that it becomes ready as soon as possible.
-    const soonMs = Math.min(everyMs, 20 + askedMs / 4)
-    await pause(state === 'starting' ? soonMs : askedMs + everyMs - uptimeMs())
+    const soonMs = Math.min(everyMs, 20 + sentMs / 4)
+    await pause(state === 'starting' ? soonMs : sentMs + everyMs - uptimeMs())
   }
 
   tasks.spawn('copy-exit', () => child.exited.then(() => exited.abort()))
   tasks.spawn('copy-health', async () => {
-    if (health === undefined) return pause(readyAfterMs).then(() => become('ready'))
+    if (health === undefined) return pause(readyAfterMs).then(() => setState('ready'))
     while (!signal.aborted) await probe(health)
   })
 

@@ -12,9 +12,9 @@ import {
   type Specification,
   specificationOf,
 } from '../workload/specification.ts'
-import { type CopyRunner, copyRunner, type RunnerContext } from './copy-runner.ts'
+import { createReplicaRunner, type ReplicaRunner, type RunnerContext } from './copy-runner.ts'
 
-export interface LocalCopies {
+export interface LocalReplicas {
   follow(plan: Plan): void
   reports(): CopyReport[]
   /**
@@ -26,38 +26,44 @@ export interface LocalCopies {
   drain(drainMs: number): Promise<void>
 }
 
-export function localCopies(context: RunnerContext, agent: string, allow: AllowList): LocalCopies {
-  const runners = new Map<string, CopyRunner>()
+export function createLocalReplicas(
+  context: RunnerContext,
+  agent: string,
+  allow: AllowList,
+): LocalReplicas {
+  const runners = new Map<string, ReplicaRunner>()
   let isDraining = false
   let kept: ReadonlySet<string> = new Set()
 
-  function runnerOf(assignment: Assignment, plan: Plan): CopyRunner {
+  function startRunner(assignment: Assignment, plan: Plan): ReplicaRunner {
     const { id, workload, revision } = assignment
     try {
       const stored = plan.specifications[revision] as Specification
       const specification = specificationOf(`of the copy "${id}"`, stored)
       if (!isAllowed(allow, specification.command)) throw refuse('its command is not allowed')
-      return copyRunner(context, assignment, specification)
+      return createReplicaRunner(context, assignment, specification)
     } catch (error) {
       const reason = errorMessage(error)
       context.node.observer.event('copyRefused', { name: workload, copy: id, agent, reason })
-      return refused(id, reason)
+      return createRefusedRunner(id, reason)
     }
   }
 
   return {
     follow(plan) {
-      const own = plan.copies.filter((copy) => copy.agent === agent).slice(0, limits.copiesMax)
-      for (const assignment of own) {
+      const assignments = plan.copies
+        .filter((copy) => copy.agent === agent)
+        .slice(0, limits.copiesMax)
+      for (const assignment of assignments) {
         // The scheduler reassigns replicas that belonged to an earlier process with this name.
         if (!runners.has(assignment.id) && !context.holds(assignment.term)) continue
-        const runner = runners.get(assignment.id) ?? runnerOf(assignment, plan)
+        const runner = runners.get(assignment.id) ?? startRunner(assignment, plan)
         runners.set(assignment.id, runner)
         if (kept.has(assignment.id)) continue
         if (assignment.isLeaving || isDraining) runner.stop()
         else runner.follow(assignment)
       }
-      const planned = new Set(own.map(({ id }) => id))
+      const planned = new Set(assignments.map(({ id }) => id))
       for (const [id, runner] of runners) {
         if (planned.has(id)) continue
         runner.stop()
@@ -80,7 +86,7 @@ export function localCopies(context: RunnerContext, agent: string, allow: AllowL
 }
 
 /** A refused replica keeps its assignment, so that it is visible and is not rescheduled in a loop. */
-function refused(id: string, lastExit: string): CopyRunner {
+function createRefusedRunner(id: string, lastExit: string): ReplicaRunner {
   let state: CopyReport['state'] = 'unready'
   return {
     stopped: Promise.resolve(),

@@ -10,7 +10,7 @@ export interface RestartPause {
 }
 
 export interface RestartBackoff {
-  died(death: {
+  onExit(crash: {
     readonly atMs: number
     readonly livedMs: number
     readonly onPurpose: boolean
@@ -29,19 +29,21 @@ export const restartLimits = {
   quarantineMs: 30_000,
 } as const
 
-export function restartBackoff(): RestartBackoff {
-  let quickDeaths = 0
-  let ownDeaths: number[] = []
+export function createRestartBackoff(): RestartBackoff {
+  let quickCrashes = 0
+  let crashTimes: number[] = []
   return {
-    died({ atMs, livedMs, onPurpose }) {
+    onExit({ atMs, livedMs, onPurpose }) {
       if (onPurpose) return { pauseMs: restartLimits.baseMs, quarantined: false }
-      quickDeaths = livedMs > restartLimits.steadyMs ? 1 : quickDeaths + 1
-      ownDeaths = [...ownDeaths, atMs].filter((death) => atMs - death < restartLimits.loopWindowMs)
-      if (ownDeaths.length >= restartLimits.loopDeaths) {
-        ownDeaths = []
+      quickCrashes = livedMs > restartLimits.steadyMs ? 1 : quickCrashes + 1
+      crashTimes = [...crashTimes, atMs].filter(
+        (crash) => atMs - crash < restartLimits.loopWindowMs,
+      )
+      if (crashTimes.length >= restartLimits.loopDeaths) {
+        crashTimes = []
         return { pauseMs: restartLimits.quarantineMs, quarantined: true }
       }
-      return { pauseMs: exponentialMs(restartLimits, quickDeaths), quarantined: false }
+      return { pauseMs: exponentialMs(restartLimits, quickCrashes), quarantined: false }
     },
   }
 }

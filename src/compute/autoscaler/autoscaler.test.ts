@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { withAgents } from '../../testing/scenarios/workload/fixture.sim.ts'
 import { autoscaler, cpuLoad, customLoad, queueLoad, workload } from '../index.ts'
 import type { MeasuredLoad } from './loads.ts'
-import { stabilizer } from './stabilization.ts'
+import { createStabilizer } from './stabilization.ts'
 
 const definition = { command: ['web'], copies: 2, needs: { cpu: 0.25 } }
 const bounds = { copiesMin: 1, copiesMax: 12, everyMs: 2_000, stabilizationMs: 6_000 }
@@ -114,7 +114,7 @@ it('AS-2: a queue that hides what is in flight is not taken for idle when nothin
 
 it('AS-2: steps are limited, an oscillation is ridden out, and a new leader waits a window', () => {
   function course(start: number, needs: readonly number[]): number[] {
-    const decide = stabilizer({ copiesMin: 3, copiesMax: 40, stabilizationMs: 3 })
+    const decide = createStabilizer({ copiesMin: 3, copiesMax: 40, stabilizationMs: 3 })
     const copies = [start]
     for (const [at, need] of needs.entries()) copies.push(decide(at, copies[at] ?? 0, [need]))
     return copies.slice(1)

@@ -24,8 +24,8 @@ import { controller, defaultTtlMs, type Rounds, type Term } from '../workload/co
 import { copiesById, reportReader } from '../workload/records.ts'
 import { limits } from '../workload/specification.ts'
 import { requireWorkload, type Workload } from '../workload/workload.ts'
-import type { Load, MeasuredLoad, Meter, Need, Situation } from './loads.ts'
-import { type Bounds, blindRoundsMax, stabilizer } from './stabilization.ts'
+import type { Load, MeasuredLoad, Meter, ReplicaNeed, WorkloadState } from './loads.ts'
+import { type Bounds, createStabilizer, missedRoundsMax } from './stabilization.ts'
 
 export interface AutoscalerOptions {
   /** The workload to scale. It can have only one autoscaler. */
@@ -57,7 +57,7 @@ interface Settings extends Bounds {
 }
 
 interface Measurement {
-  readonly need?: Need | undefined
+  readonly need?: ReplicaNeed | undefined
   readonly failure?: Partial<ErrorFields>
 }
 
@@ -91,7 +91,7 @@ export function autoscaler(node: HoldfastNode, name: string, options: Autoscaler
   const { copiesMin, copiesMax, everyMs = 5_000, stabilizationMs = 300_000 } = options
   const shared = requireWorkload(`workload ${of}`, options.workload)
   const workload = options.workload.name
-  const loads = loadsOf(`target ${of}`, options.target)
+  const loads = validateLoads(`target ${of}`, options.target)
   checkOptionNames(node, `the autoscaler "${name}"`, options, autoscalerNames)
   reportDeferredOptions(node, ...loads)
   const fewest = loads.every(({ isOfCopies }) => isOfCopies) ? 1 : 0
@@ -124,27 +124,27 @@ export function autoscaler(node: HoldfastNode, name: string, options: Autoscaler
         everyMs,
         ttlMs: Math.max(defaultTtlMs, 3 * everyMs),
       },
-      elected: (term) => rounds(node, term, settings),
+      elected: (term) => createRounds(node, term, settings),
     })
   })
 }
 
-function loadsOf(subject: string, target: readonly Load[]): readonly MeasuredLoad[] {
+function validateLoads(subject: string, target: readonly Load[]): readonly MeasuredLoad[] {
   requireList(subject, target, 10)
   const loads = target as readonly MeasuredLoad[]
-  const wrong = loads.findIndex((load) => typeof load?.meter !== 'function')
-  if (wrong < 0) return loads
+  const invalidIndex = loads.findIndex((load) => typeof load?.meter !== 'function')
+  if (invalidIndex < 0) return loads
   throw new InvalidArgumentError(
-    `load ${wrong + 1} in the ${subject} is ${shownValue(loads[wrong])}; expected queueLoad(), cpuLoad() or customLoad()`,
+    `load ${invalidIndex + 1} in the ${subject} is ${shownValue(loads[invalidIndex])}; expected queueLoad(), cpuLoad() or customLoad()`,
   )
 }
 
-function rounds(node: HoldfastNode, { records, lease }: Term, settings: Settings): Rounds {
+function createRounds(node: HoldfastNode, { records, lease }: Term, settings: Settings): Rounds {
   const { name, workload, copiesMin, copiesMax } = settings
   const { clock } = node.runtime
   const readReports = reportReader(records, clock)
-  const meters = settings.loads.map((load) => guarded(node, load, settings))
-  const decide = stabilizer(settings)
+  const meters = settings.loads.map((load) => createGuardedMeter(node, load, settings))
+  const decide = createStabilizer(settings)
 
   async function round(): Promise<void> {
     const [stored, plan, reports] = await Promise.all([
@@ -157,10 +157,10 @@ function rounds(node: HoldfastNode, { records, lease }: Term, settings: Settings
     const fresh = copiesById(reports.filter(({ isStale }) => !isStale))
     const placed = plan?.value.copies.filter((copy) => copy.workload === workload) ?? []
     const copies = placed.map(({ id }) => fresh.get(id))
-    const situation = { nowMs: clock.monotonicMs(), wanted, copies, cpu: specification.needs.cpu }
-    const needs = await Promise.all(meters.map((meter) => meter(situation)))
+    const state = { nowMs: clock.monotonicMs(), wanted, copies, cpu: specification.needs.cpu }
+    const needs = await Promise.all(meters.map((meter) => meter(state)))
     const next = decide(
-      situation.nowMs,
+      state.nowMs,
       wanted,
       needs.map((need) => need?.copies),
     )
@@ -177,55 +177,55 @@ function rounds(node: HoldfastNode, { records, lease }: Term, settings: Settings
 }
 
 /** A meter is not called again while this many of its calls are pending. */
-const unansweredMax = 10
+const pendingCallsMax = 10
 const reportEveryMs = 60_000
 
 /**
  * Treats a meter that throws or hangs as having no measurement, and reports that at most once a minute. A meter that merely
  * returns no value is reported from the third consecutive round.
  */
-function guarded(
+function createGuardedMeter(
   { runtime, observer }: HoldfastNode,
   load: MeasuredLoad,
   { name, everyMs }: Settings,
 ): Meter {
   const meter = load.meter()
   const fields = { name, load: load.load }
-  let [missed, unanswered] = [0, 0]
+  let [missed, pendingCalls] = [0, 0]
   let reportedAtMs = Number.NEGATIVE_INFINITY
   let isReported = false
 
-  async function measure(situation: Situation): Promise<Measurement> {
-    if (unanswered >= unansweredMax)
-      return { failure: { error: `${unanswered} calls have not returned` } }
+  async function measure(state: WorkloadState): Promise<Measurement> {
+    if (pendingCalls >= pendingCallsMax)
+      return { failure: { error: `${pendingCalls} calls have not returned` } }
     let result: Measurement = { failure: { error: `no answer within ${everyMs} ms` } }
-    unanswered += 1
-    const measuring = meter(situation)
+    pendingCalls += 1
+    const measuring = meter(state)
       .then(
         (need) => ({ need }),
         (error: unknown) => ({ failure: errorFields(error) }),
       )
-      .then((answer) => {
-        unanswered -= 1
-        result = answer
+      .then((measurement) => {
+        pendingCalls -= 1
+        result = measurement
       })
     await settledWithin(runtime.timers, everyMs, measuring)
     return result
   }
 
-  return async (situation) => {
-    const { need, failure } = await measure(situation)
+  return async (state) => {
+    const { need, failure } = await measure(state)
     missed = need === undefined ? missed + 1 : 0
     if (need !== undefined) {
       if (isReported) observer.event('measurementResumed', fields)
       isReported = false
       return need
     }
-    const isDue = situation.nowMs - reportedAtMs >= reportEveryMs
-    const isLasting = missed >= blindRoundsMax
+    const isDue = state.nowMs - reportedAtMs >= reportEveryMs
+    const isLasting = missed >= missedRoundsMax
     if (isDue ? isLasting || failure !== undefined : isLasting && !isReported) {
       observer.event('measurementMissed', { ...fields, ...failure })
-      reportedAtMs = situation.nowMs
+      reportedAtMs = state.nowMs
       isReported = true
     }
     return undefined

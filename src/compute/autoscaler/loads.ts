@@ -18,7 +18,7 @@ export interface Load {
   readonly load: string
 }
 
-export interface Situation {
+export interface WorkloadState {
   readonly nowMs: number
   readonly wanted: number
   /** The report of each placed replica, including draining ones, or `undefined` if it is stale. */
@@ -27,14 +27,14 @@ export interface Situation {
   readonly cpu: number
 }
 
-export interface Need {
+export interface ReplicaNeed {
   /** May be fractional. */
   readonly copies: number
   readonly reason: string
 }
 
 /** Resolves with `undefined` if there is no measurement. */
-export type Meter = (situation: Situation) => Promise<Need | undefined>
+export type Meter = (situation: WorkloadState) => Promise<ReplicaNeed | undefined>
 
 export interface MeasuredLoad extends Load {
   /** Whether the load is measured on the replicas, in which case it cannot scale up from zero. */
@@ -60,7 +60,7 @@ export function cpuLoad(options: { readonly share: number }): Load {
   const meter: Meter = async ({ copies, wanted, cpu }) => {
     const used = copies.flatMap((copy) => (copy?.state === 'ready' ? (copy.cpu ?? []) : []))
     if (used.length === 0 && wanted > 0) return undefined
-    const cores = used.reduce((sum, one) => sum + one, 0)
+    const cores = used.reduce((sum, usage) => sum + usage, 0)
     const measured = cores / (cpu * share)
     // An unmeasured replica counts as idle when scaling up, and as busy when scaling down.
     const cautious = Math.min(wanted, measured + copies.length - used.length)

@@ -72,7 +72,7 @@ export function queueLoad(source: QueueSource, options: { readonly oldestMs: num
     load: source.name ?? 'queue',
     isOfCopies: false,
     metric: { kind: isJob ? 'job' : 'queue', name: source.name, oldestMs },
-    meter: () => queueMeter(source, oldestMs),
+    meter: () => createQueueMeter(source, oldestMs),
   }
   return deferUnknownOptions('queueLoad()', options, queueLoadNames, load)
 }
@@ -82,21 +82,24 @@ async function readSource(
 ): Promise<{ backlog: number; inFlight: number; oldestMs: number }> {
   const stats = await source.stats()
   requireObject('result of stats() for queueLoad', stats)
-  function checked(field: string, value: number): number {
+  function requireCount(field: string, value: number): number {
     requireNumber(`${field} of stats() for queueLoad`, value, 0, Number.MAX_SAFE_INTEGER)
     return value
   }
   return {
     backlog:
       'ready' in stats
-        ? checked('ready', stats.ready)
-        : Math.max(0, checked('waiting', stats.waiting) - checked('delayed', stats.delayed ?? 0)),
-    inFlight: checked('inFlight', stats.inFlight),
-    oldestMs: checked('oldestMs', stats.oldestMs),
+        ? requireCount('ready', stats.ready)
+        : Math.max(
+            0,
+            requireCount('waiting', stats.waiting) - requireCount('delayed', stats.delayed ?? 0),
+          ),
+    inFlight: requireCount('inFlight', stats.inFlight),
+    oldestMs: requireCount('oldestMs', stats.oldestMs),
   }
 }
 
-function queueMeter(source: QueueSource, targetMs: number): Meter {
+function createQueueMeter(source: QueueSource, targetMs: number): Meter {
   let last: Reading | undefined
   /** The highest concurrency observed per replica. */
   let concurrency = 1
@@ -126,13 +129,13 @@ function queueMeter(source: QueueSource, targetMs: number): Meter {
     if (before?.oldestMs === oldestMs) return undefined
     // All handlers are busy, so correct an estimate that messages of crashed replicas have inflated.
     if (ready === copies.length && ready === before?.ready) concurrency = Math.max(1, perCopy)
-    const needed = before === undefined ? 0 : copiesToCatchUp(before, last)
+    const needed = before === undefined ? 0 : replicasToCatchUp(before, last)
     return { copies: Math.max(wanted, needed), reason }
   }
 }
 
 /** Returns at most twice the ready replicas, so that starting ones are not requested again. */
-function copiesToCatchUp(before: Reading, now: Reading): number {
+function replicasToCatchUp(before: Reading, now: Reading): number {
   const roundMs = Math.max(1, now.nowMs - before.nowMs)
   // The whole backlog arrived after the oldest message. Arrivals that did not add to it were handled.
   const arriving = now.backlog / now.oldestMs

@@ -18,10 +18,10 @@ export type Phase = 'preparing' | 'running' | 'finished'
 const transactional = new Set('insert update delete merge create drop alter truncate'.split(' '))
 /** After these DuckDB itself may not know what was committed. */
 const severe = /^(FATAL|INTERNAL|IO|HTTP|Network|Connection)$/i
-const passing = /^(Out of Memory|Transaction(Context)?|FATAL|INTERNAL|Network|Connection)$/i
+const transient = /^(Out of Memory|Transaction(Context)?|FATAL|INTERNAL|Network|Connection)$/i
 const transientIo = /HTTP (408|429|5\d\d)|connection|timed? ?out|no space|could not set lock/i
 
-export function duckdbError(cause: unknown, sql: string, phase: Phase): Error {
+export function translateDuckdbError(cause: unknown, sql: string, phase: Phase): Error {
   const text = errorMessage(cause)
   const [, type = ''] = /^([A-Za-z ]+) Error: /.exec(text) ?? []
   const message = isHoldfastError(cause) ? text : `DuckDB: ${text}`
@@ -31,7 +31,7 @@ export function duckdbError(cause: unknown, sql: string, phase: Phase): Error {
   }
   if (isHoldfastError(cause)) return cause
   if (type === 'INTERRUPT') return new CancelledError('the statement was interrupted', { cause })
-  if (passing.test(type) || (/^(IO|HTTP)$/.test(type) && transientIo.test(text)))
+  if (transient.test(type) || (/^(IO|HTTP)$/.test(type) && transientIo.test(text)))
     return new UnavailableError(message, { cause })
   return new InvalidArgumentError(message, { cause })
 }

@@ -18,7 +18,7 @@ const typeNames: Readonly<Record<ScalarType, string>> = {
   null: '"null"',
 }
 
-export async function runWith(
+export async function runSql(
   connection: DuckdbConnection,
   sql: string,
   text?: string,
@@ -33,24 +33,24 @@ export async function bindAll(
   statement: DuckdbStatement,
   parameters: SqlStatement['parameters'] = [],
 ): Promise<void> {
-  for (const [index, value] of inOrder(statement, parameters).entries()) {
+  for (const [index, value] of orderParameters(statement, parameters).entries()) {
     const at = index + 1
     if (Array.isArray(value)) {
-      const sample = await runWith(connection, `select []::${typeNames[elementType(value)]}[]`)
+      const sample = await runSql(connection, `select []::${typeNames[elementType(value)]}[]`)
       const type = sample.columnTypes()[0]
       const isBig = elementType(value) === 'bigint'
       const items = value.map((item) => (isBig && item !== null ? BigInt(item) : item))
       statement.bindList(at, items, type)
     } else if (classOf(value) === 'Date') {
       const ms = `${(value as Date).getTime()}`
-      const sample = await runWith(connection, 'select make_timestamptz(?::bigint * 1000)', ms)
+      const sample = await runSql(connection, 'select make_timestamptz(?::bigint * 1000)', ms)
       const timestamp = (await sample.fetchChunk())?.getColumnValues(0)[0]
       statement.bindValue(at, timestamp, sample.columnTypes()[0])
     } else bindScalar(statement, at, value)
   }
 }
 
-function inOrder(
+function orderParameters(
   statement: DuckdbStatement,
   parameters: NonNullable<SqlStatement['parameters']>,
 ): readonly SqlParameter[] {

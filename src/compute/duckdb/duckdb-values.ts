@@ -23,7 +23,7 @@ interface NestedType extends DuckdbType {
 }
 
 /** The fields of all of the client's value classes. */
-interface Wrapped {
+interface ClientValue {
   readonly value: bigint
   readonly scale: number
   readonly bytes: Uint8Array
@@ -65,10 +65,12 @@ const types = {
 const primitives = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 16, 17, 23, 32, 35, 36])
 const infiniteNanos = 2n ** 63n - 1n
 
-export function chunkReader(result: DuckdbResult): (chunk: DuckdbChunk) => SqlRow[] {
+export function createChunkReader(result: DuckdbResult): (chunk: DuckdbChunk) => SqlRow[] {
   const names = result.columnNames()
   const build = rowBuilder(names)
-  const converters = result.columnTypes().map((type, at) => converterOf(names[at] as string, type))
+  const converters = result
+    .columnTypes()
+    .map((type, at) => createConverter(names[at] as string, type))
   return (chunk) => {
     const columns = converters.map((convert, at) => chunk.getColumnValues(at).map(convert))
     return Array.from({ length: chunk.rowCount }, (_, row) =>
@@ -77,13 +79,16 @@ export function chunkReader(result: DuckdbResult): (chunk: DuckdbChunk) => SqlRo
   }
 }
 
-function converterOf(column: string, type: DuckdbType): Convert {
+function createConverter(column: string, type: DuckdbType): Convert {
   if (primitives.has(type.typeId)) return (value) => value as SqlValue
-  const convert = scalarOf(column, type) ?? nestedOf(column, type as NestedType)
-  return (value) => (value === null ? null : convert(value as Wrapped))
+  const convert = scalarConverter(column, type) ?? nestedConverter(column, type as NestedType)
+  return (value) => (value === null ? null : convert(value as ClientValue))
 }
 
-function scalarOf(column: string, type: DuckdbType): ((value: Wrapped) => SqlValue) | undefined {
+function scalarConverter(
+  column: string,
+  type: DuckdbType,
+): ((value: ClientValue) => SqlValue) | undefined {
   switch (type.typeId) {
     case types.decimal:
       return ({ value, scale }) => decimalOf(value, scale)
@@ -119,19 +124,19 @@ function scalarOf(column: string, type: DuckdbType): ((value: Wrapped) => SqlVal
   return undefined
 }
 
-function nestedOf(column: string, type: NestedType): (value: Wrapped) => SqlValue {
+function nestedConverter(column: string, type: NestedType): (value: ClientValue) => SqlValue {
   if (type.typeId === types.list || type.typeId === types.array) {
-    const convert = converterOf(column, type.valueType)
+    const convert = createConverter(column, type.valueType)
     return ({ items }) => items.map(convert)
   }
   if (type.typeId === types.map) {
-    const keyOf = converterOf(column, type.keyType)
-    const convert = converterOf(column, type.valueType)
+    const keyOf = createConverter(column, type.keyType)
+    const convert = createConverter(column, type.valueType)
     return ({ entries }) => new Map(entries.map(({ key, value }) => [keyOf(key), convert(value)]))
   }
   if (type.typeId !== types.struct) throw unsupported(column, `has the type ${type}`)
   const { entryNames, entryTypes, isTuple } = type
-  const converters = entryTypes.map((entryType) => converterOf(column, entryType))
+  const converters = entryTypes.map((entryType) => createConverter(column, entryType))
   if (isTuple) return ({ items }) => converters.map((convert, at) => convert(items[at]))
   // The client assigns fields to a plain object, which loses this one.
   if (entryNames.includes('__proto__')) throw unsupported(column, 'has a field named __proto__')

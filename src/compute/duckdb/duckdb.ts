@@ -16,9 +16,9 @@ import { notify } from '../sql/listeners.ts'
 import type { SqlEngine, SqlQueryOptions, SqlRow, SqlStatement } from '../sql/sql-engine.ts'
 import { requireStatement } from '../sql/statement.ts'
 import type { DuckdbConnection, DuckdbInstance, DuckdbResult } from './duckdb-client.ts'
-import { duckdbError, type Phase } from './duckdb-errors.ts'
-import { bindAll, runWith } from './duckdb-parameters.ts'
-import { chunkReader } from './duckdb-values.ts'
+import { type Phase, translateDuckdbError } from './duckdb-errors.ts'
+import { bindAll, runSql } from './duckdb-parameters.ts'
+import { createChunkReader } from './duckdb-values.ts'
 
 /** The options of `duckdb`. */
 export interface DuckdbOptions {
@@ -30,7 +30,7 @@ export interface DuckdbOptions {
 }
 
 const duckdbNames = optionNames<DuckdbOptions>({ timeZone: true })
-const lookEveryMs = 250
+const pollEveryMs = 250
 
 /**
  * A SQL engine that runs statements in this process, on your instance of `@duckdb/node-api`. You close the instance.
@@ -83,19 +83,19 @@ async function* query(
     // A write is not streamed, so that it has committed before its first row is read.
     result = await (canStream && !writes ? prepared.stream() : prepared.run())
     phase = 'finished'
-    const rowsOf = chunkReader(result)
+    const readRows = createChunkReader(result)
     for (
       let chunk = await result.fetchChunk();
       chunk?.rowCount;
       chunk = await result.fetchChunk()
     ) {
-      yield rowsOf(chunk)
+      yield readRows(chunk)
       if (!writes) throwIfAborted()
     }
     // An interrupted stream must never pass for a complete one.
     if (!writes) throwIfAborted()
   } catch (error) {
-    throw duckdbError(error, sql, phase)
+    throw translateDuckdbError(error, sql, phase)
   } finally {
     unwatch()
     result?.closeSync?.()
@@ -109,9 +109,9 @@ async function configure(
   timeZone: string,
   { progress }: SqlQueryOptions,
 ): Promise<{ canStream: boolean }> {
-  const facts =
+  const settingsSql =
     "select version(), current_setting('TimeZone'), current_setting('lock_configuration')"
-  const chunk = await (await runWith(connection, facts)).fetchChunk()
+  const chunk = await (await runSql(connection, settingsSql)).fetchChunk()
   const [version, zone, isLocked] = [0, 1, 2].map((column) => chunk?.getColumnValues(column)[0])
   if (zone !== timeZone && !(zone === 'Etc/UTC' && timeZone === 'UTC')) {
     if (isLocked) {
@@ -119,11 +119,11 @@ async function configure(
         `DuckDB's configuration is locked with the time zone ${zone}; expected the same as timeZone of duckdb(), which is ${timeZone}`,
       )
     }
-    await runWith(connection, `set session TimeZone = '${timeZone.replaceAll("'", "''")}'`)
+    await runSql(connection, `set session TimeZone = '${timeZone.replaceAll("'", "''")}'`)
   }
   if (progress && !isLocked) {
-    await runWith(connection, 'set enable_progress_bar = true')
-    await runWith(connection, 'set enable_progress_bar_print = false')
+    await runSql(connection, 'set enable_progress_bar = true')
+    await runSql(connection, 'set enable_progress_bar_print = false')
   }
   return { canStream: !/^v[01]\./.test(`${version}`) }
 }
@@ -138,7 +138,7 @@ function watch(connection: DuckdbConnection, { signal, progress }: SqlQueryOptio
     if (signal?.aborted) return interrupt()
     const { percentage } = connection.progress
     if (percentage >= 0) notify(progress, Math.min(100, percentage))
-  }, lookEveryMs).unref()
+  }, pollEveryMs).unref()
   signal?.addEventListener('abort', interrupt)
   return () => {
     clearInterval(timer)

@@ -29,7 +29,7 @@ export function reasonOf(error: unknown): string {
 }
 
 /** Wraps a library's error about a whole file. It is never skipped, because the number of lost records is unknown. */
-export function damagedFile(path: string, cause: unknown): Error {
+export function damagedFileError(path: string, cause: unknown): Error {
   if (isHoldfastError(cause)) return cause
   return new CorruptDataError(`${path} cannot be read: ${errorText(cause)}`, { cause })
 }

@@ -6,19 +6,19 @@ import { SchemaMismatchError } from '../../errors.ts'
 import { Ambiguity } from './bad-record.ts'
 
 /** Equal for `Unit Price`, `unit_price` and `unitPrice`. */
-export const looseName = (name: string): string =>
+export const normalizeName = (name: string): string =>
   name
     .normalize('NFKC')
     .toLowerCase()
     .replace(/[\s_-]/g, '')
 
-export function missingColumn(path: string, name: string, names: readonly string[]): Error {
-  const found = `"${names.slice(0, 30).join('", "')}"`.slice(0, 500)
-  return new SchemaMismatchError(`${path} has no column "${name}"; it has ${found}`)
+export function missingColumnError(path: string, name: string, names: readonly string[]): Error {
+  const available = `"${names.slice(0, 30).join('", "')}"`.slice(0, 500)
+  return new SchemaMismatchError(`${path} has no column "${name}"; it has ${available}`)
 }
 
 /** Returns a proxy of the record, and the property names that have been read through it. */
-export function watched(record: object): { proxy: object; names: ReadonlySet<string | symbol> } {
+export function trackReads(record: object): { proxy: object; names: ReadonlySet<string | symbol> } {
   const names = new Set<string | symbol>()
   const proxy = new Proxy(record, {
     get(target, name) {
@@ -30,14 +30,14 @@ export function watched(record: object): { proxy: object; names: ReadonlySet<str
 }
 
 /** Finds a missing name that was read, while a similarly spelled column was not. */
-export function misspelling(
+export function findMisspelling(
   record: object,
   read: ReadonlySet<string | symbol>,
 ): Ambiguity | undefined {
   const unread = Object.keys(record).filter((column) => !read.has(column))
   for (const name of read) {
     if (typeof name !== 'string' || name in record) continue
-    const meant = unread.find((column) => looseName(column) === looseName(name))
+    const meant = unread.find((column) => normalizeName(column) === normalizeName(name))
     if (meant === undefined) continue
     return new Ambiguity(
       `your function reads the column "${name}", which the header spells "${meant}"; name it in the option types or columns, which accept any letter case`,

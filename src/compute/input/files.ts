@@ -11,12 +11,12 @@ export type Partition = Readonly<Record<string, string | number | boolean | null
 const listBytesMax = 400_000
 const folderDepthMax = 8
 /** What editors, archivers, Hadoop and Spark leave beside the data. */
-const noData =
+const ignoredNames =
   /^(\.|~\$|__MACOSX$|Thumbs\.db$|_(SUCCESS|temporary|metadata|common_metadata|spark_metadata|delta_log)$|_(started|committed)_)|_\$folder\$$/
 
 /** In order of their paths. @throws {InvalidArgumentError} there are none, or too many. */
-export async function filesOf(source: FileSource, { files }: Input): Promise<SourceFile[]> {
-  const found: SourceFile[] = []
+export async function listFiles(source: FileSource, { files }: Input): Promise<SourceFile[]> {
+  const matches: SourceFile[] = []
   let listBytes = 0
 
   async function add(pattern: string): Promise<void> {
@@ -28,29 +28,29 @@ export async function filesOf(source: FileSource, { files }: Input): Promise<Sou
           `"${files}" is a Delta Lake or Hudi table, whose files include deleted rows; expected an export of the table`,
         )
       }
-      if (file.path.endsWith('/') || matched.some((name) => noData.test(name))) continue
+      if (file.path.endsWith('/') || matched.some((name) => ignoredNames.test(name))) continue
       listBytes += new TextEncoder().encode(JSON.stringify(file)).length
       if (listBytes > listBytesMax) {
         throw new InvalidArgumentError(
-          `"${files}" matches more than ${found.length} files; expected fewer and larger ones`,
+          `"${files}" matches more than ${matches.length} files; expected fewer and larger ones`,
         )
       }
-      found.push(file)
+      matches.push(file)
     }
   }
 
   await add(files)
-  if (found.length === 0) {
+  if (matches.length === 0) {
     for (let depth = 1; depth <= folderDepthMax; depth++)
       await add(files.replace(/\/$/, '') + '/*'.repeat(depth))
   }
-  if (found.length > 0) return found.sort((one, other) => (one.path < other.path ? -1 : 1))
+  if (matches.length > 0) return matches.sort((one, other) => (one.path < other.path ? -1 : 1))
   throw new InvalidArgumentError(`"${files}" matches no file; expected at least one`)
 }
 
 /** One for each file. A column is a number or a boolean only if it is one in every folder, and never in CSV. */
-export function partitionsOf(input: Input, files: readonly SourceFile[]): Partition[] {
-  const all = files.map(({ path }) => (input.partitions === false ? [] : foldersOf(path)))
+export function parsePartitions(input: Input, files: readonly SourceFile[]): Partition[] {
+  const all = files.map(({ path }) => (input.partitions === false ? [] : parseFolders(path)))
   const kinds = new Map<string, string>()
   for (const [name, text] of all.flat()) {
     if (text === null) continue
@@ -72,7 +72,7 @@ function kindOf(text: string): string {
   return /^-?[\d.]{1,15}$/.test(text) && `${Number(text)}` === text ? 'number' : 'string'
 }
 
-function foldersOf(path: string): (readonly [name: string, text: string | null])[] {
+function parseFolders(path: string): (readonly [name: string, text: string | null])[] {
   return path
     .split('/')
     .slice(0, -1)
@@ -80,11 +80,11 @@ function foldersOf(path: string): (readonly [name: string, text: string | null])
       const [, name, text = ''] = /^([^=]+)=([^=]*)$/.exec(folder) ?? []
       if (name === undefined || name === '__proto__') return []
       const isNull = text === '__HIVE_DEFAULT_PARTITION__' || text === 'NULL'
-      return [[unescaped(name), isNull ? null : unescaped(text)] as const]
+      return [[percentDecode(name), isNull ? null : percentDecode(text)] as const]
     })
 }
 
-function unescaped(text: string): string {
+function percentDecode(text: string): string {
   try {
     return decodeURIComponent(text)
   } catch {

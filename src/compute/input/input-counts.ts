@@ -35,7 +35,7 @@ export interface InputCounter {
 
 export const badRecordsMax = 10
 
-export function inputCounter(): InputCounter {
+export function createInputCounter(): InputCounter {
   const badRecords: InputCounts['badRecords'][number][] = []
   const total = { records: 0, skipped: 0, badRecords }
   let lines = 0
@@ -46,7 +46,7 @@ export function inputCounter(): InputCounter {
       const before = start === 0 ? 0 : lines
       if (counts.ambiguity) {
         const { code, line, reason } = counts.ambiguity
-        throw failure(code, '', { file: file.path, line: before + line, reason })
+        throw recordError(code, '', { file: file.path, line: before + line, reason })
       }
       lines = before + counts.lines
       total.records += counts.records
@@ -61,12 +61,16 @@ export function inputCounter(): InputCounter {
       const [first] = badRecords
       if (first === undefined || total.skipped <= skipMax) return before
       const many = skipMax === 0 ? '' : `more than ${skipMax} records are bad; the first is `
-      throw failure(firstCode, many, first)
+      throw recordError(firstCode, many, first)
     },
   }
 }
 
-function failure(code: string, prefix: string, record: InputCounts['badRecords'][number]): Error {
+function recordError(
+  code: string,
+  prefix: string,
+  record: InputCounts['badRecords'][number],
+): Error {
   const { file, line, reason } = record
   const details = { file, line }
   return new HoldfastError(code, 'invalid', `${prefix}${file}:${line}: ${reason}`, { details })

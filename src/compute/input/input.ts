@@ -31,20 +31,20 @@ const common = {
   ...({ skipMax: true, splitBytes: true, partitions: true } as const),
   ...({ types: true, decimal: true, dateOrder: true, yearMin: true } as const),
 }
-const ofJson = { ...common, encoding: true, bigIntegers: true, array: true } as const
-const ofParquet = { ...common, columns: true, bigIntegers: true } as const
-const ofCsv = {
+const jsonOptions = { ...common, encoding: true, bigIntegers: true, array: true } as const
+const parquetOptions = { ...common, columns: true, bigIntegers: true } as const
+const csvOptions = {
   ...common,
   ...({ delimiter: true, multiline: true, encoding: true, headerLine: true } as const),
   ...({ columns: true, header: true, missing: true, totalRow: true } as const),
 }
 
 const formats = {
-  jsonLines: { own: ofJson, names: optionNames<JsonLinesOptions>(ofJson) },
-  parquet: { own: ofParquet, names: optionNames<ParquetOptions>(ofParquet) },
+  jsonLines: { own: jsonOptions, names: optionNames<JsonLinesOptions>(jsonOptions) },
+  parquet: { own: parquetOptions, names: optionNames<ParquetOptions>(parquetOptions) },
   csv: {
-    own: ofCsv,
-    names: optionNames<CsvOptions>(ofCsv, {
+    own: csvOptions,
+    names: optionNames<CsvOptions>(csvOptions, {
       separator: 'delimiter',
       skipRows: 'headerLine',
       nullValues: 'missing',
@@ -108,7 +108,7 @@ const checks: Record<string, (subject: string, value: never) => unknown> = {
  * const input = jsonLines('events/*.jsonl.gz', { bigIntegers: 'string' })
  */
 export function jsonLines(files: string, options: JsonLinesOptions = {}): Input {
-  return inputOf('jsonLines', files, options)
+  return createInput('jsonLines', files, options)
 }
 
 /**
@@ -119,7 +119,7 @@ export function jsonLines(files: string, options: JsonLinesOptions = {}): Input 
  * const input = csv('exports/*.csv', { types: { quantity: 'integer', price: 'number', day: 'date' } })
  */
 export function csv(files: string, options: CsvOptions = {}): Input {
-  return inputOf('csv', files, options)
+  return createInput('csv', files, options)
 }
 
 /**
@@ -130,10 +130,10 @@ export function csv(files: string, options: CsvOptions = {}): Input {
  * const input = parquet('warehouse/sales', { columns: ['sku', 'cents'] })
  */
 export function parquet(files: string, options: ParquetOptions = {}): Input {
-  return inputOf('parquet', files, options)
+  return createInput('parquet', files, options)
 }
 
-function inputOf(format: Input['format'], files: string, options: InputOptions): Input {
+function createInput(format: Input['format'], files: string, options: InputOptions): Input {
   requireText(`files of ${format}()`, files, 1_000)
   requireOptions(`options of ${format}()`, options)
   if (files.includes('**')) {
@@ -152,8 +152,8 @@ function inputOf(format: Input['format'], files: string, options: InputOptions):
   const { own, names } = formats[format]
   const chosen: Record<string, unknown> = {}
   for (const [name, check] of Object.entries(checks)) {
-    const given: unknown = options[name as keyof InputOptions]
-    const value = given === undefined && name === 'multiline' ? false : given
+    const option: unknown = options[name as keyof InputOptions]
+    const value = option === undefined && name === 'multiline' ? false : option
     if (name in own && value !== undefined)
       chosen[name] = check(`${name} of ${format}()`, value as never) ?? value
   }
@@ -162,8 +162,8 @@ function inputOf(format: Input['format'], files: string, options: InputOptions):
 }
 
 /** @returns the input in its normal form. @throws {InvalidArgumentError} */
-export function checkedInput(input: Input): Input {
-  if (Object.hasOwn(formats, input?.format)) return inputOf(input.format, input.files, input)
+export function validateInput(input: Input): Input {
+  if (Object.hasOwn(formats, input?.format)) return createInput(input.format, input.files, input)
   throw new InvalidArgumentError(
     `input is ${shownValue(input)}; expected what jsonLines(), csv() or parquet() returns`,
   )
@@ -177,8 +177,8 @@ export interface StoredInput {
   readonly reading?: { readonly detectsDelimiter: boolean }
 }
 
-export function storedInput(input: Input): StoredInput {
+export function toStoredInput(input: Input): StoredInput {
   if (input.format !== 'csv' || input.delimiter !== undefined)
     return { input, reading: { detectsDelimiter: false } }
-  return { input: checkedInput({ ...input, delimiter: ',' }), reading: { detectsDelimiter: true } }
+  return { input: validateInput({ ...input, delimiter: ',' }), reading: { detectsDelimiter: true } }
 }

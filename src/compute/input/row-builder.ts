@@ -6,18 +6,18 @@
 export type Row = Record<string, unknown>
 
 /** V8 compares such strings by address. Making one costs more than a lookup, so it suits strings that are used often. */
-export function interned(text: string): string {
+export function intern(text: string): string {
   const holder: Row = Object.create(null)
   holder[text] = 0
   return Object.keys(holder)[0] as string
 }
 
 /** @returns a function whose record has `values[index]` under `names[index]`. */
-export function rowBuilder(names: readonly string[]): (values: readonly unknown[]) => Row {
+export function createRowBuilder(names: readonly string[]): (values: readonly unknown[]) => Row {
   if (names.includes('__proto__'))
     return (values) => Object.fromEntries(names.map((name, index) => [name, values[index]]))
   const { length } = names
-  const keys = names.map(interned)
+  const keys = names.map(intern)
   const [a = '', b = '', c = '', d = '', e = '', f = '', g = '', h = ''] = keys
   return (values) => {
     const row: Row = {}

@@ -6,15 +6,15 @@ import type { FileSource } from '../../ports/data/object-store.ts'
 import { parseMaybeAsync, type Schema } from '../../ports/schema.ts'
 import type { Disk } from '../../runtime/disk.ts'
 import { Ambiguity, BadRecord, type Batch, isRecord } from './bad-record.ts'
-import { misspelling, watched } from './column-names.ts'
-import { csvRecords } from './csv/records.ts'
+import { findMisspelling, trackReads } from './column-names.ts'
+import { readCsv } from './csv/records.ts'
 import { badRecordsMax, type SplitCounts } from './input-counts.ts'
-import { jsonRecords, LoneArray } from './json/records.ts'
-import { parquetRecords } from './parquet/records.ts'
+import { LoneArray, readJson } from './json/records.ts'
+import { readParquet } from './parquet/records.ts'
 import type { Row } from './row-builder.ts'
-import { readerOf, type Split, withOptionsOf02 } from './splits.ts'
+import { createReader, type Split, withLegacyOptions } from './splits.ts'
 import { openText } from './text-file.ts'
-import { fieldConverter } from './types/column-types.ts'
+import { createFieldConverter } from './types/column-types.ts'
 
 export interface ScanContext {
   readonly disk: Disk
@@ -48,40 +48,44 @@ export async function scan<Converted>(
   const { skipMax, format, types } = split.input
   const counts: SplitCounts = { lines: 0, records: 0, skipped: 0, badRecords: [] }
   let checksNames = format === 'csv' && split.start === 0 && !schema && !prepare
-  let ending: SplitCounts | undefined
+  let finalCounts: SplitCounts | undefined
   let index = 0
 
-  function refuse(bad: BadRecord): void {
+  function countBadRecord(bad: BadRecord): void {
     const isUntyped = format === 'csv' && types === undefined && /\bNaN\b/.test(bad.reason)
-    const found = { ...bad, reason: bad.reason + (isUntyped ? typesHint : ''), line: counts.lines }
+    const located = {
+      ...bad,
+      reason: bad.reason + (isUntyped ? typesHint : ''),
+      line: counts.lines,
+    }
     counts.skipped += 1
-    if (counts.skipped <= badRecordsMax) counts.badRecords.push(found)
-    if (counts.skipped > skipMax) ending = counts
+    if (counts.skipped <= badRecordsMax) counts.badRecords.push(located)
+    if (counts.skipped > skipMax) finalCounts = counts
     if (bad instanceof Ambiguity)
-      ending = { ...counts, skipped: 2 ** 60, badRecords: [found], ambiguity: found }
+      finalCounts = { ...counts, skipped: 2 ** 60, badRecords: [located], ambiguity: located }
   }
 
-  function first(record: object): Converted | BadRecord {
+  function convertFirst(record: object): Converted | BadRecord {
     checksNames = false
-    const { proxy, names } = watched(record)
-    const converted = convertedBy(convert, proxy)
+    const { proxy, names } = trackReads(record)
+    const converted = tryConvert(convert, proxy)
     // A function may refuse the proxy itself, as `structuredClone` does.
     const isRefused = converted instanceof BadRecord
-    return misspelling(record, names) ?? (isRefused ? convertedBy(convert, record) : converted)
+    return findMisspelling(record, names) ?? (isRefused ? tryConvert(convert, record) : converted)
   }
 
   /** Takes entries from `index` on, until it must wait. It is not async, because V8 optimises plain loops better. */
-  function take(batch: Batch): Promise<void> | undefined {
-    while (index < batch.length && ending === undefined) {
-      const turn = pause()
-      if (turn) return turn
+  function consume(batch: Batch): Promise<void> | undefined {
+    while (index < batch.length && finalCounts === undefined) {
+      const pausing = pause()
+      if (pausing) return pausing
       const entry = batch[index++]
       counts.lines += 1
       if (entry === undefined) continue
       let converted: Converted | BadRecord
       if (entry instanceof BadRecord) converted = entry
-      else converted = checksNames ? first(entry as object) : convertedBy(convert, entry)
-      if (converted instanceof BadRecord) refuse(converted)
+      else converted = checksNames ? convertFirst(entry as object) : tryConvert(convert, entry)
+      if (converted instanceof BadRecord) countBadRecord(converted)
       else {
         counts.records += 1
         const adding = add(converted, counts.lines)
@@ -91,16 +95,16 @@ export async function scan<Converted>(
     return undefined
   }
 
-  const complete = completer(split)
-  for await (const read of context.batches ?? batchesOf(context, withOptionsOf02(split))) {
+  const complete = createBatchCompleter(split)
+  for await (const read of context.batches ?? readBatches(context, withLegacyOptions(split))) {
     const parsed =
-      read[0] instanceof LoneArray ? await recordsIn(read[0], schema, sink, split) : read
+      read[0] instanceof LoneArray ? await resolveLoneArray(read[0], schema, sink, split) : read
     complete?.(parsed)
-    const valid = schema ? await checked(schema, parsed, pause) : parsed
+    const valid = schema ? await validateBatch(schema, parsed, pause) : parsed
     const batch = prepare ? await prepare(valid) : valid
     index = 0
-    for (let waiting = pause() ?? take(batch); waiting; waiting = take(batch)) await waiting
-    if (ending) return ending
+    for (let waiting = pause() ?? consume(batch); waiting; waiting = consume(batch)) await waiting
+    if (finalCounts) return finalCounts
   }
   return counts
 }
@@ -108,21 +112,25 @@ export async function scan<Converted>(
 const typesHint =
   '. CSV cells are text: the option types reads decimal commas, thousands separators and missing values'
 
-async function* batchesOf({ disk, source }: ScanContext, split: Split): AsyncGenerator<Batch> {
-  const read = readerOf(source, split.file)
-  if (split.input.format === 'parquet') return yield* parquetRecords(read, split)
+async function* readBatches({ disk, source }: ScanContext, split: Split): AsyncGenerator<Batch> {
+  const read = createReader(source, split.file)
+  if (split.input.format === 'parquet') return yield* readParquet(read, split)
   const file = await openText(disk, read, split)
-  if (file) yield* (split.input.format === 'csv' ? csvRecords : jsonRecords)(file, split)
+  if (file) yield* (split.input.format === 'csv' ? readCsv : readJson)(file, split)
 }
 
 /** Adds the columns of the file's folders, and converts the typed columns that the reader has not. */
-function completer({ input, partition = {} }: Split): ((batch: Batch) => void) | undefined {
+function createBatchCompleter({
+  input,
+  partition = {},
+}: Split): ((batch: Batch) => void) | undefined {
   const added = Object.entries(partition)
   const types = Object.entries(input.types ?? {}).filter(
     ([name]) => input.format !== 'csv' || Object.hasOwn(partition, name),
   )
   if (added.length === 0 && types.length === 0) return undefined
-  const convert = types.length > 0 ? fieldConverter(Object.fromEntries(types), input) : undefined
+  const convert =
+    types.length > 0 ? createFieldConverter(Object.fromEntries(types), input) : undefined
   return (batch) => {
     for (const [name, value] of added) {
       for (const entry of batch) {
@@ -136,7 +144,7 @@ function completer({ input, partition = {} }: Split): ((batch: Batch) => void) |
 }
 
 /** The array is one record, as in JSON Lines, only if the program treats it as an array. */
-async function recordsIn(
+async function resolveLoneArray(
   { elements }: LoneArray,
   schema: ScanContext['schema'],
   { prepare, convert }: Sink<unknown>,
@@ -144,10 +152,12 @@ async function recordsIn(
 ): Promise<Batch> {
   if (input.types) return elements
   if (schema)
-    return isRecord((await checked(schema, [elements], () => undefined))[0]) ? [elements] : elements
+    return isRecord((await validateBatch(schema, [elements], () => undefined))[0])
+      ? [elements]
+      : elements
   if (prepare) return [elements] // another thread cannot be watched
-  const { proxy, names } = watched(structuredClone(elements))
-  convertedBy(convert, proxy)
+  const { proxy, names } = trackReads(structuredClone(elements))
+  tryConvert(convert, proxy)
   const isUsed = names.has('length') || names.has('0')
   return isUsed &&
     [...names].every(
@@ -157,15 +167,15 @@ async function recordsIn(
     : elements
 }
 
-async function checked(
+async function validateBatch(
   schema: Schema<unknown>,
   batch: Batch,
   pause: ScanContext['pause'],
 ): Promise<Batch> {
   for (let index = 0; index < batch.length; index++) {
     if (!isRecord(batch[index])) continue
-    const turn = pause()
-    if (turn) await turn
+    const pausing = pause()
+    if (pausing) await pausing
     try {
       const parsed = parseMaybeAsync(schema, batch[index], 'the record')
       batch[index] = parsed instanceof Promise ? await parsed : parsed
@@ -176,7 +186,7 @@ async function checked(
   return batch
 }
 
-function convertedBy<Converted>(
+function tryConvert<Converted>(
   convert: Sink<Converted>['convert'],
   record: unknown,
 ): Converted | BadRecord {

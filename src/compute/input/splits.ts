@@ -6,7 +6,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import type { FileSource, SourceFile } from '../../ports/data/object-store.ts'
 import type { Disk } from '../../runtime/disk.ts'
 import { globExpression, listGlobFolders } from '../../runtime/text/glob.ts'
-import { type Partition, partitionsOf } from './files.ts'
+import { type Partition, parsePartitions } from './files.ts'
 import type { Input, StoredInput } from './input.ts'
 
 export interface Split {
@@ -28,7 +28,7 @@ const cutsMax = 4_096
  * The ranges depend only on names and sizes, and are those of 0.2. If a file turns out to be readable only from its start,
  * its first split reads all of it.
  */
-export function splitsOf(
+export function computeSplits(
   { input: stored, reading }: StoredInput,
   files: readonly SourceFile[],
 ): Split[] {
@@ -36,7 +36,7 @@ export function splitsOf(
   const input = reading?.detectsDelimiter ? detecting : stored
   const totalBytes = files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   const splitBytes = Math.max(input.splitBytes, Math.ceil(totalBytes / cutsMax))
-  const partitions = reading ? partitionsOf(input, files) : []
+  const partitions = reading ? parsePartitions(input, files) : []
   const splits: Split[] = []
   for (const [index, file] of files.entries()) {
     const step = input.multiline || file.path.endsWith('.gz') ? file.sizeBytes : splitBytes
@@ -50,13 +50,13 @@ export function splitsOf(
 }
 
 /** A job that release 0.2 started keeps that release's defaults, so that its remaining tasks agree with its finished ones. */
-export function withOptionsOf02(split: Split): Split {
+export function withLegacyOptions(split: Split): Split {
   if (split.partition !== undefined) return split
   const old = { bigIntegers: 'number', array: false, totalRow: 'keep', headerLine: 1 } as const
   return { ...split, input: { ...old, ...split.input } }
 }
 
-export function readerOf(source: FileSource, file: SourceFile): ReadAt {
+export function createReader(source: FileSource, file: SourceFile): ReadAt {
   return async (position, lengthMax) => {
     const length = Math.min(lengthMax, file.sizeBytes - position)
     const bytes = length > 0 ? await source.read(file, position, length) : new Uint8Array()

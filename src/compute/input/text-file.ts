@@ -60,17 +60,17 @@ export async function openText(
     Math.min(position + length, sizeBytes) <= stored.length
       ? stored.subarray(position, position + length)
       : readStored(position, length)
-  const isPacked = detectContainer(stored) !== undefined
-  if (isPacked && start > 0) return undefined
+  const isCompressed = detectContainer(stored) !== undefined
+  if (isCompressed && start > 0) return undefined
   const content = (pieceBytes: number) =>
-    decompress(linesFrom(read, 0, sizeBytes, pieceBytes), { name: path, disk })
-  const head = isPacked ? await headOf(content(headBytes)) : stored
+    decompress(readLines(read, 0, sizeBytes, pieceBytes), { name: path, disk })
+  const head = isCompressed ? await readHead(content(headBytes)) : stored
   const detected = detectEncoding(head, input.encoding)
   const needsTranscoding = isWide(detected.encoding)
   if (needsTranscoding && start > 0) return undefined
   if (!needsTranscoding) requireNotBinary(path, head)
   const encoding = needsTranscoding ? 'utf-8' : detected.encoding
-  const isSplittable = !isPacked && !needsTranscoding
+  const isSplittable = !isCompressed && !needsTranscoding
 
   async function* bytes(pieceBytes = readBytes): AsyncGenerator<Uint8Array> {
     const transcoder = needsTranscoding ? utf8Transcoder(path, detected.encoding) : undefined
@@ -83,7 +83,7 @@ export async function openText(
     if (transcoder) yield transcoder.end()
   }
 
-  async function* decoded(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Line> {
+  async function* decode(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Line> {
     const decoder = blockDecoder({ name: path, encoding })
     for await (const chunk of chunks) {
       for (let at = 0; at < chunk.length; at += blockBytes)
@@ -94,12 +94,12 @@ export async function openText(
 
   return {
     ...{ path, sizeBytes, read, isSplittable, encoding, bytes },
-    blocks: (from, to) => decoded(isSplittable ? linesFrom(read, from, to, readBytes) : bytes()),
-    sample: () => sampleOf(decoded(bytes(headBytes))),
+    blocks: (from, to) => decode(isSplittable ? readLines(read, from, to, readBytes) : bytes()),
+    sample: () => readSample(decode(bytes(headBytes))),
   }
 }
 
-async function headOf(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
+async function readHead(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
   const { head, all } = await peekHead(chunks, headBytes)
   await all.next()
   await all.return(undefined)
@@ -117,7 +117,7 @@ function requireNotBinary(path: string, head: Uint8Array): void {
 }
 
 /** It ends with the first line that begins after `headBytes` and is not empty, whatever the sizes of the blocks are. */
-async function sampleOf(blocks: AsyncIterable<Line>): Promise<Sample> {
+async function readSample(blocks: AsyncIterable<Line>): Promise<Sample> {
   let text = ''
   let hasText = false
   let unreadable: UnreadableLine | undefined
@@ -140,32 +140,32 @@ async function sampleOf(blocks: AsyncIterable<Line>): Promise<Sample> {
 }
 
 /** From the first line that begins at or after `start` to the end of the last that begins before `end`. It reads ahead. */
-async function* linesFrom(
+async function* readLines(
   read: ReadAt,
   start: number,
   end: number,
   pieceBytes: number,
 ): AsyncGenerator<Uint8Array> {
-  let position = await lineStart(read, start, end)
-  const readOn = () => read(position, Math.min(pieceBytes, Math.abs(end - position) + 4_096))
-  for (let next = position < end ? readOn() : undefined; next !== undefined; ) {
+  let position = await findLineStart(read, start, end)
+  const readNext = () => read(position, Math.min(pieceBytes, Math.abs(end - position) + 4_096))
+  for (let next = position < end ? readNext() : undefined; next !== undefined; ) {
     const bytes: Uint8Array = await next
     const last = nextLineStart(bytes, Math.max(0, end - 1 - position))
     position += bytes.length
-    next = last < 0 && bytes.length > 0 ? readOn() : undefined
+    next = last < 0 && bytes.length > 0 ? readNext() : undefined
     next?.catch(() => {}) // the reader may stop before it asks for more
     yield last < 0 ? bytes : bytes.subarray(0, last)
   }
 }
 
 /** The first position from `from` on at which a line begins; `limit` or more if there is none before it. */
-export async function lineStart(read: ReadAt, from: number, limit: number): Promise<number> {
+export async function findLineStart(read: ReadAt, from: number, limit: number): Promise<number> {
   if (from === 0) return 0
   for (let position = from - 1, length = 4_096; position < limit; ) {
     const bytes = await read(position, length)
-    const found = nextLineStart(bytes)
+    const offset = nextLineStart(bytes)
     // The last byte is read again, because it may be the first half of CRLF.
-    if (found >= 0 && found < length) return position + found
+    if (offset >= 0 && offset < length) return position + offset
     if (bytes.length < length) break
     position += length - 1
     length = Math.min(readBytes, length * 8)

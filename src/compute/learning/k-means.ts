@@ -8,7 +8,7 @@ import { requireInteger, requireObject } from '../../ports/arguments.ts'
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { indexOfLeast, type Learner, type Step } from './learner.ts'
-import { featuresMax, fractionOf, groupsMax, type Statistics, termsMax } from './statistics.ts'
+import { featuresMax, groupsMax, hashToFraction, type Statistics, termsMax } from './statistics.ts'
 import { at, type Vector } from './vector.ts'
 
 export interface Clusters {
@@ -54,7 +54,7 @@ function step(
   totals: Statistics,
   before: Centroids | undefined,
 ): Step<Clusters, Centroids> {
-  if (before === undefined) return { state: firstCentroids(totals.sample(), this.clusters) }
+  if (before === undefined) return { state: initialCentroids(totals.sample(), this.clusters) }
   const sizes = before.map((_, cluster) => totals.count(cluster))
   let hasMoved = false
   const centroids = before.map((old, cluster) => {
@@ -84,24 +84,26 @@ function squaredDistance(one: Vector, other: Vector): number {
   return sum
 }
 
-function firstCentroids(sample: readonly Vector[], clusters: number): Centroids {
+function initialCentroids(sample: readonly Vector[], clusters: number): Centroids {
   if (sample.length < clusters) {
     throw new InvalidArgumentError(
       `the input has ${sample.length} different points; expected at least ${clusters}, one for each cluster`,
     )
   }
-  const tried = Array.from({ length: seedings }, (_, seed) => seeded(sample, clusters, seed))
-  const best = indexOfLeast(tried, ({ cost }) => cost)
-  return at(tried, best).centroids
+  const candidates = Array.from({ length: seedings }, (_, seed) =>
+    seedCentroids(sample, clusters, seed),
+  )
+  const best = indexOfLeast(candidates, ({ cost }) => cost)
+  return at(candidates, best).centroids
 }
 
 /** k-means++: each centroid is drawn with a chance in proportion to its squared distance from those before it. */
-function seeded(sample: readonly Vector[], clusters: number, seed: number) {
+function seedCentroids(sample: readonly Vector[], clusters: number, seed: number) {
   const centroids: Vector[] = []
   let weights = sample.map(() => 1)
   let cost = sample.length
   while (centroids.length < clusters) {
-    let rest = fractionOf([seed, centroids.length]) * cost
+    let rest = hashToFraction([seed, centroids.length]) * cost
     let drawn = 0
     for (; drawn < sample.length - 1 && rest >= at(weights, drawn); drawn++)
       rest -= at(weights, drawn)

@@ -37,7 +37,7 @@ const valueAt = (item: unknown, path: Path): unknown =>
   path.reduce((value, name) => (value as Fields | undefined)?.[name], item)
 
 /** Copies only what lies on the paths. */
-function replaced(item: unknown, paths: readonly Path[], by: unknown): unknown {
+function replaceAt(item: unknown, paths: readonly Path[], by: unknown): unknown {
   const copyOf = (value: unknown) => (Array.isArray(value) ? [...value] : { ...(value as Fields) })
   const root: Fields = { item }
   const copies = new Set<unknown>()
@@ -63,14 +63,16 @@ export function requireNoCoercion<Item>(
   if (!hasMissing(item)) return
   function givesNaN(paths: readonly Path[], by: unknown): boolean | undefined {
     try {
-      return valuesOf(replaced(item, paths, by) as Item).some(Number.isNaN)
+      return valuesOf(replaceAt(item, paths, by) as Item).some(Number.isNaN)
     } catch {
       return undefined // the function calls a method of the value; the caller tries a text next
     }
   }
   const paths = missingPaths(item)
   if (givesNaN(paths, undefined) === false) return
-  const path = paths.find((one) => givesNaN([one], undefined) ?? givesNaN([one], 'NaN'))
+  const path = paths.find(
+    (candidate) => givesNaN([candidate], undefined) ?? givesNaN([candidate], 'NaN'),
+  )
   if (path === undefined) return
   throw new InvalidArgumentError(
     `"${path.join('.')}" is missing, and would count as 0; skip such records with skipMax, or give a default as in Number(value) || 0`,
@@ -90,11 +92,11 @@ export function withoutCoercion(schema: Schema<unknown>): Schema<unknown> {
     const coerced: Path[] = []
     for (const path of missingPaths(record)) {
       const outputFor = async (by: unknown) =>
-        valueAt(await outputOf(replaced(record, [path], by)), path)
+        valueAt(await outputOf(replaceAt(record, [path], by)), path)
       if (valueAt(result.value, path) !== 0) continue
       if ((await outputFor(undefined)) !== 0 && (await outputFor('1')) === 1) coerced.push(path)
     }
-    return { value: replaced(result.value, coerced, Number.NaN) }
+    return { value: replaceAt(result.value, coerced, Number.NaN) }
   }
   const validate = (record: unknown) =>
     hasMissing(record) ? validateWithMissing(record) : standard.validate(record)

@@ -40,7 +40,7 @@ const gaussian: Learner<string, Classes, Readonly<Record<string, Vector>>> = {
       means: meansByLabel[label] ?? [],
       variances: totals.means(label),
     }))
-    return { parameters: { classes: smoothed(classes) } }
+    return { parameters: { classes: smoothVariances(classes) } }
   },
   predict({ classes }, features) {
     const likeliest = indexOfLeast(classes, ({ share, means, variances }) =>
@@ -62,19 +62,19 @@ export function naiveBayes(): Learner<string, Classes> {
   return gaussian
 }
 
-function smoothed(classes: readonly GaussianClass[]): GaussianClass[] {
-  const overAll = (of: (one: GaussianClass) => number) =>
-    classes.reduce((sum, one) => sum + one.share * of(one), 0)
+function smoothVariances(classes: readonly GaussianClass[]): GaussianClass[] {
+  const weightedMean = (of: (entry: GaussianClass) => number) =>
+    classes.reduce((sum, entry) => sum + entry.share * of(entry), 0)
   const floors = at(classes, 0).means.map((_, index) => {
-    const mean = overAll(({ means }) => at(means, index))
-    const variance = overAll(
+    const mean = weightedMean(({ means }) => at(means, index))
+    const variance = weightedMean(
       ({ means, variances }) => at(variances, index) + (at(means, index) - mean) ** 2,
     )
     return isConstant(mean, variance) ? 1 + mean ** 2 : varianceShareMin * variance
   })
-  return classes.map((one) => ({
-    ...one,
-    variances: one.variances.map((variance, index) => Math.max(variance, at(floors, index))),
+  return classes.map((entry) => ({
+    ...entry,
+    variances: entry.variances.map((variance, index) => Math.max(variance, at(floors, index))),
   }))
 }
 

@@ -14,7 +14,7 @@ export interface Equations {
 const pivotShareMin = 1e-12
 
 /** The right side, then the rows of the matrix. */
-export function termsOf(row: Vector, residual: number, weight: number): Vector {
+export function toTerms(row: Vector, residual: number, weight: number): Vector {
   const terms = row.map((value) => value * residual)
   for (let first = 0; first < row.length; first++) {
     const weighted = weight * (row[first] as number)
@@ -23,34 +23,37 @@ export function termsOf(row: Vector, residual: number, weight: number): Vector {
   return terms
 }
 
-export function equationsOf(terms: Vector, size: number): Equations {
+export function toEquations(terms: Vector, size: number): Equations {
   const rest = [...terms]
   const right = rest.splice(0, size)
   return { right, matrix: right.map((_, index) => rest.splice(0, index + 1)) }
 }
 
 /** The unknown of a constant or repeated feature is 0. */
-export function solved({ matrix, right }: Equations): Vector {
+export function solve({ matrix, right }: Equations): Vector {
   const factor: Vector[] = []
-  const divided = (value: number, index: number): number => {
+  const divideByPivot = (value: number, index: number): number => {
     const pivot = at(at(factor, index), index)
     return pivot === 0 ? 0 : value / pivot
   }
-  function substituted(values: Vector): number[] {
+  function forwardSubstitute(values: Vector): number[] {
     const result: number[] = []
     for (const [index, row] of factor.entries())
-      result.push(divided(at(values, index) - dot(result, row), index))
+      result.push(divideByPivot(at(values, index) - dot(result, row), index))
     return result
   }
   for (const [index, row] of matrix.entries()) {
-    const lower = substituted(row)
+    const lower = forwardSubstitute(row)
     const rest = at(row, index) - dot(lower, lower)
     factor.push([...lower, rest > pivotShareMin * at(row, index) ? Math.sqrt(rest) : 0])
   }
-  const unknowns = substituted(right)
+  const unknowns = forwardSubstitute(right)
   for (let index = unknowns.length - 1; index >= 0; index--) {
     const column = factor.slice(index + 1).map((row) => at(row, index))
-    unknowns[index] = divided(at(unknowns, index) - dot(column, unknowns.slice(index + 1)), index)
+    unknowns[index] = divideByPivot(
+      at(unknowns, index) - dot(column, unknowns.slice(index + 1)),
+      index,
+    )
   }
   return unknowns
 }

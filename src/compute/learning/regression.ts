@@ -4,7 +4,7 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import type { Learner, Step } from './learner.ts'
-import { equationsOf, solved, termsOf } from './normal-equations.ts'
+import { solve, toEquations, toTerms } from './normal-equations.ts'
 import type { Statistics } from './statistics.ts'
 import { at, dot, type Vector } from './vector.ts'
 
@@ -29,14 +29,14 @@ const penaltyShare = 1e-8
 /** It has converged when a step promises to lower the mean loss by less than this. */
 const tolerance = 1e-12
 
-function centred(features: Vector, means: Vector): Vector {
+function centre(features: Vector, means: Vector): Vector {
   const row = [1]
   for (let index = 0; index < means.length; index++)
     row.push(at(features, index) - at(means, index))
   return row
 }
 
-function coefficientsOf([intercept = 0, ...weights]: Vector, means: Vector): Coefficients {
+function toCoefficients([intercept = 0, ...weights]: Vector, means: Vector): Coefficients {
   return { intercept: intercept - dot(weights, means), weights }
 }
 
@@ -48,12 +48,12 @@ const linear: Learner<number, Coefficients, Vector> = {
   labelType: 'number',
   featuresMax,
   add(into, means, features, label) {
-    into.add('terms', means ? termsOf(centred(features, means), label, 1) : features)
+    into.add('terms', means ? toTerms(centre(features, means), label, 1) : features)
   },
   step(totals, means) {
     const terms = totals.means('terms')
     if (means === undefined) return { state: terms }
-    return { parameters: coefficientsOf(solved(equationsOf(terms, means.length + 1)), means) }
+    return { parameters: toCoefficients(solve(toEquations(terms, means.length + 1)), means) }
   },
   predict: score,
 }
@@ -64,11 +64,11 @@ const logistic: Learner<boolean, Coefficients, NewtonState> = {
   featuresMax,
   add(into, state, features, label) {
     if (state === undefined) return into.add('terms', [Number(label), ...features])
-    const row = centred(features, state.means)
+    const row = centre(features, state.means)
     const sign = label ? 1 : -1
     const margin = sign * dot(row, state.trial)
     const miss = 1 / (1 + Math.exp(margin))
-    into.add('terms', termsOf(row, sign * miss, miss * (1 - miss)))
+    into.add('terms', toTerms(row, sign * miss, miss * (1 - miss)))
     into.add('loss', [Math.max(0, -margin) + Math.log1p(Math.exp(-Math.abs(margin)))])
   },
   step(totals, state) {
@@ -82,7 +82,7 @@ const logistic: Learner<boolean, Coefficients, NewtonState> = {
 }
 
 /** In proportion to the variance of each feature, so that its unit does not matter. The intercept has none. */
-function penaltiesOf(matrix: readonly Vector[]): Vector {
+function computePenalties(matrix: readonly Vector[]): Vector {
   const weight = at(at(matrix, 0), 0)
   return matrix.map(
     (row, index) => penaltyShare * Math.max(0, at(row, index) - at(row, 0) ** 2 / weight),
@@ -91,21 +91,21 @@ function penaltiesOf(matrix: readonly Vector[]): Vector {
 
 function newtonStep(totals: Statistics, state: NewtonState): Step<Coefficients, NewtonState> {
   const { means, trial, best } = state
-  const { matrix, right } = equationsOf(totals.means('terms'), trial.length)
-  const { penalties = penaltiesOf(matrix) } = state
+  const { matrix, right } = toEquations(totals.means('terms'), trial.length)
+  const { penalties = computePenalties(matrix) } = state
   const pulls = trial.map((value, index) => value * at(penalties, index))
   const loss = at(totals.means('loss'), 0) + dot(pulls, trial) / 2
   if (best !== undefined && loss > best.loss + tolerance) {
     const halfway = trial.map((value, index) => (value + at(best.point, index)) / 2)
-    return { parameters: coefficientsOf(best.point, means), state: { ...state, trial: halfway } }
+    return { parameters: toCoefficients(best.point, means), state: { ...state, trial: halfway } }
   }
   const descent = right.map((value, index) => value - at(pulls, index))
-  const change = solved({
+  const change = solve({
     matrix: matrix.map((row, index) => row.with(index, at(row, index) + at(penalties, index))),
     right: descent,
   })
   const next = trial.map((value, index) => value + at(change, index))
-  const parameters = coefficientsOf(next, means)
+  const parameters = toCoefficients(next, means)
   if (dot(descent, change) < tolerance) return { parameters }
   return { parameters, state: { means, penalties, trial: next, best: { point: trial, loss } } }
 }

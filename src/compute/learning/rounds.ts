@@ -11,14 +11,14 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { Probe } from '../../runtime/runtime.ts'
-import { inputCounter, type SplitCounts } from '../input/input-counts.ts'
+import { createInputCounter, type SplitCounts } from '../input/input-counts.ts'
 import { scan } from '../input/scan.ts'
 import type { Split } from '../input/splits.ts'
 import type { Attempt, RunningJob } from '../tasks/contract.ts'
 import type { ModelData, TrainingOptions } from './contract.ts'
 import type { Learner } from './learner.ts'
 import { isMissing, requireNoCoercion, withoutCoercion } from './missing-values.ts'
-import { type PartialStatistics, statistics } from './statistics.ts'
+import { createStatistics, type PartialStatistics } from './statistics.ts'
 import { at, type Vector } from './vector.ts'
 
 export interface RoundWork {
@@ -42,14 +42,14 @@ interface Checkpoint {
 const magnitudeMax = 1e100
 
 const labelChecks = {
-  number(given: unknown) {
-    const label = numberOf('the label', given)
+  number(value: unknown) {
+    const label = toNumber('the label', value)
     requireNumber('the label', label as number, -magnitudeMax, magnitudeMax)
     return label
   },
-  boolean(given: unknown) {
-    const isText = typeof given === 'string' && /^(true|false)$/i.test(given)
-    const label = isText ? given.toLowerCase() === 'true' : given
+  boolean(value: unknown) {
+    const isText = typeof value === 'string' && /^(true|false)$/i.test(value)
+    const label = isText ? value.toLowerCase() === 'true' : value
     requireBoolean('the label', label)
     return label
   },
@@ -65,7 +65,7 @@ const isBad = (value: unknown): boolean =>
 const decimal = /^\s*[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?\s*$/i
 
 /** CSV has numbers as text, and Parquet has `bigint`. */
-function numberOf(subject: string, value: unknown): unknown {
+function toNumber(subject: string, value: unknown): unknown {
   if (isMissing(value)) {
     throw new InvalidArgumentError(
       `${subject} is missing; expected a number. skipMax skips such records`,
@@ -78,11 +78,11 @@ function numberOf(subject: string, value: unknown): unknown {
   )
 }
 
-export function checkedFeatures(features: Vector, featuresMax: number): Vector {
+export function validateFeatures(features: Vector, featuresMax: number): Vector {
   requireList('features', features, featuresMax)
   if (features.findIndex(isBad) < 0) return features
   return Array.from(features, (value, index) => {
-    const number = numberOf(`features[${index}]`, value) as number
+    const number = toNumber(`features[${index}]`, value) as number
     requireNumber(`features[${index}]`, number, -magnitudeMax, magnitudeMax)
     return number
   })
@@ -93,14 +93,14 @@ export async function sumSplit<Item, Prediction>(
   { split, state }: RoundWork,
   attempt: Attempt,
 ): Promise<RoundOutput> {
-  const sums = statistics()
+  const sums = createStatistics()
   const shapes = new Map<number, number>()
   const checkLabel = learner.labelType && labelChecks[learner.labelType]
   const valuesOf = (item: Item) => [...features(item), label?.(item)]
   const schema = attempt.schema && withoutCoercion(attempt.schema)
   const counts = await scan({ ...attempt, schema }, split, {
     convert(item: Item) {
-      const point = checkedFeatures(features(item), learner.featuresMax)
+      const point = validateFeatures(features(item), learner.featuresMax)
       const row = { point, label: checkLabel?.(label?.(item)) as Prediction }
       requireNoCoercion(item, valuesOf)
       return row
@@ -110,39 +110,39 @@ export async function sumSplit<Item, Prediction>(
       if (shapes.size === 1) learner.add(sums, state, row.point, row.label)
     },
   })
-  return { counts, partial: finite(sums.partial()), shapes: [...shapes] }
+  return { counts, partial: requireFinite(sums.partial()), shapes: [...shapes] }
 }
 
 export async function runRounds<Parameters>(
   probe: Probe,
-  job: RunningJob<RoundWork>,
+  computation: RunningJob<RoundWork>,
   learner: Learner<unknown, Parameters>,
   roundsMax: number,
 ): Promise<ModelData<Parameters>> {
-  let checkpoint = (job.checkpoint ?? { round: 1 }) as Checkpoint
+  let checkpoint = (computation.checkpoint ?? { round: 1 }) as Checkpoint
   for (;;) {
     const { round } = checkpoint
     const stage = `round ${round}`
-    const { totals, ...facts } = await runRound(job, stage, checkpoint.state)
-    const { parameters, state } = finite(learner.step(totals, checkpoint.state))
+    const { totals, ...summary } = await runRound(computation, stage, checkpoint.state)
+    const { parameters, state } = requireFinite(learner.step(totals, checkpoint.state))
     const converged = state === undefined
     if (parameters !== undefined && (converged || round >= roundsMax)) {
-      return { learner: learner.learner, parameters, rounds: round, converged, ...facts }
+      return { learner: learner.learner, parameters, rounds: round, converged, ...summary }
     }
     checkpoint = { round: round + 1, state }
-    await job.save(checkpoint)
+    await computation.save(checkpoint)
     // A coordinator can die here. Then the old tasks stay until the job ends.
-    if (!probe.chance('round-tasks-stay')) await job.reset(stage, job.splits.keys())
+    if (!probe.chance('round-tasks-stay')) await computation.reset(stage, computation.splits.keys())
   }
 }
 
-async function runRound(job: RunningJob<RoundWork>, stage: string, state: unknown) {
-  const totals = statistics()
-  const counter = inputCounter()
+async function runRound(computation: RunningJob<RoundWork>, stage: string, state: unknown) {
+  const totals = createStatistics()
+  const counter = createInputCounter()
   let dimensions = 0
-  const works = job.splits.map((split) => ({ split, state }))
-  await job.stage<RoundOutput>(stage, works, ({ counts, partial, shapes }, index) => {
-    const split = at(job.splits, index)
+  const works = computation.splits.map((split) => ({ split, state }))
+  await computation.stage<RoundOutput>(stage, works, ({ counts, partial, shapes }, index) => {
+    const split = at(computation.splits, index)
     const linesBefore = counter.add(split, counts)
     for (const [length, line] of shapes) {
       dimensions ||= length
@@ -161,8 +161,8 @@ async function runRound(job: RunningJob<RoundWork>, stage: string, state: unknow
 }
 
 /** JSON would turn an overflow into `null`, which counts as 0. */
-function finite<Value>(value: Value): Value {
-  if (typeof value === 'object' && value !== null) Object.values(value).forEach(finite)
+function requireFinite<Value>(value: Value): Value {
+  if (typeof value === 'object' && value !== null) Object.values(value).forEach(requireFinite)
   if (typeof value !== 'number' || Number.isFinite(value)) return value
   throw new InvalidArgumentError(
     `the training has reached ${value}; expected features of less extreme scales`,

@@ -47,29 +47,29 @@ const scratchBytes = new Uint8Array(scratch.buffer)
 const hashKey = { high: 0, low: 0 }
 
 /** A number from 0 to below 1 that looks random, and depends only on the point. */
-export function fractionOf(point: Vector): number {
-  const { high, low } = halfSipHash(scratchBytes, written(point), hashKey)
+export function hashToFraction(point: Vector): number {
+  const { high, low } = halfSipHash(scratchBytes, writeScratch(point), hashKey)
   return (high * 2 ** 21 + (low >>> 11)) / 2 ** 53
 }
 
 /** @returns how many of the scratch bytes it fills. */
-function written(point: Vector): number {
+function writeScratch(point: Vector): number {
   // Adding 0 turns -0 into 0, as JSON does.
   for (let index = 0; index < point.length; index++)
     scratch.setFloat64(8 * index, at(point, index) + 0)
   return 8 * point.length
 }
 
-const packed = (point: Vector): string =>
-  btoa(String.fromCharCode(...scratchBytes.subarray(0, written(point))))
+const encodePoint = (point: Vector): string =>
+  btoa(String.fromCharCode(...scratchBytes.subarray(0, writeScratch(point))))
 
-function unpacked(text: string): Vector {
+function decodePoint(text: string): Vector {
   const bytes = atob(text)
   for (let index = 0; index < bytes.length; index++) scratchBytes[index] = bytes.charCodeAt(index)
   return Array.from({ length: bytes.length / 8 }, (_, index) => scratch.getFloat64(8 * index))
 }
 
-export function statistics(): Statistics {
+export function createStatistics(): Statistics {
   const sums = new Map<Group, Sum>()
   const sampled: { readonly hash: number; readonly point: Vector }[] = []
   let termCount = 0
@@ -101,7 +101,7 @@ export function statistics(): Statistics {
   }
 
   function addToSample(point: Vector): void {
-    const hash = fractionOf(point)
+    const hash = hashToFraction(point)
     const size = Math.min(sampleMax, Math.floor(sampledNumbersMax / point.length))
     if (hash >= (sampled[size - 1]?.hash ?? 1)) return
     const index = sampled.findLastIndex((other) => other.hash <= hash)
@@ -120,9 +120,9 @@ export function statistics(): Statistics {
         add(group, rounded, count)
         add(group, errors, 0)
       }
-      for (const point of partial.sample) addToSample(unpacked(point))
+      for (const point of partial.sample) addToSample(decodePoint(point))
     },
-    partial: () => ({ sums: [...sums], sample: sample().map(packed) }),
+    partial: () => ({ sums: [...sums], sample: sample().map(encodePoint) }),
     groups: () => [...sums.keys()].sort(),
     count: (group) => sums.get(group)?.count ?? 0,
     means(group) {

@@ -13,13 +13,13 @@ import {
   naiveBayes,
   training,
 } from '../index.ts'
-import { fractionOf } from './statistics.ts'
+import { hashToFraction } from './statistics.ts'
 
 type Point = [number, number]
 
 // These oracles have no types.
 const oracle = createRequire(import.meta.url)
-const noise = (...seed: number[]): number => 4 * fractionOf(seed) - 2
+const noise = (...seed: number[]): number => 4 * hashToFraction(seed) - 2
 const points = Array.from(
   { length: 150 },
   (_, index): Point => [2 * (index % 3) - 2 + noise(index, 0), (index % 3) - 1 + noise(index, 1)],
@@ -179,7 +179,7 @@ it(
     async ({ node }) => {
       // Negative and tiny, so that the numbers are as long in JSON as they can be.
       const wide = (length: number) => (row: number) =>
-        Array.from({ length }, (_, column) => -1e-101 * fractionOf([row, column]))
+        Array.from({ length }, (_, column) => -1e-101 * hashToFraction([row, column]))
       const label = (labels: number) => (row: number) => `${row % labels}`.padEnd(200, '茶')
       await writeFile(node.runtime, '/rows', asLines([...Array(60).keys()]))
       await node.start()

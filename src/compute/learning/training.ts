@@ -20,7 +20,7 @@ import { jobDefinition } from '../tasks/definition.ts'
 import { jobsPart } from '../tasks/jobs.ts'
 import type { ModelData, TrainingOptions } from './contract.ts'
 import { requireNoCoercion } from './missing-values.ts'
-import { checkedFeatures, type RoundWork, runRounds, sumSplit } from './rounds.ts'
+import { type RoundWork, runRounds, sumSplit, validateFeatures } from './rounds.ts'
 
 export interface Model<Item, Prediction, Parameters = unknown> extends ModelData<Parameters> {
   predict(item: Item): Prediction
@@ -98,7 +98,7 @@ export function training<Item, Prediction, Parameters>(
     return {
       ...data,
       predict(item) {
-        const point = checkedFeatures(features(item), learner.featuresMax)
+        const point = validateFeatures(features(item), learner.featuresMax)
         requireNoCoercion(item, features)
         if (point.length === data.dimensions) return learner.predict(data.parameters, point)
         throw new InvalidArgumentError(

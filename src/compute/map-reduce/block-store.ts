@@ -19,7 +19,7 @@ export class BlockLostError extends UnavailableError {}
 const localFolder = '.holdfast/shuffle'
 /** A block is the CRC-32C of its text as eight hex digits, and then the text. */
 const checksumLength = 8
-const deletesMax = 32
+const concurrentDeletesMax = 32
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()
 
@@ -27,14 +27,14 @@ const checksumOf = (block: Uint8Array): string =>
   crc32c(block.subarray(checksumLength)).toString(16).padStart(checksumLength, '0')
 
 /** @param machine where the job began. Without shared storage, only that machine may write. */
-export function blockStore(
+export function createBlockStore(
   { runtime: { disk, identity }, encryption }: HoldfastNode,
   shuffle: ObjectStorage | undefined,
   jobKey: string,
   machine: string = identity.machine,
 ): BlockStore {
   const folder = shuffle ? `holdfast/shuffle/${jobKey}` : jobKey
-  const open = async () => shuffle?.objectStore() ?? localObjects(disk)
+  const open = async () => shuffle?.objectStore() ?? createLocalStore(disk)
   return {
     async write(name, text) {
       if (shuffle === undefined && machine !== identity.machine) {
@@ -63,7 +63,7 @@ export function blockStore(
       const flush = () =>
         Promise.all(names.splice(0).map((name) => objects.delete(`${folder}/${name}`)))
       for await (const name of objects.list(folder)) {
-        if (isUnwanted(name) && names.push(name) === deletesMax) await flush()
+        if (isUnwanted(name) && names.push(name) === concurrentDeletesMax) await flush()
       }
       await flush()
     },
@@ -74,7 +74,7 @@ export function blockStore(
  * Stores blocks as files in one folder. Writes need not be atomic, because no name is reused and no block is read before its
  * task has committed.
  */
-function localObjects(disk: Disk): ObjectStore {
+function createLocalStore(disk: Disk): ObjectStore {
   const pathOf = (key: string): string => `${localFolder}/${key.replace('/', '.')}`
   return {
     location: localFolder,

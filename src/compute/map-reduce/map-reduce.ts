@@ -11,7 +11,7 @@ import { shownValue } from '../../ports/arguments.ts'
 import type { ObjectStorage } from '../../ports/data/object-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { type InputCounts, inputCounter } from '../input/input-counts.ts'
+import { createInputCounter, type InputCounts } from '../input/input-counts.ts'
 import type { Split } from '../input/splits.ts'
 import { requireSynchronous } from '../input/synchronous.ts'
 import type { SparkEngine } from '../spark/spark.ts'
@@ -19,10 +19,10 @@ import { onSpark } from '../spark-map-reduce/on-spark.ts'
 import type { JobOptions, JobProgram, Jobs, RunningJob } from '../tasks/contract.ts'
 import { type JobDefinition, jobDefinition } from '../tasks/definition.ts'
 import { jobsPart } from '../tasks/jobs.ts'
-import { blockStore } from './block-store.ts'
-import { type MapOutput, type MapWork, mapTask } from './map-task.ts'
-import { type ReduceOutput, type ReduceWork, reduceTask } from './reduce-task.ts'
-import { merged, runWriter, type SortedRun } from './sorted-runs.ts'
+import { createBlockStore } from './block-store.ts'
+import { type MapOutput, type MapWork, runMapTask } from './map-task.ts'
+import { type ReduceOutput, type ReduceWork, runReduceTask } from './reduce-task.ts'
+import { createRunWriter, mergeRuns, type SortedRun } from './sorted-runs.ts'
 import { parseValue } from './value-text.ts'
 import type { UserFunctions } from './values.ts'
 
@@ -122,37 +122,39 @@ export function mapReduce<Item, Value, Result>(
       `shuffle ${of} is ${shownValue(shuffle)}; expected what files() or s3() returns`,
     )
   }
-  const local = programOf<Result>(definition, options as UserFunctions, shuffle)
+  const local = createProgram<Result>(definition, options as UserFunctions, shuffle)
   const program = onSpark(definition, options, local)
   return node.part('map-reduce', name, options, () => jobsPart(definition, program))
 }
 
-function programOf<Result>(
+function createProgram<Result>(
   definition: JobDefinition,
   functions: UserFunctions,
   shuffle: ObjectStorage | undefined,
 ): JobProgram<Work, StoredResults, Results<Result>> {
   const { node } = definition
   return {
-    coordinate: (job) => coordinate(definition, job),
+    coordinate: (computation) => coordinate(definition, computation),
     perform(work, attempt) {
-      const blocks = blockStore(node, shuffle, attempt.jobKey, work.machine)
-      const context = { attempt, functions, blocks, write: runWriter(blocks, attempt) }
-      return 'split' in work ? mapTask(node.runtime, context, work) : reduceTask(context, work)
+      const blocks = createBlockStore(node, shuffle, attempt.jobKey, work.machine)
+      const context = { attempt, functions, blocks, write: createRunWriter(blocks, attempt) }
+      return 'split' in work
+        ? runMapTask(node.runtime, context, work)
+        : runReduceTask(context, work)
     },
     endOf: ({ jobKey, runs, ...counts }) => ({
       ...counts,
       async *[Symbol.asyncIterator]() {
-        for await (const entries of merged(blockStore(node, shuffle, jobKey), runs)) {
+        for await (const entries of mergeRuns(createBlockStore(node, shuffle, jobKey), runs)) {
           for (const { key, json } of entries) yield [key, parseValue(json)]
         }
       },
     }),
     discard: ({ jobKey, id }) =>
-      blockStore(node, shuffle, jobKey).remove((block) => block.startsWith(id)),
+      createBlockStore(node, shuffle, jobKey).remove((block) => block.startsWith(id)),
     sweep(jobKey, kept) {
       const prefixes = kept?.runs.flatMap((run) => ('prefix' in run ? run.prefix : [])) ?? []
-      return blockStore(node, shuffle, jobKey).remove(
+      return createBlockStore(node, shuffle, jobKey).remove(
         (block) => !prefixes.some((prefix) => block.startsWith(prefix)),
       )
     },
@@ -161,10 +163,10 @@ function programOf<Result>(
 
 async function coordinate(
   { node, name }: JobDefinition,
-  job: RunningJob<Work>,
+  computation: RunningJob<Work>,
 ): Promise<StoredResults> {
-  const { id, splits } = job
-  const { key: jobKey, machine } = job.plan
+  const { id, splits } = computation
+  const { key: jobKey, machine } = computation.plan
   const partitions = Math.min(partitionsMax, Math.ceil(splits.length / splitsPerPartition))
   const maps = splits.map((split) => ({ split, partitions, machine }))
   const reduces = Array.from({ length: partitions }, (_, partition) => ({
@@ -173,21 +175,21 @@ async function coordinate(
     machine,
   }))
   for (let losses = 0; losses < lossesMax; losses++) {
-    const counter = inputCounter()
-    await job.stage<MapOutput>('map', maps, ({ counts }, index) =>
+    const counter = createInputCounter()
+    await computation.stage<MapOutput>('map', maps, ({ counts }, index) =>
       counter.add(splits[index] as Split, counts),
     )
     const runs: SortedRun[] = []
     const lostByPartition = new Map<number, readonly number[]>()
-    await job.stage<ReduceOutput>('reduce', reduces, (output, partition) => {
+    await computation.stage<ReduceOutput>('reduce', reduces, (output, partition) => {
       if ('lost' in output) lostByPartition.set(partition, output.lost)
       else runs.push(output.run)
     })
     if (lostByPartition.size === 0) return { ...counter.total, jobKey, runs }
     const lost = new Set([...lostByPartition.values()].flat())
     node.observer.event('mapOutputLost', { name, id, tasks: lost.size })
-    await job.reset('map', lost)
-    await job.reset('reduce', lostByPartition.keys())
+    await computation.reset('map', lost)
+    await computation.reset('reduce', lostByPartition.keys())
   }
   throw new CorruptDataError(
     `the output of map tasks was lost ${lossesMax} times; expected a shuffle that all processes share`,

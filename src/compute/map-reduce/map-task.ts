@@ -10,9 +10,9 @@ import type { SplitCounts } from '../input/input-counts.ts'
 import { type Sink, scan } from '../input/scan.ts'
 import type { Split } from '../input/splits.ts'
 import { PairBuffer } from './pair-buffer.ts'
-import { type Entry, narrowed, type SortedRun, type TaskContext } from './sorted-runs.ts'
-import { valueText } from './value-text.ts'
-import { folded, type Pair, pairsOf, sizeOf, type UserFunctions } from './values.ts'
+import { compactRuns, type Entry, type SortedRun, type TaskContext } from './sorted-runs.ts'
+import { stringifyValue } from './value-text.ts'
+import { callFold, type Pair, sizeOf, type UserFunctions, validatePairs } from './values.ts'
 
 export interface MapWork {
   readonly split: Split
@@ -33,7 +33,7 @@ const entryBytes = 2 ** 16
 /** The most runs per partition. More are merged, so that the task's record stays small. */
 const runsMax = 8
 
-export async function mapTask(
+export async function runMapTask(
   runtime: Runtime,
   context: TaskContext,
   work: MapWork,
@@ -43,11 +43,11 @@ export async function mapTask(
     functions: { map },
   } = context
   async function mapWith({ prepare, convert }: Mapper): Promise<MapOutput> {
-    const { add, finish } = spillBuffer(runtime, context, work.partitions)
+    const { add, finish } = createSpillBuffer(runtime, context, work.partitions)
     const counts = await scan(attempt, work.split, { prepare, convert, add })
     return { counts, runs: await finish() }
   }
-  if (typeof map === 'function') return mapWith({ convert: (record) => pairsOf(map(record)) })
+  if (typeof map === 'function') return mapWith({ convert: (record) => validatePairs(map(record)) })
   const thread = (await runtime.startThread?.(map.href, 'map')) as Thread
   attempt.signal.addEventListener('abort', thread.close, { once: true })
   try {
@@ -66,32 +66,32 @@ function threadMapper(thread: Thread): Mapper {
     },
     convert(result: ThreadResult) {
       if ('error' in result) throw result.error
-      return pairsOf(result.value)
+      return validatePairs(result.value)
     },
   }
 }
 
 /** Not a closure: each copy of a generator function gives objects of a new shape, and their reader is compiled again. */
-function* entriesOf(
+function* toEntries(
   functions: UserFunctions,
   keys: readonly string[],
   groupOf: (key: string) => unknown[],
 ): Generator<Entry> {
   for (const key of keys) {
     const group = groupOf(key)
-    if (group.length === 1) yield { key, json: valueText(group) }
+    if (group.length === 1) yield { key, json: stringifyValue(group) }
     else if (functions.combine) {
-      yield { key, json: valueText([folded(functions, 'combine', key, group)]) }
+      yield { key, json: stringifyValue([callFold(functions, 'combine', key, group)]) }
     } else {
       const step = Math.ceil((group.length * entryBytes) / sizeOf(group))
       for (let at = 0; at < group.length; at += step) {
-        yield { key, json: valueText(group.slice(at, at + step)) }
+        yield { key, json: stringifyValue(group.slice(at, at + step)) }
       }
     }
   }
 }
 
-function spillBuffer({ probe }: Runtime, context: TaskContext, partitions: number) {
+function createSpillBuffer({ probe }: Runtime, context: TaskContext, partitions: number) {
   const { functions, write } = context
   const hash = textHash()
   const runs = Array.from({ length: partitions }, (): SortedRun[] => [])
@@ -99,13 +99,13 @@ function spillBuffer({ probe }: Runtime, context: TaskContext, partitions: numbe
   let buffer = new PairBuffer(functions)
 
   async function spill(): Promise<void> {
-    const { keys: all, groupOf } = buffer.grouped()
+    const { keys: all, groupOf } = buffer.groupByKey()
     buffer = new PairBuffer(functions)
     const keys = runs.map((): string[] => [])
     for (const key of all) keys[partitions === 1 ? 0 : hash(key).low % partitions]?.push(key)
-    const writes = keys.map(async (own, partition) => {
-      if (own.length > 0)
-        runs[partition]?.push(await write([entriesOf(functions, own.sort(), groupOf)]))
+    const writes = keys.map(async (partitionKeys, partition) => {
+      if (partitionKeys.length > 0)
+        runs[partition]?.push(await write([toEntries(functions, partitionKeys.sort(), groupOf)]))
     })
     // No write may be in flight when a failed attempt removes its files.
     await Promise.allSettled(writes)
@@ -119,9 +119,10 @@ function spillBuffer({ probe }: Runtime, context: TaskContext, partitions: numbe
     },
     async finish(): Promise<MapOutput['runs']> {
       await spill()
-      const few: (readonly SortedRun[])[] = []
-      for (const own of runs) few.push(await narrowed(context, own, runsMax))
-      return few
+      const compacted: (readonly SortedRun[])[] = []
+      for (const partitionRuns of runs)
+        compacted.push(await compactRuns(context, partitionRuns, runsMax))
+      return compacted
     },
   }
 }

@@ -20,7 +20,7 @@ it.each<[string, Combine]>([
 ])('MR-3: combining early does not change %s', (_name, combine) => {
   const buffer = new PairBuffer({ map: () => [], combine, reduce: combine })
   buffer.add(pairs)
-  const { keys, groupOf } = buffer.grouped()
+  const { keys, groupOf } = buffer.groupByKey()
   expect([...keys]).toHaveLength(9_002)
   expect(groupOf('numbers').length).toBeLessThan(300)
   for (const key of ['numbers', 'mixed', 'key-0', 'key-8999']) {

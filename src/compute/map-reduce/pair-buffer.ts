@@ -5,8 +5,8 @@
  * every pair. With a combiner, the first keys also have a few slots each for numbers, which are combined whenever they are
  * full. Other values are not combined early: one that grows with each combination would be copied again and again.
  */
-import { interned } from '../input/row-builder.ts'
-import { detached, folded, type Pair, sizeOf, type UserFunctions } from './values.ts'
+import { intern } from '../input/row-builder.ts'
+import { callFold, detachString, type Pair, sizeOf, type UserFunctions } from './values.ts'
 
 /** What a key and a pair take in the buffer, beside their content. */
 const keyBytes = 160
@@ -47,7 +47,7 @@ export class PairBuffer {
   }
 
   /** Ends the use of the buffer. @returns the values of each key, in the order of the input. */
-  grouped(): { readonly keys: Iterable<string>; groupOf(key: string): unknown[] } {
+  groupByKey(): { readonly keys: Iterable<string>; groupOf(key: string): unknown[] } {
     const { keyIds, pairValues, slots } = this
     const groups = this.counts.map((count, keyId): unknown[] => {
       const first = keyId * slotsPerKey
@@ -64,7 +64,7 @@ export class PairBuffer {
 
   private addKey(key: string): number {
     const keyId = this.keyIds.size
-    this.keyIds.set(keyId < slottedKeysMax ? interned(key) : detached(key), keyId)
+    this.keyIds.set(keyId < slottedKeysMax ? intern(key) : detachString(key), keyId)
     this.sizeBytes += keyBytes + key.length
     if (this.functions.combine === undefined || keyId >= slottedKeysMax) return keyId
     this.counts.push(0)
@@ -87,7 +87,7 @@ export class PairBuffer {
     const { list, slots } = this
     const first = keyId * slotsPerKey
     for (let at = 0; at < slotsPerKey; at++) list[at] = slots[first + at] as number
-    const value = folded(this.functions, 'combine', key, list)
+    const value = callFold(this.functions, 'combine', key, list)
     // The combiner may have changed the list, or returned it.
     if (typeof value !== 'number' || list.length !== slotsPerKey) this.list = []
     this.counts[keyId] = typeof value === 'number' ? 1 : 0

@@ -7,15 +7,15 @@ import { shownValue } from '../../ports/arguments.ts'
 import { BlockLostError } from './block-store.ts'
 import type { MapOutput } from './map-task.ts'
 import {
+  compactRuns,
   type Entry,
   fanInMax,
-  merged,
-  narrowed,
+  mergeRuns,
   type SortedRun,
   type TaskContext,
 } from './sorted-runs.ts'
-import { parseValue, valueText } from './value-text.ts'
-import { folded, type UserFunctions } from './values.ts'
+import { parseValue, stringifyValue } from './value-text.ts'
+import { callFold, type UserFunctions } from './values.ts'
 
 export interface ReduceWork {
   readonly partition: number
@@ -29,7 +29,7 @@ export type ReduceOutput = { readonly run: SortedRun } | { readonly lost: readon
 const valuesLengthMax = 2 ** 26
 const combineEvery = 16
 
-export async function reduceTask(
+export async function runReduceTask(
   context: TaskContext,
   { partition, maps }: ReduceWork,
 ): Promise<ReduceOutput> {
@@ -38,8 +38,8 @@ export async function reduceTask(
   for await (const { runs } of attempt.outputsOf<MapOutput>('map', maps))
     runsByMap.push(runs[partition] ?? [])
   try {
-    const runs = await narrowed(context, runsByMap.flat(), fanInMax)
-    return { run: await write(reduced(functions, merged(blocks, runs))) }
+    const runs = await compactRuns(context, runsByMap.flat(), fanInMax)
+    return { run: await write(reduceEntries(functions, mergeRuns(blocks, runs))) }
   } catch (error) {
     if (!(error instanceof BlockLostError)) throw error
     // Blocks are rarely lost alone, so all are checked before any map runs again.
@@ -55,7 +55,7 @@ async function isLost(
   runs: readonly SortedRun[],
 ): Promise<boolean> {
   try {
-    for await (const _ of merged(blocks, runs)) await attempt.pause()
+    for await (const _ of mergeRuns(blocks, runs)) await attempt.pause()
     return false
   } catch (error) {
     if (error instanceof BlockLostError) return true
@@ -64,7 +64,7 @@ async function isLost(
 }
 
 /** Each batch is computed while it is read, and must be read to its end before the next. */
-export async function* reduced(
+export async function* reduceEntries(
   functions: UserFunctions,
   batches: AsyncIterable<readonly Entry[]>,
 ): AsyncGenerator<Iterable<Entry>> {
@@ -76,7 +76,7 @@ export async function* reduced(
     const values = valuesOf(lists, length)
     lists = []
     length = 0
-    return valueText(folded(functions, name, key, values))
+    return stringifyValue(callFold(functions, name, key, values))
   }
 
   function hold(json: string): void {
@@ -88,7 +88,7 @@ export async function* reduced(
     )
   }
 
-  function* resultsOf(entries: readonly Entry[]): Generator<Entry> {
+  function* reduceBatch(entries: readonly Entry[]): Generator<Entry> {
     for (const entry of entries) {
       if (entry.key !== key && lists.length > 0) yield { key, json: fold('reduce') }
       key = entry.key
@@ -97,17 +97,17 @@ export async function* reduced(
     }
   }
 
-  for await (const entries of batches) yield resultsOf(entries)
+  for await (const entries of batches) yield reduceBatch(entries)
   if (lists.length > 0) yield [{ key, json: fold('reduce') }]
 }
 
 /** Never a list, even for few values: code that relied on one would fail only on large inputs. */
 function valuesOf(lists: readonly string[], length: number): Iterable<unknown> {
-  const parsedAtOnce = () =>
+  const parseEagerly = () =>
     parseValue<unknown[]>(`[${lists.map((list) => list.slice(1, -1))}]`).values()
-  return { [Symbol.iterator]: length < 2 ** 20 ? parsedAtOnce : () => parsedInTurn(lists) }
+  return { [Symbol.iterator]: length < 2 ** 20 ? parseEagerly : () => parseLazily(lists) }
 }
 
-function* parsedInTurn(lists: readonly string[]): Generator<unknown> {
+function* parseLazily(lists: readonly string[]): Generator<unknown> {
   for (const list of lists) yield* parseValue<unknown[]>(list)
 }

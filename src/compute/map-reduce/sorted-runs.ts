@@ -40,7 +40,10 @@ const entryBytes = 96
 /** The limit for all inline runs of one task together. */
 const inlineBytesMax = 16_000
 
-export function runWriter(store: BlockStore, attempt: Pick<Attempt, 'id' | 'pause'>): WriteRun {
+export function createRunWriter(
+  store: BlockStore,
+  attempt: Pick<Attempt, 'id' | 'pause'>,
+): WriteRun {
   let runs = 0
   let inlineBytes = 0
   function fitsInline(text: string): boolean {
@@ -75,20 +78,20 @@ export function runWriter(store: BlockStore, attempt: Pick<Attempt, 'id' | 'paus
 }
 
 /** @param runs at most `fanInMax`. */
-export async function* merged(store: BlockStore, runs: readonly SortedRun[]): Batches {
+export async function* mergeRuns(store: BlockStore, runs: readonly SortedRun[]): Batches {
   const [run] = runs
   if (run === undefined) return
   if (runs.length > 1) {
     const half = runs.length >> 1
-    yield* mergedPair(merged(store, runs.slice(0, half)), merged(store, runs.slice(half)))
+    yield* mergePair(mergeRuns(store, runs.slice(0, half)), mergeRuns(store, runs.slice(half)))
   } else if ('prefix' in run) {
     for (let block = 0; block < run.blocks; block++)
-      yield entriesOf(await store.read(run.prefix + block))
-  } else if (run.text !== '') yield entriesOf(run.text)
+      yield parseEntries(await store.read(run.prefix + block))
+  } else if (run.text !== '') yield parseEntries(run.text)
 }
 
 /** Merges neighbouring runs until at most `runsMax` are left. */
-export async function narrowed(
+export async function compactRuns(
   context: TaskContext,
   runs: readonly SortedRun[],
   runsMax: number,
@@ -96,19 +99,19 @@ export async function narrowed(
   if (runs.length <= runsMax) return runs
   const fewer: SortedRun[] = []
   for (let at = 0; at < runs.length; at += fanInMax) {
-    fewer.push(await context.write(merged(context.blocks, runs.slice(at, at + fanInMax))))
+    fewer.push(await context.write(mergeRuns(context.blocks, runs.slice(at, at + fanInMax))))
   }
-  return narrowed(context, fewer, runsMax)
+  return compactRuns(context, fewer, runsMax)
 }
 
-function entriesOf(text: string): Entry[] {
+function parseEntries(text: string): Entry[] {
   return text.split('\n').map((line) => {
     const tab = line.indexOf('\t')
     return { key: JSON.parse(line.slice(0, tab)), json: line.slice(tab + 1) }
   })
 }
 
-async function* mergedPair(earlier: Batches, later: Batches): Batches {
+async function* mergePair(earlier: Batches, later: Batches): Batches {
   let [{ value: left }, { value: right }] = await Promise.all([earlier.next(), later.next()])
   while (left && right) {
     const batch: Entry[] = []

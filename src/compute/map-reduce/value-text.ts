@@ -11,12 +11,12 @@ function hasBigint(value: unknown): boolean {
 }
 
 /** @param value has passed `sizeOf`. */
-export function valueText(value: unknown): string {
+export function stringifyValue(value: unknown): string {
   if (!hasBigint(value)) return JSON.stringify(value)
   if (typeof value === 'bigint') return `${value}n`
-  if (Array.isArray(value)) return `[${value.map(valueText)}]`
+  if (Array.isArray(value)) return `[${value.map(stringifyValue)}]`
   const fields = Object.entries(value as object).filter(([, field]) => field !== undefined)
-  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${valueText(field)}`)}}`
+  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${stringifyValue(field)}`)}}`
 }
 
 const mayHaveBigint = /\dn(?:[,\]}]|$)/

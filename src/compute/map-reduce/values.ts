@@ -46,8 +46,8 @@ const notJson = (shown: string) =>
   )
 
 /** Checks all pairs of a record before any is kept, so a skipped record leaves nothing. */
-export function pairsOf(mapped: unknown): readonly Pair[] {
-  return Array.isArray(mapped) && hasOnlyNumbers(mapped) ? mapped : copiedPairs(mapped)
+export function validatePairs(mapped: unknown): readonly Pair[] {
+  return Array.isArray(mapped) && hasOnlyNumbers(mapped) ? mapped : copyPairs(mapped)
 }
 
 /** The common case needs no copy, because the buffer takes the pairs before `map` runs again. */
@@ -61,9 +61,10 @@ function hasOnlyNumbers(pairs: readonly unknown[]): boolean {
 }
 
 /** V8 keeps a substring of 13 characters or more as a view, so one cell would keep its whole block of text in memory. */
-export const detached = (text: string): string => (text.length < 13 ? text : ` ${text}`.slice(1))
+export const detachString = (text: string): string =>
+  text.length < 13 ? text : ` ${text}`.slice(1)
 
-function copiedPairs(mapped: unknown): readonly Pair[] {
+function copyPairs(mapped: unknown): readonly Pair[] {
   if (!Array.isArray(mapped) && !(Symbol.iterator in Object(mapped))) {
     catchRejection(mapped, () => {}) // the record fails with the error below
     throw new InvalidArgumentError(
@@ -78,23 +79,23 @@ function copiedPairs(mapped: unknown): readonly Pair[] {
     if (typeof key !== 'string')
       throw new InvalidArgumentError(`map gave the key ${shownValue(key)}; expected a string`)
     sizeOf(value)
-    pairs.push([key, copyOf(value)])
+    pairs.push([key, deepCopy(value)])
   }
   return pairs
 }
 
 /** `map` may emit one object under several keys or reuse it, and `combine` may change what it gets. */
-function copyOf(value: unknown): unknown {
-  if (typeof value === 'string') return detached(value)
+function deepCopy(value: unknown): unknown {
+  if (typeof value === 'string') return detachString(value)
   if (typeof value !== 'object' || value === null) return value
-  if (Array.isArray(value)) return value.map(copyOf)
+  if (Array.isArray(value)) return value.map(deepCopy)
   const copy: Record<string, unknown> = { ...value }
-  for (const name in copy) if (typeof copy[name] !== 'number') copy[name] = copyOf(copy[name])
+  for (const name in copy) if (typeof copy[name] !== 'number') copy[name] = deepCopy(copy[name])
   return copy
 }
 
 /** @throws {InvalidArgumentError} names the function and the key. */
-export function folded(
+export function callFold(
   functions: UserFunctions,
   name: 'combine' | 'reduce',
   key: string,

@@ -3,7 +3,7 @@
  */
 
 import type { DueTimes } from '../../primitives/cron/due-times.ts'
-import type { CronLine } from './cron-line.ts'
+import type { CronSpec } from './cron-line.ts'
 
 export interface ScheduledRun {
   /** The scheduled time. Derive dates from it and not from the clock, because a run can be late. */
@@ -16,7 +16,7 @@ export interface ScheduledRun {
 
 export interface ScheduleDefinition {
   readonly name: string
-  readonly line: CronLine
+  readonly line: CronSpec
   readonly times: DueTimes
   readonly crashesMax: number
   readonly run: (run: ScheduledRun) => unknown

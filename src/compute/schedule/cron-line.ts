@@ -3,12 +3,12 @@
  */
 import { type DueTimes, dueTimes } from '../../primitives/cron/due-times.ts'
 
-export interface CronLine {
+export interface CronSpec {
   readonly cron: string
   readonly timeZone: string
 }
 
-export function isSameLine(one: CronLine | undefined, other: CronLine): boolean {
+export function isSameCron(one: CronSpec | undefined, other: CronSpec): boolean {
   return one?.cron === other.cron && one.timeZone === other.timeZone
 }
 
@@ -16,9 +16,9 @@ export function isSameLine(one: CronLine | undefined, other: CronLine): boolean 
  * Returns the instant after which this process's due times apply, if the record has a different cron expression or none.
  * @param seenMs when this process first read the record.
  */
-export function countsAfterMs(
+export function effectiveAfterMs(
   times: DueTimes,
-  stored: { readonly throughMs: number; readonly line?: CronLine | undefined },
+  stored: { readonly throughMs: number; readonly line?: CronSpec | undefined },
   seenMs: number,
 ): number {
   const { throughMs, line } = stored
@@ -33,7 +33,7 @@ function isDue(times: DueTimes, atMs: number): boolean {
   return times.next(atMs - 1) === atMs
 }
 
-function wasDue({ cron, timeZone }: CronLine, atMs: number): boolean {
+function wasDue({ cron, timeZone }: CronSpec, atMs: number): boolean {
   try {
     return isDue(dueTimes(cron, timeZone, atMs - 1), atMs)
   } catch {

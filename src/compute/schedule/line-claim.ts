@@ -5,10 +5,10 @@
 import type { HoldfastNode } from '../../ports/node.ts'
 import { isBlockedByClockSkew, recoverPosition } from '../../primitives/cron/clock-gaps.ts'
 import type { ScheduleDefinition } from './contract.ts'
-import { countsAfterMs, isSameLine } from './cron-line.ts'
+import { effectiveAfterMs, isSameCron } from './cron-line.ts'
 import type { ScheduleRecord, ScheduleState } from './schedule-record.ts'
 
-export interface LineClaim {
+export interface CronClaim {
   /** Reads the state, and advances `throughMs` past times that were not due under this process's expression. */
   read(nowMs: number): Promise<ScheduleState>
   /** At shutdown: records that nothing was due until now. */
@@ -20,11 +20,11 @@ const idleMarkMs = 60_000
 /** A process with a different expression claims the record at least this often. */
 const rivalMs = 150_000
 
-export function lineClaim(
+export function createCronClaim(
   { runtime: { clock }, observer }: HoldfastNode,
   { name, line, times }: ScheduleDefinition,
   record: ScheduleRecord,
-): LineClaim {
+): CronClaim {
   const seenMs = Math.floor(clock.wallMs())
   let hasRead = false
   let reportedThroughMs: number | undefined
@@ -48,19 +48,20 @@ export function lineClaim(
     } else if (skipped !== undefined) observer.event('scheduledRunSkipped', { name, due: skipped })
   }
 
-  async function checkedAgainstClock(state: ScheduleState, nowMs: number): Promise<ScheduleState> {
+  async function recoverFromClockSkew(state: ScheduleState, nowMs: number): Promise<ScheduleState> {
     const { throughMs, recent = [], open } = state
     const begunMs = [...recent, ...open].map(({ dueMs }) => dueMs)
     const position = recoverPosition(state, times, nowMs, begunMs)
     const fields = () => ({ name, through: new Date(throughMs).toISOString() })
     if (position === undefined) {
-      const isNews = isBlockedByClockSkew(state, times, nowMs) && reportedThroughMs !== throughMs
-      if (isNews) observer.event('scheduleAheadOfClock', fields())
-      if (isNews) reportedThroughMs = throughMs
+      const shouldReport =
+        isBlockedByClockSkew(state, times, nowMs) && reportedThroughMs !== throughMs
+      if (shouldReport) observer.event('scheduleAheadOfClock', fields())
+      if (shouldReport) reportedThroughMs = throughMs
       return state
     }
     const version = await record.claim({ ...state, ...position }, throughMs)
-    if (version === undefined) return checkedAgainstClock(await record.read(nowMs), nowMs)
+    if (version === undefined) return recoverFromClockSkew(await record.read(nowMs), nowMs)
     observer.event('scheduleClockRecovered', fields())
     return { ...state, ...position, version }
   }
@@ -68,9 +69,9 @@ export function lineClaim(
   return {
     async read(nowMs) {
       let state = await record.read(nowMs)
-      while (!isSameLine(state.line, line)) {
+      while (!isSameCron(state.line, line)) {
         if (hasRead && state.line !== undefined) rivalUntilMs = clock.monotonicMs() + rivalMs
-        const afterMs = countsAfterMs(times, state, seenMs)
+        const afterMs = effectiveAfterMs(times, state, seenMs)
         // Use the claimed state without reading again, or two processes could reclaim the record forever.
         const version = await record.claim(state, afterMs)
         if (version !== undefined && !hasRead) report(state, afterMs)
@@ -80,7 +81,7 @@ export function lineClaim(
             : { ...state, line, throughMs: afterMs, version }
       }
       hasRead = true
-      state = await checkedAgainstClock(state, nowMs)
+      state = await recoverFromClockSkew(state, nowMs)
       // Not shortly before a due time, where the write could collide with the start of the run.
       if (nowMs - state.throughMs < idleMarkMs || !isIdle(state, nowMs + idleMarkMs)) return state
       const version = await record.claim(state, nowMs)
@@ -90,7 +91,7 @@ export function lineClaim(
       if (!hasRead) return
       const nowMs = Math.floor(clock.wallMs())
       const state = await record.read(nowMs)
-      if (isSameLine(state.line, line) && state.throughMs < nowMs && isIdle(state, nowMs)) {
+      if (isSameCron(state.line, line) && state.throughMs < nowMs && isIdle(state, nowMs)) {
         await record.claim(state, nowMs)
       }
     },

@@ -13,7 +13,7 @@ import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import type { ScheduleDefinition } from './contract.ts'
 import type { EndedRun, OpenRun, ScheduleRecord, ScheduleState } from './schedule-record.ts'
 
-export interface RunsHere {
+export interface LocalRuns {
   has(run: OpenRun): boolean
   isIdle(): boolean
   /** Resolves with `false` if another process started a run first. */
@@ -30,23 +30,23 @@ export interface RunsHere {
   abort(reason: Error): Promise<void>
 }
 
-interface RunHere {
+interface LocalRun {
   readonly open: OpenRun
   readonly replaced: AbortController
   readonly ended: Promise<void>
 }
 
-const pause = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
+const endBackoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
 
-export function runsHere(
+export function createLocalRuns(
   { runtime, observer }: HoldfastNode,
   { name, run, timeoutMs, crashesMax }: ScheduleDefinition,
   context: { readonly record: ScheduleRecord; readonly leases: LeaseHolder; ended(): void },
-): RunsHere {
+): LocalRuns {
   const { record, leases } = context
-  const running = new Map<number, RunHere>()
+  const running = new Map<number, LocalRun>()
   const stopped = new AbortController()
-  const ending = trackOutage(
+  const endOutage = trackOutage(
     { runtime, observer },
     {
       task: `end of a run of schedule "${name}"`,
@@ -55,13 +55,13 @@ export function runsHere(
       signal: stopped.signal,
     },
   )
-  const below = `schedule/${name.replaceAll('%', '%25').replaceAll('/', '%2F')}/`
+  const leasePrefix = `schedule/${name.replaceAll('%', '%25').replaceAll('/', '%2F')}/`
   const idOf = (dueMs: number): string =>
     `${name}/${new Date(dueMs).toISOString()}${runtime.idSuffix ?? ''}`
-  const bounded = timeoutMs === undefined ? undefined : timeoutExecutor(runtime, { timeoutMs })
+  const timeout = timeoutMs === undefined ? undefined : timeoutExecutor(runtime, { timeoutMs })
 
   /** @returns how the run has ended, or `undefined` if another process should run it again. */
-  async function work(
+  async function callHandler(
     { dueMs }: OpenRun,
     signal: AbortSignal,
     replaced: AbortSignal,
@@ -70,12 +70,12 @@ export function runsHere(
     const begun = { dueMs, startedAtMs: nowMs() }
     const due = new Date(dueMs)
     const id = idOf(dueMs)
-    const call = async (given: AbortSignal): Promise<unknown> =>
-      throwIfRefusal(await run({ due, id, signal: given }))
+    const call = async (runSignal: AbortSignal): Promise<unknown> =>
+      throwIfRefusal(await run({ due, id, signal: runSignal }))
     try {
       const attributes = { schedule: name, id }
       await observer.span(`run ${name}`, { kind: 'consumer', attributes }, () =>
-        bounded ? bounded.execute((attempt) => call(attempt.signal), { signal }) : call(signal),
+        timeout ? timeout.execute((attempt) => call(attempt.signal), { signal }) : call(signal),
       )
     } catch (error) {
       if (signal.aborted && !replaced.aborted) return undefined
@@ -90,18 +90,27 @@ export function runsHere(
    * Retries until the end is recorded, because the run would otherwise repeat. Resolves with `false` if another process has
    * taken it over.
    */
-  function end(open: OpenRun, ended: EndedRun): Promise<boolean> {
-    const retry = { outage: ending, signal: stopped.signal, backoff: pause, stream: 'schedule-end' }
+  function recordEnd(open: OpenRun, ended: EndedRun): Promise<boolean> {
+    const retry = {
+      outage: endOutage,
+      signal: stopped.signal,
+      backoff: endBackoff,
+      stream: 'schedule-end',
+    }
     const isFinal = (error: unknown): boolean =>
       !isHoldfastError(error) || outcomeOf(error) === 'invalid'
     return retryUntilDone(runtime, { ...retry, isFinal }, () => record.end(open, ended))
   }
 
-  async function runAll(open: OpenRun, lease: HeldLease, replaced: AbortSignal): Promise<void> {
+  async function runAndRecord(
+    open: OpenRun,
+    lease: HeldLease,
+    replaced: AbortSignal,
+  ): Promise<void> {
     const signal = AbortSignal.any([lease.signal, replaced, stopped.signal])
     try {
-      const ended = signal.aborted ? undefined : await work(open, signal, replaced)
-      if (ended === undefined || !(await end(open, ended))) return
+      const ended = signal.aborted ? undefined : await callHandler(open, signal, replaced)
+      if (ended === undefined || !(await recordEnd(open, ended))) return
       observer.event('scheduledRunEnded', { name, due: new Date(open.dueMs).toISOString() })
     } catch (error) {
       if (!stopped.signal.aborted) {
@@ -116,7 +125,7 @@ export function runsHere(
     const replaced = new AbortController()
     const ended = new Promise<void>((resolve) => {
       runtime.tasks.spawn('scheduled-run', async () => {
-        await runAll(open, lease, replaced.signal)
+        await runAndRecord(open, lease, replaced.signal)
         running.delete(open.dueMs)
         resolve()
         context.ended()
@@ -129,7 +138,7 @@ export function runsHere(
     has: ({ dueMs }) => running.has(dueMs),
     isIdle: () => running.size === 0,
     async begin(state, open) {
-      const lease = await leases.tryAcquire(below + open.slot)
+      const lease = await leases.tryAcquire(leasePrefix + open.slot)
       if (lease === undefined) return false
       let isBegun = false
       try {
@@ -141,27 +150,27 @@ export function runsHere(
       return isBegun
     },
     async resume(open, isReplaced) {
-      const lease = await leases.tryAcquire(below + open.slot)
+      const lease = await leases.tryAcquire(leasePrefix + open.slot)
       if (lease === undefined) return
-      let mine: OpenRun | undefined
+      let claimed: OpenRun | undefined
       try {
         // The run may have ended between the poll and the acquisition of the lease.
-        mine = await record.takeOver(open)
-        const crashes = mine === undefined ? 0 : mine.attempt - 1 - (mine.stops ?? 0)
-        if (mine !== undefined && (isReplaced || crashes >= crashesMax)) {
-          const id = idOf(mine.dueMs)
+        claimed = await record.takeOver(open)
+        const crashes = claimed === undefined ? 0 : claimed.attempt - 1 - (claimed.stops ?? 0)
+        if (claimed !== undefined && (isReplaced || crashes >= crashesMax)) {
+          const id = idOf(claimed.dueMs)
           // Report before the write. If its response were lost, no process would report it.
           if (crashes > 0) observer.event('scheduledRunGivenUp', { name, id, crashes })
-          await record.end(mine)
-          mine = undefined
+          await record.end(claimed)
+          claimed = undefined
           context.ended()
         }
       } finally {
-        if (mine === undefined) await lease[Symbol.asyncDispose]()
+        if (claimed === undefined) await lease[Symbol.asyncDispose]()
       }
-      if (mine === undefined) return
-      observer.event('scheduledRunRepeated', { name, due: new Date(mine.dueMs).toISOString() })
-      launch(mine, lease)
+      if (claimed === undefined) return
+      observer.event('scheduledRunRepeated', { name, due: new Date(claimed.dueMs).toISOString() })
+      launch(claimed, lease)
     },
     replace({ dueMs }) {
       running

@@ -14,40 +14,40 @@ import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import type { ScheduleDefinition } from './contract.ts'
-import { type LineClaim, lineClaim } from './line-claim.ts'
-import { type RunsHere, runsHere } from './runs-here.ts'
+import { type CronClaim, createCronClaim } from './line-claim.ts'
+import { createLocalRuns, type LocalRuns } from './runs-here.ts'
 import {
   type OpenRun,
+  openScheduleRecord,
   type ScheduleRecord,
   type ScheduleState,
-  scheduleRecord,
   scheduleSpace,
 } from './schedule-record.ts'
 
 /** A change of the wall clock is noticed within this time. */
-const lookMsMax = 60_000
+const pollMsMax = 60_000
 /** The delay after a failed poll, or after losing the race for a run. */
-const againMs = 1_000
+const retryMs = 1_000
 const openMax = 100
 /** How long a shutdown waits for its last write to the record. */
 const lastWriteMs = 1_000
 
-export function schedulePart(node: HoldfastNode, definition: ScheduleDefinition): Part {
+export function createSchedulePart(node: HoldfastNode, definition: ScheduleDefinition): Part {
   const { name, ttlMs } = definition
   const { runtime, observer } = node
   const { timers, tasks } = runtime
   const wake = notifier(timers)
-  let looking: Promise<void> | undefined
+  let polling: Promise<void> | undefined
   let leases: LeaseHolder | undefined
-  let runs: RunsHere | undefined
-  let claim: LineClaim | undefined
+  let runs: LocalRuns | undefined
+  let claim: CronClaim | undefined
   let record: ScheduleRecord | undefined
   let hadRuns = false
   const lifecycle = createLifecycle(`the schedule "${name}"`, {
     async drain(drainMs, reason) {
       hadRuns = runs !== undefined && !runs.isIdle()
       // An engine that does not answer must not hold up the shutdown.
-      if (looking) await settledWithin(timers, Math.max(drainMs, lastWriteMs), looking)
+      if (polling) await settledWithin(timers, Math.max(drainMs, lastWriteMs), polling)
       if (!runs || !claim) return
       hadRuns ||= !runs.isIdle()
       await settledWithin(timers, drainMs, runs.allEnded())
@@ -74,12 +74,12 @@ export function schedulePart(node: HoldfastNode, definition: ScheduleDefinition)
     signal,
   })
 
-  async function loop(look: () => Promise<number>): Promise<void> {
+  async function loop(poll: () => Promise<number>): Promise<void> {
     while (!signal.aborted) {
       wake.clear()
       const waitMs = await polls
-        .track(look())
-        .catch((error: unknown) => (outcomeOf(error) === 'invalid' ? lookMsMax : againMs))
+        .track(poll())
+        .catch((error: unknown) => (outcomeOf(error) === 'invalid' ? pollMsMax : retryMs))
       if (waitMs > 0) await wake.wait({ timeoutMs: waitMs, signal, background: true })
     }
   }
@@ -89,29 +89,29 @@ export function schedulePart(node: HoldfastNode, definition: ScheduleDefinition)
     role: 'source',
     async start() {
       const [store, records] = await Promise.all([node.port('leases'), node.port('records')])
-      if (signal.aborted || looking) return
+      if (signal.aborted || polling) return
       const { ttlMinMs } = store.capabilities
       requireInteger(`ttlMs of the schedule "${name}"`, ttlMs, ttlMinMs, 3_600_000)
       leases = leaseHolder(runtime, store, { ttlMs, observer })
-      record = scheduleRecord(records, name, definition.line, definition.missed)
-      claim = lineClaim(node, definition, record)
-      runs = runsHere(node, definition, { record, leases, ended: wake.notify })
-      const look = looks(node, definition, claim, runs)
+      record = openScheduleRecord(records, name, definition.line, definition.missed)
+      claim = createCronClaim(node, definition, record)
+      runs = createLocalRuns(node, definition, { record, leases, ended: wake.notify })
+      const poll = createPoller(node, definition, claim, runs)
       // Only an operator's changes and the shutdown of a busy process wake it.
       const unwatch = records.watch(scheduleSpace, wake.notify)
-      looking = new Promise((resolve) => {
-        tasks.spawn('schedule', () => loop(look).finally(unwatch).finally(resolve))
+      polling = new Promise((resolve) => {
+        tasks.spawn('schedule', () => loop(poll).finally(unwatch).finally(resolve))
       })
     },
   }
 }
 
 /** Returns a function that starts what is due, and resolves with the delay until the next poll. */
-function looks(
+function createPoller(
   { runtime: { clock, random, probe } }: HoldfastNode,
   { name, times, missed, overlap, ttlMs }: ScheduleDefinition,
-  claim: LineClaim,
-  runs: RunsHere,
+  claim: CronClaim,
+  runs: LocalRuns,
 ): () => Promise<number> {
   /** Takes over the open runs whose process has crashed. */
   async function takeOver(open: readonly OpenRun[], isReplaced: boolean): Promise<void> {
@@ -127,7 +127,7 @@ function looks(
     while (taken.has(slot)) slot += 1
     const next = { ...state, ...advancePosition(state, dueMs, nowMs, times) }
     const isBegun = await runs.begin(next, { dueMs, slot, attempt: 1 })
-    return isBegun ? 0 : againMs * (0.5 + random.fraction('schedule-look'))
+    return isBegun ? 0 : retryMs * (0.5 + random.fraction('schedule-look'))
   }
 
   return async () => {
@@ -138,15 +138,16 @@ function looks(
       ? { atMs: times.next(nowMs) }
       : nextDue(times, missed, cursorMs, nowMs)
     // A requested run gets a due time that no run has had.
-    const askedMs = state.requestedAtMs === undefined ? undefined : Math.max(nowMs, cursorMs + 1)
-    const { dueMs = askedMs, atMs = Number.POSITIVE_INFINITY } = due
+    const requestedMs =
+      state.requestedAtMs === undefined ? undefined : Math.max(nowMs, cursorMs + 1)
+    const { dueMs = requestedMs, atMs = Number.POSITIVE_INFINITY } = due
     const hasRoom = state.open.length < (overlap === 'allow' ? openMax : 1)
     if (dueMs !== undefined && hasRoom) return begin(state, dueMs, nowMs)
     await takeOver(state.open, dueMs !== undefined && overlap === 'replace')
     if (Number.isFinite(atMs)) probe.note('scheduleDue', { name, atMs })
     // Poll for the end of a blocking run, because its process may stop without starting the next.
     const waitedMs = nowMs - (state.requestedAtMs ?? times.next(cursorMs) ?? nowMs)
-    const nextMs = dueMs === undefined ? Math.max(1, atMs - nowMs) : Math.max(againMs, waitedMs / 2)
-    return Math.min(lookMsMax, nextMs, state.open.length === 0 ? lookMsMax : ttlMs / 2)
+    const nextMs = dueMs === undefined ? Math.max(1, atMs - nowMs) : Math.max(retryMs, waitedMs / 2)
+    return Math.min(pollMsMax, nextMs, state.open.length === 0 ? pollMsMax : ttlMs / 2)
   }
 }

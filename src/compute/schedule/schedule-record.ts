@@ -6,7 +6,7 @@
 import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import type { Position } from '../../primitives/cron/clock-gaps.ts'
-import type { CronLine } from './cron-line.ts'
+import type { CronSpec } from './cron-line.ts'
 
 export interface OpenRun {
   readonly dueMs: number
@@ -30,7 +30,7 @@ export interface EndedRun {
 export interface ScheduleState extends Position {
   readonly open: readonly OpenRun[]
   /** The cron expression that last started a run or claimed the record. Release 0.2 drops it when it writes. */
-  readonly line?: CronLine | undefined
+  readonly line?: CronSpec | undefined
   /** The last runs, oldest first. Release 0.2 drops this and the next two fields as well. */
   readonly recent?: readonly EndedRun[] | undefined
   /** Set by an operator. Nothing is due until the schedule is resumed. */
@@ -67,10 +67,10 @@ export const scheduleSpace = 'schedule'
 const space = scheduleSpace
 const recentMax = 10
 
-export function scheduleRecord(
+export function openScheduleRecord(
   records: RecordStore,
   name: string,
-  own: CronLine,
+  cronSpec: CronSpec,
   missed?: string,
 ): ScheduleRecord {
   async function put(
@@ -94,9 +94,10 @@ export function scheduleRecord(
 
   async function read(nowMs: number): Promise<ScheduleState> {
     for (;;) {
-      const found = await records.get(space, name)
-      if (found !== undefined) return { ...parsedState(name, found.value), version: found.version }
-      await put('absent', { throughMs: nowMs, open: [], line: own })
+      const record = await records.get(space, name)
+      if (record !== undefined)
+        return { ...parseState(name, record.value), version: record.version }
+      await put('absent', { throughMs: nowMs, open: [], line: cronSpec })
     }
   }
 
@@ -104,7 +105,7 @@ export function scheduleRecord(
     read,
     async begin({ version, throughMs, gaps, open, recent, isPaused }, run) {
       const begun = await put(version, {
-        line: own,
+        line: cronSpec,
         throughMs: Math.max(throughMs, run.dueMs),
         gaps,
         open: [...open, run],
@@ -113,39 +114,39 @@ export function scheduleRecord(
       })
       return begun !== undefined
     },
-    claim: (state, throughMs) => put(state.version, { ...state, line: own, throughMs }),
+    claim: (state, throughMs) => put(state.version, { ...state, line: cronSpec, throughMs }),
     async handOver({ dueMs, attempt }) {
       for (;;) {
         const state = await read(dueMs)
-        const run = state.open.find((one) => one.dueMs === dueMs && one.attempt === attempt)
+        const run = state.open.find((entry) => entry.dueMs === dueMs && entry.attempt === attempt)
         if (run === undefined) return
         const next = { ...run, stops: (run.stops ?? 0) + 1 }
-        const open = state.open.map((one) => (one === run ? next : one))
+        const open = state.open.map((entry) => (entry === run ? next : entry))
         if ((await put(state.version, { ...state, open })) !== undefined) return
       }
     },
     async wakeOthers() {
       // After a conflict, another process has just read it.
-      const found = await records.get(space, name)
-      if (found) await records.put({ space, key: name, expected: found.version, wakes: true })
+      const record = await records.get(space, name)
+      if (record) await records.put({ space, key: name, expected: record.version, wakes: true })
     },
     async takeOver({ dueMs }) {
       for (;;) {
         const state = await read(dueMs)
-        const run = state.open.find((one) => one.dueMs === dueMs)
+        const run = state.open.find((entry) => entry.dueMs === dueMs)
         if (run === undefined) return undefined
         const next = { ...run, attempt: run.attempt + 1 }
-        const open = state.open.map((one) => (one === run ? next : one))
+        const open = state.open.map((entry) => (entry === run ? next : entry))
         if ((await put(state.version, { ...state, open })) !== undefined) return next
       }
     },
     async end({ dueMs, attempt }, ended) {
       for (;;) {
         const state = await read(dueMs)
-        const run = state.open.find((one) => one.dueMs === dueMs)
+        const run = state.open.find((entry) => entry.dueMs === dueMs)
         if (run === undefined) return true
         if (run.attempt !== attempt) return false
-        const open = state.open.filter((one) => one !== run)
+        const open = state.open.filter((entry) => entry !== run)
         const recent = ended === undefined ? state.recent : withRun(state.recent ?? [], ended)
         if ((await put(state.version, { ...state, open, recent })) !== undefined) return true
       }
@@ -159,15 +160,15 @@ function withRun(recent: readonly EndedRun[], ended: EndedRun): EndedRun[] {
   return [...kept.map(({ stack: _, ...run }) => run), ended]
 }
 
-type Stored = Omit<ScheduleState, 'version'> & {
+type StoredSchedule = Omit<ScheduleState, 'version'> & {
   readonly format: number
   /** For the console: a due time that has passed is not overdue. */
   readonly skipsMissed?: true
 }
 
 /** @throws {FormatTooNewError | CorruptDataError} */
-export function parsedState(name: string, text: string): Stored {
-  const stored = (JSON.parse(text) ?? {}) as Stored
+export function parseState(name: string, text: string): StoredSchedule {
+  const stored = (JSON.parse(text) ?? {}) as StoredSchedule
   const { format, throughMs, open } = stored
   if (format > 1) {
     throw new FormatTooNewError(

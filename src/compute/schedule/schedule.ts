@@ -20,7 +20,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { describeAmbiguity } from '../../primitives/cron/cron-dialects.ts'
 import { dueTimes } from '../../primitives/cron/due-times.ts'
 import type { ScheduledRun } from './contract.ts'
-import { schedulePart } from './schedule-part.ts'
+import { createSchedulePart } from './schedule-part.ts'
 
 export type { ScheduledRun } from './contract.ts'
 
@@ -117,6 +117,16 @@ export function schedule(node: HoldfastNode, name: string, options: ScheduleOpti
   if (message)
     reportMisuse(node, { event: 'scheduleAmbiguous', key: name, message, fields: { name } })
   return node.part('schedule', name, options, () =>
-    schedulePart(node, { name, line, times, crashesMax, run, missed, overlap, timeoutMs, ttlMs }),
+    createSchedulePart(node, {
+      name,
+      line,
+      times,
+      crashesMax,
+      run,
+      missed,
+      overlap,
+      timeoutMs,
+      ttlMs,
+    }),
   )
 }

@@ -5,13 +5,13 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { asLines, grouped, listed, writeFile } from '../../testing/scenarios/jobs/fixture.sim.ts'
 import { withNode } from '../../testing/with-node.ts'
 import { jsonLines, mapReduce, spark } from '../index.ts'
-import { filesOf } from '../input/files.ts'
-import { storedInput } from '../input/input.ts'
-import { diskSource, splitsOf } from '../input/splits.ts'
+import { listFiles } from '../input/files.ts'
+import { toStoredInput } from '../input/input.ts'
+import { computeSplits, diskSource } from '../input/splits.ts'
 import type { Entry, WriteRun } from '../map-reduce/sorted-runs.ts'
 import { runTask } from './executor-tasks.ts'
 import { storeResults } from './spark-results.ts'
-import { keyOf, sortableKey } from './task-lines.ts'
+import { decodeKey, encodeKey } from './task-lines.ts'
 
 const key = fc.string({
   unit: fc.constantFrom(...'a !}~\\\t\n\0é\uFFFF🍵', '\ud800'),
@@ -36,9 +36,9 @@ async function task(runtime: Runtime, phase: 'map' | 'reduce', input: string[]) 
 
 it('SQL-6: keys keep their order and their content as plain ASCII', () => {
   const keys = fc.sample(key, { seed: 1, numRuns: 500 })
-  const sortable = keys.map(sortableKey).sort()
+  const sortable = keys.map(encodeKey).sort()
   expect(sortable.join('')).toMatch(/^[ -~]*$/)
-  expect(sortable.map(keyOf)).toEqual(keys.sort())
+  expect(sortable.map(decodeKey)).toEqual(keys.sort())
 })
 
 it(
@@ -47,7 +47,10 @@ it(
     const pairs = fc.sample(fc.tuple(key, key), { seed: 2, numRuns: 200 })
     await writeFile(runtime, '/pairs', asLines(pairs))
     const input = jsonLines('/pairs', { splitBytes: 500 })
-    const splits = splitsOf(storedInput(input), await filesOf(diskSource(runtime.disk), input))
+    const splits = computeSplits(
+      toStoredInput(input),
+      await listFiles(diskSource(runtime.disk), input),
+    )
     const tasks = splits.map((split, index) => JSON.stringify([index, split]))
     const mapped = await task(runtime, 'map', tasks.reverse())
     const sorted = mapped.sort((one, other) => (one.join('\0') < other.join('\0') ? -1 : 1))

@@ -10,18 +10,18 @@ import type { FileStorage } from '../../ports/data/object-store.ts'
 import type { Schema } from '../../ports/schema.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { diskSource, type Split } from '../input/splits.ts'
-import { mapTask } from '../map-reduce/map-task.ts'
-import { reduced } from '../map-reduce/reduce-task.ts'
+import { runMapTask } from '../map-reduce/map-task.ts'
+import { reduceEntries } from '../map-reduce/reduce-task.ts'
 import type { Entry, TaskContext, WriteRun } from '../map-reduce/sorted-runs.ts'
 import type { UserFunctions } from '../map-reduce/values.ts'
 import type { Attempt } from '../tasks/contract.ts'
 import { type Failure, failed } from '../tasks/task-table.ts'
 import {
-  keyOf,
+  decodeKey,
+  encodeKey,
+  encodePosition,
   type MapSummary,
-  positionOf,
   type ReduceSummary,
-  sortableKey,
   type TaskSetup,
 } from './task-lines.ts'
 
@@ -40,7 +40,7 @@ interface Exports extends UserFunctions {
 export const runTask = (executor: Executor, setup: TaskSetup): Promise<void> =>
   (setup.phase === 'map' ? mapSplits : reducePartition)(executor, setup)
 
-async function exportsOf({ load }: Executor, { moduleUrl, uses }: TaskSetup): Promise<Exports> {
+async function loadExports({ load }: Executor, { moduleUrl, uses }: TaskSetup): Promise<Exports> {
   const exported = await load(moduleUrl).catch((cause: unknown) => {
     const message = `${moduleUrl} does not load on a Spark executor: ${errorText(cause)}`
     throw new ConfigurationError(message, { cause })
@@ -52,7 +52,7 @@ async function exportsOf({ load }: Executor, { moduleUrl, uses }: TaskSetup): Pr
   return Object.fromEntries(names.map((name) => [name, exported[name]])) as unknown as Exports
 }
 
-function permanent(error: unknown): { failure: Failure } {
+function toPermanentFailure(error: unknown): { failure: Failure } {
   if (isHoldfastError(error) && error.outcome === 'invalid') return failed(error)
   throw error
 }
@@ -61,7 +61,7 @@ async function mapSplits(executor: Executor, setup: TaskSetup): Promise<void> {
   for await (const lines of executor.lines) {
     for (const line of lines) {
       const [index, split] = JSON.parse(line) as [number, Split]
-      const summary = await mapSplit(executor, setup, index, split).catch(permanent)
+      const summary = await mapSplit(executor, setup, index, split).catch(toPermanentFailure)
       executor.emit(`m${index}\t0\t${JSON.stringify(summary)}`)
     }
   }
@@ -74,12 +74,12 @@ async function mapSplit(
   split: Split,
 ): Promise<MapSummary> {
   const { runtime, emit } = executor
-  const { schema, from, ...functions } = await exportsOf(executor, setup)
+  const { schema, from, ...functions } = await loadExports(executor, setup)
   let entries = 0
   const write: WriteRun = async (batches) => {
     for await (const batch of batches) {
       for (const { key, json } of batch)
-        emit(`k${sortableKey(key)}\t${positionOf(index, entries++)}\t${json}`)
+        emit(`k${encodeKey(key)}\t${encodePosition(index, entries++)}\t${json}`)
     }
     return { text: '' }
   }
@@ -88,7 +88,7 @@ async function mapSplit(
   // Only what a scan needs. No block is read, because every run is empty.
   const attempt = { disk: runtime.disk, source, schema, signal, pause: () => undefined } as Attempt
   const context = { attempt, functions, write } as TaskContext
-  const { counts } = await mapTask(runtime, context, { split, partitions: 1 })
+  const { counts } = await runMapTask(runtime, context, { split, partitions: 1 })
   return { counts, entries }
 }
 
@@ -103,7 +103,7 @@ async function reducePartition(executor: Executor, setup: TaskSetup): Promise<vo
       for (const line of next.value) {
         const tab = line.indexOf('\t')
         if (line[0] !== 'k') emit(line)
-        else batch.push({ key: keyOf(line.slice(1, tab)), json: line.slice(tab + 1) })
+        else batch.push({ key: decodeKey(line.slice(1, tab)), json: line.slice(tab + 1) })
       }
       entries += batch.length
       yield batch
@@ -111,15 +111,15 @@ async function reducePartition(executor: Executor, setup: TaskSetup): Promise<vo
   }
   async function reduceAll(): Promise<ReduceSummary> {
     let results = 0
-    for await (const batch of reduced(await exportsOf(executor, setup), pairs())) {
+    for await (const batch of reduceEntries(await loadExports(executor, setup), pairs())) {
       for (const { key, json } of batch) {
-        emit(`k${sortableKey(key)}\t${json}`)
+        emit(`k${encodeKey(key)}\t${json}`)
         results += 1
       }
     }
     return { entries, results }
   }
-  const summary = await reduceAll().catch(permanent)
+  const summary = await reduceAll().catch(toPermanentFailure)
   for await (const _ of pairs());
   emit(`r\t${JSON.stringify(summary)}`)
 }

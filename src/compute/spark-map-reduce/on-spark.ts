@@ -8,12 +8,12 @@ import type { ObjectStorage } from '../../ports/data/object-store.ts'
 import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import type { StoredInput } from '../input/input.ts'
 import type { InputCounts } from '../input/input-counts.ts'
-import { type Split, splitsOf } from '../input/splits.ts'
-import { blockStore } from '../map-reduce/block-store.ts'
+import { computeSplits, type Split } from '../input/splits.ts'
+import { createBlockStore } from '../map-reduce/block-store.ts'
 import {
+  compactRuns,
+  createRunWriter,
   fanInMax,
-  narrowed,
-  runWriter,
   type SortedRun,
   type TaskContext,
 } from '../map-reduce/sorted-runs.ts'
@@ -67,31 +67,31 @@ export function onSpark<Work extends object, End>(
     )
   }
   reportDeferredOptions(definition.node, engine)
-  const mixed = () =>
+  const mixedEnginesError = () =>
     new ConfigurationError(
       `only some processes of ${subject} have the option engine; expected a new version when it is added or removed`,
     )
   return {
     ...local,
-    async coordinate(job) {
-      if (engine === undefined || job.splits.length === 0)
-        return local.coordinate(job as RunningJob<Work>)
+    async coordinate(computation) {
+      if (engine === undefined || computation.splits.length === 0)
+        return local.coordinate(computation as RunningJob<Work>)
       const outputs: Partial<SparkResults>[] = []
-      const work = { onSpark: job.plan, jobId: job.id }
-      await job.stage<SparkResults>('spark', [work], (output) => outputs.push(output))
+      const work = { onSpark: computation.plan, jobId: computation.id }
+      await computation.stage<SparkResults>('spark', [work], (output) => outputs.push(output))
       const { counts, runs } = outputs[0] ?? {}
-      if (counts === undefined || runs === undefined) throw mixed()
-      return { ...counts, jobKey: job.plan.key, runs }
+      if (counts === undefined || runs === undefined) throw mixedEnginesError()
+      return { ...counts, jobKey: computation.plan.key, runs }
     },
     async perform(work, attempt) {
       if (!('onSpark' in work)) return local.perform(work, attempt)
-      if (engine === undefined) throw mixed()
-      return sparkTask(definition, { ...options, engine }, work, attempt)
+      if (engine === undefined) throw mixedEnginesError()
+      return runSparkTask(definition, { ...options, engine }, work, attempt)
     },
   }
 }
 
-async function sparkTask(
+async function runSparkTask(
   definition: JobDefinition,
   options: Options & { readonly engine: SparkEngine },
   { onSpark: plan, jobId }: SparkWork,
@@ -102,18 +102,18 @@ async function sparkTask(
   const { href: moduleUrl } = options.map as URL
   const uses = optionalExports.filter((name) => options[name] !== undefined)
   requireExports(moduleUrl, await loadModule(moduleUrl), options)
-  const splits = splitsOf(plan as StoredInput, plan.files)
-  const statement = statementOf(splits, (phase) =>
+  const splits = computeSplits(plan as StoredInput, plan.files)
+  const statement = buildStatement(splits, (phase) =>
     taskCommand(engine.executorNode, { phase, moduleUrl, uses }),
   )
-  const blocks = blockStore(definition.node, shuffle, attempt.jobKey, plan.machine)
-  const write = runWriter(blocks, attempt)
+  const blocks = createBlockStore(definition.node, shuffle, attempt.jobKey, plan.machine)
+  const write = createRunWriter(blocks, attempt)
   try {
     const batches = engine.query(statement, watchedQuery(definition, jobId, attempt).options)
     const { counts, runs } = await storeResults(batches, splits, write)
     return {
       counts,
-      runs: await narrowed({ attempt, blocks, write } as TaskContext, runs, fanInMax),
+      runs: await compactRuns({ attempt, blocks, write } as TaskContext, runs, fanInMax),
     }
   } catch (cause) {
     if (!cannotStart.test(errorMessage(cause))) throw cause
@@ -127,17 +127,17 @@ async function sparkTask(
 /** Executors use the module's exports, so an option that differs from its export would give another answer than locally. */
 function requireExports(url: string, exported: Record<string, unknown>, options: Options): void {
   for (const name of ['reduce', ...optionalExports] as const) {
-    const [given, found] = [options[name], exported[name]]
-    if (given === undefined || given === found) continue
+    const [option, actual] = [options[name], exported[name]]
+    if (option === undefined || option === actual) continue
     // A module can be loaded twice, as CommonJS and as an ES module. Objects cannot be compared then.
-    if (typeof given === 'function' ? `${given}` === `${found}` : found !== undefined) continue
+    if (typeof option === 'function' ? `${option}` === `${actual}` : actual !== undefined) continue
     throw new ConfigurationError(
       `the option ${name} is not what ${url} exports as ${name}; expected it to be imported from that module, which Spark's executors load`,
     )
   }
 }
 
-function statementOf(
+function buildStatement(
   splits: readonly Split[],
   commandOf: (phase: TaskSetup['phase']) => string,
 ): SqlStatement {

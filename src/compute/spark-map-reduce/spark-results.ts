@@ -3,12 +3,12 @@
  * run, and readers merge them as they do for the local engine. A sort on Spark would run `reduce` twice, once for its sample.
  */
 import { UnavailableError } from '../../errors.ts'
-import { type InputCounts, inputCounter } from '../input/input-counts.ts'
+import { createInputCounter, type InputCounts } from '../input/input-counts.ts'
 import type { Split } from '../input/splits.ts'
 import type { Entry, SortedRun, WriteRun } from '../map-reduce/sorted-runs.ts'
 import type { SqlRow } from '../sql/sql-engine.ts'
 import { outputOf } from '../tasks/task-table.ts'
-import { keyOf, type MapSummary, type ReduceSummary } from './task-lines.ts'
+import { decodeKey, type MapSummary, type ReduceSummary } from './task-lines.ts'
 
 export interface SparkResults {
   readonly counts: InputCounts
@@ -41,7 +41,7 @@ export async function storeResults(
           }
           last = line
           results += 1
-          piece.push({ key: keyOf(line.slice(1)), json })
+          piece.push({ key: decodeKey(line.slice(1)), json })
         }
       }
       yield piece
@@ -50,24 +50,24 @@ export async function storeResults(
 
   const all = pieces()
   const runs: SortedRun[] = []
-  let isOver = false
+  let isDone = false
   async function* nextRun(): AsyncGenerator<Entry[]> {
     for (;;) {
       const { done = false, value } = await all.next()
-      isOver = done
+      isDone = done
       if (value === undefined) return
       yield value
     }
   }
   try {
-    while (!isOver) runs.push(await write(nextRun()))
+    while (!isDone) runs.push(await write(nextRun()))
   } finally {
     await all.return(undefined)
   }
-  return { counts: checkedCounts(splits, maps, reduces, results), runs }
+  return { counts: verifyCounts(splits, maps, reduces, results), runs }
 }
 
-function checkedCounts(
+function verifyCounts(
   splits: readonly Split[],
   maps: ReadonlyMap<number, MapSummary>,
   reduces: readonly ReduceSummary[],
@@ -75,7 +75,7 @@ function checkedCounts(
 ): InputCounts {
   const incomplete = () =>
     new UnavailableError('the output of a task on Spark is incomplete; it may have been killed')
-  const counter = inputCounter()
+  const counter = createInputCounter()
   let unreduced = 0
   let unexplained = results
   for (const [index, split] of splits.entries()) {

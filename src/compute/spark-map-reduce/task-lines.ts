@@ -34,16 +34,16 @@ export type ReduceSummary =
   | { readonly failure: Failure }
 
 /** Encodes a key as ASCII, so that Spark's byte order equals JavaScript's order by UTF-16 code units. */
-export function sortableKey(key: string): string {
+export function encodeKey(key: string): string {
   return key.replace(/[^!-}]/g, (unit) => {
     const code = unit.charCodeAt(0)
     return (code <= 32 ? ' ' : '~') + code.toString(16).padStart(4, '0')
   })
 }
 
-export const keyOf = (sortable: string): string =>
+export const decodeKey = (sortable: string): string =>
   sortable.replace(/[ ~](.{4})/g, (_, hex) => String.fromCharCode(Number.parseInt(hex, 16)))
 
 /** Sorts in the order of the input. */
-export const positionOf = (split: number, entry: number): string =>
+export const encodePosition = (split: number, entry: number): string =>
   split.toString(36).padStart(4, '0') + entry.toString(36).padStart(8, '0')

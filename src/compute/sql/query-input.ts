@@ -8,7 +8,7 @@ import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import type { Split } from '../input/splits.ts'
-import { blockStore } from '../map-reduce/block-store.ts'
+import { createBlockStore } from '../map-reduce/block-store.ts'
 import type { JobProgram, RunningJob } from '../tasks/contract.ts'
 import type { JobDefinition } from '../tasks/definition.ts'
 import {
@@ -97,7 +97,7 @@ export function withQueryInput<
         return queryTask({ definition, engine: engineForQuery(), shuffle }, work, attempt)
       const { rows, start, end } = work.split as RowSplit
       if (rows === undefined) return program.perform(work, attempt)
-      const batches = readRows(blockStore(node, shuffle, attempt.jobKey), rows, start, end)
+      const batches = readRows(createBlockStore(node, shuffle, attempt.jobKey), rows, start, end)
       return program.perform(work, { ...attempt, batches })
     },
     endOf: program.endOf,

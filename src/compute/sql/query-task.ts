@@ -8,7 +8,7 @@ import { requireBoolean, requireInteger, shownValue } from '../../ports/argument
 import type { ObjectStorage } from '../../ports/data/object-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { reasonOf } from '../input/bad-record.ts'
-import { type BlockStore, blockStore } from '../map-reduce/block-store.ts'
+import { type BlockStore, createBlockStore } from '../map-reduce/block-store.ts'
 import type { Attempt, RunningJob, StoredQuery } from '../tasks/contract.ts'
 import type { JobDefinition } from '../tasks/definition.ts'
 import type { TaskProgress } from '../tasks/published-job.ts'
@@ -107,7 +107,7 @@ export async function queryTask(
 ): Promise<StoredRows> {
   const statement = { sql: query.sql, parameters: restoredValue(query.parameters) } as SqlStatement
   const { options, counted } = watchedQuery(definition, jobId, attempt)
-  const blocks = blockStore(definition.node, shuffle, attempt.jobKey, machine)
+  const blocks = createBlockStore(definition.node, shuffle, attempt.jobKey, machine)
   const store = (batches: AsyncIterable<readonly SqlRow[]>) =>
     storeRows(blocks, attempt, batches, counted)
   if (!query.writes) return store(engine.query(statement, options))
@@ -148,7 +148,7 @@ export function rowCleaner(
   discard(attempt: Attempt): Promise<void>
   sweep(jobKey: string, kept: StoredRows | undefined): Promise<void>
 } {
-  const storeOf = (jobKey: string): BlockStore => blockStore(node, shuffle, jobKey)
+  const storeOf = (jobKey: string): BlockStore => createBlockStore(node, shuffle, jobKey)
   return {
     discard: ({ jobKey, id }) => storeOf(jobKey).remove((block) => block.startsWith(id)),
     sweep: (jobKey, kept) =>

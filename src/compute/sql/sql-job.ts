@@ -10,7 +10,7 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { InputCounts } from '../input/input-counts.ts'
-import { blockStore } from '../map-reduce/block-store.ts'
+import { createBlockStore } from '../map-reduce/block-store.ts'
 import type { JobOptions, JobProgram, Jobs } from '../tasks/contract.ts'
 import { jobDefinition } from '../tasks/definition.ts'
 import { jobsPart } from '../tasks/jobs.ts'
@@ -128,7 +128,7 @@ function programOf<Row>(
     endOf: ({ records, jobKey, rows }) => ({
       records,
       async *[Symbol.asyncIterator]() {
-        for await (const batch of readRows(blockStore(node, shuffle, jobKey), rows))
+        for await (const batch of readRows(createBlockStore(node, shuffle, jobKey), rows))
           yield* batch as Row[]
       },
     }),

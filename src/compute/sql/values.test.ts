@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { duckdbError } from '../duckdb/duckdb-errors.ts'
+import { translateDuckdbError } from '../duckdb/duckdb-errors.ts'
 import { effectsOf } from './effects.ts'
 import { dateOf, decimalOf, rowBuilder, timeOf, timestampOf } from './result-values.ts'
 import { restoredValue, storedValue } from './stored-value.ts'
@@ -34,7 +34,7 @@ it.each([
   ['Conversion Error: bad', "copy t to 'out.csv'", 'running', 'unknown'],
   ['Conversion Error: bad', 'delete from t returning a', 'finished', 'unknown'],
 ] as const)('SQL-3: DuckDB: "%s" for "%s" while %s is %s', (message, sql, phase, outcome) => {
-  expect(duckdbError(new Error(message), sql, phase)).toMatchObject({ outcome })
+  expect(translateDuckdbError(new Error(message), sql, phase)).toMatchObject({ outcome })
 })
 
 it('SQL-1: a stored row comes back unchanged', () => {

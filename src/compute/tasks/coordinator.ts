@@ -7,7 +7,7 @@ import type { DecisionKind } from '../../primitives/decision/decision-runner.ts'
 import type { Ownership } from '../../primitives/decision/types.ts'
 import type { StoredInput } from '../input/input.ts'
 import type { InputCounts } from '../input/input-counts.ts'
-import { splitsOf } from '../input/splits.ts'
+import { computeSplits } from '../input/splits.ts'
 import type { JobPlan, JobProgram, RunningJob } from './contract.ts'
 import type { JobDefinition } from './definition.ts'
 import type { PublishedJob, StageProgress } from './published-job.ts'
@@ -69,7 +69,7 @@ export function coordinator<Work, Stored extends InputCounts>(
     return {
       id,
       plan,
-      splits: plan.input.format === 'sql' ? [] : splitsOf(plan as StoredInput, plan.files),
+      splits: plan.input.format === 'sql' ? [] : computeSplits(plan as StoredInput, plan.files),
       checkpoint: own.state?.checkpoint,
       save: (checkpoint) => own.save({ ...own.state, checkpoint }),
       stage: (stage, works, accept) =>

@@ -17,8 +17,8 @@ import { guardedCall } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { reasonOf } from '../input/bad-record.ts'
-import { filesOf } from '../input/files.ts'
-import { checkedInput, type Input, storedInput } from '../input/input.ts'
+import { listFiles } from '../input/files.ts'
+import { type Input, toStoredInput, validateInput } from '../input/input.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import type { JobPlan, JobProgram, Jobs, JobWaiting } from './contract.ts'
 import { type Coordinator, coordinator, type JobState } from './coordinator.ts'
@@ -87,7 +87,7 @@ export function jobsPart<Work, Stored extends InputCounts, End, Given = Input>(
 
   /** @returns the job of this id, if somebody else was faster. */
   async function create(id: string, input: JobPlan['input']) {
-    const files = input.format === 'sql' ? [] : await filesOf(await definition.source(), input)
+    const files = input.format === 'sql' ? [] : await listFiles(await definition.source(), input)
     const {
       random,
       clock,
@@ -106,7 +106,7 @@ export function jobsPart<Work, Stored extends InputCounts, End, Given = Input>(
   }
 
   async function begin(given: Given, options: BeginOptions = {}): Promise<{ id: string }> {
-    const input = program.queryOf?.(given) ?? checkedInput(given as Input)
+    const input = program.queryOf?.(given) ?? validateInput(given as Input)
     requireOptions(`options for the ${subject}`, options)
     checkOptionNames(node, `a job of the ${subject}`, options, callNames)
     reportDeferredOptions(node, given)
@@ -185,7 +185,7 @@ export function jobsPart<Work, Stored extends InputCounts, End, Given = Input>(
 }
 
 const storedForm = (input: JobPlan['input']): Pick<JobPlan, 'input' | 'reading'> =>
-  input.format === 'sql' ? { input } : storedInput(input)
+  input.format === 'sql' ? { input } : toStoredInput(input)
 
 function requireWaiting(subject: string, options: JobWaiting): void {
   requireOptions(`options for the ${subject}`, options)

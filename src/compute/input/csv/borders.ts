@@ -5,7 +5,7 @@
  */
 import { latin1 } from '../../../runtime/reading/encoding.ts'
 import { lineBytesMax, nextLineStart } from '../../../runtime/reading/lines.ts'
-import { lineStart, type TextFile } from '../text-file.ts'
+import { findLineStart, type TextFile } from '../text-file.ts'
 import { Cursor, type Dialect } from './cursor.ts'
 
 const lookBackBytes = 2 ** 18
@@ -14,7 +14,7 @@ const lookAheadBytes = 2 ** 14
 const unclosedMax = 16
 
 /** Positions in text from `latin1` are positions in the bytes. */
-const inBytes = ({ delimiter }: Dialect): Dialect => ({
+const toByteDialect = ({ delimiter }: Dialect): Dialect => ({
   delimiter: latin1(new TextEncoder().encode(delimiter)),
   isPadded: false,
 })
@@ -23,41 +23,41 @@ const inBytes = ({ delimiter }: Dialect): Dialect => ({
 export async function positionAfter(file: TextFile, lines: number): Promise<number> {
   let position = 0
   for (let line = 0; line < lines; line++)
-    position = await lineStart(file.read, position + 1, file.sizeBytes)
+    position = await findLineStart(file.read, position + 1, file.sizeBytes)
   return position
 }
 
 /** Advances a boundary so that the first line starting at or after it also starts a record. */
-export async function recordBorder(
+export async function findRecordBoundary(
   file: TextFile,
   dialect: Dialect,
   dataStart: number,
-  border: number,
+  boundary: number,
 ): Promise<number> {
-  if (border <= dataStart || border >= file.sizeBytes) return Math.max(border, dataStart)
-  const from = Math.max(dataStart, border - lookBackBytes)
+  if (boundary <= dataStart || boundary >= file.sizeBytes) return Math.max(boundary, dataStart)
+  const from = Math.max(dataStart, boundary - lookBackBytes)
   for (let ahead = lookAheadBytes; ; ahead *= 8) {
-    const bytes = await file.read(from, border - from + ahead)
+    const bytes = await file.read(from, boundary - from + ahead)
     const isLast = from + bytes.length === file.sizeBytes || ahead >= lineBytesMax
     const text = latin1(bytes)
     const firstLine = from === dataStart ? 0 : nextLineStart(bytes)
-    if (firstLine < 0 || firstLine > border - from) return border
-    if (!text.includes('"') && nextLineStart(bytes, border - from) >= 0) return border
-    const cursor = new Cursor(text, inBytes(dialect))
+    if (firstLine < 0 || firstLine > boundary - from) return boundary
+    if (!text.includes('"') && nextLineStart(bytes, boundary - from) >= 0) return boundary
+    const cursor = new Cursor(text, toByteDialect(dialect))
     cursor.position = firstLine
-    const found = recordStart(cursor, border - from, isLast)
-    if (found !== undefined) return from + found
+    const offset = findRecordStart(cursor, boundary - from, isLast)
+    if (offset !== undefined) return from + offset
   }
 }
 
 /** @returns `undefined` if it takes more text to know. */
-function recordStart(cursor: Cursor, border: number, isLast: boolean): number | undefined {
-  for (let unclosed = 0; cursor.position < border; ) {
-    const found = cursor.next()
-    if (found === 'record') continue
-    if (found === 'open' && !isLast) return undefined
-    if (cursor.lines > 1_000 || found === 'open') unclosed += 1
-    if (unclosed > unclosedMax) return border
+function findRecordStart(cursor: Cursor, boundary: number, isLast: boolean): number | undefined {
+  for (let unclosed = 0; cursor.position < boundary; ) {
+    const status = cursor.next()
+    if (status === 'record') continue
+    if (status === 'open' && !isLast) return undefined
+    if (cursor.lines > 1_000 || status === 'open') unclosed += 1
+    if (unclosed > unclosedMax) return boundary
     cursor.skipLine()
   }
   return cursor.position < cursor.text.length || isLast ? cursor.position : undefined
@@ -70,5 +70,5 @@ export async function closesAfter(
   position: number,
 ): Promise<boolean> {
   const text = `"${latin1(await file.read(position, lineBytesMax))}`
-  return new Cursor(text, inBytes(dialect)).next() === 'record'
+  return new Cursor(text, toByteDialect(dialect)).next() === 'record'
 }

@@ -3,19 +3,19 @@
  */
 import { SchemaMismatchError } from '../../../errors.ts'
 import { BadRecord } from '../bad-record.ts'
-import { looseName, missingColumn } from '../column-names.ts'
-import { rowBuilder } from '../row-builder.ts'
+import { missingColumnError, normalizeName } from '../column-names.ts'
+import { createRowBuilder } from '../row-builder.ts'
 import type { Split } from '../splits.ts'
-import { type CellParser, cellParser } from '../types/column-types.ts'
-import { dateOrderOf, withCentury } from '../types/dates.ts'
-import { decimalOf } from '../types/numbers.ts'
+import { type CellParser, createCellParser } from '../types/column-types.ts'
+import { detectDateOrder, withCentury } from '../types/dates.ts'
+import { detectDecimal } from '../types/numbers.ts'
 import { columnsMax } from './cursor.ts'
 import { filledCount, type Layout } from './layout.ts'
 
 /** @returns a record, a `BadRecord`, or `undefined` for an empty row or a repeated header. */
-export type RecordOf = (fields: readonly string[], count: number) => unknown
+export type RecordBuilder = (fields: readonly string[], count: number) => unknown
 
-export function recordMaker(split: Split, layout: Layout): RecordOf {
+export function createRecordBuilder(split: Split, layout: Layout): RecordBuilder {
   const { header, rows, delimiter, headerLine } = layout
   const { columns } = split.input
   // Spreadsheets write empty columns after the last one.
@@ -23,16 +23,16 @@ export function recordMaker(split: Split, layout: Layout): RecordOf {
   const isUnused = (index: number) => !rows.some((cells) => cells[index]?.trim())
   while (width > 1 && header[width - 1]?.trim() === '' && isUnused(width - 1)) width -= 1
   const widthMax = Math.max(header.length, Math.min(...rows.slice(0, 100).map((row) => row.length)))
-  const names = declaredNames(split, uniqueNames(header.slice(0, width)))
+  const names = applyDeclaredNames(split, uniqueNames(header.slice(0, width)))
   const kept = [...names.keys()].filter((index) => columns?.includes(`${names[index]}`) ?? true)
-  const build = rowBuilder(kept.map((index) => `${names[index]}`))
-  const parsers = parsersOf(split, layout, names)
+  const build = createRowBuilder(kept.map((index) => `${names[index]}`))
+  const parsers = createParsers(split, layout, names)
   const isPlain = kept.length === width && parsers.every((parse) => parse === undefined)
   const [firstName] = header
   const source = split.input.header ? 'the option header' : `the header in line ${headerLine}`
   const values: unknown[] = []
 
-  function converted(fields: readonly string[]): unknown {
+  function convertRow(fields: readonly string[]): unknown {
     for (let at = 0; at < kept.length; at++) {
       const index = kept[at] as number
       const parse = parsers[index]
@@ -43,7 +43,7 @@ export function recordMaker(split: Split, layout: Layout): RecordOf {
     return build(values)
   }
 
-  function unusual(cells: readonly string[]): unknown {
+  function handleIrregularRow(cells: readonly string[]): unknown {
     const { length } = cells
     if (filledCount(cells) === 0) return undefined
     if (width > 1 && length === 1 && /^(```|sep=.$)/.test(cells[0] ?? '')) return undefined
@@ -58,14 +58,14 @@ export function recordMaker(split: Split, layout: Layout): RecordOf {
       )
     }
     const isHeader = width > 1 && names.every((_, at) => cells[at]?.trim() === header[at]?.trim())
-    return isHeader ? undefined : converted(cells)
+    return isHeader ? undefined : convertRow(cells)
   }
 
   return (fields, count) => {
     const first = fields[0] as string
     if (count !== width || first === '' || first.charCodeAt(0) <= 32 || first === firstName)
-      return unusual(fields.slice(0, count))
-    return isPlain ? build(fields) : converted(fields)
+      return handleIrregularRow(fields.slice(0, count))
+    return isPlain ? build(fields) : convertRow(fields)
   }
 }
 
@@ -83,12 +83,17 @@ function uniqueNames(header: readonly string[]): string[] {
 }
 
 /** A column takes the spelling that `types` or `columns` has for it. @throws {SchemaMismatchError} one is not there. */
-function declaredNames({ input, file, partition = {} }: Split, found: readonly string[]): string[] {
-  const names = [...found]
+function applyDeclaredNames(
+  { input, file, partition = {} }: Split,
+  header: readonly string[],
+): string[] {
+  const names = [...header]
   const declared = new Set([...Object.keys(input.types ?? {}), ...(input.columns ?? [])])
   for (const name of declared) {
-    if (found.includes(name)) continue
-    const matches = found.filter((one) => !declared.has(one) && looseName(one) === looseName(name))
+    if (header.includes(name)) continue
+    const matches = header.filter(
+      (column) => !declared.has(column) && normalizeName(column) === normalizeName(name),
+    )
     if (matches.length > 1) {
       throw new SchemaMismatchError(
         `${file.path} has the columns "${matches.join('" and "')}"; expected one of these spellings in place of "${name}"`,
@@ -96,12 +101,12 @@ function declaredNames({ input, file, partition = {} }: Split, found: readonly s
     }
     const index = names.indexOf(matches[0] as string)
     if (index >= 0) names[index] = name
-    else if (!Object.hasOwn(partition, name)) throw missingColumn(file.path, name, found)
+    else if (!Object.hasOwn(partition, name)) throw missingColumnError(file.path, name, header)
   }
   return names
 }
 
-function parsersOf(
+function createParsers(
   { input }: Split,
   { rows, delimiter }: Layout,
   names: readonly string[],
@@ -112,21 +117,22 @@ function parsersOf(
   const allOf = (kinds: RegExp) =>
     names.flatMap((name, index) => (kinds.test(typeOf(name) ?? '') ? cellsOf(index) : []))
   // An ambiguous column uses the format of the other columns. A file with decimal commas rarely uses commas as separators.
-  const ofFile = decimalOf(allOf(/number|int/)) ?? (delimiter === ',' ? '.' : undefined)
-  const orderOf = (cells: string[]) => dateOrderOf(cells.map((cell) => withCentury(cell, yearMin)))
-  const orderOfFile = orderOf(allOf(/date/))
+  const fileDecimal = detectDecimal(allOf(/number|int/)) ?? (delimiter === ',' ? '.' : undefined)
+  const orderOf = (cells: string[]) =>
+    detectDateOrder(cells.map((cell) => withCentury(cell, yearMin)))
+  const fileOrder = orderOf(allOf(/date/))
   return names.map((name, index) => {
     const type = typeOf(name)
     if (type === undefined)
       return missing && ((cell: string) => (missing.includes(cell.trim()) ? null : cell))
     if (type !== 'date')
-      return cellParser({
+      return createCellParser({
         name,
         type,
         missing,
-        decimal: input.decimal ?? decimalOf(cellsOf(index)) ?? ofFile,
+        decimal: input.decimal ?? detectDecimal(cellsOf(index)) ?? fileDecimal,
       })
-    const dateOrder = input.dateOrder ?? orderOf(cellsOf(index)) ?? orderOfFile
-    return cellParser({ name, type, missing, dateOrder, yearMin })
+    const dateOrder = input.dateOrder ?? orderOf(cellsOf(index)) ?? fileOrder
+    return createCellParser({ name, type, missing, dateOrder, yearMin })
   })
 }

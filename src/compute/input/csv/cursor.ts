@@ -10,7 +10,7 @@ export interface Dialect {
 }
 
 /** `open`: the text ends inside quotes. `malformed`: text follows a closing quote. */
-export type Found = 'record' | 'open' | 'malformed'
+export type ParseStatus = 'record' | 'open' | 'malformed'
 
 /** A record with this many fields may have more, which are not kept. */
 export const columnsMax = 20_000
@@ -42,7 +42,7 @@ export class Cursor {
   }
 
   /** Parses the record at `position`, and advances only if it is complete and well formed. */
-  next(): Found {
+  next(): ParseStatus {
     const { text, delimiter, fields } = this
     let at = this.position
     let lineEnd = this.lineEnd(at)
@@ -53,11 +53,11 @@ export class Cursor {
       const opening = first === space ? this.afterSpaces(at) : at
       let end: number
       if (first === quote || (opening > at && text.charCodeAt(opening) === quote)) {
-        const closing = this.quoted(opening, count++)
-        if (closing < 0) return this.stay('open')
+        const closing = this.readQuoted(opening, count++)
+        if (closing < 0) return this.rewind('open')
         for (; lineEnd < closing; this.lines++) lineEnd = this.lineEnd(this.after(lineEnd))
         end = this.afterSpaces(closing + 1)
-        if (end < lineEnd && !text.startsWith(delimiter, end)) return this.stay('malformed')
+        if (end < lineEnd && !text.startsWith(delimiter, end)) return this.rewind('malformed')
       } else {
         if (this.nextDelimiter < at) this.nextDelimiter = this.find(delimiter, at)
         end = this.nextDelimiter < lineEnd ? this.nextDelimiter : lineEnd
@@ -77,15 +77,15 @@ export class Cursor {
     this.position = this.after(this.lineEnd(this.position))
   }
 
-  private stay(found: Found): Found {
+  private rewind(status: ParseStatus): ParseStatus {
     this.nextDelimiter = -1
     this.nextFeed = -1
     if (this.lines > 1) this.nextReturn = -1
-    return found
+    return status
   }
 
   /** Stores the field that opens at `opening`. @returns the position of its closing quote, or -1. */
-  private quoted(opening: number, index: number): number {
+  private readQuoted(opening: number, index: number): number {
     const { text } = this
     let closing = text.indexOf('"', opening + 1)
     const first = closing
@@ -106,8 +106,8 @@ export class Cursor {
   }
 
   private find(sought: string, from: number): number {
-    const found = this.text.indexOf(sought, from)
-    return found < 0 ? this.text.length : found
+    const index = this.text.indexOf(sought, from)
+    return index < 0 ? this.text.length : index
   }
 
   private lineEnd(from: number): number {

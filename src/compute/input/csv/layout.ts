@@ -43,13 +43,13 @@ export const filledCount = (cells: readonly string[]): number =>
   cells.reduce((count, cell) => count + (cell.trim() === '' ? 0 : 1), 0)
 
 /** @returns `undefined` if the sample has only empty lines. @throws {SchemaMismatchError} */
-export function layoutOf(path: string, text: string, options: CsvOptions): Layout | undefined {
+export function detectLayout(path: string, text: string, options: CsvOptions): Layout | undefined {
   const declared = /^"?sep=(.)"?[,;\t]*(?:[\r\n]|$)/i.exec(text)?.[1]
-  const given = options.delimiter ?? declared
+  const explicit = options.delimiter ?? declared
   const firstLine = options.headerLine ?? (declared ? 2 : 1)
-  const tables = (given ? [given] : delimiters).map((delimiter): Table => {
-    const all = rowsOf(text, { delimiter, isPadded: false }, firstLine, rowsMax)
-    const rows = all.slice(options.headerLine || options.header ? 0 : headerIndex(all))
+  const tables = (explicit ? [explicit] : delimiters).map((delimiter): Table => {
+    const all = parseRows(text, { delimiter, isPadded: false }, firstLine, rowsMax)
+    const rows = all.slice(options.headerLine || options.header ? 0 : findHeaderIndex(all))
     const width = rows[0]?.cells.length ?? 0
     const fits = (row: SampleRow, index: number) =>
       row.cells.length >= width &&
@@ -57,7 +57,7 @@ export function layoutOf(path: string, text: string, options: CsvOptions): Layou
       (index === 0 || !isComment(row))
     return { delimiter, rows, width, fitting: rows.filter(fits).length }
   })
-  const { delimiter, rows } = bestOf(path, tables)
+  const { delimiter, rows } = chooseTable(path, tables)
   const [first] = rows
   if (first === undefined) return undefined
   const hasHeader = options.header === undefined || options.headerLine !== undefined
@@ -74,7 +74,7 @@ export function layoutOf(path: string, text: string, options: CsvOptions): Layou
   const isPadded = later.length > 0 && later.every((cell) => cell.startsWith(' '))
   const dialect = { delimiter, isPadded: isPadded || hasPaddedQuotes(text, delimiter, first) }
   const headerEnd = hasHeader ? first.lastLine : firstLine - 1
-  const data = rowsOf(text, dialect, headerEnd + 1, Number.POSITIVE_INFINITY)
+  const data = parseRows(text, dialect, headerEnd + 1, Number.POSITIVE_INFINITY)
   if (hasHeader && options.headerLine === undefined) requireNoData(path, first, data)
   return {
     ...dialect,
@@ -103,7 +103,12 @@ function hasPaddedQuotes(text: string, delimiter: string, { line, cells }: Sampl
 }
 
 /** A line that is not CSV has no cells. */
-function rowsOf(text: string, dialect: Dialect, firstLine: number, countMax: number): SampleRow[] {
+function parseRows(
+  text: string,
+  dialect: Dialect,
+  firstLine: number,
+  countMax: number,
+): SampleRow[] {
   const cursor = new Cursor(text, dialect)
   const rows: SampleRow[] = []
   let isSetOff = false
@@ -139,7 +144,7 @@ const isYear = (cell: string): boolean => /^(19|20)\d\d$/.test(cell.trim())
 const isComment = ({ cells }: SampleRow): boolean => /^(#|\/\/) /.test(cells[0] ?? '')
 
 /** Whether one of the row's words has mostly numbers or dates below it. */
-function namesValues(rows: readonly SampleRow[], index: number): boolean {
+function isAboveValueColumn(rows: readonly SampleRow[], index: number): boolean {
   const below = rows.slice(index + 1, index + 21)
   return (rows[index]?.cells ?? []).some(
     (cell, column) =>
@@ -149,7 +154,7 @@ function namesValues(rows: readonly SampleRow[], index: number): boolean {
   )
 }
 
-function headerIndex(rows: readonly SampleRow[]): number {
+function findHeaderIndex(rows: readonly SampleRow[]): number {
   const comments = rows.findIndex((row) => !isComment(row))
   // `# sku,quantity` is a header, whatever the next row has.
   const isProse = comments > 1 || rows[0]?.cells.slice(1).every((cell) => cell.startsWith(' '))
@@ -157,9 +162,9 @@ function headerIndex(rows: readonly SampleRow[]): number {
     comments > 0 &&
     isProse &&
     !rows[comments]?.cells.some(isValue) &&
-    namesValues(rows, comments)
+    isAboveValueColumn(rows, comments)
   )
-    return comments + headerIndex(rows.slice(comments))
+    return comments + findHeaderIndex(rows.slice(comments))
   const [first] = rows
   const widths = rows.map(({ cells }) => cells.length)
   // Notes above the table can outnumber its rows, and are then set off by an empty line.
@@ -178,8 +183,8 @@ function headerIndex(rows: readonly SampleRow[]): number {
     if (index === 0 || !isFull(row)) continue
     const above = rows.slice(0, index)
     const isWords = !row.cells.some(isValue)
-    const isAboveValues = namesValues(rows, index)
-    const isTitle = above.every((one) => one.filled === 1 && one.cells[0] !== '')
+    const isAboveValues = isAboveValueColumn(rows, index)
+    const isTitle = above.every((line) => line.filled === 1 && line.cells[0] !== '')
     if (above.some(isFull)) {
       // `Exported,2026-03-01` above a table of two columns.
       const isNote = ({ cells }: SampleRow) => /:$/.test(cells[0] ?? '') || isDate(cells[1] ?? '')
@@ -194,7 +199,7 @@ function headerIndex(rows: readonly SampleRow[]): number {
   return 0
 }
 
-function bestOf(path: string, tables: readonly Table[]): Table {
+function chooseTable(path: string, tables: readonly Table[]): Table {
   const plain = tables[0] as Table
   const [best, second] = tables
     .filter(({ width, fitting, rows }) => width > 1 && (fitting > 1 || rows.length === 1))

@@ -7,12 +7,12 @@ import { headBytes, latin1 } from '../../../runtime/reading/encoding.ts'
 import { lineBytesMax } from '../../../runtime/reading/lines.ts'
 import { Ambiguity, BadRecord, type Batch, isRecord } from '../bad-record.ts'
 import type { Split } from '../splits.ts'
-import { badLine, lineStart, type TextFile } from '../text-file.ts'
-import { closesAfter, positionAfter, recordBorder } from './borders.ts'
-import { type RecordOf, recordMaker } from './columns.ts'
+import { badLine, findLineStart, type TextFile } from '../text-file.ts'
+import { closesAfter, findRecordBoundary, positionAfter } from './borders.ts'
+import { createRecordBuilder, type RecordBuilder } from './columns.ts'
 import { Cursor } from './cursor.ts'
-import { filledCount, type Layout, layoutOf } from './layout.ts'
-import { hasTotalLabel, judgeLastRow } from './total-row.ts'
+import { detectLayout, filledCount, type Layout } from './layout.ts'
+import { classifyLastRow, hasTotalLabel } from './total-row.ts'
 
 const batchLines = 1_024
 const unclosed = new BadRecord(
@@ -34,7 +34,7 @@ class LabelledRow {
 }
 
 /** A row with one filled cell below a labelled row. It is a record, but the labelled row can still be the total. */
-class Note {
+class Footnote {
   readonly record: unknown
 
   constructor(record: unknown) {
@@ -42,26 +42,28 @@ class Note {
   }
 }
 
-export async function* csvRecords(file: TextFile, split: Split): AsyncGenerator<Batch> {
+export async function* readCsv(file: TextFile, split: Split): AsyncGenerator<Batch> {
   const { input } = split
   const sample = await file.sample()
   if (sample.unreadable && (input.headerLine ?? 1) === 1)
     throw new SchemaMismatchError(
       `${file.path}:1 is no header: ${badLine(sample.unreadable).reason}`,
     )
-  const layout = layoutOf(file.path, sample.text, input)
+  const layout = detectLayout(file.path, sample.text, input)
   if (layout === undefined) return requireEmpty(split, sample.text, sample.isWhole)
   const dataStart = file.isSplittable ? await positionAfter(file, layout.headerEnd) : 0
-  const borderAt = (position: number) => recordBorder(file, layout, dataStart, position)
-  const start = split.start === 0 ? 0 : await borderAt(split.start)
-  const end = file.isSplittable ? await borderAt(split.end) : file.sizeBytes
-  const nextStart = () => lineStart(file.read, end, file.sizeBytes)
-  const parser = recordParser(
+  const boundaryAt = (position: number) => findRecordBoundary(file, layout, dataStart, position)
+  const start = split.start === 0 ? 0 : await boundaryAt(split.start)
+  const end = file.isSplittable ? await boundaryAt(split.end) : file.sizeBytes
+  const nextStart = () => findLineStart(file.read, end, file.sizeBytes)
+  const parser = createRecordParser(
     layout,
-    recordMaker(split, layout),
+    createRecordBuilder(split, layout),
     start === 0 ? layout.headerEnd : 0,
   )
-  const totals = totalRows(input.totalRow, (cells) => judgeLastRow(cells, layout, sample.isWhole))
+  const totals = createTotalRowFilter(input.totalRow, (cells) =>
+    classifyLastRow(cells, layout, sample.isWhole),
+  )
 
   for await (const block of file.blocks(start, end)) {
     for (const batch of typeof block === 'string' ? parser.push(block) : parser.end(badLine(block)))
@@ -94,7 +96,7 @@ async function hasNoRow(file: TextFile, layout: Layout, position: number): Promi
   return true
 }
 
-function recordParser(layout: Layout, recordOf: RecordOf, headerLines: number) {
+function createRecordParser(layout: Layout, buildRecord: RecordBuilder, headerLines: number) {
   let linesToSkip = headerLines
   /** The unparsed text, from the start of a record whose quote is still open. */
   let open = ''
@@ -102,10 +104,10 @@ function recordParser(layout: Layout, recordOf: RecordOf, headerLines: number) {
   let parseAtLength = 0
   let isBelowLabel = false
 
-  function entryOf(fields: readonly string[], count: number): unknown {
-    const record = recordOf(fields, count)
+  function toEntry(fields: readonly string[], count: number): unknown {
+    const record = buildRecord(fields, count)
     if (isBelowLabel && filledCount(fields.slice(0, count)) <= 1)
-      return isRecord(record) ? new Note(record) : record
+      return isRecord(record) ? new Footnote(record) : record
     isBelowLabel = hasTotalLabel(fields, count)
     return isBelowLabel ? new LabelledRow(fields.slice(0, count), record) : record
   }
@@ -119,20 +121,20 @@ function recordParser(layout: Layout, recordOf: RecordOf, headerLines: number) {
     }
     while (cursor.position < text.length && batch.length < batchLines) {
       const from = cursor.position
-      const found = cursor.next()
-      if (found === 'record' && (cursor.lines === 1 || cursor.position - from <= lineBytesMax)) {
-        batch.push(entryOf(fields, cursor.count))
+      const status = cursor.next()
+      if (status === 'record' && (cursor.lines === 1 || cursor.position - from <= lineBytesMax)) {
+        batch.push(toEntry(fields, cursor.count))
         for (let line = 1; line < cursor.lines; line++) batch.push(undefined)
-      } else if (found === 'record') {
+      } else if (status === 'record') {
         batch.push(
           new Ambiguity(
             `the record has more than ${lineBytesMax} characters; is a quote not closed?`,
           ),
         )
-      } else if (found === 'open' && !isLast && text.length - from <= lineBytesMax) {
+      } else if (status === 'open' && !isLast && text.length - from <= lineBytesMax) {
         return 'open'
       } else {
-        batch.push(found === 'open' ? unclosed : malformed)
+        batch.push(status === 'open' ? unclosed : malformed)
         cursor.skipLine()
         break
       }
@@ -140,7 +142,7 @@ function recordParser(layout: Layout, recordOf: RecordOf, headerLines: number) {
     return 'more'
   }
 
-  function* parsed(isLast: boolean): Generator<Batch> {
+  function* parseBatches(isLast: boolean): Generator<Batch> {
     const cursor = new Cursor(open, layout)
     for (let state = 'more'; state === 'more' && cursor.position < open.length; ) {
       const batch: Batch = []
@@ -154,31 +156,31 @@ function recordParser(layout: Layout, recordOf: RecordOf, headerLines: number) {
   return {
     push(block: string, isForced = false): Iterable<Batch> {
       open += block
-      return isForced || open.length >= parseAtLength ? parsed(false) : []
+      return isForced || open.length >= parseAtLength ? parseBatches(false) : []
     },
     isOpen: () => open !== '',
     /** @param line a line that follows, whose quotes are unknown. */
     *end(line?: BadRecord): Generator<Batch> {
-      yield* parsed(true)
+      yield* parseBatches(true)
       if (line) yield [linesToSkip-- > 0 ? undefined : line]
     },
   }
 }
 
-function totalRows(
+function createTotalRowFilter(
   option: 'skip' | 'keep' | undefined,
-  judge: (cells: readonly string[]) => 'skip' | 'keep' | 'unclear',
+  classify: (cells: readonly string[]) => 'skip' | 'keep' | 'unclear',
 ) {
   /** A labelled row, and the lines without a record after it. */
   let waiting: Batch = []
-  const isWrapped = (entry: unknown) => entry instanceof LabelledRow || entry instanceof Note
+  const isWrapped = (entry: unknown) => entry instanceof LabelledRow || entry instanceof Footnote
   const asRecords = (batch: Batch): Batch =>
     batch.map((entry) => (isWrapped(entry) ? entry.record : entry))
   return {
     pass(next: Batch): Batch {
       if (waiting.length === 0 && !next.some(isWrapped)) return next
       const batch = waiting.concat(next)
-      const last = batch.findLastIndex((entry) => isRecord(entry) && !(entry instanceof Note))
+      const last = batch.findLastIndex((entry) => isRecord(entry) && !(entry instanceof Footnote))
       const waits = batch[last] instanceof LabelledRow && batch.length - last < headBytes
       waiting = waits ? batch.splice(last) : []
       return asRecords(batch)
@@ -187,7 +189,7 @@ function totalRows(
     end(isLastRow: boolean): Batch {
       const [row, ...rest] = waiting
       if (!(row instanceof LabelledRow) || !isLastRow) return asRecords(waiting)
-      const verdict = option ?? judge(row.cells)
+      const verdict = option ?? classify(row.cells)
       const reason = "the last row may be a row of totals; set totalRow: 'skip' or 'keep'"
       if (verdict === 'unclear') return [new Ambiguity(reason)]
       return [verdict === 'keep' ? row.record : undefined, ...asRecords(rest)]

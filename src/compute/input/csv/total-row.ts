@@ -2,7 +2,7 @@
  * The row of totals that spreadsheets put below the data. Counted as a record it doubles every sum, but `Total` is also the
  * name of a company, so the label alone is not enough.
  */
-import { isNumber, plainNumber } from '../types/numbers.ts'
+import { isNumber, normalizeNumber } from '../types/numbers.ts'
 import { filledCount, type Layout } from './layout.ts'
 
 type Cells = readonly string[]
@@ -18,17 +18,17 @@ const labels = new Set(
 )
 
 /** A hash of the first two letters in any case, which rules out most cells without a copy. */
-const startOf = (text: string): number =>
+const hashPrefix = (text: string): number =>
   ((text.charCodeAt(0) & 31) << 5) | (text.charCodeAt(1) & 31)
 const starts = new Uint8Array(1_024)
-for (const label of labels) starts[startOf(label)] = 1
+for (const label of labels) starts[hashPrefix(label)] = 1
 
 /** Whether the first cell that is not empty is such a label. It is asked for every row. */
 export function hasTotalLabel(fields: Cells, count: number): boolean {
   let index = 0
   while (index < count - 1 && fields[index] === '') index += 1
   const cell = fields[index] as string
-  if (cell.charCodeAt(0) < 128 && starts[startOf(cell)] === 0) return false
+  if (cell.charCodeAt(0) < 128 && starts[hashPrefix(cell)] === 0) return false
   return index < count - 1 && labels.has(cell.trim().replace(/\s?:$/, '').toLowerCase())
 }
 
@@ -39,7 +39,7 @@ const withoutCurrency = (cell = ''): string =>
  * Decides whether the labelled last row of a file is a total.
  * @param isWhole whether the layout holds all rows of the file.
  */
-export function judgeLastRow(
+export function classifyLastRow(
   cells: Cells,
   { rows, header }: Layout,
   isWhole: boolean,
@@ -72,7 +72,7 @@ export function judgeLastRow(
 
 function isSum(total: string, cells: Cells): boolean {
   return (['.', ','] as const).some((decimal) => {
-    const plain = (cell: string) => plainNumber(withoutCurrency(cell), decimal) ?? '0'
+    const plain = (cell: string) => normalizeNumber(withoutCurrency(cell), decimal) ?? '0'
     const read = (cell: string) => Number(plain(cell))
     const sum = cells.reduce((all, cell) => all + read(cell), 0)
     // A spreadsheet adds the exact values and saves the rounded ones.

@@ -12,7 +12,7 @@ import { splitLines } from '../../../runtime/reading/lines.ts'
 import { BadRecord, type Batch, reasonOf } from '../bad-record.ts'
 import type { Split } from '../splits.ts'
 import { badLine, type Sample, type TextFile } from '../text-file.ts'
-import { valueTexts } from './value-texts.ts'
+import { readValueTexts } from './value-texts.ts'
 
 /** The only line of its file is an array of objects. Whether that is one record or many depends on the program. */
 export class LoneArray {
@@ -23,22 +23,22 @@ export class LoneArray {
   }
 }
 
-export async function* jsonRecords(file: TextFile, split: Split): AsyncGenerator<Batch> {
+export async function* readJson(file: TextFile, split: Split): AsyncGenerator<Batch> {
   const { input, start, end } = split
-  const layout = await layoutOf(file, input.array)
+  const layout = await detectLayout(file, input.array)
   if (layout === 'lines') {
     for await (const block of file.blocks(start, end))
-      yield typeof block === 'string' ? recordsOf(block, input) : [badLine(block)]
+      yield typeof block === 'string' ? parseRecords(block, input) : [badLine(block)]
   } else if (start === 0 && layout === 'values') {
-    for await (const texts of valueTexts(file))
-      yield texts.map((text) => (typeof text === 'string' ? recordOf(text, input, true) : text))
+    for await (const texts of readValueTexts(file))
+      yield texts.map((text) => (typeof text === 'string' ? parseRecord(text, input, true) : text))
   } else if (start === 0) {
-    const record = recordOf((await file.sample()).text, input, true)
+    const record = parseRecord((await file.sample()).text, input, true)
     yield [Array.isArray(record) ? new LoneArray(record) : record]
   }
 }
 
-async function layoutOf(file: TextFile, array: boolean | undefined) {
+async function detectLayout(file: TextFile, array: boolean | undefined) {
   if (array !== undefined) return array ? 'values' : 'lines'
   const sample: Sample = await file.sample()
   if (sample.unreadable?.problem === 'length') return (await beginsArray(file)) ? 'values' : 'lines'
@@ -46,12 +46,12 @@ async function layoutOf(file: TextFile, array: boolean | undefined) {
   if (!/^[[{]/.test(first)) return 'lines'
   if (second === undefined && sample.isWhole && /^\[\s*[{\]]/.test(first)) return 'lone array'
   if (second === undefined && sample.isWhole && /^\{.*\},? ?\{/s.test(first))
-    return recordOf(first, {}, false) instanceof BadRecord ? 'values' : 'lines'
+    return parseRecord(first, {}, false) instanceof BadRecord ? 'values' : 'lines'
   if (second === undefined && !sample.isWhole && /^[[{]$/.test(first)) return 'values'
-  if (second === undefined || !(recordOf(first, {}, false) instanceof BadRecord)) return 'lines'
+  if (second === undefined || !(parseRecord(first, {}, false) instanceof BadRecord)) return 'lines'
   // A first line that was cut off is followed by a whole value.
   const isFollowedByValue =
-    /^[[{]/.test(second) && !(recordOf(second, {}, false) instanceof BadRecord)
+    /^[[{]/.test(second) && !(parseRecord(second, {}, false) instanceof BadRecord)
   return isFollowedByValue && !/^\[(.*,)?$/.test(first.trim()) ? 'lines' : 'values'
 }
 
@@ -63,15 +63,17 @@ async function beginsArray(file: TextFile): Promise<boolean> {
   return false
 }
 
-function recordsOf(block: string, options: JsonOptions): Batch {
+function parseRecords(block: string, options: JsonOptions): Batch {
   const hasLongNumbers = options.bigIntegers !== 'number' && mayHaveBigInteger(block)
-  return splitLines(block).map((line) => recordOf(line, options, hasLongNumbers))
+  return splitLines(block).map((line) => parseRecord(line, options, hasLongNumbers))
 }
 
-function recordOf(text: string, options: JsonOptions, mayNeedCare: boolean): unknown {
+function parseRecord(text: string, options: JsonOptions, needsExactParse: boolean): unknown {
   if (text === '') return undefined
   try {
-    return mayNeedCare || text.length > jsonDepthMax ? parseJson(text, options) : JSON.parse(text)
+    return needsExactParse || text.length > jsonDepthMax
+      ? parseJson(text, options)
+      : JSON.parse(text)
   } catch (error) {
     if (text.trim() === '') return undefined
     const cause =

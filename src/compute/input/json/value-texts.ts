@@ -15,16 +15,16 @@ type Texts = (string | BadRecord)[]
 const [quote, comma, backslash] = [34, 44, 92]
 const [openArray, closeArray, openObject, closeObject] = [91, 93, 123, 125]
 
-export async function* valueTexts(file: TextFile): AsyncGenerator<Texts> {
-  const cutter = valueCutter(file)
+export async function* readValueTexts(file: TextFile): AsyncGenerator<Texts> {
+  const splitter = createValueSplitter(file)
   for await (const chunk of file.bytes()) {
     for (let at = 0; at < chunk.length; at += blockBytes)
-      yield cutter.push(chunk.subarray(at, at + blockBytes))
+      yield splitter.push(chunk.subarray(at, at + blockBytes))
   }
-  cutter.end()
+  splitter.end()
 }
 
-function valueCutter({ path, encoding }: TextFile) {
+function createValueSplitter({ path, encoding }: TextFile) {
   const decode = createDecoder(encoding)
   const unreadable = new BadRecord(
     `the value is not ${describeEncoding(encoding)}; set the option encoding`,
@@ -53,7 +53,7 @@ function valueCutter({ path, encoding }: TextFile) {
   }
 
   /** @returns whether a value begins with the byte. */
-  function begins(byte: number): boolean {
+  function startsValue(byte: number): boolean {
     if (byte <= 32 || byte === comma) return false
     if (byte === (isInArray ? closeArray : openArray)) {
       isInArray = !isInArray
@@ -70,7 +70,7 @@ function valueCutter({ path, encoding }: TextFile) {
       const byte = bytes[at] as number
       if (byte === 10) line += 1
       if (valueLine === 0) {
-        if (!begins(byte)) continue
+        if (!startsValue(byte)) continue
         valueLine = line
         from = at
       }

@@ -8,7 +8,7 @@ import type { FileMetaData, SchemaElement } from 'hyparquet'
 import { createDecoder } from '../../../runtime/reading/encoding.ts'
 import { parseJson } from '../../../runtime/reading/json.ts'
 import type { ParquetOptions } from '../options.ts'
-import { interned } from '../row-builder.ts'
+import { intern } from '../row-builder.ts'
 
 /** What the relabelled values of a top-level column are: decimals of this scale, or intervals. */
 export type RawKind = number | 'interval' | undefined
@@ -53,13 +53,13 @@ function kindOf({ converted_type, precision = 0, scale = 0, type }: SchemaElemen
   return converted_type === 'DECIMAL' && precision > 15 && type !== 'INT32' ? scale : undefined
 }
 
-export function parsersFor(kind: RawKind, { bigIntegers = 'bigint' }: ParquetOptions): object {
+export function createParsers(kind: RawKind, { bigIntegers = 'bigint' }: ParquetOptions): object {
   const unit = 10n ** BigInt(typeof kind === 'number' ? kind : 0)
   const divisor = 10 ** (typeof kind === 'number' ? kind : 0)
 
   let strings = 0
 
-  function decimalOf(unscaled: bigint): unknown {
+  function decodeDecimal(unscaled: bigint): unknown {
     // Dividing numbers would round twice, which changes even small integers.
     if (unscaled % unit !== 0n) return Number(unscaled) / divisor
     const whole = unscaled / unit
@@ -71,25 +71,25 @@ export function parsersFor(kind: RawKind, { bigIntegers = 'bigint' }: ParquetOpt
     stringFromBytes(bytes?: Uint8Array) {
       const text = bytes && utf8(bytes)
       if (text === undefined) return bytes?.slice()
-      return strings++ < dictionaryMax && text.length < 100 ? interned(text) : text
+      return strings++ < dictionaryMax && text.length < 100 ? intern(text) : text
     },
     jsonFromBytes: (bytes?: Uint8Array) =>
       bytes && parseJson(new TextDecoder().decode(bytes), { bigIntegers }),
     dateFromDays(raw: number | bigint | Uint8Array) {
       if (typeof raw === 'number') return new Date(raw * 86_400_000)
-      if (typeof raw === 'bigint') return decimalOf(raw)
-      return kind === 'interval' ? intervalOf(raw) : decimalOf(signedOf(raw))
+      if (typeof raw === 'bigint') return decodeDecimal(raw)
+      return kind === 'interval' ? decodeInterval(raw) : decodeDecimal(decodeSigned(raw))
     },
   }
 }
 
-function signedOf(bytes: Uint8Array): bigint {
+function decodeSigned(bytes: Uint8Array): bigint {
   let value = 0n
   for (const byte of bytes) value = (value << 8n) | BigInt(byte)
   return BigInt.asIntN(bytes.length * 8, value)
 }
 
-function intervalOf(bytes: Uint8Array): object {
+function decodeInterval(bytes: Uint8Array): object {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   const [months, days, milliseconds] = [0, 4, 8].map((at) => view.getUint32(at, true))
   return { months, days, milliseconds }

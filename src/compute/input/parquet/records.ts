@@ -6,11 +6,11 @@ import type { AsyncBuffer, Compressors, FileMetaData, ParquetReadOptions } from 
 import { ConfigurationError, CorruptDataError, SchemaMismatchError } from '../../../errors.ts'
 import { detectContainer } from '../../../runtime/reading/compression.ts'
 import { latin1 } from '../../../runtime/reading/encoding.ts'
-import { type Batch, damagedFile } from '../bad-record.ts'
-import { missingColumn } from '../column-names.ts'
-import { rowBuilder } from '../row-builder.ts'
+import { type Batch, damagedFileError } from '../bad-record.ts'
+import { missingColumnError } from '../column-names.ts'
+import { createRowBuilder } from '../row-builder.ts'
 import type { ReadAt, Split } from '../splits.ts'
-import { parsersFor, type RawKind, relabel } from './logical-types.ts'
+import { createParsers, type RawKind, relabel } from './logical-types.ts'
 
 type Library = typeof import('hyparquet')
 /** The values of a column in a row group, in pages. */
@@ -27,7 +27,7 @@ async function loadHyparquet(): Promise<Library> {
   }
 }
 
-async function compressorsFor(path: string, codecs: ReadonlySet<string>): Promise<Compressors> {
+async function loadCompressors(path: string, codecs: ReadonlySet<string>): Promise<Compressors> {
   if (codecs.has('LZO'))
     throw new SchemaMismatchError(`${path} is compressed with LZO; write it with zstd or Snappy`)
   try {
@@ -43,7 +43,7 @@ async function compressorsFor(path: string, codecs: ReadonlySet<string>): Promis
   }
 }
 
-export async function* parquetRecords(read: ReadAt, split: Split): AsyncGenerator<Batch> {
+export async function* readParquet(read: ReadAt, split: Split): AsyncGenerator<Batch> {
   const library = await loadHyparquet()
   const { path, sizeBytes } = split.file
   const file = {
@@ -51,14 +51,14 @@ export async function* parquetRecords(read: ReadAt, split: Split): AsyncGenerato
     slice: async (from: number, to = sizeBytes) => bufferOf(await read(from, to - from)),
   }
   try {
-    const metadata = await metadataOf(library, file, split)
-    const columns = chosenColumns(relabel(metadata), split)
-    const build = rowBuilder([...columns.keys()])
+    const metadata = await readMetadata(library, file, split)
+    const columns = selectColumns(relabel(metadata), split)
+    const build = createRowBuilder([...columns.keys()])
     const chunks = metadata.row_groups.flatMap((group) => group.columns)
     const codecs = chunks.flatMap(({ meta_data: chunk }) =>
       chunk && columns.has(`${chunk.path_in_schema[0]}`) ? chunk.codec : [],
     )
-    const compressors = await compressorsFor(path, new Set(codecs))
+    const compressors = await loadCompressors(path, new Set(codecs))
     let rowEnd = 0
     for (const group of metadata.row_groups) {
       const rowStart = rowEnd
@@ -69,11 +69,11 @@ export async function* parquetRecords(read: ReadAt, split: Split): AsyncGenerato
       )
       if (position < split.start || position >= split.end || rowEnd === rowStart) continue
       const range = { file, metadata, compressors, rowStart, rowEnd }
-      const pages = await pagesOf(library, range, columns, split)
-      yield* batchesOf(pages, rowEnd - rowStart, build)
+      const pages = await readPages(library, range, columns, split)
+      yield* toBatches(pages, rowEnd - rowStart, build)
     }
   } catch (cause) {
-    throw damagedFile(path, cause)
+    throw damagedFileError(path, cause)
   }
 }
 
@@ -82,7 +82,7 @@ function bufferOf(bytes: Uint8Array): ArrayBuffer {
   return (isWhole ? bytes : new Uint8Array(bytes)).buffer as ArrayBuffer
 }
 
-async function metadataOf(
+async function readMetadata(
   library: Library,
   file: AsyncBuffer,
   split: Split,
@@ -106,15 +106,15 @@ async function metadataOf(
 }
 
 /** @throws {SchemaMismatchError} the file lacks a column that the input names. */
-function chosenColumns(all: Map<string, RawKind>, { input, file, partition = {} }: Split) {
+function selectColumns(all: Map<string, RawKind>, { input, file, partition = {} }: Split) {
   for (const name of [...(input.columns ?? []), ...Object.keys(input.types ?? {})]) {
     if (!all.has(name) && !Object.hasOwn(partition, name))
-      throw missingColumn(file.path, name, [...all.keys()])
+      throw missingColumnError(file.path, name, [...all.keys()])
   }
   return new Map([...all].filter(([name]) => input.columns?.includes(name) ?? true))
 }
 
-async function pagesOf(
+async function readPages(
   library: Library,
   range: Pick<ParquetReadOptions, 'file' | 'metadata' | 'compressors' | 'rowStart' | 'rowEnd'>,
   columns: ReadonlyMap<string, RawKind>,
@@ -125,21 +125,22 @@ async function pagesOf(
     await library.parquetRead({
       ...range,
       columns: [...columns.keys()].filter((name) => columns.get(name) === kind),
-      parsers: parsersFor(kind, input),
+      parsers: createParsers(kind, input),
       onChunk: ({ columnName, columnData }) => pages.get(columnName)?.push(columnData),
     })
   }
   return [...pages.values()]
 }
 
-function* batchesOf(
+function* toBatches(
   columns: readonly Pages[],
   rows: number,
   build: (values: readonly unknown[]) => unknown,
 ): Generator<Batch> {
   for (const pages of columns) {
-    const found = pages.reduce((sum, page) => sum + page.length, 0)
-    if (found !== rows) throw new Error(`a column has ${found} values in a group of ${rows} rows`)
+    const valueCount = pages.reduce((sum, page) => sum + page.length, 0)
+    if (valueCount !== rows)
+      throw new Error(`a column has ${valueCount} values in a group of ${rows} rows`)
   }
   const pages: Pages = columns.map(() => [])
   const offsets = columns.map(() => 0)
@@ -152,13 +153,13 @@ function* batchesOf(
       }
       count = Math.min(count, (pages[index] as Pages[number]).length - (offsets[index] as number))
     }
-    yield rowsOf(pages, offsets, count, build)
+    yield buildRows(pages, offsets, count, build)
     for (const index of offsets.keys()) offsets[index] = (offsets[index] as number) + count
     left -= count
   }
 }
 
-function rowsOf(
+function buildRows(
   pages: Pages,
   offsets: readonly number[],
   count: number,

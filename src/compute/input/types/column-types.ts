@@ -3,11 +3,11 @@
  */
 import { shownValue } from '../../../ports/arguments.ts'
 import { Ambiguity, BadRecord, type Batch, isRecord } from '../bad-record.ts'
-import { looseName } from '../column-names.ts'
+import { normalizeName } from '../column-names.ts'
 import type { ColumnType, InputOptions } from '../options.ts'
 import type { Row } from '../row-builder.ts'
-import { type DateOrder, instantOf, isDate, withCentury } from './dates.ts'
-import { type Decimal, plainNumber } from './numbers.ts'
+import { type DateOrder, isDate, parseInstant, withCentury } from './dates.ts'
+import { type Decimal, normalizeNumber } from './numbers.ts'
 
 export interface Column {
   readonly name: string
@@ -29,7 +29,7 @@ const booleans = new Map<string, boolean>([
 const shortInteger = /^-?\d{1,15}$/
 const shortFraction = /^-?\d{1,15}\.\d+$/
 
-export function cellParser(column: Column): CellParser {
+export function createCellParser(column: Column): CellParser {
   const { name, type, missing, decimal } = column
   const parse = parsers[type]
   const takesIntegers = (type === 'number' || type === 'integer') && missing === undefined
@@ -50,19 +50,19 @@ export function cellParser(column: Column): CellParser {
 const expected = (what: string) => new BadRecord(`; expected ${what}`)
 
 function numberText(text: string, { decimal }: Column): string | BadRecord {
-  const [point, comma] = [plainNumber(text, '.'), plainNumber(text, ',')]
+  const [point, comma] = [normalizeNumber(text, '.'), normalizeNumber(text, ',')]
   if (point === undefined && comma === undefined)
     return expected('a number without a unit or other text, or a value listed in missing')
   if (decimal !== undefined) {
     const mark = decimal === '.' ? 'point' : 'comma'
-    const found = decimal === '.' ? point : comma
-    return found ?? expected(`a number with a decimal ${mark}; the option decimal sets that`)
+    const plain = decimal === '.' ? point : comma
+    return plain ?? expected(`a number with a decimal ${mark}; the option decimal sets that`)
   }
   if (point === undefined || comma === undefined || point === comma) return `${point ?? comma}`
   return new Ambiguity(`, which can mean ${point} or ${comma}; set decimal: '.' or ','`)
 }
 
-function numberOf(text: string, column: Column): number | BadRecord {
+function parseNumber(text: string, column: Column): number | BadRecord {
   const plain = numberText(text, column)
   if (plain instanceof BadRecord) return plain
   const value = Number(plain)
@@ -86,8 +86,8 @@ function numberOf(text: string, column: Column): number | BadRecord {
 
 const parsers: Record<ColumnType, (text: string, column: Column) => unknown> = {
   string: (text) => text.normalize('NFC'),
-  number: numberOf,
-  integer: numberOf,
+  number: parseNumber,
+  integer: parseNumber,
   bigint(text, column) {
     const plain = numberText(text, column)
     if (plain instanceof BadRecord) return plain
@@ -97,8 +97,8 @@ const parsers: Record<ColumnType, (text: string, column: Column) => unknown> = {
   boolean: (text) => booleans.get(text.toLowerCase()) ?? expected('true, false, yes, no, 1 or 0'),
   date(cell, { dateOrder, yearMin }) {
     const text = withCentury(cell, yearMin)
-    const one = instantOf(text, dateOrder ?? 'dmy')
-    const other = dateOrder || /^\d{4}/.test(text) ? one : instantOf(text, 'mdy')
+    const one = parseInstant(text, dateOrder ?? 'dmy')
+    const other = dateOrder || /^\d{4}/.test(text) ? one : parseInstant(text, 'mdy')
     const atMs = one ?? other
     if (atMs !== undefined && atMs === (other ?? one)) return new Date(atMs)
     if (atMs !== undefined)
@@ -117,47 +117,47 @@ const parsers: Record<ColumnType, (text: string, column: Column) => unknown> = {
 }
 
 /** Converts fields of records that are objects already: those of JSON, Parquet and partition folders. */
-export function fieldConverter(
+export function createFieldConverter(
   types: Readonly<Record<string, ColumnType>>,
   { decimal = '.', dateOrder, yearMin }: InputOptions,
 ): (batch: Batch) => void {
   const columns = Object.entries(types).map(([name, type]) => ({
     name,
     type,
-    ofText: cellParser({ name, type, decimal, dateOrder, yearMin }),
-    ofValue: cellParser({ name, type, decimal: '.' }),
+    ofText: createCellParser({ name, type, decimal, dateOrder, yearMin }),
+    ofValue: createCellParser({ name, type, decimal: '.' }),
   }))
-  const declared = new Map(columns.map(({ name }) => [looseName(name), name]))
+  const declared = new Map(columns.map(({ name }) => [normalizeName(name), name]))
   /** The declared name that each key resembles. Bounded, because keys can be data. */
   const resembled = new Map<string, string | undefined>()
-  function otherSpelling(record: object, name: string): string | undefined {
+  function findOtherSpelling(record: object, name: string): string | undefined {
     if (resembled.size > 10_000) resembled.clear()
     return Object.keys(record).find((key) => {
-      if (!resembled.has(key)) resembled.set(key, declared.get(looseName(key)))
+      if (!resembled.has(key)) resembled.set(key, declared.get(normalizeName(key)))
       return resembled.get(key) === name && !Object.hasOwn(types, key)
     })
   }
-  function converted(record: unknown): unknown {
+  function convertRecord(record: unknown): unknown {
     if (typeof record !== 'object' || record === null || Array.isArray(record))
       return new BadRecord(`the record is ${shownValue(record)}; expected an object, for types`)
     for (const { name, type, ofText, ofValue } of columns) {
-      const given = Object.hasOwn(record, name) ? (record as Row)[name] : undefined
-      if (typeof given === type && type !== 'string') continue
-      const spelling = given === undefined ? otherSpelling(record, name) : undefined
+      const field = Object.hasOwn(record, name) ? (record as Row)[name] : undefined
+      if (typeof field === type && type !== 'string') continue
+      const spelling = field === undefined ? findOtherSpelling(record, name) : undefined
       if (spelling !== undefined)
         return new Ambiguity(
           `types has the column "${name}", and the record spells it "${spelling}"`,
         )
-      if (type === 'bigint' && Number.isInteger(given) && !Number.isSafeInteger(given))
+      if (type === 'bigint' && Number.isInteger(field) && !Number.isSafeInteger(field))
         return new BadRecord(
           `the column "${name}" is a floating-point number past 2^53; expected an integer with all its digits`,
         )
-      const text = given instanceof Date ? given.toJSON() : (given ?? '')
+      const text = field instanceof Date ? field.toJSON() : (field ?? '')
       if (typeof text === 'object')
         return new BadRecord(
-          `the column "${name}" is ${shownValue(given)}; expected the type ${type}`,
+          `the column "${name}" is ${shownValue(field)}; expected the type ${type}`,
         )
-      const value = (typeof given === 'string' ? ofText : ofValue)(`${text}`)
+      const value = (typeof field === 'string' ? ofText : ofValue)(`${text}`)
       if (value instanceof BadRecord) return value
       ;(record as Row)[name] = value
     }
@@ -165,6 +165,6 @@ export function fieldConverter(
   }
   return (batch) => {
     for (let index = 0; index < batch.length; index++)
-      if (isRecord(batch[index])) batch[index] = converted(batch[index])
+      if (isRecord(batch[index])) batch[index] = convertRecord(batch[index])
   }
 }

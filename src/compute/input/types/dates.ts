@@ -14,17 +14,17 @@ const yearLast = /^(\d\d?)([-/.])(\d\d?)\2(\d{4})$/
 const named = /^(?:(\d\d?)\.?[ -]([a-z]{3,9})\.?|([a-z]{3,9})\.? (\d\d?)),?[ -](\d{4})$/i
 
 /** @returns milliseconds since 1970, or `undefined` if the cell is no date. */
-export function instantOf(cell: string, order: DateOrder): number | undefined {
+export function parseInstant(cell: string, order: DateOrder): number | undefined {
   if (cell.length > 60) return undefined
-  const found = time.exec(cell)
-  const [year, month, day] = dayOf(found ? cell.slice(0, found.index) : cell, order).map(Number)
+  const match = time.exec(cell)
+  const [year, month, day] = parseDay(match ? cell.slice(0, match.index) : cell, order).map(Number)
   if (year === undefined || month === undefined || day === undefined) return undefined
   const date = new Date(0)
   date.setUTCFullYear(year, month - 1, day)
   if (date.getUTCMonth() !== month - 1 || date.getUTCDate() !== day) return undefined
-  if (!found) return date.getTime()
+  if (!match) return date.getTime()
   const [, hour, minute, second = 0, fraction = '', half, sign, zoneHour = 0, zoneMinute = 0] =
-    found
+    match
   if (Number(hour) > (half ? 12 : 23) || Number(minute) > 59 || Number(second) > 59)
     return undefined
   const hours = half ? (Number(hour) % 12) + (/p/i.test(half) ? 12 : 0) : Number(hour)
@@ -49,8 +49,8 @@ export function withCentury(cell: string, yearMin: number | undefined): string {
   )
 }
 
-function dayOf(given: string, order: DateOrder): unknown[] {
-  const text = withPoints(given)
+function parseDay(cell: string, order: DateOrder): unknown[] {
+  const text = withPoints(cell)
   const iso = yearFirst.exec(text)
   if (iso) return [iso[1], iso[2] ?? iso[4], iso[3] ?? iso[5]]
   const [, first, , second, year] = yearLast.exec(text) ?? []
@@ -62,13 +62,13 @@ function dayOf(given: string, order: DateOrder): unknown[] {
 }
 
 export const isDate = (cell: string): boolean =>
-  (instantOf(cell, 'dmy') ?? instantOf(cell, 'mdy')) !== undefined
+  (parseInstant(cell, 'dmy') ?? parseInstant(cell, 'mdy')) !== undefined
 
 /** The only order in which the cells are dates. Dates with points have the day first, unless a cell shows otherwise. */
-export function dateOrderOf(cells: readonly string[]): DateOrder | undefined {
+export function detectDateOrder(cells: readonly string[]): DateOrder | undefined {
   const only = (order: DateOrder, other: DateOrder) =>
     cells.some(
-      (cell) => instantOf(cell, other) === undefined && instantOf(cell, order) !== undefined,
+      (cell) => parseInstant(cell, other) === undefined && parseInstant(cell, order) !== undefined,
     )
   const [isDayFirst, isMonthFirst] = [only('dmy', 'mdy'), only('mdy', 'dmy')]
   if (isDayFirst !== isMonthFirst) return isDayFirst ? 'dmy' : 'mdy'

@@ -11,7 +11,7 @@ const forms = {
 }
 
 /** @returns the number as JavaScript writes it, or `undefined` if it is none with this decimal separator. */
-export function plainNumber(cell: string, decimal: Decimal): string | undefined {
+export function normalizeNumber(cell: string, decimal: Decimal): string | undefined {
   if (cell.length > 400) return undefined
   const text = cell
     .replace(/[０-９，．＋－]/g, (wide) => wide.normalize('NFKC'))
@@ -27,15 +27,15 @@ export function plainNumber(cell: string, decimal: Decimal): string | undefined 
 }
 
 export const isNumber = (cell: string): boolean =>
-  (plainNumber(cell, '.') ?? plainNumber(cell, ',')) !== undefined
+  (normalizeNumber(cell, '.') ?? normalizeNumber(cell, ',')) !== undefined
 
 /** The separator with which more of the cells are numbers. */
-export function decimalOf(cells: readonly string[]): Decimal | undefined {
+export function detectDecimal(cells: readonly string[]): Decimal | undefined {
   let lead = 0
   for (const cell of cells) {
     if (!/[.,]/.test(cell)) continue
-    if (plainNumber(cell, '.') !== undefined) lead += 1
-    if (plainNumber(cell, ',') !== undefined) lead -= 1
+    if (normalizeNumber(cell, '.') !== undefined) lead += 1
+    if (normalizeNumber(cell, ',') !== undefined) lead -= 1
   }
   if (lead === 0) return undefined
   return lead > 0 ? '.' : ','

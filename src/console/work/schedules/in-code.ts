@@ -1,7 +1,7 @@
 /**
  * The schedules of `schedule()`: each runs a function of the application, and its record keeps the last runs.
  */
-import { parsedState, scheduleSpace } from '../../../compute/schedule/schedule-record.ts'
+import { parseState, scheduleSpace } from '../../../compute/schedule/schedule-record.ts'
 import { createDueTimesCache } from '../../../jobs/schedules/stored-schedule.ts'
 import type { StoredRecord } from '../../../ports/record-store.ts'
 import type { WorkAttempt, WorkEntry } from '../contract.ts'
@@ -18,7 +18,7 @@ const name = 'schedule()'
 const timesOf = createDueTimesCache('a stored schedule')
 
 function read({ key, value }: StoredRecord, nowMs: number) {
-  const stored = parsedState(key, value)
+  const stored = parseState(key, value)
   const { line, throughMs, open, recent = [] } = stored
   const times = line && timesOf(line, throughMs - 1)
   const last = recent.at(-1)
@@ -63,7 +63,7 @@ export function codeSchedules(): ScheduleGroup {
       }
     },
     changed({ key, value }, action, nowMs) {
-      const stored = parsedState(key, value)
+      const stored = parseState(key, value)
       if (action === 'discard') return { expiresInMs: 0, wakes: true }
       const next = controlled(stored, action, nowMs)
       return next && { value: JSON.stringify(next), wakes: true }
