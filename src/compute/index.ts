@@ -14,13 +14,13 @@ export type {
   JsonLinesOptions,
   ParquetOptions,
 } from './input/options.ts'
-export type { ModelData, TrainingOptions } from './learning/contract.ts'
 export { type Clusters, kMeans } from './learning/k-means.ts'
 export type { Learner } from './learning/learner.ts'
 export { type GaussianClass, naiveBayes } from './learning/naive-bayes.ts'
 export { type Coefficients, linearRegression, logisticRegression } from './learning/regression.ts'
 export type { Model, Training } from './learning/training.ts'
 export { training } from './learning/training.ts'
+export type { ModelData, TrainingOptions } from './learning/types.ts'
 export { type MapReduceOptions, mapReduce, type Results } from './map-reduce/map-reduce.ts'
 export { type CronCoordinator, cronCoordinator } from './schedule/cron-coordinator.ts'
 export type { ScheduledRun, ScheduleOptions } from './schedule/schedule.ts'

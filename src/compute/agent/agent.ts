@@ -39,7 +39,7 @@ import {
 } from '../workload/specification.ts'
 import { publishStatus } from '../workload/status.ts'
 import { handOver, handoverMsMax } from './handover.ts'
-import { createLocalReplicas, type LocalReplicas } from './local-copies.ts'
+import { createLocalReplicas, type LocalReplicas } from './local-replicas.ts'
 
 export interface AgentOptions {
   /**

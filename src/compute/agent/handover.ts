@@ -11,7 +11,7 @@ import {
   type Plan,
   type WorkloadRecords,
 } from '../workload/records.ts'
-import type { LocalReplicas } from './local-copies.ts'
+import type { LocalReplicas } from './local-replicas.ts'
 
 export const handoverMsMax = 30_000
 const pollEveryMs = 200

@@ -15,10 +15,10 @@ import { createInputCounter, type SplitCounts } from '../input/input-counts.ts'
 import { scan } from '../input/scan.ts'
 import type { Split } from '../input/splits.ts'
 import type { Attempt, RunningJob } from '../tasks/contract.ts'
-import type { ModelData, TrainingOptions } from './contract.ts'
 import type { Learner } from './learner.ts'
 import { isMissing, requireNoCoercion, withoutCoercion } from './missing-values.ts'
 import { createStatistics, type PartialStatistics } from './statistics.ts'
+import type { ModelData, TrainingOptions } from './types.ts'
 import { at, type Vector } from './vector.ts'
 
 export interface RoundWork {

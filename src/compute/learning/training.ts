@@ -18,9 +18,9 @@ import type { QueryWork } from '../sql/query-task.ts'
 import type { Jobs } from '../tasks/contract.ts'
 import { jobDefinition } from '../tasks/definition.ts'
 import { jobsPart } from '../tasks/jobs.ts'
-import type { ModelData, TrainingOptions } from './contract.ts'
 import { requireNoCoercion } from './missing-values.ts'
 import { type RoundWork, runRounds, sumSplit, validateFeatures } from './rounds.ts'
+import type { ModelData, TrainingOptions } from './types.ts'
 
 export interface Model<Item, Prediction, Parameters = unknown> extends ModelData<Parameters> {
   predict(item: Item): Prediction

@@ -13,9 +13,8 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import type { ScheduleDefinition } from './contract.ts'
-import { type CronClaim, createCronClaim } from './line-claim.ts'
-import { createLocalRuns, type LocalRuns } from './runs-here.ts'
+import { type CronClaim, createCronClaim } from './cron-claim.ts'
+import { createLocalRuns, type LocalRuns } from './local-runs.ts'
 import {
   type OpenRun,
   openScheduleRecord,
@@ -23,6 +22,7 @@ import {
   type ScheduleState,
   scheduleSpace,
 } from './schedule-record.ts'
+import type { ScheduleDefinition } from './types.ts'
 
 /** A change of the wall clock is noticed within this time. */
 const pollMsMax = 60_000

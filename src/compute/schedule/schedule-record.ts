@@ -6,7 +6,7 @@
 import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import type { Position } from '../../primitives/cron/clock-gaps.ts'
-import type { CronSpec } from './cron-line.ts'
+import type { CronSpec } from './cron-spec.ts'
 
 export interface OpenRun {
   readonly dueMs: number

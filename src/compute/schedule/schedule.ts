@@ -19,10 +19,10 @@ import { reportMisuse } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { describeAmbiguity } from '../../primitives/cron/cron-dialects.ts'
 import { dueTimes } from '../../primitives/cron/due-times.ts'
-import type { ScheduledRun } from './contract.ts'
 import { createSchedulePart } from './schedule-part.ts'
+import type { ScheduledRun } from './types.ts'
 
-export type { ScheduledRun } from './contract.ts'
+export type { ScheduledRun } from './types.ts'
 
 export interface ScheduleOptions {
   /** A cron expression: minute, hour, day, month and day of the week. With six fields, the first is the second. */

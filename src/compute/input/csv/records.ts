@@ -8,10 +8,10 @@ import { lineBytesMax } from '../../../runtime/reading/lines.ts'
 import { Ambiguity, BadRecord, type Batch, isRecord } from '../bad-record.ts'
 import type { Split } from '../splits.ts'
 import { badLine, findLineStart, type TextFile } from '../text-file.ts'
-import { closesAfter, findRecordBoundary, positionAfter } from './borders.ts'
 import { createRecordBuilder, type RecordBuilder } from './columns.ts'
 import { Cursor } from './cursor.ts'
 import { detectLayout, filledCount, type Layout } from './layout.ts'
+import { closesAfter, findRecordBoundary, positionAfter } from './split-boundaries.ts'
 import { classifyLastRow, hasTotalLabel } from './total-row.ts'
 
 const batchLines = 1_024

@@ -3,7 +3,7 @@
  */
 
 import type { DueTimes } from '../../primitives/cron/due-times.ts'
-import type { CronSpec } from './cron-line.ts'
+import type { CronSpec } from './cron-spec.ts'
 
 export interface ScheduledRun {
   /** The scheduled time. Derive dates from it and not from the clock, because a run can be late. */

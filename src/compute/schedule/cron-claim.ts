@@ -4,9 +4,9 @@
  */
 import type { HoldfastNode } from '../../ports/node.ts'
 import { isBlockedByClockSkew, recoverPosition } from '../../primitives/cron/clock-gaps.ts'
-import type { ScheduleDefinition } from './contract.ts'
-import { effectiveAfterMs, isSameCron } from './cron-line.ts'
+import { effectiveAfterMs, isSameCron } from './cron-spec.ts'
 import type { ScheduleRecord, ScheduleState } from './schedule-record.ts'
+import type { ScheduleDefinition } from './types.ts'
 
 export interface CronClaim {
   /** Reads the state, and advances `throughMs` past times that were not due under this process's expression. */

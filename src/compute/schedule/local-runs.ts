@@ -10,8 +10,8 @@ import type { HeldLease, LeaseHolder } from '../../primitives/lease/lease-holder
 import { timeoutExecutor } from '../../resilience/timeout.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
-import type { ScheduleDefinition } from './contract.ts'
 import type { EndedRun, OpenRun, ScheduleRecord, ScheduleState } from './schedule-record.ts'
+import type { ScheduleDefinition } from './types.ts'
 
 export interface LocalRuns {
   has(run: OpenRun): boolean

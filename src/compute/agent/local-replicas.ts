@@ -12,7 +12,7 @@ import {
   type Specification,
   specificationOf,
 } from '../workload/specification.ts'
-import { createReplicaRunner, type ReplicaRunner, type RunnerContext } from './copy-runner.ts'
+import { createReplicaRunner, type ReplicaRunner, type RunnerContext } from './replica-runner.ts'
 
 export interface LocalReplicas {
   follow(plan: Plan): void
