@@ -22,7 +22,7 @@ export interface ErrorOptions {
 // The registry of symbols is global, so errors are recognised across two copies of the package.
 const brand: unique symbol = Symbol.for('holdfast.error')
 
-/** The base of every error thrown on purpose. `code` is stable; `message` is for people. */
+/** The base of every error thrown on purpose. `code` is stable; `message` may change. */
 export class HoldfastError extends Error {
   readonly code: string
   readonly outcome: Outcome

@@ -26,7 +26,7 @@ function markInstances<Class extends new (...args: never[]) => Error>(base: Clas
   return exported
 }
 
-/** The base of every error thrown on purpose. `code` is stable; `message` is for people. */
+/** The base of every error thrown on purpose. `code` is stable; `message` may change. */
 export const HoldfastError: typeof errors.HoldfastError = markInstances(errors.HoldfastError)
 export type HoldfastError = errors.HoldfastError
 

@@ -2,7 +2,7 @@
  * Vector clocks and dotted version vectors: they tell whether one change knew of another (Fidge, 1988; Mattern, 1989;
  * Preguiça et al., 2010). Nothing is ever pruned, so no order is invented or lost.
  *
- * Not promised: anything if a replica forgets its counter and keeps its name. After a loss of data it needs a new name.
+ * Not guaranteed: anything if a replica forgets its counter and keeps its name. After a loss of data it needs a new name.
  */
 
 import { InvalidArgumentError, LimitExceededError } from '../../errors.ts'

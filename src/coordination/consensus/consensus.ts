@@ -2,8 +2,8 @@
  * Consensus: a group decides one value per key, once and for ever. It is a replicated state machine in which the first
  * proposal of a key wins.
  *
- * Promised: all who propose a key get the same value, and one of them has proposed it.
- * Not promised: a decision without a majority. Nothing is ever forgotten, so a group takes 1_000_000 keys and 64 Mi characters.
+ * Guaranteed: all who propose a key get the same value, and one of them has proposed it.
+ * Not guaranteed: a decision without a majority. Nothing is ever forgotten, so a group takes 1_000_000 keys and 64 Mi characters.
  */
 
 import { withUnknownOutcome } from '../../errors/inner-outcome.ts'

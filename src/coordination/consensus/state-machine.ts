@@ -1,9 +1,9 @@
 /**
  * A replicated state machine: every member of a group applies the same commands in the same order.
  *
- * Promised: commands and reads are linearizable; a command that has returned is on the disks of a majority; a command
+ * Guaranteed: commands and reads are linearizable; a command that has returned is on the disks of a majority; a command
  * takes effect once per call, and once per id among the last `idsMax`.
- * Not promised: progress without a majority, or that members agree if `apply` is not deterministic.
+ * Not guaranteed: progress without a majority, or that members agree if `apply` is not deterministic.
  */
 
 import { InvalidArgumentError, type Refusal } from '../../errors.ts'

@@ -3,7 +3,7 @@
  * below the largest that it has seen for the key. Requests for one key run one at a time, under a lock of the service, so
  * that an old request which has passed ends before a newer one begins.
  *
- * Not promised: that order, if the service itself stands still for `ttlMs` inside a handler. A handler that writes to a
+ * Not guaranteed: that order, if the service itself stands still for `ttlMs` inside a handler. A handler that writes to a
  * database closes this gap with `fence(tx, …)`. A token is no credential: a made-up large one shuts all holders out, so
  * authenticate first.
  */

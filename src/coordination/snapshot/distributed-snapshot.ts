@@ -1,8 +1,8 @@
 /**
  * Distributed snapshot: a consistent cut through processes that send each other messages, taken while they go on.
  *
- * Promised: messages of `send` arrive once and in order; a cut is whole, and has each of them either in a state or in
- * flight. Not promised: anything about calls, queues or databases; that state outlives its process, unless you keep a cut.
+ * Guaranteed: messages of `send` arrive once and in order; a cut is whole, and has each of them either in a state or in
+ * flight. Not guaranteed: anything about calls, queues or databases; that state outlives its process, unless you keep a cut.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'

@@ -33,7 +33,7 @@ const rebalanceMs = 60_000
 
 /**
  * @param halted aborts handlers that did not end in time when the consumer stops.
- * @param onUnreadable is called when a partition is given back at a message of an unknown version or codec.
+ * @param onUnreadable is called when a partition is released at a message of an unknown version or codec.
  */
 export function createPartitionWorker<Payload>(
   config: GroupConsumerConfig<Payload>,

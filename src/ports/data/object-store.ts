@@ -1,7 +1,7 @@
 /**
  * ObjectStore keeps bytes under keys, in a bucket or a folder. An object appears whole or not at all, and never changes.
  *
- * Keys are names between slashes. Not promised: that bytes stay as they were written. Readers need checksums.
+ * Keys are names between slashes. Not guaranteed: that bytes stay as they were written. Readers need checksums.
  */
 export interface ObjectStore {
   /** A display name that is the same in all processes, such as `s3://backups`. */

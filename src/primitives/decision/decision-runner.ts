@@ -110,21 +110,16 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
   const index = createIndexWriter(options)
   const kinds = new Map<string, KindEntry>()
   /** Each slot is emptied on removal, because deleted Map entries can survive the next garbage collection. */
-  const inFlight = new Map<string, { own: ManagedOwnership<unknown, unknown> | undefined }>()
+  const inFlight = new Map<string, { ownership: ManagedOwnership<unknown, unknown> | undefined }>()
   const unclaimableListeners = new Map<string, UnclaimableListener>()
   const idleWaiters: (() => void)[] = []
-  const writer = identity.incarnation.slice(0, 16)
+  const stamp = createStamper(identity.incarnation.slice(0, 16))
   const owner = `${identity.machine}/${identity.process}`.slice(-100)
-  let stamps = 0
   /** The number of acquiring writes in flight. */
   let pendingWrites = 0
   let draining = false
   let closeReason: Error | undefined
 
-  const stamp = (): string => {
-    stamps += 1
-    return `${writer}.${stamps.toString(36)}`
-  }
   const hasFreeSlot = ({ busy, kind }: KindEntry): boolean => !draining && busy < kind.concurrency
 
   function notifyIfIdle(): void {
@@ -155,7 +150,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
       const start = { key, ttlMs, retainMs, sentAtMs, stamp, heartbeats }
       const ownership = new DecisionOwnership<unknown, unknown>(context, { ...start, ...written })
       heartbeats.recovered()
-      inFlight.set(key, { own: ownership })
+      inFlight.set(key, { ownership })
       timeouts.add(ownership)
       void runHandler(entry, ownership, expected === 'absent')
       return true
@@ -188,7 +183,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     // Heartbeats stop after a failure too, so that the lease expires and another process can take over.
     timeouts.remove(ownership)
     const slot = inFlight.get(ownership.key)
-    if (slot !== undefined) slot.own = undefined
+    if (slot !== undefined) slot.ownership = undefined
     inFlight.delete(ownership.key)
     entry.busy -= 1
     index.record(entry.kind, ownership.key, ownership, listing)
@@ -196,11 +191,6 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     if (ownership.leftForMs !== undefined) poller.wakeIn(ownership.leftForMs)
     poller.onSlotFreed()
     notifyIfIdle()
-  }
-
-  function findKind(key: string): KindEntry | undefined {
-    const end = key.indexOf('/', key.indexOf('/') + 1)
-    return kinds.get(key.slice(0, end + 1))
   }
 
   const poller = createPoller({
@@ -218,7 +208,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     },
     async claim({ key, value, version }: StoredRecord) {
       const document = decodeDocument(key, value)
-      const entry = findKind(key)
+      const entry = kinds.get(kindPrefix(key))
       if (inFlight.has(key)) return 'gone'
       if (entry === undefined || !entry.kind.accepts(document.state, document)) return 'foreign'
       if (!hasFreeSlot(entry)) return 'later'
@@ -230,7 +220,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
   })
 
   const running = (): readonly ManagedOwnership<unknown, unknown>[] =>
-    [...inFlight.values()].flatMap(({ own }) => own ?? [])
+    [...inFlight.values()].flatMap(({ ownership }) => ownership ?? [])
 
   async function drain(): Promise<void> {
     draining = true
@@ -291,7 +281,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
         return { status: 'found', decision }
       }
     },
-    owned: (key) => inFlight.get(key)?.own,
+    owned: (key) => inFlight.get(key)?.ownership,
     running,
     drain,
     async close(reason) {
@@ -304,6 +294,17 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
       await index.close()
     },
   }
+}
+
+/** Returns a function that gives each write of this process a unique stamp. */
+function createStamper(writer: string): () => string {
+  let count = 0
+  return () => `${writer}.${(++count).toString(36)}`
+}
+
+/** The key up to its second slash, such as `saga/place-order/`. */
+function kindPrefix(key: string): string {
+  return key.slice(0, key.indexOf('/', key.indexOf('/') + 1) + 1)
 }
 
 function pollIntervalMs(entries: Iterable<KindEntry>, longestMs = 5_000): number {

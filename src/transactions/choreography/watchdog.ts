@@ -91,7 +91,7 @@ export async function runWatchdog(
   const limits = {
     clock,
     deadlines,
-    own: ownership,
+    ownership,
     timeoutMs: overdueTimeoutMs,
     isCancelled: () => false,
   }

@@ -53,8 +53,8 @@ export class Coordinator {
   readonly #plans = new Map<string, readonly CommitPlan[]>()
   readonly #rounds = new Set<Round>()
   /** The last local state of recent transactions. There are two maps, so that ended ones do not evict waiting ones. */
-  readonly #ended = new Map<string, Round['own']>()
-  readonly #waiting = new Map<string, Round['own']>()
+  readonly #ended = new Map<string, Round['ownership']>()
+  readonly #waiting = new Map<string, Round['ownership']>()
   readonly #parked: ParkedWatch<CommitState | null, CommitDecision>
   readonly #removeSnapshot: () => void
   #unclaimable: Record<string, number> = {}
@@ -197,7 +197,7 @@ export class Coordinator {
     return this.#plans.get(state.name)?.find(({ options }) => options.version === state.version)
   }
 
-  async #work(ownership: Round['own'], isNew: boolean): Promise<void> {
+  async #work(ownership: Round['ownership'], isNew: boolean): Promise<void> {
     const { name, version } = ownership.state
     const plan = this.#findPlan(ownership.state) as CommitPlan
     if (!isNew && matchesPlan(plan, ownership.state)) requireReadableValues(plan, ownership.state)
@@ -215,7 +215,7 @@ export class Coordinator {
     }
   }
 
-  #onFinished(ownership: Round['own']): void {
+  #onFinished(ownership: Round['ownership']): void {
     const end = ifSettled(ownership)
     this.waiters.onFinished(ownership.key, end)
     this.#waiting.delete(ownership.key)
@@ -232,7 +232,7 @@ export class Coordinator {
         this.#waiting.delete(key)
     })
     await settledWithin(this.#node.runtime.timers, 100, Promise.allSettled(checks))
-    const summarize = (ownership: Round['own'], state = ownership.state) =>
+    const summarize = (ownership: Round['ownership'], state = ownership.state) =>
       toSnapshot(idOf(ownership.key), ownership.epoch, state, ownership.outcome)
     const local = [...this.#ended.values(), ...this.#waiting.values()]
     const others = this.#parked
@@ -242,7 +242,9 @@ export class Coordinator {
         toSnapshot(idOf(key), epoch, state as CommitState, outcome),
       )
     return {
-      running: [...this.#rounds].slice(0, shownMax).map(({ own, state }) => summarize(own, state)),
+      running: [...this.#rounds]
+        .slice(0, shownMax)
+        .map(({ ownership, state }) => summarize(ownership, state)),
       recent: [...local.map((ownership) => summarize(ownership)).reverse(), ...others],
       unclaimable: this.#unclaimable,
     }
@@ -261,7 +263,7 @@ export class Coordinator {
     this.#unclaimable = counts
   }
 
-  /** On the runner's timer, and not as a due record: a three-phase commit must end while the log is out of reach. */
+  /** On the runner's timer, and not as a due record: a three-phase commit must end while the log is unreachable. */
   #scheduleRecovery(plan: CommitPlan, outage: Outage, delayMs: number): void {
     const { runtime } = this.#node
     const { deadlines, isDraining } = this.#runner

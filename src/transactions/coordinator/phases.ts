@@ -30,17 +30,21 @@ export async function coordinate(
   protocol: CommitProtocol<never>,
   isNew: boolean,
 ): Promise<void> {
-  const { own, state } = round
+  const { ownership, state } = round
   state.blocked = undefined
-  const answered = ['cancel', ...own.requests.map(({ id }) => id)]
+  const answered = ['cancel', ...ownership.requests.map(({ id }) => id)]
   if (applyOperatorRequests(round) === 'forced')
-    return settle(round, own.outcome ?? rollbackDecision('forced'))
-  if (state.parked !== undefined) return own.giveUp({ state: round.copyState(), answered })
+    return settle(round, ownership.outcome ?? rollbackDecision('forced'))
+  if (state.parked !== undefined) return ownership.giveUp({ state: round.copyState(), answered })
   const participants = protocol.participants(round)
   try {
-    const verdict = own.outcome ?? (await decide(round, participants, isNew))
+    const verdict = ownership.outcome ?? (await decide(round, participants, isNew))
     if (verdict === undefined) return await postpone(round, answered)
-    if (own.outcome === undefined && !(await own.resolve(verdict, round.copyState())).won) return
+    if (
+      ownership.outcome === undefined &&
+      !(await ownership.resolve(verdict, round.copyState())).won
+    )
+      return
     await runSecondPhase(round, participants, verdict.status)
     await (state.steps.some(({ doubt }) => doubt)
       ? postpone(round, answered)
@@ -52,19 +56,19 @@ export async function coordinate(
 
 /** Its definition has changed: records that and leaves it due for a process with the original one, or ends it by force. */
 export async function blockOnChangedDefinition(round: Round): Promise<void> {
-  const { own, state, node, id, plan } = round
-  const force = own.requests
+  const { ownership, state, node, id, plan } = round
+  const force = ownership.requests
     .map(({ body }) => body as CommitRequest)
     .find(({ kind }) => kind === 'force')
   if (force?.kind === 'force') {
     state.mixed = force.reason
-    return settle(round, own.outcome ?? rollbackDecision('forced'))
+    return settle(round, ownership.outcome ?? rollbackDecision('forced'))
   }
   const { name, version, steps } = state
   const step = steps.find((entry, index) => entry.name !== plan.steps[index]?.name)?.name ?? ''
   const reason = `the definition of version ${version} has changed: it was a ${state.way} with the steps ${steps.map((entry) => entry.name).join(', ')}. Deploy the original steps under this version and the new ones under a higher one, or force the transaction`
-  state.blocked = { step, reason, epoch: own.epoch }
-  await own.giveUp({ state: round.copyState(), dueInMs: 0 })
+  state.blocked = { step, reason, epoch: ownership.epoch }
+  await ownership.giveUp({ state: round.copyState(), dueInMs: 0 })
   node.observer.event('commitParked', { name, id, step, error: reason })
   node.emit('transactionParked', { name, id, step })
 }
@@ -75,11 +79,11 @@ async function decide(
   participants: Participants,
   isNew: boolean,
 ): Promise<CommitDecision | undefined> {
-  const { own, state, node } = round
+  const { ownership, state, node } = round
   if (state.arbiter !== undefined) return arbitrate(round, participants, 'rolled-back')
   if (state.xid === undefined) {
-    state.xid = newXid(node.runtime, own.epoch)
-    await own.save(round.copyState())
+    state.xid = newXid(node.runtime, ownership.epoch)
+    await ownership.save(round.copyState())
   } else if (!isNew) {
     for (const step of state.steps) step.doubt = true
     return rollbackDecision(round.abortReason() ?? coordinatorLost)
@@ -89,7 +93,7 @@ async function decide(
   if (abortReason !== undefined) return rollbackDecision(abortReason)
   if (participants.arbiter === undefined) return { status: 'committed' }
   state.arbiter = await participants.arbiter.identify()
-  await own.save(round.copyState())
+  await ownership.save(round.copyState())
   return arbitrate(round, participants, 'committed')
 }
 
@@ -133,10 +137,10 @@ async function runSecondPhase(
 }
 
 async function settle(round: Round, verdict: CommitDecision): Promise<void> {
-  const { own, state, node, id } = round
+  const { ownership, state, node, id } = round
   const { name, mixed } = state
   state.endedAtMs = node.runtime.clock.wallMs()
-  if (!(await own.settle(verdict, round.copyState())).won) return
+  if (!(await ownership.settle(verdict, round.copyState())).won) return
   const status = mixed === undefined ? verdict.status : 'mixed'
   if (mixed !== undefined) node.observer.event('transactionMixed', { name, id, reason: mixed })
   node.observer.event('transactionEnded', { name, id, status })
@@ -145,27 +149,27 @@ async function settle(round: Round, verdict: CommitDecision): Promise<void> {
 
 /** Makes it due again after a pause, or parks it. */
 async function postpone(round: Round, answered: readonly string[]): Promise<void> {
-  const { own, state, node, id } = round
-  if (own.stopped !== undefined)
-    return own.giveUp({ state: round.copyState(), answered, dueInMs: 0 })
+  const { ownership, state, node, id } = round
+  if (ownership.stopped !== undefined)
+    return ownership.giveUp({ state: round.copyState(), answered, dueInMs: 0 })
   state.failures = (state.failures ?? 0) + 1
   if (state.failures < failuresMax) {
     const pauseMs = backoffMs(backoff, node.runtime.random, 'commit-backoff', state.failures)
     const dueInMs = Math.ceil(Math.max(pauseMs, round.retryAfterMs))
-    return own.giveUp({ state: round.copyState(), answered, dueInMs })
+    return ownership.giveUp({ state: round.copyState(), answered, dueInMs })
   }
-  const stuck = own.outcome && state.steps.find(({ doubt }) => doubt)
+  const stuck = ownership.outcome && state.steps.find(({ doubt }) => doubt)
   const { name: step, error } = stuck ?? round.step(state.steps.length - 1)
   const reason = error?.message ?? 'no answer'
   state.parked = { step, reason, sinceMs: node.runtime.clock.wallMs() }
-  await own.giveUp({ state: round.copyState(), answered })
+  await ownership.giveUp({ state: round.copyState(), answered })
   node.observer.event('commitParked', { name: state.name, id, step, error: reason })
   node.emit('transactionParked', { name: state.name, id, step })
 }
 
 /** An operator acts only on what is parked, and never changes a decision. */
-function applyOperatorRequests({ own, state }: Round): 'forced' | undefined {
-  for (const { body } of own.requests) {
+function applyOperatorRequests({ ownership, state }: Round): 'forced' | undefined {
+  for (const { body } of ownership.requests) {
     const request = body as CommitRequest
     if (state.parked === undefined || request.kind === 'cancel') continue
     if (request.kind === 'skip') {

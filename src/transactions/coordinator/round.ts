@@ -46,7 +46,7 @@ type Phase = 'try' | 'run' | 'prepare' | 'finish'
 export class Round {
   readonly node: HoldfastNode
   readonly plan: RoundPlan
-  readonly own: Ownership<CommitState, CommitDecision>
+  readonly ownership: Ownership<CommitState, CommitDecision>
   readonly id: string
   readonly state: CommitState
   /** The longest delay that an error of a call asked for, among the calls that the next round repeats. */
@@ -59,12 +59,17 @@ export class Round {
   /** Calls in flight. The ownership itself has only one listener. */
   readonly #listeners = new Map<object, () => void>()
 
-  constructor(node: HoldfastNode, plan: RoundPlan, ownership: Round['own'], deadlines: Deadlines) {
+  constructor(
+    node: HoldfastNode,
+    plan: RoundPlan,
+    ownership: Round['ownership'],
+    deadlines: Deadlines,
+  ) {
     const { clock } = node.runtime
     const { timeoutMs = Number.POSITIVE_INFINITY } = plan.options
     this.node = node
     this.plan = plan
-    this.own = ownership
+    this.ownership = ownership
     this.id = idOf(ownership.key)
     this.state = cloneState(ownership.state)
     this.#deadlines = deadlines
@@ -76,7 +81,7 @@ export class Round {
   /** Returns why the transaction must not commit, if there is a reason yet. */
   abortReason(): string | undefined {
     if (this.#veto !== undefined) return this.#veto
-    for (const { body } of this.own.requests) {
+    for (const { body } of this.ownership.requests) {
       const request = body as CommitRequest
       if (request.kind === 'cancel') return request.reason
     }
@@ -132,7 +137,7 @@ export class Round {
       clock,
       deadlines: this.#deadlines,
       timeoutMs: Math.min(plan.steps[index]?.timeoutMs ?? callMsDefault, remainingMs),
-      own: this.#ownershipView(),
+      ownership: this.#ownershipView(),
       values: isVote ? plan.steps[index]?.values : undefined,
       isCancelled: () => isVote && this.abortReason() !== undefined,
     }
@@ -205,12 +210,12 @@ export class Round {
     this.node.observer.event('transactionStepFailed', fields)
   }
 
-  #ownershipView(): Pick<Round['own'], 'heed' | 'stopped'> {
-    const { own } = this
+  #ownershipView(): Pick<Round['ownership'], 'heed' | 'stopped'> {
+    const { ownership } = this
     const listeners = this.#listeners
     return {
       get stopped() {
-        return own.stopped
+        return ownership.stopped
       },
       heed(listener) {
         if (listener === undefined) listeners.delete(this)

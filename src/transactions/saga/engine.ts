@@ -19,7 +19,7 @@ import {
 } from '../../primitives/decision/decision-runner.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import type { SagaDefinition } from './definition.ts'
+import type { SagaDefinition, SagaPlan } from './definition.ts'
 import { createDefinitionRegistry, isClaimable } from './definition-registry.ts'
 import { blockOnChangedDefinition, execute } from './executor.ts'
 import { createInputStore, inputLengthMax, joinExisting, validateInput } from './inputs.ts'
@@ -67,8 +67,8 @@ export function createSagaEngine(
   const inputs = createInputStore(runtime, records, retainMs)
   const registry = createDefinitionRegistry(observer)
   const kinds = new Map<string, SagaKind>()
+  const newId = createIdGenerator(runtime)
   let closed = false
-  let idCounter = 0
 
   const runner =
     options.runner ??
@@ -88,13 +88,6 @@ export function createSagaEngine(
     isLocal: (key) => runner.owned(key) !== undefined,
     read: readEnd,
   })
-
-  /** Ids sort by time, so that concurrent sagas are adjacent in the store. */
-  function newId(): string {
-    idCounter += 1
-    const atMs = Math.floor(runtime.clock.wallMs()).toString(36)
-    return `${atMs}-${runtime.identity.incarnation.slice(0, 12)}-${idCounter.toString(36)}`
-  }
 
   async function readEnd(key: string): Promise<EndedSaga | undefined> {
     const decision = await stored.find<SagaState | null, SagaEnd>(key)
@@ -193,8 +186,8 @@ export function createSagaEngine(
 
   const actions = createOperatorActions({ runtime, observer }, stored, runner.owned)
 
-  function createHandle<Input, Results>({ name, version }: SagaDefinition<Input, Results>) {
-    const sagaHandle: SagaHandle<Input, Results> = {
+  function createHandle<Input, Results>({ name, version }: SagaPlan): SagaHandle<Input, Results> {
+    return {
       name,
       version,
       begin: async (input, runOptions = {}) => ({ id: await open(name, input, runOptions) }),
@@ -209,7 +202,6 @@ export function createSagaEngine(
       },
       cancel: (id, reason) => actions.cancel(name, id, reason),
     }
-    return sagaHandle
   }
 
   async function close({ drainMs = 0 }: StopOptions = {}): Promise<void> {
@@ -259,5 +251,15 @@ export function createSagaEngine(
     drain: runner.drain,
     close,
     [Symbol.asyncDispose]: close,
+  }
+}
+
+/** Ids sort by time, so that concurrent sagas are adjacent in the store. */
+function createIdGenerator({ clock, identity }: Runtime): () => string {
+  let count = 0
+  return () => {
+    count += 1
+    const atMs = Math.floor(clock.wallMs()).toString(36)
+    return `${atMs}-${identity.incarnation.slice(0, 12)}-${count.toString(36)}`
   }
 }

@@ -27,7 +27,7 @@ export interface AttemptOptions {
   readonly clock: Clock
   readonly deadlines: Deadlines
   readonly timeoutMs: number
-  readonly own: Pick<SagaOwnership, 'heed' | 'stopped'>
+  readonly ownership: Pick<SagaOwnership, 'heed' | 'stopped'>
   /** Encodes the result. Absent: the result is one of our own, and is plain JSON. */
   readonly values?: Serializer | undefined
   /** Whether the attempt should be interrupted. It is checked whenever the ownership reports a change. */
@@ -42,7 +42,7 @@ export async function attemptStep(
   options: AttemptOptions,
 ): Promise<AttemptResult> {
   // Do not start a call if the process is stopping or the ownership is lost.
-  if (options.own.stopped !== undefined) return { kind: 'cut' }
+  if (options.ownership.stopped !== undefined) return { kind: 'cut' }
   const limit = new AttemptLimit(options)
   try {
     const returned = work(limit)
@@ -94,11 +94,11 @@ export class AttemptLimit implements Deadline {
   }
 
   race<Value>(returned: PromiseLike<Value>): Promise<Value> {
-    const { deadlines, own } = this.#options
+    const { deadlines, ownership } = this.#options
     return new Promise((resolve, reject) => {
       this.#reject = reject
       deadlines.add(this)
-      own.heed(() => this.#checkInterrupted())
+      ownership.heed(() => this.#checkInterrupted())
       this.#checkInterrupted()
       returned.then(
         (value) => {
@@ -114,8 +114,8 @@ export class AttemptLimit implements Deadline {
   }
 
   #checkInterrupted(): void {
-    const { own, isCancelled } = this.#options
-    const reason = own.stopped ?? (isCancelled() ? cancelledError : undefined)
+    const { ownership, isCancelled } = this.#options
+    const reason = ownership.stopped ?? (isCancelled() ? cancelledError : undefined)
     if (reason === undefined || this.abortReason !== undefined) return
     this.isInterrupted = true
     this.#abort(reason)
@@ -133,9 +133,9 @@ export class AttemptLimit implements Deadline {
   #settle(): void {
     if (this.#isSettled) return
     this.#isSettled = true
-    const { deadlines, own } = this.#options
+    const { deadlines, ownership } = this.#options
     deadlines.remove(this)
-    own.heed(undefined)
+    ownership.heed(undefined)
   }
 }
 

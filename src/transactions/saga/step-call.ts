@@ -116,7 +116,7 @@ export async function performStep(
     timeoutMs: isCancellable
       ? Math.min(step.timeoutMs, remainingMs(execution, state))
       : step.timeoutMs,
-    own: ownership,
+    ownership,
     values: isRun ? step.resultValues : undefined,
     isCancelled: () => isCancellable && ownership.requests.some(isCancel),
   }

@@ -1,9 +1,9 @@
 /**
  * A transactional key-value store: transactions over many keys, under the concurrency control that you name.
  *
- * Promised: a transaction takes effect as a whole or not at all; all are strictly serializable, unless the control is
+ * Guaranteed: a transaction takes effect as a whole or not at all; all are strictly serializable, unless the control is
  * snapshot isolation; one that returned is as durable as the records beneath.
- * Not promised: that the work runs once, nor speed with several processes. Each has all data in memory, and reads it
+ * Not guaranteed: that the work runs once, nor speed with several processes. Each has all data in memory, and reads it
  * anew after another one has written. See docs/internals/design/transactions.md.
  */
 

@@ -1,7 +1,7 @@
 /**
  * Two-phase commit: one transaction over several databases. Each prepares its part; then all commit, or all roll back.
  *
- * Not promised: that the parts become visible in the same instant. And a prepared part keeps its locks until a
+ * Not guaranteed: that the parts become visible in the same instant. And a prepared part keeps its locks until a
  * process with this definition reaches both the records and its database.
  */
 

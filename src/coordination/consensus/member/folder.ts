@@ -2,7 +2,7 @@
  * The folder of a member, with two checks before its log is opened: it belongs to a group with these founders, and no other
  * process runs on it. Both are kept in the names of empty files, which a crash cannot tear.
  *
- * Not promised: that a second process of the same name notices a first one that is paused or out of reach.
+ * Not guaranteed: that a second process of the same name notices a first one that is paused or unreachable.
  */
 import { ConfigurationError } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'

@@ -2,7 +2,7 @@
  * The marker of a Raft group: a record in the shared store that says that the group exists. Every member that has a log
  * writes it. While it is absent, a majority of the founders may begin the group without the others.
  *
- * Not promised: that the marker exists while the store is down. The group does not depend on the store to make progress.
+ * Not guaranteed: that the marker exists while the store is down. The group does not depend on the store to make progress.
  */
 import type { RecordStore } from '../../../ports/record-store.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
