@@ -71,7 +71,7 @@ async function countEntries(
   const { windows, time, totals, outputs } = state
   for (const entry of entries) {
     const { id, position } = entry
-    if (!source.payloads.knows(entry)) {
+    if (!source.payloads.canDecode(entry)) {
       throw new FormatTooNewError(
         `message ${id} has a version or a secret that this process does not know`,
       )

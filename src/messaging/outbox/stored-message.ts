@@ -119,7 +119,7 @@ export async function decodeStoredPayload(
       ? await payloads.encode(payload) // an asynchronous byte codec: the row holds JSON
       : payloads.encoded(JSON.stringify(payload), form)
   const readable = { id, body: body.text, headers: { [versionHeader]: body.form } }
-  if (payloads.knows(readable)) return payloads.decode(readable)
+  if (payloads.canDecode(readable)) return payloads.decode(readable)
   throw new SchemaMismatchError(
     `message ${id} has the version or codec "${body.form}", which this process cannot read`,
   )

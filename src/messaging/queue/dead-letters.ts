@@ -96,7 +96,7 @@ async function toDeadLetter(
     attempts,
     diedAt,
     headers,
-    payload: await payloads.shown(message),
+    payload: await payloads.decodeForDisplay(message),
     position,
   }
 }

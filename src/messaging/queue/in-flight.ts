@@ -167,7 +167,7 @@ export function trackInFlight(
     slowest: () => findSlowest(calls.values(), clock.monotonicMs() + holdMaxMs),
     delivered(delivery) {
       const { message, attempt, publishedAtMs } = delivery
-      if (!payloads.knows(message)) releaseUnreadable(delivery)
+      if (!payloads.canDecode(message)) releaseUnreadable(delivery)
       else if (attempt > attemptsMax)
         fail(delivery, attemptsExhaustedError(attempt - 1, attemptsMax))
       else {

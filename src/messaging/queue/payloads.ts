@@ -70,12 +70,12 @@ export interface Payloads<Payload> {
   /** Rebuilds a body from the output of `encodeNow`, which `send` then stores unchanged. */
   encoded(text: string, form: string): Body
   /** Whether this process has the version, codec and secret to read it. */
-  knows(message: EncodedMessage): boolean
+  canDecode(message: EncodedMessage): boolean
   lacksCodec(message: EncodedMessage): boolean
   /** @throws {SchemaMismatchError} it does not match now, and will not later: see `isUnreadable`. */
   decode(message: EncodedMessage): Payload | Promise<Payload>
   /** For a dead letter: neither validated nor upgraded, and text or bytes if it cannot be read. Never rejects. */
-  shown(message: EncodedMessage): Promise<unknown>
+  decodeForDisplay(message: EncodedMessage): Promise<unknown>
 }
 
 const unreadableErrors = new WeakSet<object>()
@@ -230,7 +230,7 @@ function decoders<Payload>(
   }
 
   return {
-    knows(message) {
+    canDecode(message) {
       if (isEncrypted(message.body) || lacksCodec(message)) return false
       const stored = versionOf(message)
       return stored === currentVersion || upgrades.has(Number(stored))
@@ -251,7 +251,7 @@ function decoders<Payload>(
         throw toDecodeError(message, error)
       }
     },
-    async shown({ body }) {
+    async decodeForDisplay({ body }) {
       try {
         return await parse(body)
       } catch {

@@ -88,7 +88,7 @@ export function createPartitionWorker<Payload>(
     })
     const committer = createCheckpointCommitter(node, label, partition, ticker)
     const earlier = idCache.take(number)
-    let handled: HandledIds | undefined = earlier?.ids
+    let handledIds: HandledIds | undefined = earlier?.ids
     let position = earlier?.position
 
     /** The ids from an earlier assignment hold if no other consumer has been in between. */
@@ -100,18 +100,18 @@ export function createPartitionWorker<Payload>(
       return loadIds(first)
     }
     async function loadIds(first: StoredEntry, windows: 1 | 2 = 1): Promise<boolean> {
-      handled = await withRetries(() =>
+      handledIds = await withRetries(() =>
         loadHandledIds(store, { log: name, partition: number, first, windows, signal: revoked }),
       )
-      return handled !== undefined
+      return handledIds !== undefined
     }
     /** @returns `false` if the partition must be released. */
     async function processEntry(entry: StoredEntry, isFirst: boolean): Promise<boolean> {
-      if (handled?.isRepeat(entry) === 'unsure' && !(await loadIds(entry, 2))) return false
-      if (handled?.isRepeat(entry)) observer.count('topicRepeated', { group: label })
-      else if (payloads.knows(entry)) {
+      if (handledIds?.isRepeat(entry) === 'unsure' && !(await loadIds(entry, 2))) return false
+      if (handledIds?.isRepeat(entry)) observer.count('topicRepeated', { group: label })
+      else if (payloads.canDecode(entry)) {
         if (!(await handle(entry, isFirst))) return false
-        handled?.add(entry)
+        handledIds?.add(entry)
       } else {
         const event = { queue: label, id: entry.id, retryMs: unknownVersionMs }
         observer.event(unreadableEventName(payloads, entry), event)
@@ -138,7 +138,7 @@ export function createPartitionWorker<Payload>(
       }
     }
     await processAll()
-    if (handled && position) idCache.put(number, { ids: handled, position })
+    if (handledIds && position) idCache.put(number, { ids: handledIds, position })
     await committer.flush()
     guard.end()
   }

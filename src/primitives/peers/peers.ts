@@ -157,7 +157,7 @@ async function register(
   })
   if (entry.isRegistered) await updates.wait({ timeoutMs: firstListMs })
   isStarted = true
-  const namesakes =
+  const conflictWatch =
     replaced &&
     watchForNameConflict(node.runtime, registry, {
       prefix,
@@ -165,7 +165,11 @@ async function register(
       replaced,
     })
   const close = () =>
-    settledWithin(timers, leaveMs, Promise.all([entry.leave(), watch.close(), namesakes?.close()]))
+    settledWithin(
+      timers,
+      leaveMs,
+      Promise.all([entry.leave(), watch.close(), conflictWatch?.close()]),
+    )
   return { book, heardAtMs: watch.syncedAtMs, close }
 }
 

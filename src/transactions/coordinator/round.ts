@@ -111,18 +111,18 @@ export class Round {
     step.startedAtMs ??= this.node.runtime.clock.wallMs()
     step.status = 'running'
     step.doubt = true
-    const ending = await this.call(index, phase, work)
-    if (ending.kind === 'done') {
-      if (phase !== 'prepare') step.result = ending.result
+    const attempt = await this.call(index, phase, work)
+    if (attempt.kind === 'done') {
+      if (phase !== 'prepare') step.result = attempt.result
       if (phase !== 'run') step.status = 'prepared'
       return 'done'
     }
     step.status = 'failed'
-    if (ending.kind === 'refused') this.#veto ??= ending.reason
-    const failure = ending.kind === 'failed' ? ending.error.message : 'its coordinator stopped'
+    if (attempt.kind === 'refused') this.#veto ??= attempt.reason
+    const failure = attempt.kind === 'failed' ? attempt.error.message : 'its coordinator stopped'
     this.#veto = this.abortReason() ?? `step "${step.name}" failed: ${failure}`
     this.#notify()
-    return ending.kind === 'refused' && ending.isInDoubt ? 'failed' : ending.kind
+    return attempt.kind === 'refused' && attempt.isInDoubt ? 'failed' : attempt.kind
   }
 
   async call(index: number, phase: Phase, work: Work): Promise<AttemptResult> {
@@ -156,18 +156,18 @@ export class Round {
       `${phase} ${plan.name}.${step.name}`,
       { attributes },
       async (span) => {
-        const ending = await attemptStep((limit) => work(createContext(limit)), limits)
-        span.set('ending', ending.kind)
+        const attempt = await attemptStep((limit) => work(createContext(limit)), limits)
+        span.set('ending', attempt.kind)
         step.endedAtMs = clock.wallMs()
-        if (ending.kind === 'failed') this.#recordFailure(step, phase, ending.error)
-        if (ending.kind === 'failed' && !isVote)
-          this.retryAfterMs = Math.max(this.retryAfterMs, retryAfterMsOf(ending.thrown))
-        if (ending.kind !== 'refused') return ending
-        const error = { ...toStepError(ending.reason, 'not-applied'), code: 'refused' }
+        if (attempt.kind === 'failed') this.#recordFailure(step, phase, attempt.error)
+        if (attempt.kind === 'failed' && !isVote)
+          this.retryAfterMs = Math.max(this.retryAfterMs, retryAfterMsOf(attempt.thrown))
+        if (attempt.kind !== 'refused') return attempt
+        const error = { ...toStepError(attempt.reason, 'not-applied'), code: 'refused' }
         // A confirm or cancel that refuses has failed.
         if (isVote) step.error = error
         else this.#recordFailure(step, phase, error)
-        return ending
+        return attempt
       },
     )
   }

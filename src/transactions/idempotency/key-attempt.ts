@@ -34,9 +34,9 @@ export interface KeyAttempt {
    * Stores the final response.
    * @returns `false` if another attempt has taken over.
    */
-  complete(answer: StoredResponse): Promise<boolean>
+  complete(response: StoredResponse): Promise<boolean>
   /** Records the response that an earlier attempt has committed together with its effect. */
-  answeredBefore(answer: StoredResponse): void
+  answeredBefore(response: StoredResponse): void
   readonly committed: StoredResponse | undefined
   /**
    * Releases the key for the next attempt.
@@ -158,8 +158,8 @@ export function createKeyAttempt(
     get committed() {
       return committed
     },
-    answeredBefore(answer) {
-      committed = answer
+    answeredBefore(response) {
+      committed = response
     },
     get signal() {
       if (controller === undefined) {
@@ -174,8 +174,8 @@ export function createKeyAttempt(
       if (!(await enqueueWrite({ value, ...renewal }))) throw reason
       saved = encoded
     },
-    complete(answer) {
-      const value = encodeKey({ request, exact, attempts, answer })
+    complete(response) {
+      const value = encodeKey({ request, exact, attempts, answer: response })
       return enqueueWrite({ value, dueInMs: 'never', expiresInMs: retainMs })
     },
     release() {

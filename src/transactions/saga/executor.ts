@@ -124,12 +124,12 @@ async function runSteps(
       state = await runBranches(execution, ownership, { state, move, input })
       continue
     }
-    const ending = await performStep(execution, ownership, { state, move, input })
+    const stepResult = await performStep(execution, ownership, { state, move, input })
     if (isLost(ownership)) throw ownership.stopped
-    state = applyResult(execution, state, move, ending, clock.wallMs())
-    if (ending.kind === 'done' || ending.kind === 'cut') continue
-    const pauseMs = retryDelayMs(execution, state, move, ending.thrown)
-    reportFailure(execution, state, move, ending, pauseMs)
+    state = applyResult(execution, state, move, stepResult, clock.wallMs())
+    if (stepResult.kind === 'done' || stepResult.kind === 'cut') continue
+    const pauseMs = retryDelayMs(execution, state, move, stepResult.thrown)
+    reportFailure(execution, state, move, stepResult, pauseMs)
     if (pauseMs > execution.localWaitMaxMs && ownership.requests.length === 0) {
       await ownership.giveUp({ state, dueInMs: pauseMs })
       return { kind: 'later' }

@@ -121,36 +121,36 @@ export async function performStep(
     isCancelled: () => isCancellable && ownership.requests.some(isCancel),
   }
   const attributes = { saga: plan.name, id, step: step.name, attempt: attemptNumber }
-  let ending: AttemptResult | undefined
+  let result: AttemptResult | undefined
   // A span counts as failed if its work throws, so a failure is thrown inside it.
   const work = async (span: Span): Promise<void> => {
-    ending = await attemptStep(call, options)
-    if (ending.kind === 'refused') span.set('refused', ending.reason)
-    if (ending.kind === 'failed') throw ending.thrown
+    result = await attemptStep(call, options)
+    if (result.kind === 'refused') span.set('refused', result.reason)
+    if (result.kind === 'failed') throw result.thrown
   }
   try {
     await observer.span(`${kind} ${plan.name}.${step.name}`, { attributes }, work)
   } catch (error) {
-    if (ending === undefined) throw error
+    if (result === undefined) throw error
   }
-  if (ending === undefined) throw new Error('an observer did not run the work of its span')
-  if (ending.kind === 'failed' && !isCalled) {
-    return { ...ending, error: { ...ending.error, outcome: 'not-applied', isBeforeCall: true } }
+  if (result === undefined) throw new Error('an observer did not run the work of its span')
+  if (result.kind === 'failed' && !isCalled) {
+    return { ...result, error: { ...result.error, outcome: 'not-applied', isBeforeCall: true } }
   }
-  if (!isRun) return ending
-  return enforceSizeLimit(state, step.trustsErrorOutcome ? withDeclaredOutcome(ending) : ending)
+  if (!isRun) return result
+  return enforceSizeLimit(state, step.trustsErrorOutcome ? withDeclaredOutcome(result) : result)
 }
 
-function withDeclaredOutcome(ending: AttemptResult): AttemptResult {
-  if (ending.kind !== 'failed') return ending
-  const outcome = outcomeOf(ending.thrown)
-  if (outcome === 'unknown') return ending
-  return { ...ending, error: { ...ending.error, outcome, isBeforeCall: true } }
+function withDeclaredOutcome(result: AttemptResult): AttemptResult {
+  if (result.kind !== 'failed') return result
+  const outcome = outcomeOf(result.thrown)
+  if (outcome === 'unknown') return result
+  return { ...result, error: { ...result.error, outcome, isBeforeCall: true } }
 }
 
 /** A compensation has no result, but it can fail by returning a refusal. */
-function onlyRefusal(result: unknown): unknown {
-  return isRefusal(result) ? result : undefined
+function onlyRefusal(returned: unknown): unknown {
+  return isRefusal(returned) ? returned : undefined
 }
 
 /** New copies for each call. A promise only where a schema or a nested saga needs one. */
@@ -222,16 +222,16 @@ export function applyResult(
   { plan, nested }: Execution,
   before: SagaState,
   { kind, index }: Move & { index: number },
-  ending: AttemptResult,
+  result: AttemptResult,
   nowMs: number,
 ): SagaState {
   const state =
     nested.size === 0
       ? before
       : { ...before, nested: { ...before.nested, ...Object.fromEntries(nested) } }
-  if (ending.kind === 'cut') return recordInterruption(plan, state, index, nowMs)
+  if (result.kind === 'cut') return recordInterruption(plan, state, index, nowMs)
   const transition = kind === 'run' ? recordRunResult : recordUndoResult
-  return transition(plan, state, index, ending, nowMs)
+  return transition(plan, state, index, result, nowMs)
 }
 
 /** Rolls back if the saga's timeout has passed. It uses wall clocks, because a saga spans processes. */
@@ -295,19 +295,19 @@ export function reportFailure(
   { observer, plan, id }: Execution,
   state: SagaState,
   { kind, index }: Move & { index: number },
-  ending: Exclude<StepResult, { kind: 'done' }>,
+  result: Exclude<StepResult, { kind: 'done' }>,
   pauseMs: number,
 ): void {
   const step = plan.steps[index]
   const progress = state.steps[index]
   if (step === undefined || progress === undefined) return
-  const error = ending.kind === 'refused' ? { error: ending.reason } : stepErrorFields(ending.error)
+  const error = result.kind === 'refused' ? { error: result.reason } : stepErrorFields(result.error)
   const name = kind === 'run' ? 'sagaStepFailed' : 'sagaCompensationFailed'
   const attempt = kind === 'run' ? progress.attempts : (progress.undoAttempts ?? 0)
   const onlyForward = kind === 'undo' || mustGoForward(step, progress.doubt === true)
   const attemptsMax = onlyForward ? step.retry.parkAfter : step.retry.attemptsMax
   const next =
     pauseMs > 0 ? { retryMs: pauseMs } : { next: nextMoveLabels[nextMove(plan, state).kind] }
-  const fields = { saga: plan.name, id, step: step.name, ending: ending.kind, ...error }
+  const fields = { saga: plan.name, id, step: step.name, ending: result.kind, ...error }
   observer.event(name, { ...fields, attempt, attemptsMax, ...next })
 }

@@ -177,15 +177,15 @@ export function recordRunResult(
   plan: SagaPlan,
   before: SagaState,
   index: number,
-  ending: StepResult,
+  stepResult: StepResult,
   nowMs: number,
 ): SagaState {
   const planned = plan.steps[index]
   if (planned === undefined) return before
   const { kind, retry, name } = planned
   const timestamp = { endedAtMs: nowMs }
-  if (ending.kind === 'done') {
-    const { result } = ending
+  if (stepResult.kind === 'done') {
+    const { result } = stepResult
     return withStep(before, index, (step) => {
       // Most steps have no failure to clear, and omitting properties is slow.
       const hadFailures = step.error !== undefined || step.failures !== undefined
@@ -197,10 +197,10 @@ export function recordRunResult(
       }
     })
   }
-  if (ending.kind === 'refused') {
-    const outcome = ending.isInDoubt ? 'unknown' : 'not-applied'
-    const error: StepError = { code: 'refused', message: ending.reason, outcome }
-    const doubt = ending.isInDoubt ? ({ doubt: true } as const) : {}
+  if (stepResult.kind === 'refused') {
+    const outcome = stepResult.isInDoubt ? 'unknown' : 'not-applied'
+    const error: StepError = { code: 'refused', message: stepResult.reason, outcome }
+    const doubt = stepResult.isInDoubt ? ({ doubt: true } as const) : {}
     const state = withStep(before, index, (step) => ({
       ...step,
       ...timestamp,
@@ -208,14 +208,14 @@ export function recordRunResult(
       status: 'failed',
       error,
     }))
-    if (kind === 'retriable') return park(state, name, `refused: ${ending.reason}`, nowMs)
+    if (kind === 'retriable') return park(state, name, `refused: ${stepResult.reason}`, nowMs)
     if (kind === 'pivot' && state.steps[index]?.doubt && !planned.refusalIsFinal) {
-      const reason = `refused: ${ending.reason}; but an earlier attempt may have taken effect`
+      const reason = `refused: ${stepResult.reason}; but an earlier attempt may have taken effect`
       return park(state, name, reason, nowMs)
     }
-    return startRollback(state, { kind: 'refused', step: name, reason: ending.reason })
+    return startRollback(state, { kind: 'refused', step: name, reason: stepResult.reason })
   }
-  const { error } = ending
+  const { error } = stepResult
   const state = withStep(before, index, (step) => ({
     ...step,
     ...timestamp,
@@ -227,7 +227,7 @@ export function recordRunResult(
   }))
   const { failures = 0, doubt = false } = state.steps[index] ?? {}
   const limit = mustGoForward(planned, doubt) ? retry.parkAfter : retry.attemptsMax
-  const isExhausted = ending.isFinal === true || failures >= limit
+  const isExhausted = stepResult.isFinal === true || failures >= limit
   return isExhausted ? giveUpStep(state, planned, index, error, nowMs) : state
 }
 
@@ -254,13 +254,13 @@ export function recordUndoResult(
   plan: SagaPlan,
   before: SagaState,
   index: number,
-  ending: StepResult,
+  stepResult: StepResult,
   nowMs: number,
 ): SagaState {
   const planned = plan.steps[index]
   if (planned === undefined) return before
   const timestamp = { undoEndedAtMs: nowMs }
-  if (ending.kind === 'done') {
+  if (stepResult.kind === 'done') {
     return withStep(before, index, ({ error: _, ...step }) => ({
       ...step,
       ...timestamp,
@@ -268,9 +268,9 @@ export function recordUndoResult(
     }))
   }
   const error: StepError =
-    ending.kind === 'failed'
-      ? ending.error
-      : { code: 'refused', message: ending.reason, outcome: 'invalid' }
+    stepResult.kind === 'failed'
+      ? stepResult.error
+      : { code: 'refused', message: stepResult.reason, outcome: 'invalid' }
   const state = withStep(before, index, (step) => ({
     ...step,
     ...timestamp,
@@ -284,7 +284,7 @@ export function recordUndoResult(
     }),
   }))
   const failures = state.steps[index]?.failures ?? 0
-  const isFinal = ending.kind === 'refused' || ending.isFinal === true
+  const isFinal = stepResult.kind === 'refused' || stepResult.isFinal === true
   const isExhausted = isFinal || failures >= planned.retry.parkAfter
   return isExhausted ? park(state, planned.name, error.message, nowMs) : state
 }

@@ -90,7 +90,7 @@ export function createDeadQueue<Payload>({
       const { key, ...message } = await restore(letter)
       // The first delivery by the queue was no attempt.
       const attempts = Number(letter.headers[attemptsHeader] ?? 1) + letter.attempts - 1
-      const payload = await payloads.shown(message)
+      const payload = await payloads.decodeForDisplay(message)
       yield { ...letter, key, headers: message.headers, payload, attempts }
     }
   }
@@ -116,7 +116,7 @@ export function createDeadQueue<Payload>({
         const { id, headers } = delivery
         if (!(await isRedriven(id))) return reportedRefusal(headers[reasonHeader] ?? 'given up')
         const { key, ...message } = await restore({ ...delivery, payload })
-        if (!payloads.knows(message)) {
+        if (!payloads.canDecode(message)) {
           throw new FormatTooNewError(
             `message ${id} needs a version or a codec that this process lacks: ${message.headers[versionHeader] ?? 1}`,
           )
