@@ -115,7 +115,10 @@ export function createPayloads<Payload>(
   }
 }
 
-type Decoders<Payload> = Pick<Payloads<Payload>, 'knows' | 'lacksCodec' | 'decode' | 'shown'>
+type Decoders<Payload> = Pick<
+  Payloads<Payload>,
+  'canDecode' | 'lacksCodec' | 'decode' | 'decodeForDisplay'
+>
 type Encoders = Omit<Payloads<unknown>, keyof Decoders<unknown>>
 
 function jsonEncoders(
