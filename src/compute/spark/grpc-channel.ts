@@ -146,7 +146,7 @@ async function* chunksOf(stream: ClientHttp2Stream, silenceMs: number): AsyncGen
   }
 }
 
-/** Each message has a flag for compression, which is not offered, and its length. */
+/** Splits the stream into gRPC messages. Each starts with a compression flag, which is unused here, and its length. */
 export function messageCutter(bytesMax: number): (chunk: Buffer) => Generator<Uint8Array> {
   let chunks: Buffer[] = []
   let length = 0

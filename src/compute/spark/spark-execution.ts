@@ -55,7 +55,7 @@ export async function* execute(
   const operation = { sessionId, userId, clientType, operationId: randomUUID() }
   const execution: Execution = { client, operation, isSent: false, isComplete: false }
   let ending: Promise<string | undefined> | undefined
-  // Also while the caller is not reading.
+  // An abort ends the statement even while the caller is not reading.
   const end = () => (ending ??= finish(execution))
   signal?.addEventListener('abort', end)
   let hasRows = false
@@ -155,7 +155,7 @@ async function* responses(
       if (signal?.aborted || !execution.isSent || !isDisconnection(error)) throw error
       execution.channel?.close()
       execution.channel = undefined
-      // Spark may have nothing to say. If it is gone, the new connection fails.
+      // Silence can be normal. If Spark is down, the new connection fails.
       if (error.isSilence && isConnected) {
         failures = 0
         continue

@@ -77,7 +77,7 @@ export function executeRequest(
 export const reattachRequest = (operation: Operation, lastResponseId?: string): Uint8Array =>
   concatFields([session(operation), text(3, operation.operationId), text(5, lastResponseId)])
 
-/** Without a response, it releases the whole operation. */
+/** Without a response id, the request releases the whole operation. */
 export function releaseRequest(operation: Operation, untilResponseId?: string): Uint8Array {
   const release = untilResponseId === undefined ? nested(5) : nested(6, text(1, untilResponseId))
   return concatFields([session(operation), text(3, operation.operationId), release])

@@ -15,7 +15,7 @@ const writes = new Set('insert update delete merge copy analyze nextval setval'.
 
 const dialects: readonly LexerDialect[] = ['postgres', 'spark']
 
-/** The port does not tell the dialect, so this is the more cautious of the two readings. */
+/** The dialect is unknown here, so this returns the more cautious result of the two dialects. */
 export function effectsOf(sql: string): Effects {
   const readings = dialects.map((dialect) => effectsOfWords(wordsOf(sql, dialect)))
   if (readings.includes('script')) return 'script'

@@ -50,7 +50,7 @@ export function storedQuery(
   const { sql, parameters = [], idempotent = false, skipMax = 0 } = statement
   requireBoolean('idempotent', idempotent)
   requireInteger('skipMax', skipMax, 0, Number.MAX_SAFE_INTEGER)
-  // In the order of their names, so that the same statement is the same input.
+  // Sort named parameters, so that equal statements compare as equal inputs.
   const sorted = Array.isArray(parameters)
     ? parameters
     : Object.fromEntries(Object.entries(parameters).sort(([a], [b]) => (a < b ? -1 : 1)))
@@ -78,7 +78,7 @@ export async function queryStage(
   return outputs[0] as StoredRows
 }
 
-/** Passes what the engine says to the task's record and to the node's events. */
+/** Forwards the engine's progress to the task's record, and its reconnections to the node's events. */
 export function watchedQuery(
   { node, name }: JobDefinition,
   jobId: string,

@@ -54,8 +54,8 @@ export function unsupported(column: string, problem: string): InvalidArgumentErr
 }
 
 /**
- * @returns builds a row or a struct from the values of its fields.
- * @throws {InvalidArgumentError} two have one name, so that one would be lost.
+ * Returns a function that builds a row or struct from its field values.
+ * @throws {InvalidArgumentError} if two fields share a name, because one would be lost.
  */
 export function rowBuilder(
   names: readonly string[],

@@ -1,9 +1,8 @@
 /**
- * SQL jobs: one statement, run by a SQL engine as the only task of a batch job.
+ * A SQL job is a computation whose only task runs one statement on a SQL engine.
  *
- * Promised: a query's rows are those of one complete run, whichever processes die. A statement that writes runs at most once,
- * unless it is marked idempotent.
- * Not promised: that the outcome of a write is known after a crash, a timeout or a cancellation.
+ * The rows of a query come from one complete run, even if processes crash. A write runs at most once unless it is marked
+ * idempotent. Its outcome can be unknown after a crash, a timeout or a cancellation.
  */
 import type { ObjectStorage } from '../../ports/data/object-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'

@@ -52,7 +52,7 @@ export async function storeRows(
   return { count, prefix, blocks }
 }
 
-/** The rows of the blocks from `start` up to, and without, `end`. */
+/** Reads the rows of the blocks from `start` (inclusive) to `end` (exclusive). */
 export async function* readRows(
   store: BlockStore,
   { prefix, blocks, text }: StoredRows,

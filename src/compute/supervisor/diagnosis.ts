@@ -1,6 +1,6 @@
 /**
- * Diagnosis: from the reports about one copy to what is wrong with it. A copy counts as sick at the first sign, but is treated
- * only when the fault is confirmed. So a fault that strikes many copies shows its extent before any is touched.
+ * Diagnoses a replica from its reports. It counts as unhealthy at the first symptom, but the supervisor acts only on a
+ * confirmed fault. A fault that hits many replicas therefore shows its extent before any is restarted.
  */
 import { restartLimits } from '../agent/restart-backoff.ts'
 import type { CopyReport } from '../workload/records.ts'
@@ -8,7 +8,7 @@ import type { Specification } from '../workload/specification.ts'
 import { type Trend, trend } from './trend.ts'
 
 export interface Diagnosis {
-  /** It counts towards `sickShareMax`. */
+  /** Whether the replica counts towards `sickShareMax`. */
   readonly isSick: boolean
   readonly fault?: { readonly kind: 'crash-loop' | 'deaf' | 'trend'; readonly reason: string }
 }
@@ -20,7 +20,7 @@ export interface Intensity {
 
 export interface CopyHistory {
   examine(nowMs: number, report: CopyReport): Diagnosis
-  /** Restarts during a common fault are not the copy's own. */
+  /** Discards restarts that happened during a shared fault, because the replica did not cause them. */
   forgetRestarts(): void
 }
 
@@ -61,7 +61,7 @@ export function copyHistory(
     const [fullInMs, lateInMs] = [life.memory(nowMs, memoryMb), life.latency(nowMs, latencyMs)]
     const isUnsteady =
       restartTimes.length > 1 || (restarts > 0 && uptimeMs < restartLimits.steadyMs)
-    // All copies of a program leak alike, and new ones help. If all get slow, the cause lies elsewhere.
+    // A leak affects all replicas, but replacing them helps. If all become slow, the cause is external.
     const isSick = isUnsteady || lateInMs !== undefined || latencyMs > slowShare * timeoutMs
     const reason =
       forecast('memory', memoryMb, needs.memoryMb, 'MB', fullInMs) ??

@@ -1,6 +1,6 @@
 /**
- * Remedies and their escalation, as changes to the plan. A deaf copy is restarted. One that keeps restarting is moved to
- * another agent, and quarantined if that does not help. One that is predicted to fail is replaced while it still works.
+ * Remedies are changes to the plan. An unresponsive replica is restarted. One in a crash loop is moved to another agent, and
+ * quarantined if that does not help. One that is predicted to fail is replaced while it still works.
  */
 import type { Assignment, CopyReport, Plan } from '../workload/records.ts'
 import type { Diagnosis } from './diagnosis.ts'
@@ -20,7 +20,7 @@ export interface Remedy {
   readonly order: Partial<Assignment>
 }
 
-/** `undefined`: nothing is to be done, or it is ordered already. */
+/** Returns `undefined` if no remedy is needed, or the plan already has it. */
 export function remedyFor(
   { copy, report, fault }: Examined,
   probationMs: number,

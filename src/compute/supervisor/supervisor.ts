@@ -1,9 +1,9 @@
 /**
- * The supervisor heals the copies of workloads: it restarts, moves, replaces and quarantines them. One process of all decides,
- * and only that one hears the events.
+ * The supervisor restarts, moves, replaces and quarantines replicas. One elected process decides, and only that process emits
+ * the events.
  *
- * Promised: it gives no order while too many copies are sick, and it restarts no copy for answering that it is not ready. Not
- * promised: that nothing happens meanwhile. Agents still restart what exits, and the copies of dead agents are still replaced.
+ * It takes no action while too many replicas are unhealthy, and it never restarts a replica for reporting that it is not
+ * ready. Agents still restart processes that exit, and the scheduler still replaces the replicas of crashed agents.
  */
 
 import {
@@ -50,7 +50,7 @@ export interface SupervisorOptions {
   readonly sickShareMax?: number
 }
 
-/** The alert is cleared after so many rounds in a row with few enough sick. */
+/** The alert clears after this many consecutive rounds below the threshold. */
 const calmRounds = 10
 
 const supervisorNames = optionNames<SupervisorOptions>({

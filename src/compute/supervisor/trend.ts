@@ -4,12 +4,12 @@
  */
 
 const periods = 6
-/** It warns when the limit is at most so many windows away. */
+/** The detector warns when the limit is at most this many windows away. */
 const horizonWindows = 5
 /** Less growth than this share of the limit in a period is noise. */
 const growthShareMin = 0.005
 
-/** @returns takes a sample, and says in how many milliseconds the limit is reached, if that is soon. */
+/** Takes a sample, and returns the milliseconds until the limit is reached if that is soon. */
 export type Trend = (nowMs: number, value: number) => number | undefined
 
 export function trend(windowMs: number, limit: number): Trend {

@@ -1,7 +1,7 @@
 /**
- * What a running attempt writes into the record of its task: its progress, and its claim on an effect that must not be
- * repeated. Two attempts can run at once, because a new coordinator sends every open task again. So a claim has a heartbeat,
- * and the second attempt waits for as long as it hears one.
+ * A running attempt writes its progress into the task's record, along with a claim on any effect that must not be repeated.
+ * Two attempts can run at once, because a new coordinator resends every open task. A claim therefore has a heartbeat, and the
+ * second attempt waits until it stops.
  */
 import { CancelledError } from '../../errors.ts'
 import type { Runtime } from '../../runtime/runtime.ts'

@@ -1,8 +1,9 @@
 /**
- * The contract of batch jobs, which map-reduce and learning share. A job runs in stages, and a stage is a list of tasks.
+ * The types of computations, which the public API calls batch jobs: MapReduce, training and SQL jobs. A computation runs in
+ * stages, and a stage is a list of tasks.
  *
- * Promised: of all attempts at a task exactly one counts, and a job goes on from its finished tasks whichever process dies.
- * Not promised: that a task runs once. The user's functions must be deterministic and have no effects.
+ * Exactly one attempt at each task is committed, and a computation resumes from its finished tasks after a crash. A task can
+ * run more than once, so the user's functions must be deterministic and free of side effects.
  */
 import type { FileStorage, SourceFile } from '../../ports/data/object-store.ts'
 import type { BeginOptions, Durable } from '../../ports/durable.ts'
@@ -51,7 +52,7 @@ export interface JobOptions<Item> {
 }
 
 export interface JobWaiting extends Waiting {
-  /** `process.stderr`: gets a line of progress, at most once a second. */
+  /** A stream, such as `process.stderr`, that receives a line of progress at most once a second. */
   readonly progress?: { write(text: string): unknown }
 }
 
@@ -61,18 +62,24 @@ export interface Jobs<End, Given = Input> extends Durable<Given, End> {
   wait(id: string, options?: JobWaiting): Promise<End>
 }
 
-/** What a feature adds to make jobs of its kind. `Work`, `Stored` and the outputs of tasks are JSON. */
+/** What a feature implements to run as a computation. `Work`, `Stored` and the outputs of tasks are JSON. */
 export interface JobProgram<Work, Stored extends InputCounts, End> {
-  /** @returns nothing if the input is one of files. @throws {InvalidArgumentError} */
+  /**
+   * Returns `undefined` if the input is files rather than a query.
+   * @throws {InvalidArgumentError}
+   */
   queryOf?(given: unknown): StoredQuery | undefined
-  /** Runs again from its start in each new coordinator. An error that is `invalid` fails the job. */
+  /** Runs from the start in each new coordinator. An `invalid` error fails the computation. */
   coordinate(job: RunningJob<Work>): Promise<Stored>
-  /** @returns the output. An error that is `invalid`, or from `finalError`, fails the job; after any other the task is retried. */
+  /**
+   * Runs a task and resolves with its output. An `invalid` error, or one from `finalError`, fails the computation. Any other
+   * error retries the task.
+   */
   perform(work: Work, attempt: Attempt): Promise<unknown>
   endOf(stored: Stored): End
-  /** Removes the files of an attempt that does not count. */
+  /** Removes the files of an attempt that was not committed. */
   discard?(attempt: Attempt): Promise<void>
-  /** Removes the files of a job, but for those that `kept` needs. */
+  /** Removes the files of a computation, except those that `kept` needs. */
   sweep?(jobKey: string, kept: Stored | undefined): Promise<void>
 }
 
@@ -89,18 +96,18 @@ export interface RunningJob<Work> {
     works: readonly Work[],
     accept: (output: Output, index: number) => void,
   ): Promise<void>
-  /** Forgets tasks with their outputs. */
+  /** Deletes tasks and their outputs. */
   reset(stage: string, indexes: Iterable<number>): Promise<void>
 }
 
 export interface Attempt extends ScanContext {
   readonly id: string
   readonly jobKey: string
-  /** Aborts when another attempt has won, the job has ended, or the node stops. */
+  /** Aborts when another attempt has committed, the computation has ended, or the node stops. */
   readonly signal: AbortSignal
   /** The outputs of an earlier stage, in order. */
   outputsOf<Output>(stage: string, count: number): AsyncIterable<Output>
-  /** For a long task. The latest is stored about once a second. */
+  /** Reports the progress of a long task. The latest value is stored about once a second. */
   report(progress: TaskProgress): void
   /**
    * Records that this attempt is about to cause an effect. Waits while another attempt that did so is alive.
@@ -111,11 +118,11 @@ export interface Attempt extends ScanContext {
   release(): Promise<void>
 }
 
-/** A SQL statement as the input of a job. */
+/** A SQL statement as the input of a computation. */
 export interface StoredQuery {
   readonly format: 'sql'
   readonly sql: string
-  /** Encoded by `storedValue`. */
+  /** Encoded by `encodeValue`. */
   readonly parameters: unknown
   readonly writes: boolean
   readonly idempotent: boolean
@@ -123,12 +130,12 @@ export interface StoredQuery {
 }
 
 export interface JobPlan extends Pick<StoredInput, 'reading'> {
-  /** Random. It names tasks and files, since the user's id can come again after `retainMs`. */
+  /** A random key that names tasks and files, because the user's id can be reused after `retainMs`. */
   readonly key: string
   readonly version: number
   readonly input: Input | StoredQuery
   readonly files: readonly SourceFile[]
-  /** Where it began. */
+  /** The machine on which the computation started. */
   readonly machine: string
   readonly beganAtMs: number
 }

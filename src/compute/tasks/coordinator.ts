@@ -1,6 +1,7 @@
 /**
- * The coordinator: a kind of decision that runs the stages of a job, fixes its end, and cleans up. It sweeps twice: tasks and
- * intermediate files at the end, and after `retainMs` the results and whatever late workers have left.
+ * The coordinator is a decision kind that runs the stages of a computation and records its result. It cleans up twice: it
+ * deletes tasks and intermediate files at the end, and after `retainMs` it deletes the results and anything that late workers
+ * left.
  */
 import { DeadlineExceededError, isHoldfastError } from '../../errors.ts'
 import type { DecisionKind } from '../../primitives/decision/decision-runner.ts'
@@ -14,7 +15,7 @@ import type { PublishedJob, StageProgress } from './published-job.ts'
 import { runStage } from './stage.ts'
 import { type Ending, failed, isFinal, type TaskTable, taskKey } from './task-table.ts'
 
-/** Without a plan, it was cancelled before it began. */
+/** The plan is absent if the computation was cancelled before it started. */
 export type JobState = {
   readonly plan?: JobPlan
   readonly checkpoint?: unknown
@@ -24,7 +25,7 @@ export type JobState = {
 
 export interface Coordinator<Stored> extends DecisionKind<JobState, Ending<Stored>> {
   published(): readonly PublishedJob[]
-  /** Leaves the running jobs to other processes. */
+  /** Leaves the running computations to other processes. */
   handOver(reason: Error): void
 }
 
@@ -35,7 +36,7 @@ export function coordinator<Work, Stored extends InputCounts>(
   definition: JobDefinition,
   tasks: TaskTable,
   program: JobProgram<Work, Stored, unknown>,
-  /** Called before the sweep, which takes long for a large job. */
+  /** Called before the cleanup, which is slow for a large computation. */
   decided: (key: string, ending: Ending<Stored>) => void,
 ): Coordinator<Stored> {
   type Own = Ownership<JobState, Ending<Stored>>
@@ -86,7 +87,7 @@ export function coordinator<Work, Stored extends InputCounts>(
     }
   }
 
-  /** @throws what another coordinator may get past. */
+  /** Returns permanent failures, and throws errors that another coordinator may not meet. */
   async function endingOf(job: RunningJob<Work>): Promise<Ending<Stored>> {
     if (isOverdue(job.plan) || job.plan.version !== version) return failed(overdue())
     try {
@@ -156,7 +157,7 @@ export function coordinator<Work, Stored extends InputCounts>(
     ttlMs,
     concurrency: 16,
     retainMs: 1,
-    // Any version may clean up, and may end a job whose own version has gone.
+    // Any version may clean up, or fail an overdue computation whose own version no longer runs.
     accepts(state) {
       const { plan, isSwept = false } = state ?? {}
       return plan === undefined || isSwept || plan.version === version || isOverdue(plan)

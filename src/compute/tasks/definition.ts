@@ -1,5 +1,5 @@
 /**
- * The definition of a kind of jobs: its options, checked and with their defaults.
+ * Validates the options of a computation and applies their defaults.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireKeyName } from '../../messaging/webhook/destination-url.ts'

@@ -1,5 +1,6 @@
 /**
- * Jobs as a part of the node: the five verbs of what runs long, over a coordinator and a worker in each started process.
+ * Implements `begin`, `run`, `wait`, `find` and `cancel` for computations, with a coordinator and a worker in each started
+ * process.
  */
 
 import { errorFields } from '../../errors/describe-error.ts'
@@ -66,7 +67,7 @@ export function jobsPart<Work, Stored extends InputCounts, End, Given = Input>(
   })
   const withdraw = observer.snapshot(`jobs/${definition.kind}/${name}`, kind.published)
   if (concurrency > 0) {
-    // The task's record counts the attempts and fails the job, so no message becomes a dead letter.
+    // The task's record counts the attempts and fails the computation, so no message is dead-lettered.
     const options = { concurrency, ttlMs, holdMaxMs: timeoutMs, attemptsMax: 1_000_000 }
     tasks.queue.consume(taskHandler(definition, tasks, program), options)
   }
@@ -85,7 +86,7 @@ export function jobsPart<Work, Stored extends InputCounts, End, Given = Input>(
     return runner
   }
 
-  /** @returns the job of this id, if somebody else was faster. */
+  /** Returns the existing computation if another caller created this id first. */
   async function create(id: string, input: JobPlan['input']) {
     const files = input.format === 'sql' ? [] : await listFiles(await definition.source(), input)
     const {
@@ -167,7 +168,7 @@ export function jobsPart<Work, Stored extends InputCounts, End, Given = Input>(
       requireText('reason', reason, 1_000)
       const ending: Ending<Stored> = failed(new CancelledError(`the job was cancelled: ${reason}`))
       const decided = await (await stored()).decide(key, ending, { followUp: true })
-      // A coordinator in another process notices at its next sign of life.
+      // A coordinator in another process notices at its next heartbeat.
       await runner
         ?.owned(key)
         ?.extend()

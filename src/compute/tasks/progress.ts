@@ -1,5 +1,5 @@
 /**
- * The progress of a job in words, for a terminal and for `find`.
+ * Formats the progress of a computation for a terminal and for `find`.
  */
 import type { DurableView } from '../../ports/durable.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -9,7 +9,7 @@ import type { Ending } from './task-table.ts'
 
 const everyMs = 1_000
 
-/** Writes when the progress has changed; a fast job writes nothing. @returns stops. */
+/** Writes a line whenever the progress changes, until the returned function is called. A fast computation writes nothing. */
 export function showProgress(
   { timers, tasks }: Runtime,
   look: () => Promise<StageProgress | undefined>,
@@ -45,7 +45,7 @@ function reportOf({ percent, rows }: TaskProgress = {}): string {
   return parts.join(', ')
 }
 
-/** The latest stage. */
+/** Describes the latest stage as a step. */
 export function stepOf(
   progress: StageProgress | undefined,
   ending: Ending<unknown> | undefined,

@@ -1,12 +1,12 @@
 /**
- * The progress of a job as it is stored, and as the console reads it.
+ * The progress of a computation, as it is stored and as the console reads it.
  */
 
 /** What a task that runs on a SQL engine knows of its progress. */
 export interface TaskProgress {
   /** The engine's estimate, 0 to 100. */
   readonly percent?: number | undefined
-  /** Of the result, so far. */
+  /** The number of result rows so far. */
   readonly rows?: number | undefined
 }
 

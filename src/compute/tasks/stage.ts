@@ -1,6 +1,6 @@
 /**
- * The scheduler of one stage: offers its tasks to the workers, takes their outputs in order, and sends a second copy of each
- * straggler (speculative execution). All that it knows can be read again from the task table.
+ * Schedules one stage. It enqueues the tasks, accepts their outputs in order, and sends a second copy of each straggler
+ * (speculative execution). Its state can be rebuilt from the task table.
  */
 import { withStoreRetries } from '../../primitives/decision/conditional-write.ts'
 import { notifier } from '../../runtime/notifier.ts'
@@ -15,7 +15,7 @@ export interface Stage {
   readonly works: readonly unknown[]
   readonly signal: AbortSignal
   accept(output: unknown, index: number): void
-  /** Called after each look at the tasks. What it throws ends the stage. */
+  /** Called after each poll of the tasks. An exception ends the stage. */
   progressed(progress: StageProgress): Promise<void>
   copied(index: number): void
 }
@@ -29,7 +29,10 @@ interface Slot {
   runningSinceMs?: number
 }
 
-/** Tasks that are offered and not yet accepted. It bounds the coordinator's memory, and the workers of one job. */
+/**
+ * The most tasks that are enqueued and not yet accepted. It bounds the coordinator's memory and the parallelism of a
+ * computation.
+ */
 const windowMax = 128
 const lookEveryMs = 500
 const lossCheckEveryMs = 30_000
@@ -57,7 +60,7 @@ export async function runStage(runtime: Runtime, tasks: TaskTable, stage: Stage)
     else if (task.attempts > 0) slot.runningSinceMs ??= clock.monotonicMs()
   }
 
-  /** None while tasks still wait, because then no worker is idle. */
+  /** Returns none while tasks are still queued, because no worker is idle then. */
   function stragglers(open: readonly Slot[]): Slot[] {
     if (open.some(({ runningSinceMs }) => runningSinceMs === undefined)) return []
     const medianMs = durationsMs.sort((one, other) => one - other)[durationsMs.length >> 1]
@@ -76,7 +79,7 @@ export async function runStage(runtime: Runtime, tasks: TaskTable, stage: Stage)
 
   async function offer(open: readonly Slot[]): Promise<void> {
     if (await areMessagesLost()) {
-      // Not those that may be running: RabbitMQ counts only what is in flight in this process.
+      // Skip tasks that may be running, because RabbitMQ counts only what is in flight in this process.
       for (const slot of open) {
         if (slot.task?.attempts === (slot.task?.failedAttempt ?? 0)) slot.sent = 0
       }
@@ -114,7 +117,7 @@ export async function runStage(runtime: Runtime, tasks: TaskTable, stage: Stage)
         error: open.find(({ task }) => task?.error)?.task?.error,
       })
       if (open.length === 0) continue
-      // A look reads every open task, so this pause keeps a job below 250 reads a second.
+      // A poll reads every open task, so this pause keeps a computation below 250 reads a second.
       await sleep(timers, 4 * open.length, { signal })
       await wake.wait({ timeoutMs: lookEveryMs, signal })
     }

@@ -13,7 +13,7 @@ export type Failure = Pick<HoldfastError, 'code' | 'outcome' | 'message' | 'deta
 export type Ending<Output> = { readonly output: Output } | { readonly failure: Failure }
 
 export interface Task {
-  /** Random: a task that is reset gets another, which fences the attempts at the earlier one. */
+  /** A random id. Resetting a task changes it, which fences earlier attempts. */
   readonly id: string
   /** Absent once it has ended. */
   readonly work?: unknown
@@ -32,12 +32,12 @@ export interface TaskTable {
   get(key: string): Promise<Task | undefined>
   /** Does nothing if it exists. */
   create(key: string, work: unknown): Promise<void>
-  /** Changes a task that has not ended, unless `change` gives nothing. @returns the task as it is then. */
+  /** Updates an unfinished task, unless `change` returns `undefined`. Resolves with the current task. */
   update(key: string, change: (task: Task) => Task | undefined): Promise<Task | undefined>
   remove(key: string): Promise<void>
   removeAll(jobKey: string): Promise<void>
   outputsOf<Output>(jobKey: string, stage: string, count: number): AsyncIterable<Output>
-  /** A hint that a task has ended. @returns stops. */
+  /** Calls `wake` when a task may have ended. Resolves with a function that unsubscribes. */
   watch(wake: () => void): Promise<() => void>
 }
 
@@ -53,17 +53,17 @@ export function failed({ code, outcome, message, details }: HoldfastError): { fa
 
 class JobFailedError extends HoldfastError {}
 
-/** The same error, but it fails the job where another would be retried. */
+/** Wraps an error so that it fails the computation instead of being retried. */
 export function finalError(error: HoldfastError): HoldfastError {
   const { code, outcome, message, details } = error
   return new JobFailedError(code, outcome, message, { details, cause: error })
 }
 
-/** Would another coordinator meet the same error? */
+/** Returns whether another coordinator would meet the same error. */
 export const isFinal = (error: HoldfastError): boolean =>
   error.outcome === 'invalid' || error instanceof JobFailedError
 
-/** @throws the failure. */
+/** Returns the output, or throws the failure. */
 export function outputOf<Output>(ending: Ending<Output>): Output {
   if ('output' in ending) return ending.output
   const { code, outcome, message, details } = ending.failure

@@ -13,10 +13,13 @@ import type { Attempt, JobProgram } from './contract.ts'
 import type { JobDefinition } from './definition.ts'
 import { type Ending, failed, isFinal, jobKeyOf, type Task, type TaskTable } from './task-table.ts'
 
-/** Then the job fails. With the pauses of the queue, this outlasts an outage of about five minutes. */
+/**
+ * The computation fails after this many attempts at a task. With the queue's backoff, they outlast an outage of about five
+ * minutes.
+ */
 const attemptsMax = 16
 const lookEveryMs = 1_000
-/** So long a task may hold the event loop, which also serves the user's requests. */
+/** How long a task may block the event loop, which also serves the user's requests. */
 const turnMs = 20
 
 export function taskHandler<Work>(
@@ -26,7 +29,7 @@ export function taskHandler<Work>(
 ): Handler<string> {
   const { clock, timers, disk } = runtime
 
-  /** Resolves when the task needs this attempt no more, or the signal aborts. */
+  /** Sends heartbeats until the task no longer needs this attempt, or the signal aborts. */
   async function superseded(task: Task, record: AttemptRecord, signal: AbortSignal): Promise<void> {
     for (;;) {
       await sleep(timers, lookEveryMs, { signal, background: true }).catch(() => {})
@@ -46,7 +49,7 @@ export function taskHandler<Work>(
       return { output: await program.perform(task.work as Work, attempt) }
     } catch (error) {
       if (isHoldfastError(error) && isFinal(error)) return failed(error)
-      await program.discard?.(attempt).catch(() => {}) // the end of the job sweeps again
+      await program.discard?.(attempt).catch(() => {}) // The final cleanup tries again.
       throw error
     }
   }
@@ -76,7 +79,8 @@ export function taskHandler<Work>(
       wasOffered ||= id === task.id
       return id === task.id ? { id, attempts, end } : undefined
     })
-    // A commit whose answer was lost may have won, and its record be swept since. Then its files are the results.
+    // A commit whose response was lost may have succeeded, and its record may be deleted by now. Its files are then the
+    // results.
     const mayHaveWon = now === undefined ? wasOffered : now.end?.attemptId === attempt.id
     if (!mayHaveWon) await program.discard?.(attempt)
   }
@@ -107,8 +111,8 @@ export function taskHandler<Work>(
 }
 
 /**
- * It is asked at every record, so it reads the wall clock, which is the cheaper one. A jump costs one turn. While records take
- * microseconds, it reads the clock only at every 16th.
+ * The returned function runs for every record, so it uses the cheaper wall clock; a clock jump costs one extra yield. While
+ * records take microseconds, it reads the clock on every 16th call only.
  */
 function pauses({ clock, timers }: Runtime, signal: AbortSignal): Attempt['pause'] {
   let sinceMs = clock.wallMs()

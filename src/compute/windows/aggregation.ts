@@ -1,9 +1,8 @@
 /**
- * A windowed aggregation summarises the events of a topic by key and by event time. Its results are a topic again.
+ * A windowed aggregation summarises the events of a topic by key and event time, and publishes the results to another topic.
  *
- * Promised: each event is counted once, or goes to `late` or `rejected`. Each window has one result, whichever process
- * dies. Events that come at most `lateMaxMs` out of order give the results that they would give in order.
- * Not promised: more speed from more processes. One of them works, and the others stand by.
+ * Events that are at most `lateMaxMs` out of order give the same results as ordered ones. More processes do not add
+ * throughput, because one is active and the others are standbys.
  */
 
 import { crashGuard } from '../../data/event-sourcing/crash-guard.ts'
@@ -75,7 +74,7 @@ export interface AggregationOptions<Event, Value, Result> {
 export interface WindowResult<Result> {
   readonly key: string
   readonly start: Date
-  /** Not included. */
+  /** The end of the window, exclusive. */
   readonly end: Date
   readonly value: Result
 }
@@ -95,7 +94,7 @@ export interface Aggregation<Event, Result> extends Topic<WindowResult<Result>>,
   readonly rejected: Group<RejectedEvent>
 }
 
-/** Gives a result its dates back. */
+/** Restores the dates of a result that was read from JSON. */
 const resultSchema: Schema<WindowResult<unknown>> = {
   '~standard': {
     version: 1,

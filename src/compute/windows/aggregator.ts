@@ -1,6 +1,6 @@
 /**
- * The aggregator: the loop of the process that holds an aggregation's lease. It reads, closes windows, commits a snapshot
- * and then sends its outputs. The steps take turns, so a slow store slows the reading, and nothing piles up.
+ * The loop of the process that holds an aggregation's lease. It reads events, closes windows, commits a snapshot and then
+ * sends the outputs. The steps run in sequence, so a slow store applies backpressure to reading.
  */
 import { exponentialMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/sleep.ts'
@@ -19,7 +19,7 @@ import {
 export interface Tenure {
   readonly over: AbortSignal
   isHeld(): boolean
-  /** All that was read is stored. */
+  /** Called when everything that was read has been stored. */
   progressed(): Promise<void>
   /** Reports a call that gets no answer. */
   watch<Result>(call: Promise<Result>): Promise<Result>
@@ -32,7 +32,7 @@ const snapshotEveryMs = 5_000
 const outputEveryMs = 100
 /** The pause after a snapshot, as a multiple of the time it took: a large state is stored less often. */
 const pauseFactor = 4
-/** So many outputs are stored and sent at once, unless even more windows are open. */
+/** This many pending outputs force a commit, unless even more windows are open. */
 const outputsMax = 10_000
 
 export async function aggregate(definition: Definition, tenure: Tenure): Promise<void> {
@@ -78,7 +78,7 @@ export async function aggregate(definition: Definition, tenure: Tenure): Promise
     if (!isStale) await tenure.progressed()
     sinceClose += count
     const waitedMs = clock.monotonicMs() - last.atMs - pauseFactor * last.tookMs
-    // Closing visits every key, so it waits until enough events have paid for that, or room is scarce.
+    // Closing visits every key, so wait until enough events amortize it, or `windowsMax` is near.
     const isWorthIt =
       waitedMs >= outputEveryMs ||
       sinceClose * 4 >= windows.size() ||

@@ -114,7 +114,7 @@ function requireEntrySize({ key = '', body, headers = {} }: LogEntry): void {
   requireInteger('number of headers of the late message', Object.keys(headers).length, 0, 32)
 }
 
-/** @returns reads one round, and says how many entries it had. After an error, the state must not be stored. */
+/** Returns a function that reads one round and resolves with its entry count. After an error, the state must not be stored. */
 export async function intake(
   definition: Definition,
   store: LogStore,
@@ -137,7 +137,7 @@ export async function intake(
   const isAtEnd = (page: LogPage): boolean => page.entries.length === 0 && !page.isHeldBack
 
   return async () => {
-    // Both are taken before the reads: what is appended after a read says nothing about that read.
+    // Sample both before the reads, because a read says nothing about entries appended after it.
     const seenMs = newestMs(time)
     const idleForMs = Math.floor(clock.monotonicMs() - quiet.sinceMs - quietMs)
     const behindMs = slowestMs(time)

@@ -26,7 +26,7 @@ export interface OpenWindows {
   /** Visits every key. @returns the results, in the order of their ends. */
   close(watermarkMs: number): WindowRow[]
   save(): Iterable<WindowRow>
-  /** In the order of `save`. */
+  /** Rows must be loaded in the order in which `save` returned them. */
   load(row: WindowRow): void
 }
 

@@ -1,7 +1,7 @@
 /**
- * The outbox of an aggregation. Outputs are stored in a snapshot before they are sent, with the ends of their logs at
- * that time. The next process reads on from those ends and sends only what is missing. So nothing is doubled, even when
- * it takes over after consumers have forgotten the ids.
+ * The outbox of an aggregation. A snapshot stores outputs before they are sent, with the end positions of their logs. The next
+ * process reads from those positions and sends only what is missing. This avoids duplicates even after consumers have
+ * forgotten the ids.
  */
 import { LeaseLostError, UnavailableError } from '../../errors.ts'
 import type { LogEntry, LogStore, Position, StoredEntry } from '../../ports/log-store.ts'
@@ -69,7 +69,7 @@ export async function sendOutputs(
     const appends = outputs
       .slice(start, start + pageMax)
       .map(([log, entry]) => store.append(log, entry))
-    // None may still be on its way when the next holder looks.
+    // No append may be in flight when the next lease holder reads the logs.
     await Promise.allSettled(appends)
     await Promise.all(appends)
   }

@@ -8,7 +8,7 @@ export interface PublishedAggregation {
   readonly summary: string
   /** ISO 8601; `null` before the first event. */
   readonly watermark: string | null
-  /** Windows. */
+  /** The number of open windows. */
   readonly open: number
   readonly results: number
   /** Events since the aggregation began, with those that no snapshot has yet. */

@@ -1,7 +1,7 @@
 /**
- * Snapshots of an aggregation. A snapshot is a list of JSON rows, cut into records. It counts once the checkpoint has
- * moved to its number, so it is there as a whole or not at all, and a process that was replaced cannot commit one.
- * The upper half of a number is the generation of its writer: two writers never share a record.
+ * A snapshot of an aggregation is a list of JSON rows, split across records. It is committed by advancing the checkpoint to
+ * its number, so it is atomic and a replaced process cannot commit one. The upper half of the number is the writer's
+ * generation, so two writers never share a record.
  */
 import { CorruptDataError, LeaseLostError } from '../../errors.ts'
 import type { RecordStore } from '../../ports/record-store.ts'

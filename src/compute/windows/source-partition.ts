@@ -14,7 +14,7 @@ export interface Cursor {
 
 export interface SourcePartition {
   read(): Promise<LogPage>
-  /** Moves the cursor behind the page. @returns its entries without the repeats. */
+  /** Advances the cursor past the page, and returns its entries without duplicates. */
   take(page: LogPage): LogPage['entries']
 }
 

@@ -39,7 +39,7 @@ export interface State {
   readonly totals: { counted: number; late: number; rejected: number; results: number }
   readonly windows: OpenWindows
   outputs: Output[]
-  /** Of the logs of `outputs`, before any of them was sent. */
+  /** The end positions of the logs of `outputs`, read before any of them was sent. */
   ends: readonly LogEnd[]
 }
 
@@ -93,7 +93,10 @@ export async function translatePositions(
   )
 }
 
-/** The first process stores what gives the state its meaning; all others must agree. @throws {ConfigurationError} */
+/**
+ * The first process stores the source, summary and window. All others must match them.
+ * @throws {ConfigurationError}
+ */
 export async function requireSameDefinition({
   node,
   name,

@@ -29,7 +29,7 @@ function rounded(parts: Expansion): number {
     const error = part - (total + part - total)
     total += part
     if (error === 0) continue
-    // Exactly between two numbers, the parts that are left decide.
+    // The remaining parts break a tie between two floating-point numbers.
     const isTie = total + 2 * error - total === 2 * error
     return isTie && Math.sign(parts[index - 1] ?? 0) === Math.sign(error)
       ? total + 2 * error

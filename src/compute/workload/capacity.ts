@@ -1,11 +1,11 @@
 /**
- * The capacity of agents during one round of placement: what each has left, which suits a copy best, and whom a copy of a
- * higher priority must preempt.
+ * Tracks the free capacity of agents during one round of placement, and chooses the replicas that a higher priority must
+ * preempt.
  */
 import type { AgentReport, Assignment, CopyReport } from './records.ts'
 import { isAllowed, type Specification } from './specification.ts'
 
-/** A copy as the scheduler sees it. */
+/** A replica as the scheduler sees it. */
 export interface Placed {
   assignment: Assignment
   readonly specification: Specification
@@ -13,7 +13,7 @@ export interface Placed {
   readonly report?: CopyReport | undefined
 }
 
-/** Whole numbers, so that ten copies of 0.1 cores fit into one. */
+/** Uses integers, so that ten replicas of 0.1 cores fit into one core. */
 interface Room {
   readonly milliCpu: number
   readonly memoryMb: number
@@ -24,7 +24,7 @@ export interface Host {
   readonly isStale: boolean
   readonly copies: Placed[]
   now: Room
-  /** When the leaving copies are gone, less what is reserved for copies that wait for that. */
+  /** The capacity once the draining replicas have exited, minus what is reserved for waiting ones. */
   soon: Room
 }
 
@@ -50,7 +50,7 @@ export function occupy(host: Host, copy: Placed): void {
   if (!copy.assignment.isLeaving) host.soon = plus(host.soon, copy.specification, -1)
 }
 
-/** Why the agent cannot take such a copy, however much room it has. */
+/** Returns why the agent cannot run this specification, regardless of its capacity. */
 export function obstacle({ report, isStale }: Host, wanted: Specification): string | undefined {
   if (report.isLeaving) return 'is stopping'
   if (isStale) return 'does not report'
@@ -81,14 +81,14 @@ export function copiesOn({ copies }: Host, workload: string): number {
   ).length
 }
 
-/** 0 to 1, by the scarcer resource. */
+/** Returns the utilization of the scarcer resource, from 0 to 1. */
 export function usedShare({ soon, report: { offers } }: Host): number {
   return (
     1 - Math.min(soon.milliCpu / (offers.cpu * 1_000 || 1), soon.memoryMb / (offers.memoryMb || 1))
   )
 }
 
-/** Takes away all of a lower priority, then spares as many as fit, the highest first. `undefined`: it would not help. */
+/** Removes all lower priorities, then spares as many as fit, highest first. Returns `undefined` if preemption would not help. */
 export function victimsOn(host: Host, wanted: Specification): Placed[] | undefined {
   const lower = host.copies
     .filter((copy) => !copy.assignment.isLeaving && copy.specification.priority < wanted.priority)
@@ -104,7 +104,7 @@ export function victimsOn(host: Host, wanted: Specification): Placed[] | undefin
   return victims
 }
 
-/** The first item with the lowest ranks; an earlier rank counts before all later ones. */
+/** Returns the first item with the lowest ranks, compared lexicographically. */
 export function lowest<Item>(
   items: readonly Item[],
   ranksOf: (item: Item) => number[],

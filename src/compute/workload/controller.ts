@@ -1,6 +1,6 @@
 /**
- * A controller: of all processes that define it, the holder of a lease compares what is with what should be, round after
- * round. The agent, the scheduler, the autoscaler and the supervisor are controllers.
+ * A controller runs a reconciliation loop in the one process that holds its lease. The agent, the scheduler, the autoscaler
+ * and the supervisor are controllers.
  */
 
 import type { ClosedError } from '../../errors.ts'
@@ -26,9 +26,9 @@ export interface Term {
 }
 
 export interface Rounds {
-  /** One that fails is reported, and the next comes as usual. */
+  /** Runs one round. A failure is reported, and the next round runs as usual. */
   round(): Promise<void>
-  /** Before the lease is released. */
+  /** Called at the end of the term, before the lease is released. */
   ended?(): Promise<void>
 }
 
@@ -39,7 +39,7 @@ export interface ControllerOptions {
   readonly everyMs: number
   /** A change in these begins a round at once. */
   readonly watches?: readonly Space[]
-  /** Called with each new lease, so nothing that an earlier term has learnt is trusted. */
+  /** Called for each new lease, so that no state from an earlier term is trusted. */
   elected(term: Term): Rounds
 }
 
@@ -108,7 +108,7 @@ export function controller(node: HoldfastNode, options: ControllerOptions): Cont
       const loop = runWithLease(runtime, {
         ...{ leases, onError, name: leaseName(kind, name), signal },
         label: 'controller-pause',
-        // After an outage of the store an agent must be back before it is given up.
+        // After an outage of the store, an agent must regain its lease before the scheduler evicts it.
         retryMsMax: ttlMs / 4,
         work: (_isHeld, _progressed, lease) => lead(records, leases, lease),
       })

@@ -1,7 +1,7 @@
 /**
- * Placement: a pure function from the definitions, the reports and the last plan to the next plan. It serves workloads by
- * priority, spreads their copies over the agents, and replaces outdated copies one at a time. While a new revision has not
- * proven itself, the previous one replaces lost copies. It never moves a copy only to even out the load.
+ * Placement is a pure function from the definitions, the reports and the last plan to the next plan. It serves workloads by
+ * priority, spreads their replicas over the agents, and replaces outdated replicas one at a time. Until a new revision has
+ * proven stable, the previous one replaces lost replicas. It never moves a replica just to balance the load.
  */
 import {
   copiesOn,
@@ -46,7 +46,7 @@ interface Updating extends UpdateProgress {
   readonly fallback: Definition | undefined
 }
 
-/** A copy that uses less than this many cores counts as idle. */
+/** A replica that uses less than this many cores counts as idle. */
 const idleCpu = 0.05
 
 interface Round {
@@ -65,7 +65,7 @@ export function nextPlan(input: PlacementInput): { plan: Plan; changes: readonly
     (one, other) => other.specification.priority - one.specification.priority,
   )
   for (const definition of definitions) judgeUpdate(round, input.plan, definition)
-  // What leaves anyway goes first, so that nobody is preempted for room that is about to be free.
+  // Scale down first, so that no replica is preempted for capacity that is about to be freed.
   for (const definition of definitions) shrink(round, definition)
   const waiting = definitions.flatMap((definition) => {
     const reasons = [grow(round, definition), fallBack(round, definition)]
@@ -92,7 +92,7 @@ export function nextPlan(input: PlacementInput): { plan: Plan; changes: readonly
   return { plan, changes: round.changes }
 }
 
-/** The copies that may still run. An agent that comes back under a new lease keeps those that it reports. */
+/** Starts with the replicas that may still be running. An agent that returns under a new lease keeps those that it reports. */
 function survivors({ plan, reports, definitions, newId }: PlacementInput): Round {
   const hosts = new Map(reports.map(({ value, isStale }) => [value.name, hostOf(value, isStale)]))
   const round: Round = {
@@ -153,7 +153,7 @@ function copiesOf(round: Round, { name, revision }: Definition) {
   const active = all.filter(({ assignment }) => !assignment.isLeaving)
   const isFresh = ({ assignment }: Placed) => assignment.revision === revision && !assignment.isWorn
   const fresh = active.filter(isFresh)
-  // A quarantined copy stalls a new release, but not the replacement of worn copies.
+  // A quarantined replica stalls a new release, but not the replacement of replicas that are predicted to fail.
   const updating = round.updates.get(name)
   const isRelease =
     updating?.fallback !== undefined ||
@@ -164,11 +164,11 @@ function copiesOf(round: Round, { name, revision }: Definition) {
   return { all, active, fresh, outdated, settled: fresh.filter(isSettled).length }
 }
 
-/** Retires what is too much: first copies that are not ready, then from the fullest agent, then idle ones, then the youngest. */
+/** Retires excess replicas: unready ones first, then those on the fullest agent, then idle ones, then the youngest. */
 function shrink(round: Round, definition: Definition): void {
   const { name, wanted } = definition
   const updating = round.updates.get(name)
-  // One failing copy is enough to show whether the revision recovers.
+  // One failing replica is enough to show whether the revision recovers.
   for (const copy of updating?.fallback ? updating.crashed.slice(1) : [])
     retire(round, copy, 'its revision keeps failing')
   const { fresh, outdated, settled } = copiesOf(round, definition)
@@ -193,11 +193,11 @@ function shrink(round: Round, definition: Definition): void {
   keep(outdated, wanted - settled, 'it is replaced')
 }
 
-/** @returns why copies have to wait. */
+/** Places missing replicas, and returns the reason if some must wait. */
 function grow(round: Round, definition: Definition): string | undefined {
   const { wanted, specification } = definition
   const { all, active, fresh, outdated, settled } = copiesOf(round, definition)
-  // During a replacement there is one copy more than wanted.
+  // A replacement may exceed the wanted count by one replica.
   const freshMax = isOnTrial(round.updates.get(definition.name)) ? settled + 1 : wanted
   const missing = Math.min(Math.min(wanted, freshMax) - fresh.length, wanted + 1 - active.length)
   if (missing <= 0) return undefined
@@ -214,7 +214,7 @@ function grow(round: Round, definition: Definition): string | undefined {
     if (!isExtra && reserve(round, definition, suitable)) continue
     const old = isExtra ? replaceable(round, definition, suitable, outdated) : undefined
     if (old === undefined) return whyNowhere(hosts, specification)
-    // There is no extra copy to be had, so an old one goes first, when all earlier steps have succeeded.
+    // No extra replica can start, so retire an old one first, once all earlier steps have succeeded.
     if (added === 0 && all.length === active.length && settled === fresh.length) {
       retire(round, old, 'it is replaced')
     }
@@ -222,13 +222,13 @@ function grow(round: Round, definition: Definition): string | undefined {
   return reason
 }
 
-/** The new revision gets one copy at a time, and the previous one all others. */
+/** In the canary phase, the new revision gets one replica at a time, and the previous revision runs the rest. */
 function isOnTrial(updating: Updating | undefined): boolean {
   if (updating?.fallback === undefined) return false
   return updating.proven.size === 0 || updating.update.stalled !== undefined
 }
 
-/** Fills the gaps with the previous revision. @returns why copies have to wait. */
+/** Fills the gaps with the previous revision, and returns the reason if replicas must wait. */
 function fallBack(round: Round, definition: Definition): string | undefined {
   const updating = round.updates.get(definition.name)
   if (updating?.fallback === undefined || !isOnTrial(updating)) return undefined
@@ -236,7 +236,7 @@ function fallBack(round: Round, definition: Definition): string | undefined {
   const { wanted, specification } = fallback
   const { all, active, fresh, outdated, settled } = copiesOf(round, definition)
   const missing = Math.min(wanted - settled - outdated.length, wanted + 1 - active.length)
-  // An old copy that drains on a staying agent makes room for the first new one.
+  // An old replica that drains on a running agent is making room for the first new one.
   const isMakingRoom = (copy: Placed) =>
     copy.assignment.isLeaving && !hostOfCopy(round, copy).report.isLeaving
   if (fresh.length === 0 && all.some(isMakingRoom)) return undefined
@@ -252,7 +252,7 @@ function fallBack(round: Round, definition: Definition): string | undefined {
   return undefined
 }
 
-/** An outdated copy after whose end a new one has room. */
+/** Finds an outdated replica whose removal leaves room for a new one. */
 function replaceable(
   round: Round,
   { specification }: Definition,
@@ -301,7 +301,7 @@ function place(round: Round, definition: Definition, hosts: readonly Host[]): bo
   return true
 }
 
-/** Keeps room that will be free from lower priorities, and preempts them if there is none. */
+/** Reserves capacity that will soon be free, and preempts lower priorities if there is none. */
 function reserve(
   round: Round,
   { name, specification }: Definition,

@@ -1,6 +1,7 @@
 /**
- * The records of workloads: definitions say what is wanted, the plan says where it runs, and the reports of the agents say
- * what is. Every write is a compare-and-set, which also fences a controller that has lost its lease.
+ * The stored records of workloads. Definitions hold the desired state, the plan assigns replicas to agents, and the agents'
+ * reports hold the observed state. Stored and public names call a replica a copy. Every write is a compare-and-set, which also
+ * fences a controller that has lost its lease.
  */
 import { encodeRecord, parseRecord } from '../../coordination/barrier/shared-record.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
@@ -12,7 +13,7 @@ export interface Definition {
   /** Random, and new with each change of the specification and each `restart()`. */
   readonly revision: string
   readonly specification: Specification
-  /** `copies` in the code. While that stays the same, a start does not undo scaling. */
+  /** The `copies` option. While it is unchanged, starting a node does not undo scaling. */
   readonly defined: number
   readonly wanted: number
   /** Why `wanted` was last changed. */
@@ -24,16 +25,16 @@ export interface Assignment {
   readonly workload: string
   readonly revision: string
   readonly agent: string
-  /** An agent starts a fenced copy only under the lease that this names. */
+  /** An agent starts a fenced replica only during this term of its lease. */
   readonly term: string
-  /** It drains, and keeps its resources until its agent reports it as stopped. Never taken back. */
+  /** The replica is draining, and keeps its resources until its agent reports it as stopped. This is never reset. */
   readonly isLeaving?: boolean
-  /** It is to be replaced, without a gap if there is room. */
+  /** The replica is predicted to fail, and is replaced without a gap if there is capacity. */
   readonly isWorn?: boolean
   readonly isQuarantined?: boolean
-  /** It replaces a copy that kept dying, and has yet to prove itself. */
+  /** The replica replaces one that was in a crash loop, and has not yet proven stable. */
   readonly isOnProbation?: boolean
-  /** The agent restarts the copy if it has restarted exactly so often. So the order takes effect once. */
+  /** The agent restarts the replica if its restart count equals this, so the request takes effect once. */
   readonly restartAt?: number
 }
 
@@ -43,7 +44,7 @@ export interface Update {
   /** The last revision that worked. It fills the gaps until the new one has proven itself. */
   readonly from?: string | undefined
   readonly to: string
-  /** The longest that a copy of the new revision ran before it exited by itself. */
+  /** The longest that a replica of the new revision ran before it crashed. */
   readonly crashedAfterMs?: number
   /** Why it does not proceed. */
   readonly stalled?: string | undefined
@@ -55,7 +56,7 @@ export interface Plan {
   /** By revision. */
   readonly specifications: Readonly<Record<string, Specification>>
   readonly waiting: readonly { readonly workload: string; readonly reason: string }[]
-  /** Where a copy kept dying. Its replacement prefers another agent. */
+  /** The agents on which a replica kept crashing. Its replacement prefers another agent. */
   readonly failed: readonly Pick<Assignment, 'workload' | 'agent'>[]
   readonly updates?: readonly Update[]
 }
@@ -75,7 +76,7 @@ export interface CopyReport {
   readonly restarts: number
   readonly pid?: number | undefined
   readonly port?: number | undefined
-  /** Cores in use lately. */
+  /** The recent CPU usage, in cores. */
   readonly cpu?: number | undefined
   readonly memoryMb?: number | undefined
   readonly lastExit?: string | undefined
@@ -84,13 +85,13 @@ export interface CopyReport {
   readonly uptimeMs?: number | undefined
   /** How long it has been ready without a break. */
   readonly readyMs?: number | undefined
-  /** Of the last health check that was answered. */
+  /** The latency of the last health check that got a response. */
   readonly latencyMs?: number | undefined
   /** Health checks in a row without an answer. */
   readonly unanswered?: number | undefined
 }
 
-/** It is deleted, or gets another term, only when the fenced copies of its term are dead. */
+/** A report is deleted, or gets a new term, only after the fenced replicas of its term have exited. */
 export interface AgentReport {
   readonly name: string
   /** Random, and new with each lease of the agent. */
@@ -122,7 +123,7 @@ export interface WorkloadRecords {
   plan(): Promise<Stored<Plan> | undefined>
   get<Name extends Space>(space: Name, key: string): Promise<Stored<Spaces[Name]> | undefined>
   list<Name extends Space>(space: Name): Promise<Stored<Spaces[Name]>[]>
-  /** @returns `false`: it has changed since `before` was read. */
+  /** Resolves with `false` if the record has changed since `before` was read. */
   put<Name extends Space>(
     address: { readonly space: Name; readonly key: string; readonly wakes?: boolean },
     before: Stored<unknown> | undefined,
@@ -143,7 +144,7 @@ export function workloadRecords(store: Pick<RecordStore, 'get' | 'list' | 'put'>
     get,
     plan: () => get(planAddress.space, planAddress.key),
     async list(space) {
-      // With room for those that passed the limit at the same moment.
+      // Concurrent writers can exceed the limit, so read more than it.
       const found = await store.list(space, { limit: 2 * limits.agentsMax })
       return found.map((record) => parsed(space, record))
     },
@@ -164,7 +165,7 @@ export function workloadRecords(store: Pick<RecordStore, 'get' | 'list' | 'put'>
 export interface AgedReport extends Stored<AgentReport> {
   /** How long this reader has seen no newer one. No clocks of different machines are compared. */
   readonly silentMs: number
-  /** Three reports are missing: it says nothing about the present. */
+  /** Whether three reports have been missed, so that this one is out of date. */
   readonly isStale: boolean
 }
 

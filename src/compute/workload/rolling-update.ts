@@ -1,5 +1,5 @@
 /**
- * The progress of a rolling update, judged from the reports of its copies. A new revision replaces old copies only after
+ * Derives the progress of a rolling update from the reports of its replicas. A new revision replaces old replicas only after
  * one of its own has been ready for `steadyMs`, and has outlived every crash of that revision.
  */
 import type { Placed } from './capacity.ts'
@@ -8,16 +8,19 @@ import { defaultSteadyMs, type Specification } from './specification.ts'
 
 export interface UpdateProgress {
   readonly update: Update
-  /** Copies of the new revision that may take the place of an old one. */
+  /** Replicas of the new revision that may replace an old one. */
   readonly proven: ReadonlySet<Placed>
-  /** Copies of the new revision that have exited, and have not run steadily since. */
+  /** Replicas of the new revision that have exited, and have not run steadily since. */
   readonly crashed: readonly Placed[]
 }
 
-/** After a crash a copy must run twice as long as the crashed one did, but no longer than this. */
+/** After a crash, a replica must run twice as long as the crashed one did, up to this limit. */
 const outliveMsMax = 600_000
 
-/** @param copies those of the workload that are not leaving. @returns `undefined`: no update is under way. */
+/**
+ * Returns `undefined` if no update is in progress.
+ * @param replicas those of the workload that are not draining.
+ */
 export function updateProgress(
   plan: Plan,
   definition: Definition,
@@ -40,7 +43,7 @@ export function updateProgress(
   const crashed = unsteady.filter(hasCrashed)
   const proven = fresh.filter((copy) => isTrusted && copy.isReady && !crashed.includes(copy))
   const [fault] = unsteady.flatMap(({ report }) => (report && faultOf(report, specification)) ?? [])
-  // The first reason stays, also while the failing copy is being replaced.
+  // Keep the first reason, even while the failing replica is being replaced.
   const stalled = isTrusted && fault === undefined ? undefined : (before.stalled ?? fault)
   return { update: { ...before, crashedAfterMs, stalled }, proven: new Set(proven), crashed }
 }

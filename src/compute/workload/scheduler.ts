@@ -1,6 +1,6 @@
 /**
- * The scheduler: one of the agents writes the plan. It gives a silent agent up only after it has taken that agent's lease,
- * which proves that the fenced copies there are dead.
+ * The scheduler runs in one of the agents and writes the plan. It evicts a silent agent only after acquiring that agent's
+ * lease, which proves that its fenced replicas have exited.
  */
 import type { HoldfastNode } from '../../ports/node.ts'
 import { type Controller, controller, leaseName, type Rounds, type Term } from './controller.ts'
@@ -14,7 +14,7 @@ import {
   reportsPerTtl,
 } from './records.ts'
 
-/** @param own the agent in this process, which is alive however late it reports. */
+/** @param localAgent the agent in this process, which is alive however late it reports. */
 export function scheduler(node: HoldfastNode, own: string, ttlMs: number): Controller {
   return controller(node, {
     ...{ kind: 'scheduler', name: 'plan', ttlMs, everyMs: ttlMs / reportsPerTtl },

@@ -1,5 +1,5 @@
 /**
- * The specification of a workload: what each copy runs and needs. It is checked where it is defined, and again by the
+ * The specification of a workload says what each replica runs and needs. It is validated where it is defined, and again by the
  * agent that reads it from the store.
  */
 import { InvalidArgumentError } from '../../errors.ts'
@@ -76,7 +76,7 @@ export interface CopyOptions {
 export interface Specification extends Required<Omit<CopyOptions, 'health' | 'steadyMs'>> {
   readonly needs: Required<Resources>
   readonly health?: Required<HealthCheck>
-  /** Absent unless given, so that a stored specification without it is no other revision. */
+  /** Absent by default, so that a specification that was stored without it keeps its revision. */
   readonly steadyMs?: number
 }
 

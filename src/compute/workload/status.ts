@@ -28,9 +28,9 @@ export interface WorkloadStatus {
     /** It runs an earlier revision than the one that is defined. */
     readonly isOutdated: boolean
   })[]
-  /** Why the copies of the newest revision do not come up. */
+  /** Why the replicas of the newest revision do not become ready. */
   readonly stalled: string | undefined
-  /** Why some copies have no place. */
+  /** Why some replicas are not scheduled. */
   readonly waiting: string | undefined
   /** Why `wanted` was last changed. */
   readonly scaled: string | undefined
@@ -113,7 +113,7 @@ async function ofLivingAgents(
   return reports.filter((_, index) => held[index])
 }
 
-/** New copies take the places of the quarantined ones. */
+/** Retires the quarantined replicas, so that new ones replace them. */
 export async function endQuarantine(node: HoldfastNode, name: string): Promise<void> {
   const isHeld = (copy: Assignment) =>
     copy.workload === name && copy.isQuarantined && !copy.isLeaving
@@ -124,7 +124,7 @@ export async function endQuarantine(node: HoldfastNode, name: string): Promise<v
   })
 }
 
-/** Offers the section for as long as the node lives. */
+/** Publishes the snapshot section until the node stops. */
 export function publishStatus(node: HoldfastNode): void {
   node.part('workloads', 'status', {}, () => {
     const { observer, signal } = node

@@ -1,9 +1,9 @@
 /**
- * A workload: copies of a program, placed on the machines that run an agent.
+ * A workload is a set of replicas of a program, placed on the machines that run an agent.
  *
- * Promised: the plan reserves no more than an agent offers, the copies of a dead agent are placed elsewhere, and with `fence`
- * a copy is dead before its replacement starts. Not promised: that a copy keeps to its `needs`, or finishes what it has in
- * hand when its machine dies. Give it its work through a queue.
+ * The plan never reserves more than an agent offers, and the replicas of a crashed agent are rescheduled. With `fence`, a
+ * replica exits before its replacement starts. `needs` is not enforced. Work in progress is lost when a machine fails, so
+ * deliver it through a queue.
  */
 
 import { changeRecord } from '../../coordination/barrier/shared-record.ts'
@@ -32,17 +32,17 @@ export interface WorkloadOptions extends CopyOptions {
   readonly copies: number
 }
 
-/** The copies belong to the agents: they go on when this process stops. All methods are safe to repeat. */
+/** The agents own the replicas, which keep running when this process stops. All methods are safe to repeat. */
 export interface Workload extends Running {
   readonly name: string
-  /** Resolves when the number is stored, not when the copies run. */
+  /** Sets the replica count. Resolves when it is stored, not when the replicas run. */
   scale(copies: number): Promise<void>
   status(): Promise<WorkloadStatus>
   /** Starts a rolling update with the same definition, as after new files were deployed. Each call starts a new one. */
   restart(): Promise<void>
-  /** Ends the quarantine of its copies. */
+  /** Ends the quarantine of the workload's replicas. */
   resume(): Promise<void>
-  /** Forgets the definition, and the agents drain its copies. `scale()` and `restart()` then fail. */
+  /** Deletes the definition, and the agents drain its replicas. `scale()` and `restart()` then fail. */
   remove(): Promise<void>
   /**
    * Kubernetes manifests as YAML, with the autoscaler that this process defines for it. Comments at the top say what to set
@@ -58,7 +58,7 @@ export interface Workload extends Running {
 /** What the autoscaler shares with its workload. */
 export interface WorkloadInternals {
   readonly specification: Specification
-  /** Of the autoscaler with this name. */
+  /** The name and settings of the workload's autoscaler. */
   scaling?: (Scaling & { readonly name: string }) | undefined
 }
 
