@@ -11,7 +11,7 @@ import { createServer } from 'node:net'
 import { agent, workload } from '../../dist/compute/index.js'
 import { nextPlan } from '../../dist/compute/workload/placement.js'
 import { emptyPlan } from '../../dist/compute/workload/records.js'
-import { limits, specificationOf } from '../../dist/compute/workload/specification.js'
+import { limits, toSpecification } from '../../dist/compute/workload/specification.js'
 import { sqlite } from '../../dist/drivers/sqlite/index.js'
 import { holdfast } from '../../dist/index.js'
 import { bench, check, median, now, root, until } from './lib.mjs'
@@ -84,7 +84,7 @@ await bench({
 })
 server.close()
 
-const specification = specificationOf('', { command: ['run'], needs: { cpu: 1 } })
+const specification = toSpecification('', { command: ['run'], needs: { cpu: 1 } })
 const idle = {
   term: 't',
   allow: [['run']],

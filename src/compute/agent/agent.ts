@@ -22,14 +22,14 @@ import type { HeldLease } from '../../primitives/lease/lease-holder.ts'
 import type { ChildProcesses } from '../../runtime/processes/child-processes.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import {
-  controller,
+  createController,
   defaultTtlMs,
   leaseName,
-  type Rounds,
+  type Reconciler,
   type Term,
 } from '../workload/controller.ts'
 import { reportsPerTtl, type WorkloadRecords } from '../workload/records.ts'
-import { scheduler } from '../workload/scheduler.ts'
+import { createScheduler } from '../workload/scheduler.ts'
 import {
   type AllowList,
   limits,
@@ -113,11 +113,11 @@ export function agent(node: HoldfastNode, name: string, options: AgentOptions): 
 function createAgentPart(node: HoldfastNode, name: string, options: Required<AgentOptions>): Part {
   const { allow, environment, ttlMs } = options
   const { runtime } = node
-  const schedulerPart = scheduler(node, name, ttlMs)
-  const reporter = controller(node, {
+  const schedulerPart = createScheduler(node, name, ttlMs)
+  const reporter = createController(node, {
     ...{ kind: 'agent', name, ttlMs, everyMs: ttlMs / reportsPerTtl },
     watches: ['workload-plan'],
-    elected: (term) => createRounds(term, machine as Machine),
+    onElected: (term) => createReconciler(term, machine as Machine),
   })
   let machine: Machine | undefined
   let currentTerm:
@@ -125,7 +125,7 @@ function createAgentPart(node: HoldfastNode, name: string, options: Required<Age
     | undefined
   let isLeaving = false
 
-  function createRounds({ records, lease }: Term, { processes, copies }: Machine): Rounds {
+  function createReconciler({ records, lease }: Term, { processes, copies }: Machine): Reconciler {
     const term = runtime.random.id('agent-term').slice(0, 16)
     const { resources } = processes
     const { cpu = resources.cpu, memoryMb = resources.memoryMb, labels = {} } = options.offers
@@ -135,7 +135,7 @@ function createAgentPart(node: HoldfastNode, name: string, options: Required<Age
     currentTerm = { term, lease, records }
     keepFenceAhead(node, processes, lease, ttlMs)
     return {
-      async round() {
+      async reconcile() {
         const [plan, before] = await Promise.all([records.plan(), records.get(space, name)])
         if (before === undefined && (await records.list(space)).length >= limits.agentsMax) {
           throw new LimitExceededError(`a namespace has at most ${limits.agentsMax} agents`)

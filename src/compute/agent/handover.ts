@@ -7,8 +7,8 @@ import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import {
   type AgentReport,
   type Assignment,
-  copiesById,
   type Plan,
+  replicasById,
   type WorkloadRecords,
 } from '../workload/records.ts'
 import type { LocalReplicas } from './local-replicas.ts'
@@ -49,7 +49,7 @@ function findAwaitingReplacement(
   agent: string,
   others: readonly { readonly value: AgentReport }[],
 ): ReadonlySet<string> {
-  const reported = copiesById(others)
+  const reported = replicasById(others)
   const staying = new Set(others.map(({ value }) => value.name))
   function isStarting(replica: Assignment): boolean {
     if (replica.isLeaving || !staying.has(replica.agent)) return false

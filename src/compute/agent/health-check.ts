@@ -5,10 +5,10 @@
 import type { Child } from '../../runtime/processes/child-processes.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import type { CopyReport } from '../workload/records.ts'
+import type { ReplicaReport } from '../workload/records.ts'
 import type { HealthCheck } from '../workload/specification.ts'
 
-export type Vitals = Omit<CopyReport, 'id' | 'restarts' | 'lastExit' | 'crashedAfterMs'>
+export type Vitals = Omit<ReplicaReport, 'id' | 'restarts' | 'lastExit' | 'crashedAfterMs'>
 
 export interface HealthTarget {
   readonly child: Child

@@ -4,19 +4,19 @@
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import { refuse } from '../../errors.ts'
-import type { Assignment, CopyReport, Plan } from '../workload/records.ts'
+import type { Assignment, Plan, ReplicaReport } from '../workload/records.ts'
 import {
   type AllowList,
   isAllowed,
   limits,
   type Specification,
-  specificationOf,
+  toSpecification,
 } from '../workload/specification.ts'
 import { createReplicaRunner, type ReplicaRunner, type RunnerContext } from './replica-runner.ts'
 
 export interface LocalReplicas {
   follow(plan: Plan): void
-  reports(): CopyReport[]
+  reports(): ReplicaReport[]
   /**
    * Drains all replicas except the ready ones with these ids, which keep running even if the plan retires them. Used while the
    * agent stops.
@@ -39,7 +39,7 @@ export function createLocalReplicas(
     const { id, workload, revision } = assignment
     try {
       const stored = plan.specifications[revision] as Specification
-      const specification = specificationOf(`of the copy "${id}"`, stored)
+      const specification = toSpecification(`of the copy "${id}"`, stored)
       if (!isAllowed(allow, specification.command)) throw refuse('its command is not allowed')
       return createReplicaRunner(context, assignment, specification)
     } catch (error) {
@@ -87,7 +87,7 @@ export function createLocalReplicas(
 
 /** A refused replica keeps its assignment, so that it is visible and is not rescheduled in a loop. */
 function createRefusedRunner(id: string, lastExit: string): ReplicaRunner {
-  let state: CopyReport['state'] = 'unready'
+  let state: ReplicaReport['state'] = 'unready'
   return {
     stopped: Promise.resolve(),
     follow() {},

@@ -8,7 +8,7 @@ import { withJitterMs } from '../../runtime/backoff.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import type { Child, ChildProcesses } from '../../runtime/processes/child-processes.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import type { Assignment, CopyReport } from '../workload/records.ts'
+import type { Assignment, ReplicaReport } from '../workload/records.ts'
 import type { Specification } from '../workload/specification.ts'
 import { startHealthChecks, type Vitals } from './health-check.ts'
 import { createRestartBackoff } from './restart-backoff.ts'
@@ -25,7 +25,7 @@ export interface RunnerContext {
 export interface ReplicaRunner {
   /** Applies the assignment from the latest plan. */
   follow(assignment: Assignment): void
-  report(): CopyReport
+  report(): ReplicaReport
   /**
    * Stops the replica permanently.
    * @param drainMsMax shortens the `drainMs` of the workload.

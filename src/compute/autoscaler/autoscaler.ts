@@ -20,8 +20,13 @@ import type { HoldfastNode, Running } from '../../ports/node.ts'
 import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { controller, defaultTtlMs, type Rounds, type Term } from '../workload/controller.ts'
-import { copiesById, reportReader } from '../workload/records.ts'
+import {
+  createController,
+  defaultTtlMs,
+  type Reconciler,
+  type Term,
+} from '../workload/controller.ts'
+import { createReportReader, replicasById } from '../workload/records.ts'
 import { limits } from '../workload/specification.ts'
 import { requireWorkload, type Workload } from '../workload/workload.ts'
 import type { Load, MeasuredLoad, Meter, ReplicaNeed, WorkloadState } from './loads.ts'
@@ -117,14 +122,14 @@ export function autoscaler(node: HoldfastNode, name: string, options: Autoscaler
     }
     shared.scaling = { ...settings, metrics: loads.map(({ metric }) => metric) }
     // The lease has the name of the workload: two autoscalers would undo each other's work.
-    return controller(node, {
+    return createController(node, {
       ...{
         kind: 'autoscaler',
         name: workload,
         everyMs,
         ttlMs: Math.max(defaultTtlMs, 3 * everyMs),
       },
-      elected: (term) => createRounds(node, term, settings),
+      onElected: (term) => createReconciler(node, term, settings),
     })
   })
 }
@@ -139,14 +144,18 @@ function validateLoads(subject: string, target: readonly Load[]): readonly Measu
   )
 }
 
-function createRounds(node: HoldfastNode, { records, lease }: Term, settings: Settings): Rounds {
+function createReconciler(
+  node: HoldfastNode,
+  { records, lease }: Term,
+  settings: Settings,
+): Reconciler {
   const { name, workload, copiesMin, copiesMax } = settings
   const { clock } = node.runtime
-  const readReports = reportReader(records, clock)
+  const readReports = createReportReader(records, clock)
   const meters = settings.loads.map((load) => createGuardedMeter(node, load, settings))
   const decide = createStabilizer(settings)
 
-  async function round(): Promise<void> {
+  async function reconcile(): Promise<void> {
     const [stored, plan, reports] = await Promise.all([
       records.get('workload', workload),
       records.plan(),
@@ -154,7 +163,7 @@ function createRounds(node: HoldfastNode, { records, lease }: Term, settings: Se
     ])
     if (stored === undefined) return
     const { wanted, specification } = stored.value
-    const fresh = copiesById(reports.filter(({ isStale }) => !isStale))
+    const fresh = replicasById(reports.filter(({ isStale }) => !isStale))
     const placed = plan?.value.copies.filter((copy) => copy.workload === workload) ?? []
     const copies = placed.map(({ id }) => fresh.get(id))
     const state = { nowMs: clock.monotonicMs(), wanted, copies, cpu: specification.needs.cpu }
@@ -173,7 +182,7 @@ function createRounds(node: HoldfastNode, { records, lease }: Term, settings: Se
     if (!(await records.put({ space: 'workload', key: workload }, stored, definition))) return
     node.observer.event('workloadScaled', { name, workload, from: wanted, to: next, reason })
   }
-  return { round }
+  return { reconcile }
 }
 
 /** A meter is not called again while this many of its calls are pending. */

@@ -12,7 +12,7 @@ import {
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { ScalingMetric } from '../workload/kubernetes/metrics.ts'
-import type { CopyReport } from '../workload/records.ts'
+import type { ReplicaReport } from '../workload/records.ts'
 
 export interface Load {
   readonly load: string
@@ -22,7 +22,7 @@ export interface WorkloadState {
   readonly nowMs: number
   readonly wanted: number
   /** The report of each placed replica, including draining ones, or `undefined` if it is stale. */
-  readonly copies: readonly (CopyReport | undefined)[]
+  readonly copies: readonly (ReplicaReport | undefined)[]
   /** `needs.cpu` of the workload. */
   readonly cpu: number
 }

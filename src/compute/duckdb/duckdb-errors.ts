@@ -10,7 +10,7 @@ import {
   OutcomeUnknownError,
   UnavailableError,
 } from '../../errors.ts'
-import { effectsOf, verbOf } from '../sql/effects.ts'
+import { classifyEffects, firstKeyword } from '../sql/effects.ts'
 
 /** `finished`: the statement has run, and its rows are being read. */
 export type Phase = 'preparing' | 'running' | 'finished'
@@ -25,8 +25,8 @@ export function translateDuckdbError(cause: unknown, sql: string, phase: Phase):
   const text = errorMessage(cause)
   const [, type = ''] = /^([A-Za-z ]+) Error: /.exec(text) ?? []
   const message = isHoldfastError(cause) ? text : `DuckDB: ${text}`
-  if (phase !== 'preparing' && effectsOf(sql) !== 'none') {
-    const isRolledBack = type !== '' && !severe.test(type) && transactional.has(verbOf(sql))
+  if (phase !== 'preparing' && classifyEffects(sql) !== 'none') {
+    const isRolledBack = type !== '' && !severe.test(type) && transactional.has(firstKeyword(sql))
     if (phase === 'finished' || !isRolledBack) return new OutcomeUnknownError(message, { cause })
   }
   if (isHoldfastError(cause)) return cause

@@ -2,13 +2,13 @@
  * Converts the values of DuckDB's client to those of the port, by the type of their column.
  */
 import {
-  dateOf,
-  decimalOf,
-  intervalOf,
-  rowBuilder,
-  timeOf,
-  timestampOf,
-  unsupported,
+  createRowBuilder,
+  formatDate,
+  formatDecimal,
+  formatTime,
+  toInterval,
+  toTimestamp,
+  unsupportedError,
 } from '../sql/result-values.ts'
 import type { SqlRow, SqlValue } from '../sql/sql-engine.ts'
 import type { DuckdbChunk, DuckdbResult, DuckdbType } from './duckdb-client.ts'
@@ -67,7 +67,7 @@ const infiniteNanos = 2n ** 63n - 1n
 
 export function createChunkReader(result: DuckdbResult): (chunk: DuckdbChunk) => SqlRow[] {
   const names = result.columnNames()
-  const build = rowBuilder(names)
+  const build = createRowBuilder(names)
   const converters = result
     .columnTypes()
     .map((type, at) => createConverter(names[at] as string, type))
@@ -91,31 +91,31 @@ function scalarConverter(
 ): ((value: ClientValue) => SqlValue) | undefined {
   switch (type.typeId) {
     case types.decimal:
-      return ({ value, scale }) => decimalOf(value, scale)
+      return ({ value, scale }) => formatDecimal(value, scale)
     case types.blob:
       return ({ bytes }) => new Uint8Array(bytes)
     case types.date:
-      return ({ days }) => dateOf(column, days)
+      return ({ days }) => formatDate(column, days)
     case types.time:
-      return ({ micros }) => timeOf(micros * 1_000n)
+      return ({ micros }) => formatTime(micros * 1_000n)
     case types.timeNs:
-      return ({ nanos }) => timeOf(nanos)
+      return ({ nanos }) => formatTime(nanos)
     case types.timestampS:
-      return ({ seconds }) => timestampOf(column, seconds, 1n)
+      return ({ seconds }) => toTimestamp(column, seconds, 1n)
     case types.timestampMs:
-      return ({ millis }) => timestampOf(column, millis, 1_000n)
+      return ({ millis }) => toTimestamp(column, millis, 1_000n)
     case types.timestamp:
     case types.timestampTz:
-      return ({ micros }) => timestampOf(column, micros, 1_000_000n)
+      return ({ micros }) => toTimestamp(column, micros, 1_000_000n)
     case types.timestampNs:
     case types.timestampTzNs:
       return ({ nanos }) => {
         if (nanos === infiniteNanos || nanos === -infiniteNanos)
-          throw unsupported(column, 'has a time that no Date can hold')
-        return timestampOf(column, nanos, 1_000_000_000n)
+          throw unsupportedError(column, 'has a time that no Date can hold')
+        return toTimestamp(column, nanos, 1_000_000_000n)
       }
     case types.interval:
-      return ({ months, days, micros }) => intervalOf(months, days, micros)
+      return ({ months, days, micros }) => toInterval(months, days, micros)
     case types.uuid:
     case types.bit:
     case types.timeTz:
@@ -134,13 +134,14 @@ function nestedConverter(column: string, type: NestedType): (value: ClientValue)
     const convert = createConverter(column, type.valueType)
     return ({ entries }) => new Map(entries.map(({ key, value }) => [keyOf(key), convert(value)]))
   }
-  if (type.typeId !== types.struct) throw unsupported(column, `has the type ${type}`)
+  if (type.typeId !== types.struct) throw unsupportedError(column, `has the type ${type}`)
   const { entryNames, entryTypes, isTuple } = type
   const converters = entryTypes.map((entryType) => createConverter(column, entryType))
   if (isTuple) return ({ items }) => converters.map((convert, at) => convert(items[at]))
   // The client assigns fields to a plain object, which loses this one.
-  if (entryNames.includes('__proto__')) throw unsupported(column, 'has a field named __proto__')
-  const build = rowBuilder(entryNames)
+  if (entryNames.includes('__proto__'))
+    throw unsupportedError(column, 'has a field named __proto__')
+  const build = createRowBuilder(entryNames)
   return ({ entries }) =>
     build((at) => (converters[at] as Convert)(entries[entryNames[at] as string]))
 }

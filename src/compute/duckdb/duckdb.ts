@@ -11,7 +11,7 @@ import {
 import { requireOptions, requireText } from '../../ports/arguments.ts'
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
-import { effectsOf } from '../sql/effects.ts'
+import { classifyEffects } from '../sql/effects.ts'
 import { notify } from '../sql/listeners.ts'
 import type { SqlEngine, SqlQueryOptions, SqlRow, SqlStatement } from '../sql/sql-engine.ts'
 import { requireStatement } from '../sql/statement.ts'
@@ -62,7 +62,7 @@ async function* query(
   requireStatement(statement)
   const { sql, parameters } = statement
   const { signal } = options
-  const writes = effectsOf(sql) !== 'none'
+  const writes = classifyEffects(sql) !== 'none'
   function throwIfAborted(): void {
     if (signal?.aborted)
       throw new CancelledError('the statement was interrupted', { cause: signal.reason })

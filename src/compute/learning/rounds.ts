@@ -14,7 +14,7 @@ import type { Probe } from '../../runtime/runtime.ts'
 import { createInputCounter, type SplitCounts } from '../input/input-counts.ts'
 import { scan } from '../input/scan.ts'
 import type { Split } from '../input/splits.ts'
-import type { Attempt, RunningJob } from '../tasks/contract.ts'
+import type { Attempt, RunningComputation } from '../tasks/contract.ts'
 import type { Learner } from './learner.ts'
 import { isMissing, requireNoCoercion, withoutCoercion } from './missing-values.ts'
 import { createStatistics, type PartialStatistics } from './statistics.ts'
@@ -115,7 +115,7 @@ export async function sumSplit<Item, Prediction>(
 
 export async function runRounds<Parameters>(
   probe: Probe,
-  computation: RunningJob<RoundWork>,
+  computation: RunningComputation<RoundWork>,
   learner: Learner<unknown, Parameters>,
   roundsMax: number,
 ): Promise<ModelData<Parameters>> {
@@ -136,7 +136,7 @@ export async function runRounds<Parameters>(
   }
 }
 
-async function runRound(computation: RunningJob<RoundWork>, stage: string, state: unknown) {
+async function runRound(computation: RunningComputation<RoundWork>, stage: string, state: unknown) {
   const totals = createStatistics()
   const counter = createInputCounter()
   let dimensions = 0

@@ -16,8 +16,8 @@ import { requireSynchronous } from '../input/synchronous.ts'
 import { type SqlInput, withQueryInput } from '../sql/query-input.ts'
 import type { QueryWork } from '../sql/query-task.ts'
 import type { Jobs } from '../tasks/contract.ts'
-import { jobDefinition } from '../tasks/definition.ts'
-import { jobsPart } from '../tasks/jobs.ts'
+import { defineComputation } from '../tasks/definition.ts'
+import { createComputationPart } from '../tasks/jobs.ts'
 import { requireNoCoercion } from './missing-values.ts'
 import { type RoundWork, runRounds, sumSplit, validateFeatures } from './rounds.ts'
 import type { ModelData, TrainingOptions } from './types.ts'
@@ -70,7 +70,7 @@ export function training<Item, Prediction, Parameters>(
   name: string,
   options: TrainingOptions<Item, Prediction, Parameters>,
 ): Training<Item, Prediction, Parameters> {
-  const definition = jobDefinition(node, 'training', name, options)
+  const definition = defineComputation(node, 'training', name, options)
   const { learner, features, label, roundsMax = 50 } = options
   const of = `of the training "${name}"`
   checkOptionNames(node, `the training "${name}"`, options, trainingNames)
@@ -112,11 +112,11 @@ export function training<Item, Prediction, Parameters>(
   const program = withQueryInput<RoundWork, ModelData<Parameters>, End>(definition, options, {
     coordinate: (job) => runRounds(node.runtime.probe, job, learner, roundsMax),
     perform: (work, attempt) => sumSplit(options, work, attempt),
-    endOf: restore,
+    toResult: restore,
   })
   return node.part('training', name, options, () => ({
     restore,
-    ...jobsPart<RoundWork | QueryWork, ModelData<Parameters>, End, Input | SqlInput>(
+    ...createComputationPart<RoundWork | QueryWork, ModelData<Parameters>, End, Input | SqlInput>(
       definition,
       program,
     ),

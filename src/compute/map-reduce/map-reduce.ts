@@ -16,9 +16,9 @@ import type { Split } from '../input/splits.ts'
 import { requireSynchronous } from '../input/synchronous.ts'
 import type { SparkEngine } from '../spark/spark.ts'
 import { onSpark } from '../spark-map-reduce/on-spark.ts'
-import type { JobOptions, JobProgram, Jobs, RunningJob } from '../tasks/contract.ts'
-import { type JobDefinition, jobDefinition } from '../tasks/definition.ts'
-import { jobsPart } from '../tasks/jobs.ts'
+import type { ComputationProgram, JobOptions, Jobs, RunningComputation } from '../tasks/contract.ts'
+import { type ComputationDefinition, defineComputation } from '../tasks/definition.ts'
+import { createComputationPart } from '../tasks/jobs.ts'
 import { createBlockStore } from './block-store.ts'
 import { type MapOutput, type MapWork, runMapTask } from './map-task.ts'
 import { type ReduceOutput, type ReduceWork, runReduceTask } from './reduce-task.ts'
@@ -105,7 +105,7 @@ export function mapReduce<Item, Value, Result>(
   name: string,
   options: MapReduceOptions<Item, Value, Result>,
 ): Jobs<Results<Result>> {
-  const definition = jobDefinition(node, 'map-reduce', name, options)
+  const definition = defineComputation(node, 'map-reduce', name, options)
   const { map, combine, reduce, shuffle } = options
   const of = `of the map-reduce "${name}"`
   checkOptionNames(node, `the map-reduce "${name}"`, options, mapReduceNames)
@@ -124,14 +124,14 @@ export function mapReduce<Item, Value, Result>(
   }
   const local = createProgram<Result>(definition, options as UserFunctions, shuffle)
   const program = onSpark(definition, options, local)
-  return node.part('map-reduce', name, options, () => jobsPart(definition, program))
+  return node.part('map-reduce', name, options, () => createComputationPart(definition, program))
 }
 
 function createProgram<Result>(
-  definition: JobDefinition,
+  definition: ComputationDefinition,
   functions: UserFunctions,
   shuffle: ObjectStorage | undefined,
-): JobProgram<Work, StoredResults, Results<Result>> {
+): ComputationProgram<Work, StoredResults, Results<Result>> {
   const { node } = definition
   return {
     coordinate: (computation) => coordinate(definition, computation),
@@ -142,7 +142,7 @@ function createProgram<Result>(
         ? runMapTask(node.runtime, context, work)
         : runReduceTask(context, work)
     },
-    endOf: ({ jobKey, runs, ...counts }) => ({
+    toResult: ({ jobKey, runs, ...counts }) => ({
       ...counts,
       async *[Symbol.asyncIterator]() {
         for await (const entries of mergeRuns(createBlockStore(node, shuffle, jobKey), runs)) {
@@ -162,8 +162,8 @@ function createProgram<Result>(
 }
 
 async function coordinate(
-  { node, name }: JobDefinition,
-  computation: RunningJob<Work>,
+  { node, name }: ComputationDefinition,
+  computation: RunningComputation<Work>,
 ): Promise<StoredResults> {
   const { id, splits } = computation
   const { key: jobKey, machine } = computation.plan

@@ -15,7 +15,7 @@ import { reduceEntries } from '../map-reduce/reduce-task.ts'
 import type { Entry, TaskContext, WriteRun } from '../map-reduce/sorted-runs.ts'
 import type { UserFunctions } from '../map-reduce/values.ts'
 import type { Attempt } from '../tasks/contract.ts'
-import { type Failure, failed } from '../tasks/task-table.ts'
+import { type Failure, toFailure } from '../tasks/task-table.ts'
 import {
   decodeKey,
   encodeKey,
@@ -53,7 +53,7 @@ async function loadExports({ load }: Executor, { moduleUrl, uses }: TaskSetup): 
 }
 
 function toPermanentFailure(error: unknown): { failure: Failure } {
-  if (isHoldfastError(error) && error.outcome === 'invalid') return failed(error)
+  if (isHoldfastError(error) && error.outcome === 'invalid') return toFailure(error)
   throw error
 }
 

@@ -18,10 +18,15 @@ import {
   type TaskContext,
 } from '../map-reduce/sorted-runs.ts'
 import type { SparkEngine } from '../spark/spark.ts'
-import { watchedQuery } from '../sql/query-task.ts'
+import { observeQuery } from '../sql/query-task.ts'
 import type { SqlStatement } from '../sql/sql-engine.ts'
-import type { Attempt, JobPlan, JobProgram, RunningJob } from '../tasks/contract.ts'
-import type { JobDefinition } from '../tasks/definition.ts'
+import type {
+  Attempt,
+  ComputationPlan,
+  ComputationProgram,
+  RunningComputation,
+} from '../tasks/contract.ts'
+import type { ComputationDefinition } from '../tasks/definition.ts'
 import { type SparkResults, storeResults } from './spark-results.ts'
 import type { TaskSetup } from './task-lines.ts'
 
@@ -36,7 +41,7 @@ interface Options {
 }
 
 interface SparkWork {
-  readonly onSpark: JobPlan
+  readonly onSpark: ComputationPlan
   readonly jobId: string
 }
 
@@ -51,10 +56,10 @@ const cannotStart = /exited with status 12[67]\b/
 
 /** @returns `local`, but its jobs run on Spark if the options name it. @throws {InvalidArgumentError} */
 export function onSpark<Work extends object, End>(
-  definition: JobDefinition,
+  definition: ComputationDefinition,
   options: Options,
-  local: JobProgram<Work, StoredResults, End>,
-): JobProgram<Work | SparkWork, StoredResults, End> {
+  local: ComputationProgram<Work, StoredResults, End>,
+): ComputationProgram<Work | SparkWork, StoredResults, End> {
   const { engine, map } = options
   const subject = `the map-reduce "${definition.name}"`
   if (engine !== undefined && typeof engine?.executorNode !== 'string')
@@ -75,7 +80,7 @@ export function onSpark<Work extends object, End>(
     ...local,
     async coordinate(computation) {
       if (engine === undefined || computation.splits.length === 0)
-        return local.coordinate(computation as RunningJob<Work>)
+        return local.coordinate(computation as RunningComputation<Work>)
       const outputs: Partial<SparkResults>[] = []
       const work = { onSpark: computation.plan, jobId: computation.id }
       await computation.stage<SparkResults>('spark', [work], (output) => outputs.push(output))
@@ -92,7 +97,7 @@ export function onSpark<Work extends object, End>(
 }
 
 async function runSparkTask(
-  definition: JobDefinition,
+  definition: ComputationDefinition,
   options: Options & { readonly engine: SparkEngine },
   { onSpark: plan, jobId }: SparkWork,
   attempt: Attempt,
@@ -109,7 +114,7 @@ async function runSparkTask(
   const blocks = createBlockStore(definition.node, shuffle, attempt.jobKey, plan.machine)
   const write = createRunWriter(blocks, attempt)
   try {
-    const batches = engine.query(statement, watchedQuery(definition, jobId, attempt).options)
+    const batches = engine.query(statement, observeQuery(definition, jobId, attempt).options)
     const { counts, runs } = await storeResults(batches, splits, write)
     return {
       counts,

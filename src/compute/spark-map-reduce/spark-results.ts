@@ -7,7 +7,7 @@ import { createInputCounter, type InputCounts } from '../input/input-counts.ts'
 import type { Split } from '../input/splits.ts'
 import type { Entry, SortedRun, WriteRun } from '../map-reduce/sorted-runs.ts'
 import type { SqlRow } from '../sql/sql-engine.ts'
-import { outputOf } from '../tasks/task-table.ts'
+import { unwrapOutput } from '../tasks/task-table.ts'
 import { decodeKey, type MapSummary, type ReduceSummary } from './task-lines.ts'
 
 export interface SparkResults {
@@ -81,12 +81,12 @@ function verifyCounts(
   for (const [index, split] of splits.entries()) {
     const summary = maps.get(index)
     if (summary === undefined) throw incomplete()
-    if ('failure' in summary) return outputOf(summary)
+    if ('failure' in summary) return unwrapOutput(summary)
     counter.add(split, summary.counts)
     unreduced += summary.entries
   }
   for (const summary of reduces) {
-    if ('failure' in summary) return outputOf(summary)
+    if ('failure' in summary) return unwrapOutput(summary)
     unreduced -= summary.entries
     unexplained -= summary.results
   }

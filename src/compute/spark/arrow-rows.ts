@@ -4,13 +4,13 @@
  */
 import { ConfigurationError, CorruptDataError } from '../../errors.ts'
 import {
-  dateOf,
-  decimalOf,
-  intervalOf,
-  rowBuilder,
-  timeOf,
-  timestampOf,
-  unsupported,
+  createRowBuilder,
+  formatDate,
+  formatDecimal,
+  formatTime,
+  toInterval,
+  toTimestamp,
+  unsupportedError,
 } from '../sql/result-values.ts'
 import type { SqlRow, SqlValue } from '../sql/sql-engine.ts'
 
@@ -70,16 +70,18 @@ async function loadArrow(): Promise<Arrow> {
   }
 }
 
-export async function arrowReader(): Promise<
+export async function loadArrowReader(): Promise<
   (stream: Uint8Array, rowCount: number) => Generator<SqlRow[]>
 > {
   const { tableFromIPC } = await loadArrow()
   return function* rowsOf(stream, rowCount) {
     // The copy is aligned, as the typed arrays over it must be.
     const { batches } = tableFromIPC(new Uint8Array(stream))
-    const found = batches.reduce((sum, { data }) => sum + data.length, 0)
-    if (found !== rowCount)
-      throw new CorruptDataError(`Spark sent a batch of ${found} rows, and announced ${rowCount}`)
+    const actualCount = batches.reduce((sum, { data }) => sum + data.length, 0)
+    if (actualCount !== rowCount)
+      throw new CorruptDataError(
+        `Spark sent a batch of ${actualCount} rows, and announced ${rowCount}`,
+      )
     for (const { data } of batches) {
       const read = structReader(undefined, data)
       for (let first = 0; first < data.length; first += batchRows) {
@@ -92,12 +94,12 @@ export async function arrowReader(): Promise<
 
 function structReader(column: string | undefined, data: ArrowData): (index: number) => SqlRow {
   const names = data.type.children.map(({ name }) => name)
-  const build = rowBuilder(names)
-  const readers = data.children.map((child, at) => readerOf(column ?? `${names[at]}`, child))
+  const build = createRowBuilder(names)
+  const readers = data.children.map((child, at) => createReader(column ?? `${names[at]}`, child))
   return (index) => build((field) => (readers[field] as Read)(index))
 }
 
-function readerOf(column: string, data: ArrowData): Read {
+function createReader(column: string, data: ArrowData): Read {
   if (data.type.typeId === types.null) return () => null
   const read = fixedReader(column, data) ?? variableReader(column, data)
   return (index) => (data.getValid(index) ? read(index) : null)
@@ -116,19 +118,22 @@ function fixedReader(column: string, { type, values }: ArrowData): Read | undefi
       return (index) => (view.getUint8(index >> 3) & (1 << (index & 7))) !== 0
     case types.decimal:
       return (index) =>
-        decimalOf((int64(index * 16 + 8) << 64n) + view.getBigUint64(index * 16, true), type.scale)
+        formatDecimal(
+          (int64(index * 16 + 8) << 64n) + view.getBigUint64(index * 16, true),
+          type.scale,
+        )
     case types.date:
-      return (index) => dateOf(column, int32(index * 4))
+      return (index) => formatDate(column, int32(index * 4))
     case types.time:
-      return (index) => timeOf((BigInt(values[index] as number) * 10n ** 9n) / ticksPerSecond)
+      return (index) => formatTime((BigInt(values[index] as number) * 10n ** 9n) / ticksPerSecond)
     case types.timestamp:
-      return (index) => timestampOf(column, int64(index * 8), ticksPerSecond)
+      return (index) => toTimestamp(column, int64(index * 8), ticksPerSecond)
     case types.duration:
-      return (index) => intervalOf(0, 0, (int64(index * 8) * 10n ** 6n) / ticksPerSecond)
+      return (index) => toInterval(0, 0, (int64(index * 8) * 10n ** 6n) / ticksPerSecond)
     case types.interval:
-      if (type.unit === yearMonth) return (index) => intervalOf(int32(index * 4), 0, 0n)
+      if (type.unit === yearMonth) return (index) => toInterval(int32(index * 4), 0, 0n)
       return (index) =>
-        intervalOf(int32(index * 16), int32(index * 16 + 4), int64(index * 16 + 8) / 1_000n)
+        toInterval(int32(index * 16), int32(index * 16 + 4), int64(index * 16 + 8) / 1_000n)
   }
   return undefined
 }
@@ -136,7 +141,7 @@ function fixedReader(column: string, { type, values }: ArrowData): Read | undefi
 function variableReader(column: string, data: ArrowData): Read {
   const { type, values, valueOffsets, children } = data
   const start = (index: number) => Number(valueOffsets[index])
-  function each<Item>(index: number, read: (index: number) => Item): Item[] {
+  function readItems<Item>(index: number, read: (index: number) => Item): Item[] {
     const first = start(index)
     return Array.from({ length: start(index + 1) - first }, (_, at) => read(first + at))
   }
@@ -152,14 +157,14 @@ function variableReader(column: string, data: ArrowData): Read {
     case types.struct:
       return structReader(column, data)
     case types.list: {
-      const read = readerOf(column, children[0] as ArrowData)
-      return (index) => each(index, read)
+      const read = createReader(column, children[0] as ArrowData)
+      return (index) => readItems(index, read)
     }
     case types.map: {
-      const entries = children[0]?.children.map((child) => readerOf(column, child))
-      const [keyOf, read] = entries as [Read, Read]
-      return (index) => new Map(each(index, (at) => [keyOf(at), read(at)] as const))
+      const entries = children[0]?.children.map((child) => createReader(column, child))
+      const [readKey, read] = entries as [Read, Read]
+      return (index) => new Map(readItems(index, (at) => [readKey(at), read(at)] as const))
     }
   }
-  throw unsupported(column, `has the type ${type}`)
+  throw unsupportedError(column, `has the type ${type}`)
 }

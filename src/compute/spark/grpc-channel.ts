@@ -30,7 +30,7 @@ const windowBytes = 2 ** 21
 const prefixBytes = 5
 const certificateProblem = /CERT|ISSUER|UNABLE_TO_VERIFY|ERR_(SSL|OSSL|TLS)_/
 
-const lost = (message: string, cause?: unknown) =>
+const unavailableFailure = (message: string, cause?: unknown) =>
   new CallFailure(grpcCodes.unavailable, message, { cause })
 
 /** Resolves when the server has answered the HTTP/2 handshake. @throws {CallFailure} @throws {ConfigurationError} */
@@ -64,7 +64,7 @@ export async function openChannel(options: ChannelOptions, signal?: AbortSignal)
   } catch (cause) {
     session?.destroy()
     const reason = errorMessage(cause)
-    if (!certificateProblem.test(`${Object(cause).code}`)) throw lost(reason, cause)
+    if (!certificateProblem.test(`${Object(cause).code}`)) throw unavailableFailure(reason, cause)
     throw new ConfigurationError(`TLS to Spark at ${address} failed: ${reason}`, { cause })
   } finally {
     clearTimeout(timer)
@@ -72,13 +72,13 @@ export async function openChannel(options: ChannelOptions, signal?: AbortSignal)
   }
 }
 
-async function authorization({ token }: ChannelOptions): Promise<Headers> {
+async function getAuthHeaders({ token }: ChannelOptions): Promise<Headers> {
   if (token === undefined) return {}
   let value: string
   try {
     value = typeof token === 'function' ? await token() : token
   } catch (cause) {
-    throw lost(`token of spark() threw: ${errorMessage(cause)}`, cause)
+    throw unavailableFailure(`token of spark() threw: ${errorMessage(cause)}`, cause)
   }
   if (isToken(value)) return { authorization: `Bearer ${value}` }
   throw new ConfigurationError(`token of spark() gave no token; ${expectedToken}`)
@@ -93,7 +93,7 @@ async function* call(
 ): AsyncGenerator<Uint8Array> {
   const headers = {
     ...options.headers,
-    ...(await authorization(options)),
+    ...(await getAuthHeaders(options)),
     ':method': 'POST',
     ':path': `/spark.connect.SparkConnectService/${method}`,
     'content-type': 'application/grpc',
@@ -104,41 +104,42 @@ async function* call(
     signal?.throwIfAborted()
     stream = session.request(headers, signal && { signal })
   } catch (cause) {
-    throw Object.assign(lost(errorMessage(cause), cause), { isUnsent: true })
+    throw Object.assign(unavailableFailure(errorMessage(cause), cause), { isUnsent: true })
   }
-  const answer: Headers = {}
-  const hear = (heard: Headers) => Object.assign(answer, heard)
+  const response: Headers = {}
+  const onHeaders = (received: Headers) => Object.assign(response, received)
   // Errors are thrown by the iterator below.
   stream
-    .on('response', hear)
-    .on('trailers', hear)
+    .on('response', onHeaders)
+    .on('trailers', onHeaders)
     .on('error', () => {})
   const prefix = Buffer.alloc(prefixBytes)
   prefix.writeUInt32BE(request.length, 1)
   stream.end(Buffer.concat([prefix, request]))
-  const take = messageCutter(options.messageBytesMax)
+  const decode = createMessageDecoder(options.messageBytesMax)
   try {
-    for await (const chunk of chunksOf(stream, options.silenceMs)) {
-      if (!`${answer['content-type']}`.startsWith('application/grpc')) break
-      yield* take(chunk)
+    for await (const chunk of readChunks(stream, options.silenceMs)) {
+      if (!`${response['content-type']}`.startsWith('application/grpc')) break
+      yield* decode(chunk)
     }
   } finally {
     if (!stream.destroyed) stream.close(constants.NGHTTP2_CANCEL)
     stream.destroy()
   }
-  if (answer['grpc-status'] !== '0') throw failureOf(answer)
+  if (response['grpc-status'] !== '0') throw toCallFailure(response)
 }
 
-async function* chunksOf(stream: ClientHttp2Stream, silenceMs: number): AsyncGenerator<Buffer> {
+async function* readChunks(stream: ClientHttp2Stream, silenceMs: number): AsyncGenerator<Buffer> {
   const chunks = stream[Symbol.asyncIterator]()
   for (;;) {
     let timer: NodeJS.Timeout | undefined
     const silence = new Promise<never>((_, reject) => {
-      const failure = () => Object.assign(lost(`no answer in ${silenceMs} ms`), { isSilence: true })
+      const failure = () =>
+        Object.assign(unavailableFailure(`no answer in ${silenceMs} ms`), { isSilence: true })
       timer = setTimeout(() => reject(failure()), silenceMs)
     })
     const next = chunks.next().catch((cause: unknown) => {
-      throw lost(errorMessage(cause), cause)
+      throw unavailableFailure(errorMessage(cause), cause)
     })
     const { done, value } = await Promise.race([next, silence]).finally(() => clearTimeout(timer))
     if (done) return
@@ -147,7 +148,7 @@ async function* chunksOf(stream: ClientHttp2Stream, silenceMs: number): AsyncGen
 }
 
 /** Splits the stream into gRPC messages. Each starts with a compression flag, which is unused here, and its length. */
-export function messageCutter(bytesMax: number): (chunk: Buffer) => Generator<Uint8Array> {
+export function createMessageDecoder(bytesMax: number): (chunk: Buffer) => Generator<Uint8Array> {
   let chunks: Buffer[] = []
   let length = 0
   let needed = prefixBytes
@@ -174,10 +175,10 @@ export function messageCutter(bytesMax: number): (chunk: Buffer) => Generator<Ui
 }
 
 /** Without a gRPC status, a proxy has answered or the stream broke. gRPC specifies what each HTTP status then means. */
-function failureOf(answer: Headers): CallFailure {
-  const { 'grpc-status': code, 'grpc-message': encoded = '', ':status': status = 200 } = answer
+function toCallFailure(response: Headers): CallFailure {
+  const { 'grpc-status': code, 'grpc-message': encoded = '', ':status': status = 200 } = response
   if (code === undefined) {
-    if (status === 200) return lost('the connection was lost')
+    if (status === 200) return unavailableFailure('the connection was lost')
     const { unauthenticated, permissionDenied, unimplemented, unavailable } = grpcCodes
     const codes: Headers = { 401: unauthenticated, 403: permissionDenied, 404: unimplemented }
     return new CallFailure(Number(codes[`${status}`] ?? unavailable), `HTTP status ${status}`)
@@ -185,6 +186,6 @@ function failureOf(answer: Headers): CallFailure {
   const message = `${encoded}`.replace(/(%[\da-f]{2})+/gi, (bytes) =>
     Buffer.from(bytes.replaceAll('%', ''), 'hex').toString(),
   )
-  const details = Buffer.from(`${answer['grpc-status-details-bin'] ?? ''}`, 'base64')
+  const details = Buffer.from(`${response['grpc-status-details-bin'] ?? ''}`, 'base64')
   return new CallFailure(Number(code), message, { details })
 }

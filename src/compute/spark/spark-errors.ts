@@ -11,7 +11,7 @@ import {
   UnavailableError,
 } from '../../errors.ts'
 import type { Effects } from '../sql/effects.ts'
-import { errorInfoOf } from './spark-messages.ts'
+import { parseErrorInfo } from './spark-messages.ts'
 
 export const grpcCodes = {
   cancelled: 1,
@@ -43,7 +43,7 @@ export class CallFailure extends Error {
     { cause, details }: { readonly cause?: unknown; readonly details?: Uint8Array } = {},
   ) {
     super(message.slice(0, messageLengthMax), cause === undefined ? undefined : { cause })
-    const info = errorInfoOf(details ?? new Uint8Array())
+    const info = parseErrorInfo(details ?? new Uint8Array())
     this.grpcCode = grpcCode
     this.errorClass = info.get('errorClass') ?? /^\[([A-Z_.]+)\]/.exec(message)?.[1] ?? ''
     this.sqlState = info.get('sqlState') ?? /SQLSTATE: (\w{5})/.exec(message)?.[1] ?? ''
@@ -75,7 +75,7 @@ export function isDisconnection(error: unknown): error is CallFailure {
 }
 
 /** @param effects those that the statement may have had so far: `none` until it is sent. */
-export function sparkError(cause: unknown, address: string, effects: Effects): Error {
+export function translateSparkError(cause: unknown, address: string, effects: Effects): Error {
   if (!(cause instanceof CallFailure)) {
     if (effects !== 'none') return new OutcomeUnknownError(errorMessage(cause), { cause })
     return isHoldfastError(cause) ? cause : new UnavailableError(errorMessage(cause), { cause })

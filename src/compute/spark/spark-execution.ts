@@ -7,20 +7,20 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { CancelledError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import { exponentialMs } from '../../runtime/backoff.ts'
-import { effectsOf } from '../sql/effects.ts'
+import { classifyEffects } from '../sql/effects.ts'
 import { notify } from '../sql/listeners.ts'
 import type { SqlQueryOptions, SqlRow, SqlStatement } from '../sql/sql-engine.ts'
-import { arrowReader } from './arrow-rows.ts'
+import { loadArrowReader } from './arrow-rows.ts'
 import { type Channel, type ChannelOptions, openChannel } from './grpc-channel.ts'
-import { CallFailure, isDisconnection, sparkError } from './spark-errors.ts'
+import { CallFailure, isDisconnection, translateSparkError } from './spark-errors.ts'
 import {
   configRequest,
   executeRequest,
   interruptRequest,
   type Operation,
+  parseResponse,
   reattachRequest,
   releaseRequest,
-  responseOf,
   type SparkResponse,
 } from './spark-messages.ts'
 
@@ -41,7 +41,7 @@ interface Execution {
 }
 
 const backoff = { baseMs: 100, capMs: 5_000 }
-const farewellMs = 10_000
+const cleanupTimeoutMs = 10_000
 
 export async function* execute(
   client: SparkClient,
@@ -49,7 +49,7 @@ export async function* execute(
   options: SqlQueryOptions,
 ): AsyncGenerator<SqlRow[]> {
   const { signal } = options
-  const rowsOf = await arrowReader()
+  const readRows = await loadArrowReader()
   client.sessionId ??= randomUUID()
   const { sessionId, userId, clientType, address } = client
   const operation = { sessionId, userId, clientType, operationId: randomUUID() }
@@ -61,19 +61,19 @@ export async function* execute(
   let hasRows = false
   try {
     await openSession(execution, signal)
-    for await (const { batch, percent } of responses(execution, statement, options)) {
+    for await (const { batch, percent } of streamResponses(execution, statement, options)) {
       if (percent !== undefined) notify(options.progress, percent)
       if (batch === undefined) continue
       hasRows = true
-      for (const rows of rowsOf(batch.data, batch.rowCount)) {
+      for (const rows of readRows(batch.data, batch.rowCount)) {
         signal?.throwIfAborted()
         yield rows
       }
     }
   } catch (error) {
-    const effects = execution.isSent ? effectsOf(statement.sql) : 'none'
+    const effects = execution.isSent ? classifyEffects(statement.sql) : 'none'
     if (!signal?.aborted)
-      throw sparkError(error, address, hasRows && effects !== 'none' ? 'script' : effects)
+      throw translateSparkError(error, address, hasRows && effects !== 'none' ? 'script' : effects)
     const failure = await end()
     const message = failure
       ? `the statement was cancelled, but may still be running on Spark: ${failure}`
@@ -87,7 +87,7 @@ export async function* execute(
   }
 }
 
-async function unary(
+async function callUnary(
   channel: Channel,
   method: string,
   request: Uint8Array,
@@ -105,7 +105,7 @@ async function openSession(execution: Execution, signal: AbortSignal | undefined
   const channel = await openChannel(client, signal)
   execution.channel = channel
   const configure = () =>
-    unary(channel, 'Config', configRequest(execution.operation, client.settings), signal)
+    callUnary(channel, 'Config', configRequest(execution.operation, client.settings), signal)
   try {
     await configure()
   } catch (error) {
@@ -118,13 +118,13 @@ async function openSession(execution: Execution, signal: AbortSignal | undefined
   }
 }
 
-async function* responses(
+async function* streamResponses(
   execution: Execution,
   statement: SqlStatement,
   { signal, reconnecting }: SqlQueryOptions,
 ): AsyncGenerator<SparkResponse> {
   const { client, operation } = execution
-  const acknowledge = acknowledger(execution)
+  const acknowledge = createAcknowledger(execution)
   let lastResponseId: string | undefined
   let failures = 0
   let giveUpAtMs = 0
@@ -140,7 +140,7 @@ async function* responses(
         : ['ReattachExecute', reattachRequest(operation, lastResponseId)]
       execution.isSent = true
       for await (const message of execution.channel.call(method, request, signal)) {
-        const response = responseOf(message)
+        const response = parseResponse(message)
         failures = 0
         lastResponseId = response.responseId ?? lastResponseId
         execution.isComplete ||= response.isComplete
@@ -170,13 +170,13 @@ async function* responses(
 }
 
 /** Lets Spark free the responses that have arrived. One request is under way at a time. */
-function acknowledger(execution: Execution): (responseId: string | undefined) => void {
+function createAcknowledger(execution: Execution): (responseId: string | undefined) => void {
   let isBusy = false
   return (responseId) => {
     const { channel, operation } = execution
     if (isBusy || channel === undefined || responseId === undefined) return
     isBusy = true
-    unary(channel, 'ReleaseExecute', releaseRequest(operation, responseId))
+    callUnary(channel, 'ReleaseExecute', releaseRequest(operation, responseId))
       // A broken connection is reported by the stream of responses, and the next release covers this one.
       .catch(() => {})
       .finally(() => {
@@ -192,15 +192,15 @@ function acknowledger(execution: Execution): (responseId: string | undefined) =>
 async function finish(execution: Execution): Promise<string | undefined> {
   const { client, operation, isSent, isComplete } = execution
   if (!isSent) return undefined
-  const signal = AbortSignal.timeout(Math.min(farewellMs, client.silenceMs))
+  const signal = AbortSignal.timeout(Math.min(cleanupTimeoutMs, client.silenceMs))
   let isStopped = isComplete
   let channel: Channel | undefined
   try {
     // The connection of a statement that did not complete may be broken.
     channel = (isComplete && execution.channel) || (await openChannel(client, signal))
-    if (!isStopped) await unary(channel, 'Interrupt', interruptRequest(operation), signal)
+    if (!isStopped) await callUnary(channel, 'Interrupt', interruptRequest(operation), signal)
     isStopped = true
-    await unary(channel, 'ReleaseExecute', releaseRequest(operation), signal)
+    await callUnary(channel, 'ReleaseExecute', releaseRequest(operation), signal)
     return undefined
   } catch (error) {
     return isStopped ? undefined : errorMessage(error)

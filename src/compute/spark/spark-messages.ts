@@ -36,7 +36,7 @@ const dataTypes = { null: 1, boolean: 3, integer: 6, bigint: 7, double: 9, wide:
 const widePrecision = 38
 
 /** Every request begins with these fields. */
-const session = ({ sessionId, userId }: Operation): Uint8Array =>
+const encodeSession = ({ sessionId, userId }: Operation): Uint8Array =>
   concatFields([text(1, sessionId), nested(2, text(1, userId))])
 
 export function configRequest(
@@ -47,7 +47,7 @@ export function configRequest(
     nested(1, text(1, key), text(2, value)),
   )
   return concatFields([
-    session(operation),
+    encodeSession(operation),
     nested(3, nested(1, ...pairs)),
     text(4, operation.clientType),
   ])
@@ -58,15 +58,15 @@ export function executeRequest(
   { sql, parameters = [] }: SqlStatement,
 ): Uint8Array {
   const values = Array.isArray(parameters)
-    ? parameters.map((value) => nested(5, expression(value)))
+    ? parameters.map((value) => nested(5, encodeExpression(value)))
     : Object.entries(parameters).map(([name, value]) =>
-        nested(4, text(1, name), nested(2, expression(value))),
+        nested(4, text(1, name), nested(2, encodeExpression(value))),
       )
   const plan = nested(3, nested(1, nested(10, text(1, sql), concatFields(values))))
   const reattachable = nested(5, nested(1, integer(1, 1)))
   const { clientType, operationId } = operation
   return concatFields([
-    session(operation),
+    encodeSession(operation),
     plan,
     text(4, clientType),
     reattachable,
@@ -75,22 +75,22 @@ export function executeRequest(
 }
 
 export const reattachRequest = (operation: Operation, lastResponseId?: string): Uint8Array =>
-  concatFields([session(operation), text(3, operation.operationId), text(5, lastResponseId)])
+  concatFields([encodeSession(operation), text(3, operation.operationId), text(5, lastResponseId)])
 
 /** Without a response id, the request releases the whole operation. */
 export function releaseRequest(operation: Operation, untilResponseId?: string): Uint8Array {
   const release = untilResponseId === undefined ? nested(5) : nested(6, text(1, untilResponseId))
-  return concatFields([session(operation), text(3, operation.operationId), release])
+  return concatFields([encodeSession(operation), text(3, operation.operationId), release])
 }
 
 export const interruptRequest = (operation: Operation): Uint8Array =>
   concatFields([
-    session(operation),
+    encodeSession(operation),
     integer(4, interruptByOperationId),
     text(6, operation.operationId),
   ])
 
-export function responseOf(message: Uint8Array): SparkResponse {
+export function parseResponse(message: Uint8Array): SparkResponse {
   const fields = parseFields(message)
   const [batch] = fields.messages(2)
   const stages = fields.messages(18)[0]?.messages(1) ?? []
@@ -104,7 +104,7 @@ export function responseOf(message: Uint8Array): SparkResponse {
 }
 
 /** The metadata of the `google.rpc.ErrorInfo` in a `google.rpc.Status`. */
-export function errorInfoOf(status: Uint8Array): Map<string, string> {
+export function parseErrorInfo(status: Uint8Array): Map<string, string> {
   const entries = parseFields(status)
     .messages(3)
     .filter((detail) => detail.text(1)?.endsWith('google.rpc.ErrorInfo'))
@@ -113,18 +113,18 @@ export function errorInfoOf(status: Uint8Array): Map<string, string> {
 }
 
 /** A list is a call of `array`. Spark refuses an argument that needs a cast, so its elements are sent with one type. */
-function expression(value: SqlParameter): Uint8Array {
+function encodeExpression(value: SqlParameter): Uint8Array {
   if (Array.isArray(value)) {
     const type = elementType(value)
-    const elements = value.map((item) => nested(2, nested(1, literal(item, type))))
+    const elements = value.map((item) => nested(2, nested(1, encodeLiteral(item, type))))
     return nested(3, text(1, 'array'), concatFields(elements))
   }
   if (classOf(value) === 'Uint8Array') return nested(1, nested(2, value as Uint8Array))
-  if (classOf(value) !== 'Date') return nested(1, literal(value, scalarType(value)))
+  if (classOf(value) !== 'Date') return nested(1, encodeLiteral(value, scalarType(value)))
   return nested(1, integer(17, BigInt((value as Date).getTime()) * 1_000n))
 }
 
-function literal(value: SqlParameter, type: ScalarType): Uint8Array | undefined {
+function encodeLiteral(value: SqlParameter, type: ScalarType): Uint8Array | undefined {
   if (value === null) {
     const digits = type === 'wide' ? [integer(1, 0), integer(2, widePrecision)] : []
     return nested(1, nested(dataTypes[type], ...digits))

@@ -17,7 +17,7 @@ export interface SparkUrl {
   readonly headers: Readonly<Record<string, string>>
 }
 
-const form = /^sc:\/\/(\[[\da-f:.]+\]|[\w.-]+)(?::(\d{1,5}))?(?:\/(;.*)?)?$/is
+const urlPattern = /^sc:\/\/(\[[\da-f:.]+\]|[\w.-]+)(?::(\d{1,5}))?(?:\/(;.*)?)?$/is
 const uuid = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i
 /** Keepalive is left to the silence timeout of a call. */
 const notHeaders =
@@ -26,7 +26,7 @@ const notHeaders =
 const reserved =
   /^(te|host|content-(type|length)|connection|upgrade|keep-alive|transfer-encoding|grpc-.*)$/
 
-const refused = (problem: string) => new InvalidArgumentError(`the URL of spark() ${problem}`)
+const urlError = (problem: string) => new InvalidArgumentError(`the URL of spark() ${problem}`)
 
 const headerLengthMax = 16_384
 
@@ -38,22 +38,23 @@ export const expectedToken: string = `expected 1 to ${headerLengthMax} character
 
 /** @throws {InvalidArgumentError} */
 export function parseSparkUrl(url: string): SparkUrl {
-  const [, host, port = '15002', list = ''] = (typeof url === 'string' && form.exec(url)) || []
+  const [, host, port = '15002', list = ''] =
+    (typeof url === 'string' && urlPattern.exec(url)) || []
   if (host === undefined || Number(port) < 1 || Number(port) > 65_535)
-    throw refused('is malformed; expected sc://host:port, or sc://host:port/;name=value')
-  const parameters = new Map(list.split(';').filter(Boolean).map(parameterOf))
+    throw urlError('is malformed; expected sc://host:port, or sc://host:port/;name=value')
+  const parameters = new Map(list.split(';').filter(Boolean).map(parseParameter))
   const useSsl = parameters.get('use_ssl')?.toLowerCase() ?? 'false'
   if (useSsl !== 'true' && useSsl !== 'false')
-    throw refused('has a bad use_ssl; expected true or false')
+    throw urlError('has a bad use_ssl; expected true or false')
   const sessionId = parameters.get('session_id')
   if (sessionId !== undefined && !uuid.test(sessionId))
-    throw refused('has a bad session_id; expected a UUID')
+    throw urlError('has a bad session_id; expected a UUID')
   const messageBytesMax = Number(parameters.get('grpc_max_message_size') ?? 2 ** 27)
   if (!Number.isInteger(messageBytesMax) || messageBytesMax < 1 || messageBytesMax >= 2 ** 31)
-    throw refused('has a bad grpc_max_message_size; expected 1 to 2147483647 bytes')
+    throw urlError('has a bad grpc_max_message_size; expected 1 to 2147483647 bytes')
   const token = parameters.get('token')
-  if (token !== undefined && !isToken(token)) throw refused(`has a bad token; ${expectedToken}`)
-  const headers = [...parameters].filter(([name]) => !notHeaders.test(name)).map(headerOf)
+  if (token !== undefined && !isToken(token)) throw urlError(`has a bad token; ${expectedToken}`)
+  const headers = [...parameters].filter(([name]) => !notHeaders.test(name)).map(toHeader)
   return {
     address: `${host.toLowerCase()}:${Number(port)}`,
     useSsl: useSsl === 'true',
@@ -71,21 +72,21 @@ export function needsTls({ address, useSsl }: SparkUrl, hasToken: boolean): bool
   return useSsl || (hasToken && !isLoopback(address))
 }
 
-function parameterOf(text: string, index: number): [string, string] {
+function parseParameter(text: string, index: number): [string, string] {
   const [, name, value = ''] = /^([\w.-]+)=(.*)$/s.exec(text) ?? []
-  if (name === undefined) throw refused(`has a bad parameter ${index + 1}; expected name=value`)
+  if (name === undefined) throw urlError(`has a bad parameter ${index + 1}; expected name=value`)
   try {
     return [name, decodeURIComponent(value)]
   } catch {
-    throw refused(`has a bad % in ${name}; expected %25 for a percent sign`)
+    throw urlError(`has a bad % in ${name}; expected %25 for a percent sign`)
   }
 }
 
-function headerOf([given, value]: [string, string]): [string, string] {
-  const name = given.toLowerCase()
+function toHeader([rawName, value]: [string, string]): [string, string] {
+  const name = rawName.toLowerCase()
   // Otherwise `USE_SSL=true` would be sent as a header, over a connection without TLS.
-  if (notHeaders.test(name)) throw refused(`has the parameter ${given}; expected ${name}`)
-  if (reserved.test(name)) throw refused(`has the parameter ${given}, which gRPC reserves`)
-  if (!isHeaderValue(value)) throw refused(`has a bad ${given}; expected printable ASCII`)
+  if (notHeaders.test(name)) throw urlError(`has the parameter ${rawName}; expected ${name}`)
+  if (reserved.test(name)) throw urlError(`has the parameter ${rawName}, which gRPC reserves`)
+  if (!isHeaderValue(value)) throw urlError(`has a bad ${rawName}; expected printable ASCII`)
   return [name, value]
 }

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import { integer, nested, parseFields, text } from '../../runtime/framing/protobuf.ts'
-import { messageCutter } from './grpc-channel.ts'
+import { createMessageDecoder } from './grpc-channel.ts'
 import { spark } from './spark.ts'
-import { CallFailure, sparkError } from './spark-errors.ts'
+import { CallFailure, translateSparkError } from './spark-errors.ts'
 import { needsTls, parseSparkUrl } from './spark-url.ts'
 
 it('SQL-8: a connection string gives the address, the session and further headers', () => {
@@ -52,13 +52,13 @@ it('encodes the examples of the protobuf specification, and refuses a cut messag
 it('finds gRPC messages in chunks of any size, and refuses a large one by its prefix', () => {
   const bytes = Buffer.from('0000000002aabb00000000000000000001cc', 'hex')
   for (let size = 1; size <= bytes.length; size++) {
-    const take = messageCutter(2)
+    const take = createMessageDecoder(2)
     const messages: Uint8Array[] = []
     for (let at = 0; at < bytes.length; at += size)
       messages.push(...take(bytes.subarray(at, at + size)))
     expect(messages.map((one) => Buffer.from(one).toString('hex'))).toEqual(['aabb', '', 'cc'])
   }
-  expect(() => [...messageCutter(1)(bytes.subarray(0, 5))]).toThrow('grpc_max_message_size')
+  expect(() => [...createMessageDecoder(1)(bytes.subarray(0, 5))]).toThrow('grpc_max_message_size')
 })
 
 const analysis = { classes: '["org.apache.spark.sql.AnalysisException"]', sqlState: '42P01' }
@@ -86,6 +86,9 @@ it.each([
       nested(2, ...entries),
     )
     const failure = new CallFailure(code, 'no', { details })
-    expect(sparkError(failure, 'host:1', effects)).toMatchObject({ outcome, cause: failure })
+    expect(translateSparkError(failure, 'host:1', effects)).toMatchObject({
+      outcome,
+      cause: failure,
+    })
   },
 )

@@ -81,7 +81,7 @@ export function spark(url: string, options: SparkOptions = {}): SparkEngine {
     )
   }
   const client: SparkClient = {
-    ...{ ...parsed, token, tls, reconnectMs, settings: settingsOf(options) },
+    ...{ ...parsed, token, tls, reconnectMs, settings: resolveSettings(options) },
     isSecure: tls !== undefined || needsTls(parsed, token !== undefined),
     silenceMs: Math.min(30_000, Math.max(5_000, reconnectMs / 2)),
     userId: parsed.userId ?? 'holdfast',
@@ -98,7 +98,10 @@ export function spark(url: string, options: SparkOptions = {}): SparkEngine {
   })
 }
 
-function settingsOf({ timeZone = 'UTC', settings = {} }: SparkOptions): Record<string, string> {
+function resolveSettings({
+  timeZone = 'UTC',
+  settings = {},
+}: SparkOptions): Record<string, string> {
   requireText('timeZone of spark()', timeZone, 100)
   requireOptions('settings of spark()', settings)
   const all: Record<string, string> = { 'spark.sql.session.timeZone': timeZone }

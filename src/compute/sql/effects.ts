@@ -16,23 +16,23 @@ const writes = new Set('insert update delete merge copy analyze nextval setval'.
 const dialects: readonly LexerDialect[] = ['postgres', 'spark']
 
 /** The dialect is unknown here, so this returns the more cautious result of the two dialects. */
-export function effectsOf(sql: string): Effects {
-  const readings = dialects.map((dialect) => effectsOfWords(wordsOf(sql, dialect)))
+export function classifyEffects(sql: string): Effects {
+  const readings = dialects.map((dialect) => classifyWords(extractWords(sql, dialect)))
   if (readings.includes('script')) return 'script'
   return readings.includes('write') ? 'write' : 'none'
 }
 
 /** The first keyword, in lower case. */
-export const verbOf = (sql: string): string => wordsOf(sql, 'postgres')[0] ?? ''
+export const firstKeyword = (sql: string): string => extractWords(sql, 'postgres')[0] ?? ''
 
-function effectsOfWords(words: string[]): Effects {
+function classifyWords(words: string[]): Effects {
   while (words.at(-1) === ';') words.pop()
   if (words.includes(';')) return 'script'
   return queries.has(words[0] ?? '') && !words.some((word) => writes.has(word)) ? 'none' : 'write'
 }
 
 /** Words and semicolons, without named parameters. */
-function wordsOf(sql: string, dialect: LexerDialect): string[] {
+function extractWords(sql: string, dialect: LexerDialect): string[] {
   const tokens = sqlCode(sql, dialect)
     .toLowerCase()
     .match(dialect === 'spark' ? /:?\w+|;/g : /[\w$]+|;/g)

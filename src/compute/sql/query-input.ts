@@ -9,15 +9,15 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import type { InputCounts } from '../input/input-counts.ts'
 import type { Split } from '../input/splits.ts'
 import { createBlockStore } from '../map-reduce/block-store.ts'
-import type { JobProgram, RunningJob } from '../tasks/contract.ts'
-import type { JobDefinition } from '../tasks/definition.ts'
+import type { ComputationProgram, RunningComputation } from '../tasks/contract.ts'
+import type { ComputationDefinition } from '../tasks/definition.ts'
 import {
+  createRowCleaner,
   type QueryWork,
-  queryStage,
-  queryTask,
   requireShuffle,
-  rowCleaner,
-  storedQuery,
+  runQueryStage,
+  runQueryTask,
+  toStoredQuery,
 } from './query-task.ts'
 import type { SqlEngine, SqlStatement } from './sql-engine.ts'
 import { requireEngine } from './statement.ts'
@@ -62,51 +62,54 @@ export function withQueryInput<
   Stored extends InputCounts,
   End,
 >(
-  definition: JobDefinition,
+  definition: ComputationDefinition,
   { engine, shuffle }: QueryInputOptions,
-  program: Pick<JobProgram<Work, Stored, End>, 'coordinate' | 'perform' | 'endOf'>,
-): JobProgram<Work | QueryWork, Stored, End> {
+  program: Pick<ComputationProgram<Work, Stored, End>, 'coordinate' | 'perform' | 'endOf'>,
+): ComputationProgram<Work | QueryWork, Stored, End> {
   const { node, kind, name } = definition
   const subject = `the ${kind} "${name}"`
   if (engine !== undefined) requireEngine(`engine of ${subject}`, engine)
   reportDeferredOptions(node, engine)
   requireShuffle(`shuffle of ${subject}`, shuffle)
-  const { discard, sweep } = rowCleaner(node, shuffle)
-  function engineForQuery(): SqlEngine {
+  const { discard, sweep } = createRowCleaner(node, shuffle)
+  function getEngine(): SqlEngine {
     if (engine !== undefined) return engine
     throw new ConfigurationError(
       `the input of ${subject} is a query; expected the option engine in every process`,
     )
   }
   return {
-    queryOf(given) {
-      if (typeof given !== 'object' || given === null || !('sql' in given)) return undefined
-      engineForQuery()
-      checkOptionNames(node, `a query of ${subject}`, given, inputNames)
-      const query = storedQuery(given as SqlInput)
+    queryOf(input) {
+      if (typeof input !== 'object' || input === null || !('sql' in input)) return undefined
+      getEngine()
+      checkOptionNames(node, `a query of ${subject}`, input, inputNames)
+      const query = toStoredQuery(input as SqlInput)
       if (!query.writes) return query
       throw new InvalidArgumentError(`the input of ${subject} may write; expected a query`)
     },
-    async coordinate(job) {
-      const { input } = job.plan
-      if (input.format !== 'sql') return program.coordinate(job as RunningJob<Work>)
-      return program.coordinate({ ...job, splits: rowSplits(await queryStage(job), input.skipMax) })
+    async coordinate(computation) {
+      const { input } = computation.plan
+      if (input.format !== 'sql') return program.coordinate(computation as RunningComputation<Work>)
+      return program.coordinate({
+        ...computation,
+        splits: splitRows(await runQueryStage(computation), input.skipMax),
+      })
     },
     perform(work, attempt) {
       if ('query' in work)
-        return queryTask({ definition, engine: engineForQuery(), shuffle }, work, attempt)
+        return runQueryTask({ definition, engine: getEngine(), shuffle }, work, attempt)
       const { rows, start, end } = work.split as RowSplit
       if (rows === undefined) return program.perform(work, attempt)
       const batches = readRows(createBlockStore(node, shuffle, attempt.jobKey), rows, start, end)
       return program.perform(work, { ...attempt, batches })
     },
-    endOf: program.endOf,
+    toResult: program.toResult,
     ...(engine && { discard, sweep: (jobKey) => sweep(jobKey, undefined) }),
   }
 }
 
 /** They look like the splits of one file, so a bad row is reported with its number in the result. */
-function rowSplits(rows: StoredRows, skipMax: number): RowSplit[] {
+function splitRows(rows: StoredRows, skipMax: number): RowSplit[] {
   const step = Math.max(blocksPerSplit, Math.ceil(rows.blocks / splitsMax))
   const input = { format: 'jsonLines', files: 'query', skipMax, splitBytes: step } as const
   const file = { path: 'query', sizeBytes: rows.blocks, revision: rows.prefix }

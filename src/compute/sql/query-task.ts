@@ -9,15 +9,15 @@ import type { ObjectStorage } from '../../ports/data/object-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { reasonOf } from '../input/bad-record.ts'
 import { type BlockStore, createBlockStore } from '../map-reduce/block-store.ts'
-import type { Attempt, RunningJob, StoredQuery } from '../tasks/contract.ts'
-import type { JobDefinition } from '../tasks/definition.ts'
+import type { Attempt, RunningComputation, StoredQuery } from '../tasks/contract.ts'
+import type { ComputationDefinition } from '../tasks/definition.ts'
 import type { TaskProgress } from '../tasks/published-job.ts'
 import { finalError } from '../tasks/task-table.ts'
-import { effectsOf } from './effects.ts'
+import { classifyEffects } from './effects.ts'
 import type { SqlEngine, SqlQueryOptions, SqlRow, SqlStatement } from './sql-engine.ts'
 import { requireStatement } from './statement.ts'
 import { type StoredRows, storeRows } from './stored-rows.ts'
-import { restoredValue, storedValue } from './stored-value.ts'
+import { decodeValue, encodeValue } from './stored-value.ts'
 
 export interface QueryWork {
   readonly query: StoredQuery
@@ -26,7 +26,7 @@ export interface QueryWork {
 }
 
 export interface QueryContext {
-  readonly definition: JobDefinition
+  readonly definition: ComputationDefinition
   readonly engine: SqlEngine
   readonly shuffle: ObjectStorage | undefined
 }
@@ -43,7 +43,7 @@ export function requireShuffle(subject: string, shuffle: ObjectStorage | undefin
 }
 
 /** @throws {InvalidArgumentError} */
-export function storedQuery(
+export function toStoredQuery(
   statement: SqlStatement & { readonly idempotent?: boolean; readonly skipMax?: number },
 ): StoredQuery {
   requireStatement(statement)
@@ -57,30 +57,30 @@ export function storedQuery(
   const query = {
     format: 'sql',
     sql,
-    parameters: storedValue(sorted),
+    parameters: encodeValue(sorted),
     idempotent,
     skipMax,
   } as const
   const { length } = new TextEncoder().encode(JSON.stringify(query))
-  if (length <= queryBytesMax) return { ...query, writes: effectsOf(sql) !== 'none' }
+  if (length <= queryBytesMax) return { ...query, writes: classifyEffects(sql) !== 'none' }
   throw new InvalidArgumentError(
     `the statement and its parameters have ${length} bytes; expected at most ${queryBytesMax}, and larger data in a file`,
   )
 }
 
-export async function queryStage(
-  job: Pick<RunningJob<QueryWork>, 'id' | 'plan' | 'stage'>,
+export async function runQueryStage(
+  computation: Pick<RunningComputation<QueryWork>, 'id' | 'plan' | 'stage'>,
 ): Promise<StoredRows> {
-  const { input, machine } = job.plan
+  const { input, machine } = computation.plan
   const outputs: StoredRows[] = []
-  const work = { query: input as StoredQuery, jobId: job.id, machine }
-  await job.stage<StoredRows>('query', [work], (rows) => outputs.push(rows))
+  const work = { query: input as StoredQuery, jobId: computation.id, machine }
+  await computation.stage<StoredRows>('query', [work], (rows) => outputs.push(rows))
   return outputs[0] as StoredRows
 }
 
 /** Forwards the engine's progress to the task's record, and its reconnections to the node's events. */
-export function watchedQuery(
-  { node, name }: JobDefinition,
+export function observeQuery(
+  { node, name }: ComputationDefinition,
   jobId: string,
   attempt: Attempt,
 ): { readonly options: SqlQueryOptions; counted(rows: number): void } {
@@ -100,13 +100,13 @@ export function watchedQuery(
   }
 }
 
-export async function queryTask(
+export async function runQueryTask(
   { definition, engine, shuffle }: QueryContext,
   { query, jobId, machine }: QueryWork,
   attempt: Attempt,
 ): Promise<StoredRows> {
-  const statement = { sql: query.sql, parameters: restoredValue(query.parameters) } as SqlStatement
-  const { options, counted } = watchedQuery(definition, jobId, attempt)
+  const statement = { sql: query.sql, parameters: decodeValue(query.parameters) } as SqlStatement
+  const { options, counted } = observeQuery(definition, jobId, attempt)
   const blocks = createBlockStore(definition.node, shuffle, attempt.jobKey, machine)
   const store = (batches: AsyncIterable<readonly SqlRow[]>) =>
     storeRows(blocks, attempt, batches, counted)
@@ -114,7 +114,7 @@ export async function queryTask(
 
   const isRepeat = await attempt.claim()
   if (isRepeat && !query.idempotent)
-    throw unknownOutcome('the process that ran it crashed or lost its connection')
+    throw unknownOutcomeError('the process that ran it crashed or lost its connection')
   let hasRun = false
   async function* batches(): AsyncGenerator<readonly SqlRow[]> {
     for await (const rows of engine.query(statement, options)) {
@@ -130,18 +130,18 @@ export async function queryTask(
     const hadNoEffect = !hasRun && outcome !== 'unknown'
     if (hadNoEffect && !isRepeat) await attempt.release()
     else if (!query.idempotent || outcome === 'invalid')
-      throw unknownOutcome(reasonOf(cause), cause)
+      throw unknownOutcomeError(reasonOf(cause), cause)
     throw cause
   }
 }
 
-function unknownOutcome(reason: string, cause?: unknown): Error {
+function unknownOutcomeError(reason: string, cause?: unknown): Error {
   const message = `the statement may have taken effect, and was not repeated: ${reason}`
   return finalError(new OutcomeUnknownError(message, { cause }))
 }
 
 /** The `discard` and `sweep` of a program whose blocks are rows. */
-export function rowCleaner(
+export function createRowCleaner(
   node: HoldfastNode,
   shuffle: ObjectStorage | undefined,
 ): {

@@ -10,17 +10,17 @@ import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import { createBlockStore } from '../map-reduce/block-store.ts'
-import type { JobOptions, JobProgram, Jobs } from '../tasks/contract.ts'
-import { jobDefinition } from '../tasks/definition.ts'
-import { jobsPart } from '../tasks/jobs.ts'
+import type { ComputationProgram, JobOptions, Jobs } from '../tasks/contract.ts'
+import { defineComputation } from '../tasks/definition.ts'
+import { createComputationPart } from '../tasks/jobs.ts'
 import {
+  createRowCleaner,
   type QueryContext,
   type QueryWork,
-  queryStage,
-  queryTask,
   requireShuffle,
-  rowCleaner,
-  storedQuery,
+  runQueryStage,
+  runQueryTask,
+  toStoredQuery,
 } from './query-task.ts'
 import type { SqlEngine, SqlRow, SqlStatement } from './sql-engine.ts'
 import { requireEngine } from './statement.ts'
@@ -93,38 +93,38 @@ export function sqlJob<Row = SqlRow>(
   name: string,
   options: SqlJobOptions,
 ): Jobs<SqlResults<Row>, string | SqlJobStatement> {
-  const definition = jobDefinition(node, 'sql-job', name, options)
+  const definition = defineComputation(node, 'sql-job', name, options)
   const { engine, shuffle } = options
   checkOptionNames(node, `the sql-job "${name}"`, options, sqlJobNames)
   requireEngine(`engine of the sql-job "${name}"`, engine)
   reportDeferredOptions(node, engine)
   requireShuffle(`shuffle of the sql-job "${name}"`, shuffle)
   return node.part('sql-job', name, options, () =>
-    jobsPart<QueryWork, StoredResults, SqlResults<Row>, string | SqlJobStatement>(
+    createComputationPart<QueryWork, StoredResults, SqlResults<Row>, string | SqlJobStatement>(
       definition,
-      programOf({ definition, engine, shuffle }),
+      createProgram({ definition, engine, shuffle }),
     ),
   )
 }
 
-function programOf<Row>(
+function createProgram<Row>(
   context: QueryContext,
-): JobProgram<QueryWork, StoredResults, SqlResults<Row>> {
+): ComputationProgram<QueryWork, StoredResults, SqlResults<Row>> {
   const { definition, shuffle } = context
   const { node, name } = definition
-  const { discard, sweep } = rowCleaner(node, shuffle)
+  const { discard, sweep } = createRowCleaner(node, shuffle)
   return {
-    queryOf(given) {
-      const statement = typeof given === 'string' ? { sql: given } : (given as SqlJobStatement)
+    queryOf(input) {
+      const statement = typeof input === 'string' ? { sql: input } : (input as SqlJobStatement)
       checkOptionNames(node, `a statement of the sql-job "${name}"`, statement, statementNames)
-      return storedQuery(statement)
+      return toStoredQuery(statement)
     },
-    async coordinate(job) {
-      const rows = await queryStage(job)
-      return { records: rows.count, skipped: 0, badRecords: [], jobKey: job.plan.key, rows }
+    async coordinate(computation) {
+      const rows = await runQueryStage(computation)
+      return { records: rows.count, skipped: 0, badRecords: [], jobKey: computation.plan.key, rows }
     },
-    perform: (work, attempt) => queryTask(context, work, attempt),
-    endOf: ({ records, jobKey, rows }) => ({
+    perform: (work, attempt) => runQueryTask(context, work, attempt),
+    toResult: ({ records, jobKey, rows }) => ({
       records,
       async *[Symbol.asyncIterator]() {
         for await (const batch of readRows(createBlockStore(node, shuffle, jobKey), rows))

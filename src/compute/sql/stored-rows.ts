@@ -5,7 +5,7 @@
 import type { BlockStore } from '../map-reduce/block-store.ts'
 import type { Attempt } from '../tasks/contract.ts'
 import type { SqlRow } from './sql-engine.ts'
-import { restoredValue, storedValue } from './stored-value.ts'
+import { decodeValue, encodeValue } from './stored-value.ts'
 
 export interface StoredRows {
   readonly count: number
@@ -23,7 +23,7 @@ export async function storeRows(
   store: BlockStore,
   attempt: Pick<Attempt, 'id' | 'pause'>,
   batches: AsyncIterable<readonly SqlRow[]>,
-  counted: (rows: number) => void,
+  onRowCount: (rows: number) => void,
 ): Promise<StoredRows> {
   const prefix = `${attempt.id}-rows-`
   let count = 0
@@ -32,7 +32,7 @@ export async function storeRows(
   let length = 0
   for await (const rows of batches) {
     for (const row of rows) {
-      const line = JSON.stringify(storedValue(row))
+      const line = JSON.stringify(encodeValue(row))
       lines.push(line)
       length += line.length + 1
       if (length < blockLength) continue
@@ -41,7 +41,7 @@ export async function storeRows(
       length = 0
     }
     count += rows.length
-    counted(count)
+    onRowCount(count)
     await attempt.pause()
   }
   if (lines.length === 0) return { count, prefix, blocks }
@@ -61,6 +61,6 @@ export async function* readRows(
 ): AsyncGenerator<SqlRow[]> {
   for (let block = start; block < end; block++) {
     const lines = (text ?? (await store.read(prefix + block))).split('\n')
-    yield lines.map((line) => restoredValue(JSON.parse(line)) as SqlRow)
+    yield lines.map((line) => decodeValue(JSON.parse(line)) as SqlRow)
   }
 }

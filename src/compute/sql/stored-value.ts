@@ -8,32 +8,32 @@ import { classOf } from './statement.ts'
 
 const bytesPerCall = 8_192
 
-export function storedValue(value: SqlValue): unknown {
+export function encodeValue(value: SqlValue): unknown {
   if (typeof value === 'bigint') return ['bigint', `${value}`]
   if (typeof value === 'number') {
     if (Object.is(value, -0)) return ['number', '-0']
     return Number.isFinite(value) ? value : ['number', `${value}`]
   }
   if (typeof value !== 'object' || value === null) return value
-  if (Array.isArray(value)) return ['list', value.map(storedValue)]
+  if (Array.isArray(value)) return ['list', value.map(encodeValue)]
   switch (classOf(value)) {
     case 'Date':
       return ['date', (value as Date).getTime()]
     case 'Uint8Array':
-      return ['bytes', base64Of(value as Uint8Array)]
+      return ['bytes', toBase64(value as Uint8Array)]
     case 'Map':
-      return ['map', [...(value as Map<SqlValue, SqlValue>)].map((pair) => pair.map(storedValue))]
+      return ['map', [...(value as Map<SqlValue, SqlValue>)].map((pair) => pair.map(encodeValue))]
   }
   const fields: Record<string, unknown> = { ...value }
-  for (const name in fields) fields[name] = storedValue(fields[name] as SqlValue)
+  for (const name in fields) fields[name] = encodeValue(fields[name] as SqlValue)
   return fields
 }
 
-export function restoredValue(stored: unknown): SqlValue {
+export function decodeValue(stored: unknown): SqlValue {
   if (typeof stored !== 'object' || stored === null) return stored as SqlValue
   if (!Array.isArray(stored)) {
     const fields: Record<string, SqlValue> = { ...stored }
-    for (const name in fields) fields[name] = restoredValue(fields[name])
+    for (const name in fields) fields[name] = decodeValue(fields[name])
     return fields
   }
   const [tag, content] = stored
@@ -43,25 +43,25 @@ export function restoredValue(stored: unknown): SqlValue {
     case 'number':
       return Number(content)
     case 'list':
-      return content.map(restoredValue)
+      return content.map(decodeValue)
     case 'date':
       return new Date(content)
     case 'bytes':
-      return bytesOf(content)
+      return fromBase64(content)
     case 'map':
-      return new Map(content.map((pair: unknown[]) => pair.map(restoredValue)))
+      return new Map(content.map((pair: unknown[]) => pair.map(decodeValue)))
   }
   throw new CorruptDataError(`a stored value has the unknown type "${tag}"; upgrade this process`)
 }
 
-function base64Of(bytes: Uint8Array): string {
+function toBase64(bytes: Uint8Array): string {
   let text = ''
   for (let at = 0; at < bytes.length; at += bytesPerCall)
     text += String.fromCharCode(...bytes.subarray(at, at + bytesPerCall))
   return btoa(text)
 }
 
-function bytesOf(base64: string): Uint8Array {
+function fromBase64(base64: string): Uint8Array {
   const text = atob(base64)
   const bytes = new Uint8Array(text.length)
   for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at)

@@ -1,8 +1,14 @@
 import { expect, it } from 'vitest'
 import { translateDuckdbError } from '../duckdb/duckdb-errors.ts'
-import { effectsOf } from './effects.ts'
-import { dateOf, decimalOf, rowBuilder, timeOf, timestampOf } from './result-values.ts'
-import { restoredValue, storedValue } from './stored-value.ts'
+import { classifyEffects } from './effects.ts'
+import {
+  createRowBuilder,
+  formatDate,
+  formatDecimal,
+  formatTime,
+  toTimestamp,
+} from './result-values.ts'
+import { decodeValue, encodeValue } from './stored-value.ts'
 
 it.each([
   ['none', 'SELECT 1;'],
@@ -21,7 +27,7 @@ it.each([
   ['write', "with t as (select 1 as `'`) insert into u select 1"],
   ['script', 'begin insert into t values (1); select 1; end'],
 ])('SQL-4: the effects are "%s" for %s', (effects, sql) => {
-  expect(effectsOf(sql)).toBe(effects)
+  expect(classifyEffects(sql)).toBe(effects)
 })
 
 it.each([
@@ -51,8 +57,8 @@ it('SQL-1: a stored row comes back unchanged', () => {
     ],
     ...[Uint8Array.of(0, 200, 10), ['bigint', '1'], new Map([[[1n], { at: new Date(0) }]])],
   ]
-  const row = rowBuilder(['__proto__', 'values'])(() => values)
-  const restored = restoredValue(JSON.parse(JSON.stringify(storedValue(row))))
+  const row = createRowBuilder(['__proto__', 'values'])(() => values)
+  const restored = decodeValue(JSON.parse(JSON.stringify(encodeValue(row))))
   expect(Object.entries(restored as object)).toStrictEqual([
     ['__proto__', values],
     ['values', values],
@@ -61,17 +67,17 @@ it('SQL-1: a stored row comes back unchanged', () => {
 
 it('SQL-1: long binary values are stored whole', () => {
   const bytes = Uint8Array.from({ length: 20_000 }, (_, at) => at % 251)
-  expect(Buffer.compare(restoredValue(storedValue(bytes)) as Uint8Array, bytes)).toBe(0)
+  expect(Buffer.compare(decodeValue(encodeValue(bytes)) as Uint8Array, bytes)).toBe(0)
 })
 
 it('SQL-1: decimals, dates and times are exact', () => {
-  expect([decimalOf(-5n, 2), decimalOf(1_250n, 2), decimalOf(0n, 0)]).toEqual([
+  expect([formatDecimal(-5n, 2), formatDecimal(1_250n, 2), formatDecimal(0n, 0)]).toEqual([
     '-0.05',
     '12.50',
     '0',
   ])
-  expect([timeOf(0n), timeOf(36_010_500_000_000n)]).toEqual(['00:00:00', '10:00:10.5'])
-  expect(dateOf('a', -1)).toBe('1969-12-31')
-  expect(timestampOf('a', -1n, 1_000_000n)).toEqual(new Date(-1))
-  expect(() => timestampOf('at', 2n ** 63n - 1n, 1_000_000n)).toThrow('the column "at"')
+  expect([formatTime(0n), formatTime(36_010_500_000_000n)]).toEqual(['00:00:00', '10:00:10.5'])
+  expect(formatDate('a', -1)).toBe('1969-12-31')
+  expect(toTimestamp('a', -1n, 1_000_000n)).toEqual(new Date(-1))
+  expect(() => toTimestamp('at', 2n ** 63n - 1n, 1_000_000n)).toThrow('the column "at"')
 })

@@ -3,23 +3,23 @@
  * confirmed fault. A fault that hits many replicas therefore shows its extent before any is restarted.
  */
 import { restartLimits } from '../agent/restart-backoff.ts'
-import type { CopyReport } from '../workload/records.ts'
+import type { ReplicaReport } from '../workload/records.ts'
 import type { Specification } from '../workload/specification.ts'
-import { type Trend, trend } from './trend.ts'
+import { createTrend, type Trend } from './trend.ts'
 
 export interface Diagnosis {
   /** Whether the replica counts towards `sickShareMax`. */
-  readonly isSick: boolean
+  readonly isUnhealthy: boolean
   readonly fault?: { readonly kind: 'crash-loop' | 'deaf' | 'trend'; readonly reason: string }
 }
 
-export interface Intensity {
+export interface RestartIntensity {
   readonly restartsMax: number
   readonly everyMs: number
 }
 
-export interface CopyHistory {
-  examine(nowMs: number, report: CopyReport): Diagnosis
+export interface ReplicaHistory {
+  examine(nowMs: number, report: ReplicaReport): Diagnosis
   /** Discards restarts that happened during a shared fault, because the replica did not cause them. */
   forgetRestarts(): void
 }
@@ -28,45 +28,50 @@ const unansweredMax = 3
 /** A health check that takes this share of its time is the first sign of a trend. */
 const slowShare = 0.1
 
-export function copyHistory(
+export function createReplicaHistory(
   { needs, health }: Specification,
-  { restartsMax, everyMs }: Intensity,
-): CopyHistory {
+  { restartsMax, everyMs }: RestartIntensity,
+): ReplicaHistory {
   let restartTimes: number[] = []
-  let life:
+  let current:
     | { readonly restarts: number; readonly memory: Trend; readonly latency: Trend }
     | undefined
   const timeoutMs = health?.everyMs ?? Number.POSITIVE_INFINITY
 
-  function examine(nowMs: number, report: CopyReport): Diagnosis {
+  function examine(nowMs: number, report: ReplicaReport): Diagnosis {
     const { state, restarts, unanswered = 0, uptimeMs = 0, memoryMb = 0, latencyMs = 0 } = report
-    if (life?.restarts !== restarts) {
-      const added = Math.min(restartsMax + 1, restarts - (life?.restarts ?? restarts))
+    if (current?.restarts !== restarts) {
+      const added = Math.min(restartsMax + 1, restarts - (current?.restarts ?? restarts))
       restartTimes.push(...Array.from({ length: added }, () => nowMs))
-      const memory = trend(everyMs, needs.memoryMb || Number.POSITIVE_INFINITY)
-      life = { restarts, memory, latency: trend(everyMs, timeoutMs) }
+      const memory = createTrend(everyMs, needs.memoryMb || Number.POSITIVE_INFINITY)
+      current = { restarts, memory, latency: createTrend(everyMs, timeoutMs) }
     }
     restartTimes = restartTimes.filter((atMs) => nowMs - atMs < everyMs).slice(-restartsMax - 1)
     if (restartTimes.length > restartsMax) {
       const reason = `more than ${restartsMax} restarts in ${everyMs} ms, the last after ${report.lastExit}`
-      return { isSick: true, fault: { kind: 'crash-loop', reason } }
+      return { isUnhealthy: true, fault: { kind: 'crash-loop', reason } }
     }
     if (unanswered >= unansweredMax) {
       return {
-        isSick: true,
+        isUnhealthy: true,
         fault: { kind: 'deaf', reason: `${unanswered} health checks had no answer` },
       }
     }
-    if (state !== 'ready') return { isSick: state !== 'starting' || restarts > 0 }
-    const [fullInMs, lateInMs] = [life.memory(nowMs, memoryMb), life.latency(nowMs, latencyMs)]
+    if (state !== 'ready') return { isUnhealthy: state !== 'starting' || restarts > 0 }
+    const [fullInMs, lateInMs] = [
+      current.memory(nowMs, memoryMb),
+      current.latency(nowMs, latencyMs),
+    ]
     const isUnsteady =
       restartTimes.length > 1 || (restarts > 0 && uptimeMs < restartLimits.steadyMs)
     // A leak affects all replicas, but replacing them helps. If all become slow, the cause is external.
-    const isSick = isUnsteady || lateInMs !== undefined || latencyMs > slowShare * timeoutMs
+    const isUnhealthy = isUnsteady || lateInMs !== undefined || latencyMs > slowShare * timeoutMs
     const reason =
       forecast('memory', memoryMb, needs.memoryMb, 'MB', fullInMs) ??
       forecast('latency', latencyMs, timeoutMs, 'ms', lateInMs)
-    return reason === undefined ? { isSick } : { isSick, fault: { kind: 'trend', reason } }
+    return reason === undefined
+      ? { isUnhealthy }
+      : { isUnhealthy, fault: { kind: 'trend', reason } }
   }
 
   return {

@@ -2,12 +2,12 @@
  * Remedies are changes to the plan. An unresponsive replica is restarted. One in a crash loop is moved to another agent, and
  * quarantined if that does not help. One that is predicted to fail is replaced while it still works.
  */
-import type { Assignment, CopyReport, Plan } from '../workload/records.ts'
+import type { Assignment, Plan, ReplicaReport } from '../workload/records.ts'
 import type { Diagnosis } from './diagnosis.ts'
 
-export interface Examined extends Diagnosis {
+export interface DiagnosedReplica extends Diagnosis {
   readonly copy: Assignment
-  readonly report: CopyReport | undefined
+  readonly report: ReplicaReport | undefined
 }
 
 export interface Remedy {
@@ -21,8 +21,8 @@ export interface Remedy {
 }
 
 /** Returns `undefined` if no remedy is needed, or the plan already has it. */
-export function remedyFor(
-  { copy, report, fault }: Examined,
+export function chooseRemedy(
+  { copy, report, fault }: DiagnosedReplica,
   probationMs: number,
 ): Remedy | undefined {
   if (copy.isQuarantined || report === undefined) return undefined
@@ -43,12 +43,12 @@ export function remedyFor(
   }
 }
 
-export function withRemedies(plan: Plan, remedies: readonly (Examined & Remedy)[]): Plan {
-  const orders = new Map(remedies.map(({ copy, order }) => [copy.id, order]))
+export function applyRemedies(plan: Plan, remedies: readonly (DiagnosedReplica & Remedy)[]): Plan {
+  const changes = new Map(remedies.map(({ copy, order }) => [copy.id, order]))
   const moved = remedies.filter(({ event }) => event === 'copyMoved')
   return {
     ...plan,
-    copies: plan.copies.map((copy) => ({ ...copy, ...orders.get(copy.id) })),
+    copies: plan.copies.map((copy) => ({ ...copy, ...changes.get(copy.id) })),
     failed: [
       ...plan.failed,
       ...moved.map(({ copy: { workload, agent } }) => ({ workload, agent })),

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { type AgentFixture, withAgents } from '../../testing/scenarios/workload/fixture.sim.ts'
 import { supervisor, workload } from '../index.ts'
-import { trend } from './trend.ts'
+import { createTrend } from './trend.ts'
 
 const well = { answer: () => ({ status: 200 }) }
 
@@ -174,7 +174,7 @@ it(
 
 it('HL-5: a leak of a week is seen in time; a sawtooth, a step and a warm-up are no trend', () => {
   function firstWarning(memoryAt: (second: number) => number, stepSeconds = 2) {
-    const sample = trend(60_000, 256)
+    const sample = createTrend(60_000, 256)
     for (let second = 0; second < 5_000 * stepSeconds; second += stepSeconds) {
       if (sample(second * 1_000, memoryAt(second)) !== undefined) return memoryAt(second)
     }

@@ -16,18 +16,23 @@ import {
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { controller, defaultTtlMs, type Rounds, type Term } from '../workload/controller.ts'
+import {
+  createController,
+  defaultTtlMs,
+  type Reconciler,
+  type Term,
+} from '../workload/controller.ts'
 import {
   type AgedReport,
-  copiesById,
+  createReportReader,
   type Plan,
   planAddress,
-  reportReader,
+  replicasById,
 } from '../workload/records.ts'
 import { limits, type Specification } from '../workload/specification.ts'
 import { requireWorkload, type Workload } from '../workload/workload.ts'
-import { type CopyHistory, copyHistory } from './diagnosis.ts'
-import { type Examined, remedyFor, withRemedies } from './remedies.ts'
+import { createReplicaHistory, type ReplicaHistory } from './diagnosis.ts'
+import { applyRemedies, chooseRemedy, type DiagnosedReplica } from './remedies.ts'
 
 export interface SupervisorOptions {
   /** The workloads to supervise. Range: 1 to 100. */
@@ -78,30 +83,34 @@ export function supervisor(node: HoldfastNode, name: string, options: Supervisor
   checkOptionNames(node, `the supervisor "${name}"`, options, supervisorNames)
   const { workloads, restartsMax, everyMs, sickShareMax = 0.5 } = options
   requireList(`workloads ${of}`, workloads, limits.workloadsMax)
-  for (const [index, one] of workloads.entries())
-    requireWorkload(`item ${index + 1} in workloads ${of}`, one)
+  for (const [index, workload] of workloads.entries())
+    requireWorkload(`item ${index + 1} in workloads ${of}`, workload)
   requireInteger(`restartsMax ${of}`, restartsMax, 0, 1_000)
   requireInteger(`everyMs ${of}`, everyMs, 1_000, 86_400_000)
   requireNumber(`sickShareMax ${of}`, sickShareMax, 0, 1)
   return node.part('supervisor', name, options, () => {
-    const mayAct = panicThreshold(node, name, sickShareMax)
-    return controller(node, {
+    const mayAct = createPanicThreshold(node, name, sickShareMax)
+    return createController(node, {
       ...{ kind: 'supervisor', name, ttlMs: defaultTtlMs, everyMs: Math.min(2_000, everyMs / 30) },
-      elected: (term) => rounds(node, term, options, mayAct),
+      onElected: (term) => createReconciler(node, term, options, mayAct),
     })
   })
 }
 
-type Threshold = (examined: readonly Examined[]) => boolean
+type Threshold = (diagnosed: readonly DiagnosedReplica[]) => boolean
 
-function panicThreshold(node: HoldfastNode, supervisorName: string, above: number): Threshold {
+function createPanicThreshold(
+  node: HoldfastNode,
+  supervisorName: string,
+  above: number,
+): Threshold {
   const name = `${supervisorName}/sick-copies`
   let roundsLeft = 0
-  return (examined) => {
-    const sick = examined.filter(({ isSick }) => isSick).length
-    const value = sick / Math.max(1, examined.length)
+  return (diagnosed) => {
+    const unhealthy = diagnosed.filter(({ isUnhealthy }) => isUnhealthy).length
+    const value = unhealthy / Math.max(1, diagnosed.length)
     const wasCalm = roundsLeft === 0
-    roundsLeft = sick > 1 && value > above ? calmRounds : Math.max(0, roundsLeft - 1)
+    roundsLeft = unhealthy > 1 && value > above ? calmRounds : Math.max(0, roundsLeft - 1)
     const isCalm = roundsLeft === 0
     if (isCalm !== wasCalm) {
       const event = isCalm ? 'alertCleared' : 'alertRaised'
@@ -112,47 +121,49 @@ function panicThreshold(node: HoldfastNode, supervisorName: string, above: numbe
   }
 }
 
-function rounds(
+function createReconciler(
   node: HoldfastNode,
   { records, lease }: Term,
   options: SupervisorOptions,
   mayAct: Threshold,
-): Rounds {
+): Reconciler {
   const { clock } = node.runtime
   const names = new Set(options.workloads.map(({ name }) => name))
-  const readReports = reportReader(records, clock)
-  let histories = new Map<string, CopyHistory>()
+  const readReports = createReportReader(records, clock)
+  let histories = new Map<string, ReplicaHistory>()
 
-  function examine(plan: Plan, reports: readonly AgedReport[]): Examined[] {
+  function examine(plan: Plan, reports: readonly AgedReport[]): DiagnosedReplica[] {
     const fresh = reports.filter(({ isStale }) => !isStale)
-    const [reported, agents] = [copiesById(fresh), new Set(fresh.map(({ value }) => value.name))]
+    const [reported, agents] = [replicasById(fresh), new Set(fresh.map(({ value }) => value.name))]
     const before = histories
     histories = new Map()
-    const own = plan.copies.filter(({ workload, isLeaving }) => names.has(workload) && !isLeaving)
-    return own.map((copy) => {
+    const supervised = plan.copies.filter(
+      ({ workload, isLeaving }) => names.has(workload) && !isLeaving,
+    )
+    return supervised.map((copy) => {
       const specification = plan.specifications[copy.revision] as Specification
-      const history = before.get(copy.id) ?? copyHistory(specification, options)
+      const history = before.get(copy.id) ?? createReplicaHistory(specification, options)
       histories.set(copy.id, history)
       const report = reported.get(copy.id)
-      if (report === undefined) return { copy, report, isSick: !agents.has(copy.agent) }
+      if (report === undefined) return { copy, report, isUnhealthy: !agents.has(copy.agent) }
       return { copy, report, ...history.examine(clock.monotonicMs(), report) }
     })
   }
 
-  async function round(): Promise<void> {
+  async function reconcile(): Promise<void> {
     const stored = await records.plan()
     if (stored === undefined) return
-    const examined = examine(stored.value, await readReports())
-    if (!mayAct(examined)) {
+    const diagnosed = examine(stored.value, await readReports())
+    if (!mayAct(diagnosed)) {
       for (const history of histories.values()) history.forgetRestarts()
       return
     }
-    const remedies = examined.flatMap((one) => {
-      const remedy = remedyFor(one, options.everyMs)
-      return remedy === undefined ? [] : [{ ...one, ...remedy }]
+    const remedies = diagnosed.flatMap((replica) => {
+      const remedy = chooseRemedy(replica, options.everyMs)
+      return remedy === undefined ? [] : [{ ...replica, ...remedy }]
     })
     if (remedies.length === 0 || !lease.isHeld()) return
-    if (!(await records.put(planAddress, stored, withRemedies(stored.value, remedies)))) return
+    if (!(await records.put(planAddress, stored, applyRemedies(stored.value, remedies)))) return
     for (const { event, copy, report, fault } of remedies) {
       const [name, reason, restarts] = [copy.workload, fault?.reason ?? '', report?.restarts ?? 0]
       node.observer.event(event, { name, copy: copy.id, agent: copy.agent, reason })
@@ -160,5 +171,5 @@ function rounds(
       if (event === 'failurePredicted') node.emit(event, { process: copy.id, reason })
     }
   }
-  return { round }
+  return { reconcile }
 }

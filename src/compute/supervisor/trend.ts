@@ -12,7 +12,7 @@ const growthShareMin = 0.005
 /** Takes a sample, and returns the milliseconds until the limit is reached if that is soon. */
 export type Trend = (nowMs: number, value: number) => number | undefined
 
-export function trend(windowMs: number, limit: number): Trend {
+export function createTrend(windowMs: number, limit: number): Trend {
   const scales = [1, 10, 100, 1_000].map((times) => trendOver((times * windowMs) / periods, limit))
   return (nowMs, value) => {
     const leftMs = Math.min(

@@ -13,24 +13,24 @@ import type { Task, TaskTable } from './task-table.ts'
 export interface AttemptRecord {
   readonly handle: Pick<Attempt, 'id' | 'report' | 'claim' | 'release'>
   /** Stores the progress and the heartbeat, if there are any. @returns the task as it is now. */
-  beat(): Promise<Task | undefined>
+  heartbeat(): Promise<Task | undefined>
 }
 
-interface AttemptOf {
+interface AttemptOptions {
   readonly key: string
   readonly task: Task
   readonly ttlMs: number
   readonly signal: AbortSignal
 }
 
-const lookEveryMs = 500
+const pollEveryMs = 500
 /** Heartbeats are a second apart, and `ttlMs` can be as short. */
 const silenceMinMs = 5_000
 
-export function attemptRecord(
+export function createAttemptRecord(
   { clock, random, timers }: Runtime,
   tasks: TaskTable,
-  { key, task, ttlMs, signal }: AttemptOf,
+  { key, task, ttlMs, signal }: AttemptOptions,
 ): AttemptRecord {
   const id = random.id('job-attempt')
   let unsaved: TaskProgress | undefined
@@ -39,24 +39,24 @@ export function attemptRecord(
   const isOwn = (open: Task): boolean => open.claim?.attemptId === id
 
   async function claim(): Promise<boolean> {
-    let heard = ''
-    let heardAtMs = clock.monotonicMs()
+    let lastClaim = ''
+    let lastBeatAtMs = clock.monotonicMs()
     for (;;) {
       signal.throwIfAborted()
-      const isSilent = clock.monotonicMs() - heardAtMs > Math.max(ttlMs, silenceMinMs)
-      const now = await tasks.update(key, (open) => {
+      const isSilent = clock.monotonicMs() - lastBeatAtMs > Math.max(ttlMs, silenceMinMs)
+      const current = await tasks.update(key, (open) => {
         if (open.id !== task.id || isOwn(open)) return undefined
-        if (open.claim && !(isSilent && JSON.stringify(open.claim) === heard)) return undefined
+        if (open.claim && !(isSilent && JSON.stringify(open.claim) === lastClaim)) return undefined
         isRepeat = open.claim !== undefined
         return { ...open, claim: { attemptId: id, beats: 0 } }
       })
-      if (now?.id !== task.id || now.end !== undefined)
+      if (current?.id !== task.id || current.end !== undefined)
         throw new CancelledError('the task has ended')
-      hasClaim = isOwn(now)
+      hasClaim = isOwn(current)
       if (hasClaim) return isRepeat
-      if (JSON.stringify(now.claim) !== heard) heardAtMs = clock.monotonicMs()
-      heard = JSON.stringify(now.claim)
-      await sleep(timers, lookEveryMs, { signal })
+      if (JSON.stringify(current.claim) !== lastClaim) lastBeatAtMs = clock.monotonicMs()
+      lastClaim = JSON.stringify(current.claim)
+      await sleep(timers, pollEveryMs, { signal })
     }
   }
 
@@ -73,7 +73,7 @@ export function attemptRecord(
         await tasks.update(key, (open) => (isOwn(open) ? { ...open, claim: undefined } : undefined))
       },
     },
-    beat() {
+    heartbeat() {
       const progress = unsaved
       unsaved = undefined
       if (!hasClaim && progress === undefined) return tasks.get(key)

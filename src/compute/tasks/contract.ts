@@ -63,29 +63,29 @@ export interface Jobs<End, Given = Input> extends Durable<Given, End> {
 }
 
 /** What a feature implements to run as a computation. `Work`, `Stored` and the outputs of tasks are JSON. */
-export interface JobProgram<Work, Stored extends InputCounts, End> {
+export interface ComputationProgram<Work, Stored extends InputCounts, End> {
   /**
    * Returns `undefined` if the input is files rather than a query.
    * @throws {InvalidArgumentError}
    */
-  queryOf?(given: unknown): StoredQuery | undefined
+  queryOf?(input: unknown): StoredQuery | undefined
   /** Runs from the start in each new coordinator. An `invalid` error fails the computation. */
-  coordinate(job: RunningJob<Work>): Promise<Stored>
+  coordinate(computation: RunningComputation<Work>): Promise<Stored>
   /**
    * Runs a task and resolves with its output. An `invalid` error, or one from `finalError`, fails the computation. Any other
    * error retries the task.
    */
   perform(work: Work, attempt: Attempt): Promise<unknown>
-  endOf(stored: Stored): End
+  toResult(stored: Stored): End
   /** Removes the files of an attempt that was not committed. */
   discard?(attempt: Attempt): Promise<void>
   /** Removes the files of a computation, except those that `kept` needs. */
   sweep?(jobKey: string, kept: Stored | undefined): Promise<void>
 }
 
-export interface RunningJob<Work> {
+export interface RunningComputation<Work> {
   readonly id: string
-  readonly plan: JobPlan
+  readonly plan: ComputationPlan
   readonly splits: readonly Split[]
   /** What an earlier coordinator has saved. */
   readonly checkpoint: unknown
@@ -129,7 +129,7 @@ export interface StoredQuery {
   readonly skipMax: number
 }
 
-export interface JobPlan extends Pick<StoredInput, 'reading'> {
+export interface ComputationPlan extends Pick<StoredInput, 'reading'> {
   /** A random key that names tasks and files, because the user's id can be reused after `retainMs`. */
   readonly key: string
   readonly version: number

@@ -9,22 +9,22 @@ import type { Ownership } from '../../primitives/decision/types.ts'
 import type { StoredInput } from '../input/input.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import { computeSplits } from '../input/splits.ts'
-import type { JobPlan, JobProgram, RunningJob } from './contract.ts'
-import type { JobDefinition } from './definition.ts'
-import type { PublishedJob, StageProgress } from './published-job.ts'
+import type { ComputationPlan, ComputationProgram, RunningComputation } from './contract.ts'
+import type { ComputationDefinition } from './definition.ts'
+import type { ComputationStatus, StageProgress } from './published-job.ts'
 import { runStage } from './stage.ts'
-import { type Ending, failed, isFinal, type TaskTable, taskKey } from './task-table.ts'
+import { type Completion, isFinal, type TaskTable, taskKey, toFailure } from './task-table.ts'
 
 /** The plan is absent if the computation was cancelled before it started. */
-export type JobState = {
-  readonly plan?: JobPlan
+export type ComputationState = {
+  readonly plan?: ComputationPlan
   readonly checkpoint?: unknown
   readonly progress?: StageProgress | undefined
   readonly isSwept?: boolean
 } | null
 
-export interface Coordinator<Stored> extends DecisionKind<JobState, Ending<Stored>> {
-  published(): readonly PublishedJob[]
+export interface Coordinator<Stored> extends DecisionKind<ComputationState, Completion<Stored>> {
+  statuses(): readonly ComputationStatus[]
   /** Leaves the running computations to other processes. */
   handOver(reason: Error): void
 }
@@ -32,51 +32,52 @@ export interface Coordinator<Stored> extends DecisionKind<JobState, Ending<Store
 const saveEveryMs = 1_000
 const endedMax = 5
 
-export function coordinator<Work, Stored extends InputCounts>(
-  definition: JobDefinition,
+export function createCoordinator<Work, Stored extends InputCounts>(
+  definition: ComputationDefinition,
   tasks: TaskTable,
-  program: JobProgram<Work, Stored, unknown>,
+  program: ComputationProgram<Work, Stored, unknown>,
   /** Called before the cleanup, which is slow for a large computation. */
-  decided: (key: string, ending: Ending<Stored>) => void,
+  onDecided: (key: string, result: Completion<Stored>) => void,
 ): Coordinator<Stored> {
-  type Own = Ownership<JobState, Ending<Stored>>
+  type Owned = Ownership<ComputationState, Completion<Stored>>
   const { node, kind, name, version, ttlMs, timeoutMs, retainMs } = definition
   const { runtime, observer } = node
   const { clock } = runtime
   const prefix = `${kind}/${name}/`
-  const running = new Map<PublishedJob, AbortController>()
-  let ended: PublishedJob[] = []
+  const running = new Map<ComputationStatus, AbortController>()
+  let ended: ComputationStatus[] = []
   let isHandingOver = false
-  const isOverdue = ({ beganAtMs }: JobPlan): boolean => clock.wallMs() > beganAtMs + timeoutMs
-  const overdue = () =>
+  const isOverdue = ({ beganAtMs }: ComputationPlan): boolean =>
+    clock.wallMs() > beganAtMs + timeoutMs
+  const overdueError = () =>
     new DeadlineExceededError('not-applied', `the job did not end within ${timeoutMs} ms`)
 
-  function jobOf(
-    own: Own,
-    plan: JobPlan,
-    shown: PublishedJob,
+  function createComputation(
+    ownership: Owned,
+    plan: ComputationPlan,
+    status: ComputationStatus,
     signal: AbortSignal,
-  ): RunningJob<Work> {
-    const { id } = shown
+  ): RunningComputation<Work> {
+    const { id } = status
     let savedAtMs = clock.monotonicMs()
-    async function progressed(progress: StageProgress): Promise<void> {
-      if (isOverdue(plan)) throw overdue()
-      shown.progress = progress
+    async function onProgress(progress: StageProgress): Promise<void> {
+      if (isOverdue(plan)) throw overdueError()
+      status.progress = progress
       if (clock.monotonicMs() < savedAtMs + saveEveryMs) return
-      if (JSON.stringify(progress) === JSON.stringify(own.state?.progress)) return
+      if (JSON.stringify(progress) === JSON.stringify(ownership.state?.progress)) return
       savedAtMs = clock.monotonicMs()
-      await own.save({ ...own.state, progress })
+      await ownership.save({ ...ownership.state, progress })
     }
     return {
       id,
       plan,
       splits: plan.input.format === 'sql' ? [] : computeSplits(plan as StoredInput, plan.files),
-      checkpoint: own.state?.checkpoint,
-      save: (checkpoint) => own.save({ ...own.state, checkpoint }),
+      checkpoint: ownership.state?.checkpoint,
+      save: (checkpoint) => ownership.save({ ...ownership.state, checkpoint }),
       stage: (stage, works, accept) =>
         runStage(runtime, tasks, {
-          ...{ jobKey: plan.key, name: stage, works, signal, accept, progressed },
-          copied: (task) => observer.event('stragglerCopied', { name, id, stage, task }),
+          ...{ jobKey: plan.key, name: stage, works, signal, accept, onProgress },
+          onStragglerCopied: (task) => observer.event('stragglerCopied', { name, id, stage, task }),
         }),
       async reset(stage, indexes) {
         for (const index of indexes) {
@@ -88,36 +89,38 @@ export function coordinator<Work, Stored extends InputCounts>(
   }
 
   /** Returns permanent failures, and throws errors that another coordinator may not meet. */
-  async function endingOf(job: RunningJob<Work>): Promise<Ending<Stored>> {
-    if (isOverdue(job.plan) || job.plan.version !== version) return failed(overdue())
+  async function runProgram(computation: RunningComputation<Work>): Promise<Completion<Stored>> {
+    if (isOverdue(computation.plan) || computation.plan.version !== version)
+      return toFailure(overdueError())
     try {
-      return { output: await program.coordinate(job) }
+      return { output: await program.coordinate(computation) }
     } catch (error) {
-      if (isHoldfastError(error) && (isFinal(error) || isOverdue(job.plan))) return failed(error)
+      if (isHoldfastError(error) && (isFinal(error) || isOverdue(computation.plan)))
+        return toFailure(error)
       throw error
     }
   }
 
-  function report(shown: PublishedJob, ending: Ending<Stored>): void {
-    const { id, beganAtMs } = shown
+  function report(status: ComputationStatus, result: Completion<Stored>): void {
+    const { id, beganAtMs } = status
     const atMs = clock.wallMs()
-    ended = [shown, ...ended].slice(0, endedMax)
-    if ('failure' in ending) {
-      const { code, message: error } = ending.failure
-      shown.end = { atMs, error }
+    ended = [status, ...ended].slice(0, endedMax)
+    if ('failure' in result) {
+      const { code, message: error } = result.failure
+      status.end = { atMs, error }
       if (code !== 'cancelled') observer.event('jobFailed', { name, id, error })
       return
     }
-    const { records, skipped, badRecords } = ending.output
-    shown.end = { atMs, skipped }
+    const { records, skipped, badRecords } = result.output
+    status.end = { atMs, skipped }
     observer.event('jobEnded', { name, id, records, tookMs: Math.round(atMs - beganAtMs) })
     if (skipped > 0) observer.event('recordsSkipped', { name, id, skipped, ...badRecords[0] })
   }
 
-  async function decide(own: Own, plan: JobPlan): Promise<void> {
+  async function decide(ownership: Owned, plan: ComputationPlan): Promise<void> {
     const sizeBytes = plan.files.reduce((sum, file) => sum + file.sizeBytes, 0)
-    const id = own.key.slice(prefix.length)
-    const shown: PublishedJob = {
+    const id = ownership.key.slice(prefix.length)
+    const status: ComputationStatus = {
       kind,
       name,
       id,
@@ -126,30 +129,30 @@ export function coordinator<Work, Stored extends InputCounts>(
       ...(plan.input.format === 'sql' && { isQuery: true }),
     }
     const stopping = new AbortController()
-    running.set(shown, stopping)
-    own.heed(() => own.stopped && stopping.abort(own.stopped))
-    if (own.epoch > 1) observer.event('jobResumed', { name, id })
+    running.set(status, stopping)
+    ownership.heed(() => ownership.stopped && stopping.abort(ownership.stopped))
+    if (ownership.epoch > 1) observer.event('jobResumed', { name, id })
     try {
-      const ending = await endingOf(jobOf(own, plan, shown, stopping.signal))
-      await own.resolve(ending, { plan: { ...plan, files: [] }, progress: shown.progress })
+      const result = await runProgram(createComputation(ownership, plan, status, stopping.signal))
+      await ownership.resolve(result, { plan: { ...plan, files: [] }, progress: status.progress })
     } catch (error) {
       if (!stopping.signal.aborted) throw error
     } finally {
-      running.delete(shown)
+      running.delete(status)
     }
-    if (own.outcome !== undefined) report(shown, own.outcome)
+    if (ownership.outcome !== undefined) report(status, ownership.outcome)
   }
 
-  async function cleanUp(own: Own, ending: Ending<Stored>): Promise<void> {
-    decided(own.key, ending)
-    const { plan, isSwept } = own.state ?? {}
+  async function cleanUp(ownership: Owned, result: Completion<Stored>): Promise<void> {
+    onDecided(ownership.key, result)
+    const { plan, isSwept } = ownership.state ?? {}
     if (plan !== undefined) {
       await tasks.removeAll(plan.key)
-      await program.sweep?.(plan.key, !isSwept && 'output' in ending ? ending.output : undefined)
+      await program.sweep?.(plan.key, !isSwept && 'output' in result ? result.output : undefined)
     }
-    if (own.stopped !== undefined) return
-    if (isSwept) await own.settle(ending, null)
-    else await own.giveUp({ state: { ...own.state, isSwept: true }, dueInMs: retainMs })
+    if (ownership.stopped !== undefined) return
+    if (isSwept) await ownership.settle(result, null)
+    else await ownership.giveUp({ state: { ...ownership.state, isSwept: true }, dueInMs: retainMs })
   }
 
   return {
@@ -162,13 +165,14 @@ export function coordinator<Work, Stored extends InputCounts>(
       const { plan, isSwept = false } = state ?? {}
       return plan === undefined || isSwept || plan.version === version || isOverdue(plan)
     },
-    async work(own) {
-      const plan = own.state?.plan
-      if (plan && own.outcome === undefined && !isHandingOver) await decide(own, plan)
-      if (own.outcome !== undefined) await cleanUp(own, own.outcome)
-      else if (own.stopped === undefined) await own.giveUp({ state: own.state, dueInMs: 0 })
+    async work(ownership) {
+      const plan = ownership.state?.plan
+      if (plan && ownership.outcome === undefined && !isHandingOver) await decide(ownership, plan)
+      if (ownership.outcome !== undefined) await cleanUp(ownership, ownership.outcome)
+      else if (ownership.stopped === undefined)
+        await ownership.giveUp({ state: ownership.state, dueInMs: 0 })
     },
-    published: () => [...running.keys(), ...ended],
+    statuses: () => [...running.keys(), ...ended],
     handOver(reason) {
       isHandingOver = true
       for (const stopping of running.values()) stopping.abort(reason)

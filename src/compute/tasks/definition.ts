@@ -16,7 +16,8 @@ import { requireSchema, type Schema } from '../../ports/schema.ts'
 import { diskSource } from '../input/splits.ts'
 import type { JobOptions } from './contract.ts'
 
-export interface JobDefinition extends Required<Omit<JobOptions<unknown>, 'schema' | 'from'>> {
+export interface ComputationDefinition
+  extends Required<Omit<JobOptions<unknown>, 'schema' | 'from'>> {
   readonly node: HoldfastNode
   readonly kind: string
   readonly name: string
@@ -26,12 +27,12 @@ export interface JobDefinition extends Required<Omit<JobOptions<unknown>, 'schem
 
 const dayMs = 86_400_000
 
-export function jobDefinition(
+export function defineComputation(
   node: HoldfastNode,
   kind: string,
   name: string,
   options: JobOptions<unknown>,
-): JobDefinition {
+): ComputationDefinition {
   requireNode(node)
   requireText(`name of the ${kind}`, name, 80)
   requireKeyName(`name of the ${kind}`, name)

@@ -21,55 +21,58 @@ import { reasonOf } from '../input/bad-record.ts'
 import { listFiles } from '../input/files.ts'
 import { type Input, toStoredInput, validateInput } from '../input/input.ts'
 import type { InputCounts } from '../input/input-counts.ts'
-import type { JobPlan, JobProgram, Jobs, JobWaiting } from './contract.ts'
-import { type Coordinator, coordinator, type JobState } from './coordinator.ts'
-import type { JobDefinition } from './definition.ts'
-import { showProgress, stepOf } from './progress.ts'
-import { type Ending, failed, outputOf, taskTable } from './task-table.ts'
-import { taskHandler } from './worker.ts'
+import type { ComputationPlan, ComputationProgram, Jobs, JobWaiting } from './contract.ts'
+import { type ComputationState, type Coordinator, createCoordinator } from './coordinator.ts'
+import type { ComputationDefinition } from './definition.ts'
+import { showProgress, toStep } from './progress.ts'
+import { type Completion, openTaskTable, toFailure, unwrapOutput } from './task-table.ts'
+import { createTaskHandler } from './worker.ts'
 
 const callNames = optionNames<BeginOptions & JobWaiting>(
   { id: true, signal: true, progress: true },
   { jobId: 'id' },
 )
 
-export function jobsPart<Work, Stored extends InputCounts, End, Given = Input>(
-  definition: JobDefinition,
-  program: JobProgram<Work, Stored, End>,
+export function createComputationPart<Work, Stored extends InputCounts, End, Given = Input>(
+  definition: ComputationDefinition,
+  program: ComputationProgram<Work, Stored, End>,
 ): Jobs<End, Given> & Part {
   const { node, name, version, concurrency, ttlMs, timeoutMs } = definition
   const { runtime, observer } = node
   const subject = `${definition.kind} "${name}"`
   const lifecycle = createLifecycle(`the ${subject}`, {
     async close(reason, drainMs) {
-      withdraw()
+      unpublish()
       kind.handOver(reason)
       if (runner !== undefined) await settledWithin(runtime.timers, drainMs, runner.drain())
       waiters.close()
     },
   })
   const shared = decisionRunnerOf(node)
-  const tasks = taskTable(definition)
+  const tasks = openTaskTable(definition)
   const kind: Coordinator<Stored> = {
-    ...coordinator(definition, tasks, program, (key, ending) => waiters.onFinished(key, ending)),
+    ...createCoordinator(definition, tasks, program, (key, result) =>
+      waiters.onFinished(key, result),
+    ),
     left: ({ key, outcome }) => waiters.onFinished(key, outcome),
   }
   let runner: DecisionRunner | undefined
   const stored = async () => decisions(runtime, await node.port('records'))
-  const read = async (key: string) => (await stored()).find<JobState, Ending<Stored>>(key)
-  const waiters = completionWaiters<Ending<Stored>>({
+  const read = async (key: string) =>
+    (await stored()).find<ComputationState, Completion<Stored>>(key)
+  const waiters = completionWaiters<Completion<Stored>>({
     runtime,
     read: async (key) => (await read(key))?.outcome,
     isLocal(key) {
-      const own = runner?.owned(key)
-      return own !== undefined && own.outcome === undefined
+      const ownership = runner?.owned(key)
+      return ownership !== undefined && ownership.outcome === undefined
     },
   })
-  const withdraw = observer.snapshot(`jobs/${definition.kind}/${name}`, kind.published)
+  const unpublish = observer.snapshot(`jobs/${definition.kind}/${name}`, kind.statuses)
   if (concurrency > 0) {
     // The task's record counts the attempts and fails the computation, so no message is dead-lettered.
     const options = { concurrency, ttlMs, holdMaxMs: timeoutMs, attemptsMax: 1_000_000 }
-    tasks.queue.consume(taskHandler(definition, tasks, program), options)
+    tasks.queue.consume(createTaskHandler(definition, tasks, program), options)
   }
 
   function keyOf(id: string): string {
@@ -87,7 +90,7 @@ export function jobsPart<Work, Stored extends InputCounts, End, Given = Input>(
   }
 
   /** Returns the existing computation if another caller created this id first. */
-  async function create(id: string, input: JobPlan['input']) {
+  async function create(id: string, input: ComputationPlan['input']) {
     const files = input.format === 'sql' ? [] : await listFiles(await definition.source(), input)
     const {
       random,
@@ -97,7 +100,7 @@ export function jobsPart<Work, Stored extends InputCounts, End, Given = Input>(
     const plan = {
       key: random.id('job'),
       version,
-      ...storedForm(input),
+      ...toStoredForm(input),
       files,
       machine,
       beganAtMs: clock.wallMs(),
@@ -106,35 +109,38 @@ export function jobsPart<Work, Stored extends InputCounts, End, Given = Input>(
     return begun.status === 'found' ? begun.decision : undefined
   }
 
-  async function begin(given: Given, options: BeginOptions = {}): Promise<{ id: string }> {
-    const input = program.queryOf?.(given) ?? validateInput(given as Input)
+  async function begin(rawInput: Given, options: BeginOptions = {}): Promise<{ id: string }> {
+    const input = program.queryOf?.(rawInput) ?? validateInput(rawInput as Input)
     requireOptions(`options for the ${subject}`, options)
     checkOptionNames(node, `a job of the ${subject}`, options, callNames)
-    reportDeferredOptions(node, given)
+    reportDeferredOptions(node, rawInput)
     const { id = runtime.random.id('job-id') } = options
-    const earlier = (await read(keyOf(id))) ?? (await create(id, input))
-    const stored = storedForm(input).input
-    if (JSON.stringify(earlier?.state?.plan?.input ?? stored) === JSON.stringify(stored))
+    const existing = (await read(keyOf(id))) ?? (await create(id, input))
+    const stored = toStoredForm(input).input
+    if (JSON.stringify(existing?.state?.plan?.input ?? stored) === JSON.stringify(stored))
       return { id }
     throw new KeyReusedError(`the job "${id}" of the ${subject} began with another input`)
   }
 
-  async function endingOf(id: string, { signal, progress }: JobWaiting): Promise<Ending<Stored>> {
+  async function waitForResult(
+    id: string,
+    { signal, progress }: JobWaiting,
+  ): Promise<Completion<Stored>> {
     const key = keyOf(id)
-    const look = async () => (await read(key))?.state?.progress
-    const notShown = (error: unknown): void =>
+    const readProgress = async () => (await read(key))?.state?.progress
+    const onShowError = (error: unknown): void =>
       observer.event('jobProgressFailed', { name, id, ...errorFields(error) })
     const show = (text: string): void =>
-      guardedCall(() => progress?.write(`${name} ${id}: ${text}\n`), notShown)
-    const hide = progress && showProgress(runtime, look, show)
-    const ending = await waiters.wait(key, signal).finally(hide)
-    if (!program.queryOf || 'output' in ending || ending.failure.outcome !== 'not-applied')
-      return ending
+      guardedCall(() => progress?.write(`${name} ${id}: ${text}\n`), onShowError)
+    const hide = progress && showProgress(runtime, readProgress, show)
+    const result = await waiters.wait(key, signal).finally(hide)
+    if (!program.queryOf || 'output' in result || result.failure.outcome !== 'not-applied')
+      return result
     // A cancellation or a timeout does not wait for the engine, which may complete a write all the same.
     const input = (await read(key))?.state?.plan?.input
-    if (input?.format !== 'sql' || !input.writes) return ending
-    const message = `${ending.failure.message}; its statement may have taken effect`
-    return { failure: { ...ending.failure, outcome: 'unknown', message } }
+    if (input?.format !== 'sql' || !input.writes) return result
+    const message = `${result.failure.message}; its statement may have taken effect`
+    return { failure: { ...result.failure, outcome: 'unknown', message } }
   }
 
   return {
@@ -143,31 +149,33 @@ export function jobsPart<Work, Stored extends InputCounts, End, Given = Input>(
       requireWaiting(subject, options)
       if (options.signal?.aborted) throw new CancelledError('the job was aborted before it began')
       const { id } = await begin(input, options)
-      const ending = await endingOf(id, options).catch((cause: unknown) => {
+      const result = await waitForResult(id, options).catch((cause: unknown) => {
         if (outcomeOf(cause) === 'invalid') throw cause
         const message = `the job "${id}" goes on, but the wait has ended: ${reasonOf(cause)}`
         throw new OutcomeUnknownError(message, { cause, details: { id } })
       })
-      return program.endOf(outputOf(ending))
+      return program.toResult(unwrapOutput(result))
     },
     async wait(id, options = {}) {
       requireWaiting(subject, options)
       checkOptionNames(node, `a job of the ${subject}`, options, callNames)
-      return program.endOf(outputOf(await endingOf(id, options)))
+      return program.toResult(unwrapOutput(await waitForResult(id, options)))
     },
     async find(id) {
-      const found = await read(keyOf(id))
-      if (found === undefined) return undefined
-      const { state, outcome } = found
-      const end = outcome && 'output' in outcome && { end: program.endOf(outcome.output) }
-      const steps = [stepOf(state?.progress, outcome)]
+      const decision = await read(keyOf(id))
+      if (decision === undefined) return undefined
+      const { state, outcome } = decision
+      const end = outcome && 'output' in outcome && { end: program.toResult(outcome.output) }
+      const steps = [toStep(state?.progress, outcome)]
       return { name, id, status: outcome ? 'ended' : 'running', steps, ...end }
     },
     async cancel(id, reason) {
       const key = keyOf(id)
       requireText('reason', reason, 1_000)
-      const ending: Ending<Stored> = failed(new CancelledError(`the job was cancelled: ${reason}`))
-      const decided = await (await stored()).decide(key, ending, { followUp: true })
+      const result: Completion<Stored> = toFailure(
+        new CancelledError(`the job was cancelled: ${reason}`),
+      )
+      const decided = await (await stored()).decide(key, result, { followUp: true })
       // A coordinator in another process notices at its next heartbeat.
       await runner
         ?.owned(key)
@@ -185,7 +193,9 @@ export function jobsPart<Work, Stored extends InputCounts, End, Given = Input>(
   }
 }
 
-const storedForm = (input: JobPlan['input']): Pick<JobPlan, 'input' | 'reading'> =>
+const toStoredForm = (
+  input: ComputationPlan['input'],
+): Pick<ComputationPlan, 'input' | 'reading'> =>
   input.format === 'sql' ? { input } : toStoredInput(input)
 
 function requireWaiting(subject: string, options: JobWaiting): void {

@@ -22,7 +22,7 @@ export interface StageProgress extends TaskProgress {
 }
 
 /** The section `jobs/KIND/NAME` lists what this process coordinates, and the last five that it ended. */
-export interface PublishedJob {
+export interface ComputationStatus {
   readonly kind: string
   readonly name: string
   readonly id: string

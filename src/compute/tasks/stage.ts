@@ -7,7 +7,7 @@ import { notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { StageProgress } from './published-job.ts'
-import { outputOf, type Task, type TaskTable, taskKey } from './task-table.ts'
+import { type Task, type TaskTable, taskKey, unwrapOutput } from './task-table.ts'
 
 export interface Stage {
   readonly jobKey: string
@@ -16,8 +16,8 @@ export interface Stage {
   readonly signal: AbortSignal
   accept(output: unknown, index: number): void
   /** Called after each poll of the tasks. An exception ends the stage. */
-  progressed(progress: StageProgress): Promise<void>
-  copied(index: number): void
+  onProgress(progress: StageProgress): Promise<void>
+  onStragglerCopied(index: number): void
 }
 
 interface Slot {
@@ -34,7 +34,7 @@ interface Slot {
  * computation.
  */
 const windowMax = 128
-const lookEveryMs = 500
+const pollEveryMs = 500
 const lossCheckEveryMs = 30_000
 /** A straggler has run for twice the median of the finished tasks, and at least this long. */
 const stragglerMinMs = 1_000
@@ -49,7 +49,7 @@ export async function runStage(runtime: Runtime, tasks: TaskTable, stage: Stage)
   let lossCheckedAtMs = clock.monotonicMs()
   const unfinished = (): Slot[] => window.filter(({ task }) => task?.end === undefined)
 
-  async function look(slot: Slot): Promise<void> {
+  async function poll(slot: Slot): Promise<void> {
     const task = await tasks.get(slot.key)
     repeated += Math.max(0, (task?.attempts ?? 0) - (slot.task?.attempts || 1))
     slot.task = task
@@ -61,7 +61,7 @@ export async function runStage(runtime: Runtime, tasks: TaskTable, stage: Stage)
   }
 
   /** Returns none while tasks are still queued, because no worker is idle then. */
-  function stragglers(open: readonly Slot[]): Slot[] {
+  function findStragglers(open: readonly Slot[]): Slot[] {
     if (open.some(({ runningSinceMs }) => runningSinceMs === undefined)) return []
     const medianMs = durationsMs.sort((one, other) => one - other)[durationsMs.length >> 1]
     if (medianMs === undefined) return []
@@ -77,21 +77,21 @@ export async function runStage(runtime: Runtime, tasks: TaskTable, stage: Stage)
     return waiting + inFlight === 0
   }
 
-  async function offer(open: readonly Slot[]): Promise<void> {
+  async function enqueue(open: readonly Slot[]): Promise<void> {
     if (await areMessagesLost()) {
       // Skip tasks that may be running, because RabbitMQ counts only what is in flight in this process.
       for (const slot of open) {
         if (slot.task?.attempts === (slot.task?.failedAttempt ?? 0)) slot.sent = 0
       }
     }
-    const late = stragglers(open)
+    const late = findStragglers(open)
     const slots = [...open.filter(({ sent }) => sent === 0), ...late]
     if (slots.length === 0) return
     await withStoreRetries(runtime, () =>
       tasks.queue.sendAll(slots.map(({ key }) => ({ payload: key }))),
     )
     for (const slot of slots) slot.sent += 1
-    for (const { index } of late) stage.copied(index)
+    for (const { index } of late) stage.onStragglerCopied(index)
   }
 
   const wake = notifier(timers)
@@ -104,13 +104,13 @@ export async function runStage(runtime: Runtime, tasks: TaskTable, stage: Stage)
       for (let index = accepted + window.length; index < end; index++) {
         window.push({ index, key: taskKey(jobKey, name, index), sent: 0 })
       }
-      await Promise.all(unfinished().map(look))
+      await Promise.all(unfinished().map(poll))
       for (; window[0]?.task?.end !== undefined; window.shift()) {
-        stage.accept(outputOf(window[0].task.end), accepted++)
+        stage.accept(unwrapOutput(window[0].task.end), accepted++)
       }
       const open = unfinished()
-      await offer(open)
-      await stage.progressed({
+      await enqueue(open)
+      await stage.onProgress({
         ...{ stage: name, tasks: works.length, done: durationsMs.length, repeated },
         ...open[0]?.task?.progress,
         running: open.filter(({ task }) => task?.attempts).length,
@@ -119,7 +119,7 @@ export async function runStage(runtime: Runtime, tasks: TaskTable, stage: Stage)
       if (open.length === 0) continue
       // A poll reads every open task, so this pause keeps a computation below 250 reads a second.
       await sleep(timers, 4 * open.length, { signal })
-      await wake.wait({ timeoutMs: lookEveryMs, signal })
+      await wake.wait({ timeoutMs: pollEveryMs, signal })
     }
   } finally {
     unwatch()

@@ -6,11 +6,11 @@ import { HoldfastError, UnavailableError } from '../../errors.ts'
 import { type Queue, queue } from '../../messaging/queue/queue.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { withStoreRetries } from '../../primitives/decision/conditional-write.ts'
-import type { JobDefinition } from './definition.ts'
+import type { ComputationDefinition } from './definition.ts'
 import type { TaskProgress } from './published-job.ts'
 
 export type Failure = Pick<HoldfastError, 'code' | 'outcome' | 'message' | 'details'>
-export type Ending<Output> = { readonly output: Output } | { readonly failure: Failure }
+export type Completion<Output> = { readonly output: Output } | { readonly failure: Failure }
 
 export interface Task {
   /** A random id. Resetting a task changes it, which fences earlier attempts. */
@@ -24,7 +24,7 @@ export interface Task {
   readonly progress?: TaskProgress | undefined
   /** The attempt that may have caused the task's effect. It counts heartbeats while it runs. */
   readonly claim?: { readonly attemptId: string; readonly beats: number } | undefined
-  readonly end?: Ending<unknown> & { readonly attemptId: string; readonly tookMs: number }
+  readonly end?: Completion<unknown> & { readonly attemptId: string; readonly tookMs: number }
 }
 
 export interface TaskTable {
@@ -35,19 +35,21 @@ export interface TaskTable {
   /** Updates an unfinished task, unless `change` returns `undefined`. Resolves with the current task. */
   update(key: string, change: (task: Task) => Task | undefined): Promise<Task | undefined>
   remove(key: string): Promise<void>
-  removeAll(jobKey: string): Promise<void>
-  outputsOf<Output>(jobKey: string, stage: string, count: number): AsyncIterable<Output>
+  removeAll(computationKey: string): Promise<void>
+  outputsOf<Output>(computationKey: string, stage: string, count: number): AsyncIterable<Output>
   /** Calls `wake` when a task may have ended. Resolves with a function that unsubscribes. */
   watch(wake: () => void): Promise<() => void>
 }
 
 const pageLength = 32
 
-export const taskKey = (jobKey: string, stage: string, index: number): string =>
-  `${jobKey}/${stage}/${index}`
-export const jobKeyOf = (key: string): string => key.slice(0, key.indexOf('/'))
+export const taskKey = (computationKey: string, stage: string, index: number): string =>
+  `${computationKey}/${stage}/${index}`
+export const computationKeyOf = (key: string): string => key.slice(0, key.indexOf('/'))
 
-export function failed({ code, outcome, message, details }: HoldfastError): { failure: Failure } {
+export function toFailure({ code, outcome, message, details }: HoldfastError): {
+  failure: Failure
+} {
   return { failure: { code, outcome, message, details } }
 }
 
@@ -64,24 +66,30 @@ export const isFinal = (error: HoldfastError): boolean =>
   error.outcome === 'invalid' || error instanceof JobFailedError
 
 /** Returns the output, or throws the failure. */
-export function outputOf<Output>(ending: Ending<Output>): Output {
-  if ('output' in ending) return ending.output
-  const { code, outcome, message, details } = ending.failure
+export function unwrapOutput<Output>(result: Completion<Output>): Output {
+  if ('output' in result) return result.output
+  const { code, outcome, message, details } = result.failure
   throw new JobFailedError(code, outcome, message, { details })
 }
 
-export function taskTable({ node, kind, name, version, timeoutMs }: JobDefinition): TaskTable {
+export function openTaskTable({
+  node,
+  kind,
+  name,
+  version,
+  timeoutMs,
+}: ComputationDefinition): TaskTable {
   const space = `${kind}/${name}`
-  const retried = <Result>(work: (records: RecordStore) => Promise<Result>): Promise<Result> =>
+  const withRecords = <Result>(work: (records: RecordStore) => Promise<Result>): Promise<Result> =>
     withStoreRetries(node.runtime, async () => work(await node.port('records')))
 
   async function get(key: string): Promise<Task | undefined> {
-    const stored = await retried((records) => records.get(space, key))
+    const stored = await withRecords((records) => records.get(space, key))
     return stored && JSON.parse(stored.value)
   }
 
   const remove = (key: string): Promise<void> =>
-    retried(async (records) => {
+    withRecords(async (records) => {
       for (;;) {
         const expected = (await records.get(space, key))?.version
         if (expected === undefined) return
@@ -96,10 +104,10 @@ export function taskTable({ node, kind, name, version, timeoutMs }: JobDefinitio
     async create(key, work) {
       const task: Task = { id: node.runtime.random.id('job-task'), work, attempts: 0 }
       const write = { space, key, value: JSON.stringify(task), expiresInMs: timeoutMs }
-      await retried((records) => records.put({ ...write, expected: 'absent' }))
+      await withRecords((records) => records.put({ ...write, expected: 'absent' }))
     },
     update: (key, change) =>
-      retried(async (records) => {
+      withRecords(async (records) => {
         for (;;) {
           const stored = await records.get(space, key)
           if (stored === undefined) return undefined
@@ -110,26 +118,28 @@ export function taskTable({ node, kind, name, version, timeoutMs }: JobDefinitio
           if ((await records.put({ ...write, expected: stored.version })) !== undefined) return next
         }
       }),
-    async removeAll(jobKey) {
+    async removeAll(computationKey) {
       for (;;) {
-        const page = await retried((records) =>
-          records.list(space, { after: jobKey, limit: pageLength }),
+        const page = await withRecords((records) =>
+          records.list(space, { after: computationKey, limit: pageLength }),
         )
-        const own = page.filter(({ key }) => jobKeyOf(key) === jobKey)
-        await Promise.all(own.map(({ key }) => remove(key)))
-        if (own.length < pageLength) return
+        const matching = page.filter(({ key }) => computationKeyOf(key) === computationKey)
+        await Promise.all(matching.map(({ key }) => remove(key)))
+        if (matching.length < pageLength) return
       }
     },
-    async *outputsOf<Output>(jobKey: string, stage: string, count: number) {
+    async *outputsOf<Output>(computationKey: string, stage: string, count: number) {
       for (let first = 0; first < count; first += pageLength) {
         const length = Math.min(pageLength, count - first)
-        const page = Array.from({ length }, (_, at) => get(taskKey(jobKey, stage, first + at)))
+        const page = Array.from({ length }, (_, at) =>
+          get(taskKey(computationKey, stage, first + at)),
+        )
         for (const task of await Promise.all(page)) {
           if (!task?.end) throw new UnavailableError(`a task of the stage ${stage} has no output`)
-          yield outputOf(task.end) as Output
+          yield unwrapOutput(task.end) as Output
         }
       }
     },
-    watch: (wake) => retried(async (records) => records.watch(space, wake)),
+    watch: (wake) => withRecords(async (records) => records.watch(space, wake)),
   }
 }

@@ -8,47 +8,60 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { reasonOf } from '../input/bad-record.ts'
 import type { InputCounts } from '../input/input-counts.ts'
-import { type AttemptRecord, attemptRecord } from './attempt-record.ts'
-import type { Attempt, JobProgram } from './contract.ts'
-import type { JobDefinition } from './definition.ts'
-import { type Ending, failed, isFinal, jobKeyOf, type Task, type TaskTable } from './task-table.ts'
+import { type AttemptRecord, createAttemptRecord } from './attempt-record.ts'
+import type { Attempt, ComputationProgram } from './contract.ts'
+import type { ComputationDefinition } from './definition.ts'
+import {
+  type Completion,
+  computationKeyOf,
+  isFinal,
+  type Task,
+  type TaskTable,
+  toFailure,
+} from './task-table.ts'
 
 /**
  * The computation fails after this many attempts at a task. With the queue's backoff, they outlast an outage of about five
  * minutes.
  */
 const attemptsMax = 16
-const lookEveryMs = 1_000
+const heartbeatEveryMs = 1_000
 /** How long a task may block the event loop, which also serves the user's requests. */
-const turnMs = 20
+const timeSliceMs = 20
 
-export function taskHandler<Work>(
-  { node: { runtime }, schema, source, ttlMs }: JobDefinition,
+export function createTaskHandler<Work>(
+  { node: { runtime }, schema, source, ttlMs }: ComputationDefinition,
   tasks: TaskTable,
-  program: Pick<JobProgram<Work, InputCounts, unknown>, 'perform' | 'discard'>,
+  program: Pick<ComputationProgram<Work, InputCounts, unknown>, 'perform' | 'discard'>,
 ): Handler<string> {
   const { clock, timers, disk } = runtime
 
   /** Sends heartbeats until the task no longer needs this attempt, or the signal aborts. */
-  async function superseded(task: Task, record: AttemptRecord, signal: AbortSignal): Promise<void> {
+  async function waitUntilSuperseded(
+    task: Task,
+    record: AttemptRecord,
+    signal: AbortSignal,
+  ): Promise<void> {
     for (;;) {
-      await sleep(timers, lookEveryMs, { signal, background: true }).catch(() => {})
+      await sleep(timers, heartbeatEveryMs, { signal, background: true }).catch(() => {})
       if (signal.aborted) return
       // The queue's consumer reports an outage of the engine.
-      const now = await record.beat().catch(() => task)
-      if (now?.id !== task.id || now.end !== undefined) return
+      const current = await record.heartbeat().catch(() => task)
+      if (current?.id !== task.id || current.end !== undefined) return
     }
   }
 
-  async function perform(key: string, task: Task, attempt: Attempt): Promise<Ending<unknown>> {
+  async function perform(key: string, task: Task, attempt: Attempt): Promise<Completion<unknown>> {
     if (task.attempts > attemptsMax) {
-      const why = task.error ?? 'it may be crashing its process'
-      return failed(new UnavailableError(`the task ${key} failed ${attemptsMax} times: ${why}`))
+      const reason = task.error ?? 'it may be crashing its process'
+      return toFailure(
+        new UnavailableError(`the task ${key} failed ${attemptsMax} times: ${reason}`),
+      )
     }
     try {
       return { output: await program.perform(task.work as Work, attempt) }
     } catch (error) {
-      if (isHoldfastError(error) && isFinal(error)) return failed(error)
+      if (isHoldfastError(error) && isFinal(error)) return toFailure(error)
       await program.discard?.(attempt).catch(() => {}) // The final cleanup tries again.
       throw error
     }
@@ -60,7 +73,7 @@ export function taskHandler<Work>(
     record: AttemptRecord,
     signal: AbortSignal,
   ): Promise<void> {
-    const jobKey = jobKeyOf(key)
+    const jobKey = computationKeyOf(key)
     const attempt: Attempt = {
       ...record.handle,
       jobKey,
@@ -68,42 +81,49 @@ export function taskHandler<Work>(
       disk,
       schema,
       source: await source(),
-      pause: pauses(runtime, signal),
+      pause: createYielder(runtime, signal),
       outputsOf: (stage, count) => tasks.outputsOf(jobKey, stage, count),
     }
     const beganAtMs = clock.monotonicMs()
-    const ending = await perform(key, task, attempt)
-    const end = { ...ending, attemptId: attempt.id, tookMs: clock.monotonicMs() - beganAtMs }
-    let wasOffered = false
-    const now = await tasks.update(key, ({ id, attempts }) => {
-      wasOffered ||= id === task.id
+    const result = await perform(key, task, attempt)
+    const end = { ...result, attemptId: attempt.id, tookMs: clock.monotonicMs() - beganAtMs }
+    let triedCommit = false
+    const current = await tasks.update(key, ({ id, attempts }) => {
+      triedCommit ||= id === task.id
       return id === task.id ? { id, attempts, end } : undefined
     })
     // A commit whose response was lost may have succeeded, and its record may be deleted by now. Its files are then the
     // results.
-    const mayHaveWon = now === undefined ? wasOffered : now.end?.attemptId === attempt.id
+    const mayHaveWon = current === undefined ? triedCommit : current.end?.attemptId === attempt.id
     if (!mayHaveWon) await program.discard?.(attempt)
   }
 
   return async (key, delivery) => {
     const task = await tasks.update(key, (open) => ({ ...open, attempts: open.attempts + 1 }))
     if (task === undefined || task.end !== undefined) return
-    const over = new AbortController()
-    const abort = (): void => over.abort(new CancelledError('the attempt was stopped'))
+    const stopping = new AbortController()
+    const abort = (): void => stopping.abort(new CancelledError('the attempt was stopped'))
     delivery.signal.throwIfAborted()
     delivery.signal.addEventListener('abort', abort, { once: true })
-    const record = attemptRecord(runtime, tasks, { key, task, ttlMs, signal: over.signal })
-    runtime.tasks.spawn('job attempt', () => superseded(task, record, over.signal).then(abort))
+    const record = createAttemptRecord(runtime, tasks, {
+      key,
+      task,
+      ttlMs,
+      signal: stopping.signal,
+    })
+    runtime.tasks.spawn('job attempt', () =>
+      waitUntilSuperseded(task, record, stopping.signal).then(abort),
+    )
     try {
-      await performAndCommit(key, task, record, over.signal)
+      await performAndCommit(key, task, record, stopping.signal)
     } catch (error) {
-      const now = await tasks.update(key, (open) => ({
+      const current = await tasks.update(key, (open) => ({
         ...open,
         error: reasonOf(error),
         progress: undefined,
         failedAttempt: Math.max(task.attempts, open.failedAttempt ?? 0),
       }))
-      if (now !== undefined && now.end === undefined) throw error
+      if (current !== undefined && current.end === undefined) throw error
     } finally {
       abort()
     }
@@ -114,12 +134,12 @@ export function taskHandler<Work>(
  * The returned function runs for every record, so it uses the cheaper wall clock; a clock jump costs one extra yield. While
  * records take microseconds, it reads the clock on every 16th call only.
  */
-function pauses({ clock, timers }: Runtime, signal: AbortSignal): Attempt['pause'] {
+function createYielder({ clock, timers }: Runtime, signal: AbortSignal): Attempt['pause'] {
   let sinceMs = clock.wallMs()
   let lastMs = sinceMs
   let quickReadings = 0
   let unread = 0
-  let turn: Promise<void> | undefined
+  let yielding: Promise<void> | undefined
   return () => (unread-- > 0 ? undefined : read())
 
   function read(): Promise<void> | undefined {
@@ -127,12 +147,12 @@ function pauses({ clock, timers }: Runtime, signal: AbortSignal): Attempt['pause
     quickReadings = Math.abs(nowMs - lastMs) > 1 ? 0 : quickReadings + 1
     lastMs = nowMs
     unread = quickReadings > 64 ? 15 : 0
-    if (Math.abs(nowMs - sinceMs) < turnMs) return undefined
-    turn ??= new Promise<void>(timers.defer).then(() => {
-      turn = undefined
+    if (Math.abs(nowMs - sinceMs) < timeSliceMs) return undefined
+    yielding ??= new Promise<void>(timers.defer).then(() => {
+      yielding = undefined
       signal.throwIfAborted()
       sinceMs = clock.wallMs()
     })
-    return turn
+    return yielding
   }
 }

@@ -28,9 +28,9 @@ import { settledWithin } from '../../runtime/sleep.ts'
 import { requireSynchronous } from '../input/synchronous.ts'
 import { aggregate } from './aggregator.ts'
 import type { PublishedAggregation } from './published-aggregation.ts'
-import { crashMarksOf, type Definition, requireSameDefinition, type State } from './state.ts'
-import { accumulatorOf, type Summary } from './summary.ts'
-import { checkedWindow, durationMsMax, type Window } from './window.ts'
+import { createCrashMarks, type Definition, requireSameDefinition, type State } from './state.ts'
+import { getAccumulator, type Summary } from './summary.ts'
+import { durationMsMax, validateWindow, type Window } from './window.ts'
 
 export interface AggregationOptions<Event, Value, Result> {
   /** The source topic, read from its oldest message. */
@@ -99,8 +99,8 @@ const resultSchema: Schema<WindowResult<unknown>> = {
   '~standard': {
     version: 1,
     vendor: 'holdfast',
-    validate(given) {
-      const { key, start, end, value } = (given ?? {}) as WindowResult<unknown>
+    validate(input) {
+      const { key, start, end, value } = (input ?? {}) as WindowResult<unknown>
       const result = { key, start: new Date(start), end: new Date(end), value }
       if (typeof key === 'string' && result.start < result.end) return { value: result }
       return { issues: [{ message: 'expected a key, a start and a later end' }] }
@@ -169,10 +169,10 @@ export function aggregation<Event, Value, Result>(
       `from of ${subject} is the topic "${source.log.name}"; expected one that it does not write`,
     )
   }
-  for (const [option, given] of Object.entries({ at, key, value }))
-    requireSynchronous(`${option} of ${subject}`, given)
-  const accumulator = accumulatorOf(`summary of ${subject}`, options.summary)
-  const window = checkedWindow(`window of ${subject}`, options.window)
+  for (const [option, callback] of Object.entries({ at, key, value }))
+    requireSynchronous(`${option} of ${subject}`, callback)
+  const accumulator = getAccumulator(`summary of ${subject}`, options.summary)
+  const window = validateWindow(`window of ${subject}`, options.window)
   requireInteger(`lateMaxMs of ${subject}`, lateMaxMs, 0, durationMsMax)
   requireNumber(`quietMs of ${subject}`, quietMs, 0, Infinity)
   requireInteger(`windowsMax of ${subject}`, windowsMax, 1, 10_000_000)
@@ -189,7 +189,7 @@ export function aggregation<Event, Value, Result>(
       ...results,
       late: late.group('default'),
       rejected: rejected.group('default'),
-      ...aggregationPart({
+      ...createAggregationPart({
         node,
         name,
         source,
@@ -205,7 +205,7 @@ export function aggregation<Event, Value, Result>(
   })
 }
 
-function aggregationPart(definition: Definition): Part {
+function createAggregationPart(definition: Definition): Part {
   const { node, name, ttlMs } = definition
   const { runtime, observer } = node
   const task = `aggregation "${name}"`
@@ -222,29 +222,29 @@ function aggregationPart(definition: Definition): Part {
     failedEvent: 'aggregationFailed',
     signal,
   })
-  const guard = crashGuard(node, task, crashMarksOf(definition), signal)
+  const guard = crashGuard(node, task, createCrashMarks(definition), signal)
   let leases: LeaseHolder | undefined
   let working: Promise<void> | undefined
 
   async function work(isHeld: () => boolean, resetBackoff: () => void): Promise<void> {
-    let withdraw = (): void => {}
-    const restored = (state: State): void => {
-      withdraw = observer.snapshot(`aggregations/${name}`, () => viewOf(definition, state))
+    let unpublish = (): void => {}
+    const onRestored = (state: State): void => {
+      unpublish = observer.snapshot(`aggregations/${name}`, () => toStatus(definition, state))
     }
     await guard(({ survived }) => {
-      async function progressed(): Promise<void> {
+      async function onProgress(): Promise<void> {
         await survived()
         resetBackoff()
         health.recovered()
       }
       return aggregate(definition, {
-        over: signal,
+        signal,
         isHeld,
-        progressed,
-        restored,
+        onProgress,
+        onRestored,
         watch: health.watch,
       })
-    }).finally(() => withdraw())
+    }).finally(() => unpublish())
   }
 
   return {
@@ -271,7 +271,7 @@ function aggregationPart(definition: Definition): Part {
   }
 }
 
-function viewOf(
+function toStatus(
   { name, source, window, accumulator }: Definition,
   { time, windows, totals }: State,
 ): PublishedAggregation {

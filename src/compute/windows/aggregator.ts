@@ -4,29 +4,29 @@
  */
 import { exponentialMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { backlogMin, intake } from './intake.ts'
-import { endsOf, sendOutputs, unsent } from './outputs.ts'
+import { backlogMin, createIntake } from './intake.ts'
+import { findUnsent, readLogEnds, sendOutputs } from './outputs.ts'
 import { claimSnapshots } from './snapshots.ts'
 import {
   type Definition,
   requireSameDefinition,
-  restoredState,
-  rowsOf,
+  restoreState,
   type State,
+  toSnapshotRows,
   translatePositions,
 } from './state.ts'
 
-export interface Tenure {
-  readonly over: AbortSignal
+export interface LeaderContext {
+  readonly signal: AbortSignal
   isHeld(): boolean
   /** Called when everything that was read has been stored. */
-  progressed(): Promise<void>
+  onProgress(): Promise<void>
   /** Reports a call that gets no answer. */
   watch<Result>(call: Promise<Result>): Promise<Result>
-  restored(state: State): void
+  onRestored(state: State): void
 }
 
-const looks = { baseMs: 20, capMs: 1_000 }
+const pollBackoff = { baseMs: 20, capMs: 1_000 }
 /** Without outputs, a snapshot only shortens the replay after a crash. */
 const snapshotEveryMs = 5_000
 const outputEveryMs = 100
@@ -35,7 +35,7 @@ const pauseFactor = 4
 /** This many pending outputs force a commit, unless even more windows are open. */
 const outputsMax = 10_000
 
-export async function aggregate(definition: Definition, tenure: Tenure): Promise<void> {
+export async function aggregate(definition: Definition, leader: LeaderContext): Promise<void> {
   const { node, name, source, logs } = definition
   const { clock, timers, random } = node.runtime
   await requireSameDefinition(definition)
@@ -46,44 +46,44 @@ export async function aggregate(definition: Definition, tenure: Tenure): Promise
     partitions.set(log.name, (await store.declare(log.name, {})).partitions)
   }
   const snapshots = await claimSnapshots(await node.port('records'), name, random.id('aggregation'))
-  const state = await restoredState(
-    definition,
-    snapshots,
-    partitions.get(source.log.name) as number,
-  )
+  const state = await restoreState(definition, snapshots, partitions.get(source.log.name) as number)
   await translatePositions(store, source.log.name, state)
   const { windows, time } = state
-  tenure.restored(state)
+  leader.onRestored(state)
   /** The last snapshot lacks events, or has outputs that are sent. */
   let isStale = state.outputs.length > 0
-  await sendOutputs(store, await unsent(store, state.ends, state.outputs.splice(0)), tenure.isHeld)
-  const readRound = await intake(definition, store, state)
+  await sendOutputs(
+    store,
+    await findUnsent(store, state.ends, state.outputs.splice(0)),
+    leader.isHeld,
+  )
+  const readRound = await createIntake(definition, store, state)
   let last = { atMs: clock.monotonicMs(), tookMs: 0, totals: { ...state.totals } }
 
   async function commit(): Promise<void> {
-    state.ends = await tenure.watch(endsOf(store, partitions, state.outputs))
+    state.ends = await leader.watch(readLogEnds(store, partitions, state.outputs))
     const startMs = clock.monotonicMs()
-    await snapshots.commit(rowsOf(state))
+    await snapshots.commit(toSnapshotRows(state))
     report(definition, state, last.totals)
     const atMs = clock.monotonicMs()
     last = { atMs, tookMs: Math.min(atMs - startMs, snapshotEveryMs), totals: { ...state.totals } }
     isStale = state.outputs.length > 0
-    await sendOutputs(store, state.outputs.splice(0), tenure.isHeld)
-    await tenure.progressed()
+    await sendOutputs(store, state.outputs.splice(0), leader.isHeld)
+    await leader.onProgress()
   }
 
-  for (let emptyRounds = 0, sinceClose = 0; tenure.isHeld(); ) {
-    const count = await tenure.watch(readRound())
+  for (let emptyRounds = 0, sinceClose = 0; leader.isHeld(); ) {
+    const count = await leader.watch(readRound())
     isStale ||= count > 0
-    if (!isStale) await tenure.progressed()
+    if (!isStale) await leader.onProgress()
     sinceClose += count
     const waitedMs = clock.monotonicMs() - last.atMs - pauseFactor * last.tookMs
     // Closing visits every key, so wait until enough events amortize it, or `windowsMax` is near.
-    const isWorthIt =
+    const shouldClose =
       waitedMs >= outputEveryMs ||
       sinceClose * 4 >= windows.size() ||
       windows.size() * 2 > definition.windowsMax
-    if (isWorthIt && windows.earliestEndMs() <= time.watermarkMs) {
+    if (shouldClose && windows.earliestEndMs() <= time.watermarkMs) {
       closeWindows(definition, state)
       sinceClose = 0
     }
@@ -94,13 +94,13 @@ export async function aggregate(definition: Definition, tenure: Tenure): Promise
     // Some stores answer at once, and would hold up the event loop.
     if (count >= backlogMin) await new Promise<void>(timers.defer)
     else
-      await sleep(timers, exponentialMs(looks, emptyRounds + 1), {
-        signal: tenure.over,
+      await sleep(timers, exponentialMs(pollBackoff, emptyRounds + 1), {
+        signal: leader.signal,
         background: true,
       }).catch(() => {})
   }
   // A stop keeps the work since the last snapshot. The next holder sends what this one has not.
-  if (tenure.over.aborted) await commit()
+  if (leader.signal.aborted) await commit()
 }
 
 function closeWindows({ logs }: Definition, { windows, time, outputs, totals }: State): void {

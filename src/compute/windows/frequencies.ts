@@ -5,7 +5,7 @@
 
 import { requireInteger, requireList, requireNumber } from '../../ports/arguments.ts'
 import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
-import { jsonInput, numberInput, type Summary, summaryOf } from './summary.ts'
+import { createSummary, jsonInput, numberInput, type Summary } from './summary.ts'
 
 const countersMax = 10_000
 /** From one bucket's bound to the next, for a relative error of 1 %. */
@@ -14,7 +14,7 @@ const growth = 1.01 / 0.99
 const bucketOfOne = 40_000
 
 /** Beyond `sizeMax`, all counters go down by the smallest, and those at zero are dropped. */
-function counters<Item>(sizeMax: number) {
+function createCounters<Item>(sizeMax: number) {
   function add(counts: Map<Item, number>, item: Item, by = 1): Map<Item, number> {
     counts.set(item, (counts.get(item) ?? 0) + by)
     if (counts.size <= sizeMax) return counts
@@ -48,8 +48,8 @@ export function top<Value>(
 export function top<Value>(count: number): Summary<Value, readonly Value[]>
 export function top<Value>(count: number): Summary<Value, readonly Value[]> {
   requireInteger('count of top', count, 1, 100)
-  return summaryOf<string, Map<string, number>, readonly Value[]>({
-    ...counters<string>(countersMax),
+  return createSummary<string, Map<string, number>, readonly Value[]>({
+    ...createCounters<string>(countersMax),
     name: 'top',
     readsJson: true,
     // A hundred of them fit into one message.
@@ -69,8 +69,8 @@ export function top<Value>(count: number): Summary<Value, readonly Value[]> {
 export function quantiles(shares: readonly number[]): Summary<number, readonly number[]> {
   requireList('shares of quantiles', shares, 100)
   for (const share of shares) requireNumber('a share of quantiles', share, 0, 1)
-  return summaryOf<number, Map<number, number>, readonly number[]>({
-    ...counters<number>(Infinity),
+  return createSummary<number, Map<number, number>, readonly number[]>({
+    ...createCounters<number>(Infinity),
     name: 'quantiles',
     input: (value) => bucketOf(numberInput(value)),
     result(counts) {
@@ -82,7 +82,7 @@ export function quantiles(shares: readonly number[]): Summary<number, readonly n
           return { bucket, rank: total }
         })
       return shares.map((share) =>
-        middleOf(ranks.find(({ rank }) => rank / total >= share)?.bucket ?? Number.NaN),
+        bucketMidpoint(ranks.find(({ rank }) => rank / total >= share)?.bucket ?? Number.NaN),
       )
     },
   })
@@ -93,6 +93,6 @@ function bucketOf(value: number): number {
   return Math.sign(value) * (bucketOfOne + Math.ceil(Math.log(Math.abs(value)) / Math.log(growth)))
 }
 
-function middleOf(bucket: number): number {
+function bucketMidpoint(bucket: number): number {
   return (Math.sign(bucket) * 2 * growth ** (Math.abs(bucket) - bucketOfOne)) / (growth + 1)
 }

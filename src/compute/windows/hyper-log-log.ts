@@ -4,7 +4,7 @@
  * no table of corrections. Few values are kept as the list of their hashes.
  */
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
-import { jsonInput, type Summary, summaryOf } from './summary.ts'
+import { createSummary, jsonInput, type Summary } from './summary.ts'
 
 /** A hash has 44 bits: 12 choose the register, and the zeros are counted in 32. */
 type Sketch = number[] | Uint8Array
@@ -48,7 +48,7 @@ function estimate(sketch: Sketch): number {
 /** The number of different values: exact up to 256, then with a standard error of 1.6 %. */
 export function distinct(): Summary<unknown, number> {
   const hash = textHash()
-  return summaryOf<number, Sketch, number>({
+  return createSummary<number, Sketch, number>({
     name: 'distinct',
     readsJson: true,
     input(value) {

@@ -8,7 +8,7 @@ import { requireInteger, requireLength, shownValue } from '../../ports/arguments
 import type { LogEntry, LogPage, LogStore, StoredEntry } from '../../ports/log-store.ts'
 import { checkJson } from '../../ports/values/serializer.ts'
 import { looksLikeSeconds, parseInstant } from '../../runtime/text/instant.ts'
-import { sourcePartition } from './source-partition.ts'
+import { openSourcePartition } from './source-partition.ts'
 import type { Definition, State } from './state.ts'
 import {
   advanceWatermark,
@@ -27,7 +27,7 @@ const timeMaxMs = 253_402_300_800_000
 /** A page with this many entries is taken as a sign that more are waiting. */
 export const backlogMin = 100
 
-function timeOf(at: unknown): number {
+function parseEventTime(at: unknown): number {
   if (typeof at === 'number' && looksLikeSeconds(at)) {
     throw new InvalidArgumentError(
       `at is ${at}, which looks like seconds since 1970; multiply it by 1000, or return a Date if it is meant as milliseconds`,
@@ -41,13 +41,13 @@ function timeOf(at: unknown): number {
 }
 
 /** A function that is not declared `async` can still return a promise. Its rejection must not end the process. */
-function atOnce<Result>(option: string, result: Result): Result {
+function requireSyncResult<Result>(option: string, result: Result): Result {
   if (!(result instanceof Promise)) return result
   result.catch(() => {})
   throw new InvalidArgumentError(`${option} returned a promise; expected it to return at once`)
 }
 
-function checkedKey(key: string): string {
+function validateKey(key: string): string {
   if (
     typeof key === 'string' &&
     key.length <= keyLengthMax &&
@@ -79,9 +79,9 @@ async function countEntries(
     try {
       const decoded = source.payloads.decode(entry)
       const event = decoded instanceof Promise ? await decoded : decoded
-      const atMs = timeOf(atOnce('at', definition.at(event)))
-      const key = checkedKey(atOnce('key', definition.key(event)))
-      const value = atOnce('value', definition.value(event))
+      const atMs = parseEventTime(requireSyncResult('at', definition.at(event)))
+      const key = validateKey(requireSyncResult('key', definition.key(event)))
+      const value = requireSyncResult('value', definition.value(event))
       const input = accumulator.input(value)
       if (accumulator.readsJson && typeof value !== 'string')
         checkJson(node, subject, value, JSON.stringify(value))
@@ -115,7 +115,7 @@ function requireEntrySize({ key = '', body, headers = {} }: LogEntry): void {
 }
 
 /** Returns a function that reads one round and resolves with its entry count. After an error, the state must not be stored. */
-export async function intake(
+export async function createIntake(
   definition: Definition,
   store: LogStore,
   state: State,
@@ -125,7 +125,7 @@ export async function intake(
   const { time } = state
   const partitions = await Promise.all(
     state.cursors.map(async (cursor, number) => ({
-      ...(await sourcePartition(store, source.log.name, number, cursor)),
+      ...(await openSourcePartition(store, source.log.name, number, cursor)),
       number,
       /** In a replay, a partition that is ahead waits for the others, or its windows would fill the memory. */
       waitsForMs: beforeAllMs,

@@ -41,7 +41,7 @@ function firstEndingAfter(spans: readonly Span[], timeMs: number): number {
   return low
 }
 
-export function openWindows(
+export function createOpenWindows(
   window: Window,
   accumulator: Accumulator,
   windowsMax: number,
@@ -60,7 +60,7 @@ export function openWindows(
     return span
   }
 
-  function requireRoom(more: number): void {
+  function requireCapacity(more: number): void {
     if (more === 0 || size + more <= windowsMax) return
     throw new LimitExceededError(`${size} windows are open, and windowsMax is ${windowsMax}`)
   }
@@ -71,7 +71,7 @@ export function openWindows(
     const firstMs = firstStartMs(fixed, atMs)
     let index = firstEndingAfter(spans, atMs)
     const existing = firstEndingAfter(spans, atMs + sizeMs) - index
-    requireRoom(Math.floor((atMs - firstMs) / everyMs) + 1 - existing)
+    requireCapacity(Math.floor((atMs - firstMs) / everyMs) + 1 - existing)
     for (let startMs = firstMs; startMs <= atMs; startMs += everyMs, index++) {
       let span = spans[index]
       if (span?.startMs !== startMs) span = open(key, spans, index, startMs, startMs + sizeMs)
@@ -84,7 +84,7 @@ export function openWindows(
     const index = firstEndingAfter(spans, atMs)
     let span = spans[index]
     if (span === undefined || span.startMs >= endMs) {
-      requireRoom(1)
+      requireCapacity(1)
       span = open(key, spans, index, atMs, endMs)
     }
     span.startMs = Math.min(span.startMs, atMs)

@@ -12,11 +12,11 @@ import {
   top,
   tumbling,
 } from '../index.ts'
-import { openWindows } from './open-windows.ts'
-import { accumulatorOf } from './summary.ts'
+import { createOpenWindows } from './open-windows.ts'
+import { getAccumulator } from './summary.ts'
 
 const range = (length: number): number[] => [...Array(length).keys()]
-const sums = accumulatorOf('', sum())
+const sums = getAccumulator('', sum())
 
 it.each([
   tumbling({ sizeMs: 10, offsetMs: -3 }),
@@ -38,7 +38,7 @@ it.each([
           arrival: at + draws.below(lateMaxMs + 1),
         }
       })
-      let windows = openWindows(window, sums, 1_000)
+      let windows = createOpenWindows(window, sums, 1_000)
       let watermarkMs = -Infinity
       const results = []
       for (const { key, at, cents } of sales.sort((one, other) => one.arrival - other.arrival)) {
@@ -47,7 +47,7 @@ it.each([
         results.push(...windows.close(watermarkMs))
         if (draws.happens(0.9)) continue
         const saved = JSON.stringify([...windows.save()])
-        windows = openWindows(window, sums, 1_000)
+        windows = createOpenWindows(window, sums, 1_000)
         for (const row of JSON.parse(saved)) windows.load(row)
       }
       results.push(...windows.close(Infinity))
@@ -60,7 +60,7 @@ it.each([
 )
 
 it('SW-1, SW-6: an event that is late for one window, or has no room in one, counts in none', () => {
-  const windows = openWindows(sliding({ sizeMs: 10, everyMs: 5 }), sums, 2)
+  const windows = createOpenWindows(sliding({ sizeMs: 10, everyMs: 5 }), sums, 2)
   expect([
     windows.add('a', 7, 1, 9),
     windows.add('a', 8, 2, 9),
@@ -85,7 +85,7 @@ it('SW-3: a sum is the exact sum, rounded once', () => {
 it('SW-2, SW-4: states that were stored and merged give the result of one state', () => {
   const values = range(900).map((index) => ((index * index) % 1_009) / 10)
   for (const made of [sum(), count(), average(), top<number>(3), distinct(), quantiles([0.5])]) {
-    const { input, empty, add, merge, result, save, load } = accumulatorOf('', made)
+    const { input, empty, add, merge, result, save, load } = getAccumulator('', made)
     function stored(part: number[]): unknown {
       const state = part.reduce((folded, value) => add(folded, input(value)), empty())
       const saved = JSON.parse(JSON.stringify(save?.(state) ?? state))

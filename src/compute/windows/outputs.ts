@@ -12,7 +12,7 @@ export type LogEnd = readonly [log: string, partition: number, position: Positio
 export const pageMax = 1_000
 
 /** All that a partition has after a position, page by page. */
-export async function* pagesAfter(
+export async function* readPagesAfter(
   store: LogStore,
   [log, partition, position]: LogEnd,
 ): AsyncIterable<readonly StoredEntry[]> {
@@ -29,7 +29,7 @@ export async function* pagesAfter(
 }
 
 /** @param partitions how many each log has. */
-export function endsOf(
+export function readLogEnds(
   store: LogStore,
   partitions: ReadonlyMap<string, number>,
   outputs: readonly Output[],
@@ -44,14 +44,14 @@ export function endsOf(
   )
 }
 
-export async function unsent(
+export async function findUnsent(
   store: LogStore,
   ends: readonly LogEnd[],
   outputs: readonly Output[],
 ): Promise<Output[]> {
   const missing = new Map(outputs.map((output) => [`${output[0]}\n${output[1].id}`, output]))
   for (const end of ends) {
-    for await (const page of pagesAfter(store, end)) {
+    for await (const page of readPagesAfter(store, end)) {
       for (const { id } of page) missing.delete(`${end[0]}\n${id}`)
     }
   }

@@ -14,14 +14,14 @@ export interface Snapshots {
   commit(rows: Iterable<unknown>): Promise<void>
 }
 
-interface Written {
+interface ChunkRecord {
   readonly key: string
   readonly version: bigint
 }
 
 type Chunk = readonly [text: string, isLast: boolean]
 
-function* chunksOf(rows: Iterable<unknown>, lengthMax: number): Iterable<Chunk> {
+function* toChunks(rows: Iterable<unknown>, lengthMax: number): Iterable<Chunk> {
   let text = ''
   for (const row of rows) {
     text += `${JSON.stringify(row)}\n`
@@ -44,21 +44,21 @@ export async function claimSnapshots(
   // A character takes up to three bytes.
   const lengthMax = Math.min(250_000, Math.floor(records.capabilities.valueMaxBytes / 4))
   let number = checkpoint.generation << 32n
-  let current: Written[] = []
+  let current: ChunkRecord[] = []
 
-  const remove = ({ key, version }: Written) =>
+  const remove = ({ key, version }: ChunkRecord) =>
     records.put({ space, key, expected: version, expiresInMs: 0 })
-  const replaced = () =>
+  const takeoverError = () =>
     new LeaseLostError(`another process has taken over the aggregation "${name}"`)
 
   /** Removes what earlier generations did not finish, or did not clear away. */
   async function sweep(): Promise<void> {
     for (let page = await records.list(space, { limit: 8 }); page.length > 0; ) {
       for (const record of page) {
-        const of = BigInt(record.key.slice(0, record.key.indexOf('/')))
-        if (of < number && of !== checkpoint.value) await remove(record)
+        const snapshot = BigInt(record.key.slice(0, record.key.indexOf('/')))
+        if (snapshot < number && snapshot !== checkpoint.value) await remove(record)
       }
-      page = await records.list(space, { limit: 8, after: (page.at(-1) as Written).key })
+      page = await records.list(space, { limit: 8, after: (page.at(-1) as ChunkRecord).key })
     }
   }
 
@@ -84,8 +84,8 @@ export async function claimSnapshots(
     },
     async commit(rows) {
       number += 1n
-      const written: Written[] = []
-      for (const chunk of chunksOf(rows, lengthMax)) {
+      const written: ChunkRecord[] = []
+      for (const chunk of toChunks(rows, lengthMax)) {
         const key = `${number}/${written.length}`
         const version = await records.put({
           space,
@@ -93,10 +93,10 @@ export async function claimSnapshots(
           expected: 'absent',
           value: JSON.stringify(chunk),
         })
-        if (version === undefined) throw replaced()
+        if (version === undefined) throw takeoverError()
         written.push({ key, version })
       }
-      if (!(await checkpoint.advance(number))) throw replaced()
+      if (!(await checkpoint.advance(number))) throw takeoverError()
       await Promise.all(current.map(remove))
       current = written
     },

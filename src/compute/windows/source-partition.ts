@@ -3,7 +3,7 @@
  * outbox has sent it twice. A snapshot has no ids, only the position from which the next process reads them again.
  */
 import type { LogPage, LogStore, Position } from '../../ports/log-store.ts'
-import { pageMax, pagesAfter } from './outputs.ts'
+import { pageMax, readPagesAfter } from './outputs.ts'
 
 export interface Cursor {
   after: Position
@@ -26,7 +26,7 @@ export const firstCursor = (): Cursor => ({
   newerAfter: 'oldest',
 })
 
-export async function sourcePartition(
+export async function openSourcePartition(
   store: LogStore,
   log: string,
   partition: number,
@@ -35,8 +35,8 @@ export async function sourcePartition(
   let older = new Set<string>()
   let newer = new Set<string>()
 
-  async function recall(): Promise<void> {
-    for await (const page of pagesAfter(store, [log, partition, cursor.olderAfter])) {
+  async function reloadRecentIds(): Promise<void> {
+    for await (const page of readPagesAfter(store, [log, partition, cursor.olderAfter])) {
       for (const { id, position } of page) {
         if (position > cursor.after) return
         if (cursor.newerAfter !== 'oldest' && position <= cursor.newerAfter) older.add(id)
@@ -45,7 +45,7 @@ export async function sourcePartition(
       }
     }
   }
-  if (cursor.after !== 'oldest') await recall()
+  if (cursor.after !== 'oldest') await reloadRecentIds()
 
   return {
     read: () => store.read(log, partition, cursor.after, { limit: pageMax }),

@@ -7,7 +7,7 @@ import { ConfigurationError, FormatTooNewError } from '../../errors.ts'
 import type { TopicInternals } from '../../messaging/topic/topic.ts'
 import type { LogStore } from '../../ports/log-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { type OpenWindows, openWindows, type WindowRow } from './open-windows.ts'
+import { createOpenWindows, type OpenWindows, type WindowRow } from './open-windows.ts'
 import type { LogEnd, Output } from './outputs.ts'
 import type { Snapshots } from './snapshots.ts'
 import { type Cursor, firstCursor } from './source-partition.ts'
@@ -47,13 +47,13 @@ type Row = ['head', Omit<State, 'windows' | 'outputs'>] | ['window', WindowRow] 
 
 const format = 1
 
-export function* rowsOf({ windows, outputs, ...head }: State): Iterable<Row> {
+export function* toSnapshotRows({ windows, outputs, ...head }: State): Iterable<Row> {
   yield ['head', head]
   for (const row of windows.save()) yield ['window', row]
   for (const output of outputs) yield ['output', output]
 }
 
-export async function restoredState(
+export async function restoreState(
   definition: Definition,
   snapshots: Snapshots,
   partitions: number,
@@ -62,7 +62,7 @@ export async function restoredState(
     cursors: Array.from({ length: partitions }, firstCursor),
     time: { watermarkMs: beforeAllMs, progressMs: Array(partitions).fill(beforeAllMs) },
     totals: { counted: 0, late: 0, rejected: 0, results: 0 },
-    windows: openWindows(definition.window, definition.accumulator, definition.windowsMax),
+    windows: createOpenWindows(definition.window, definition.accumulator, definition.windowsMax),
     outputs: [],
     ends: [],
   }
@@ -125,12 +125,12 @@ export async function requireSameDefinition({
   )
 }
 
-export function crashMarksOf({ node, name: key }: Definition): CrashMarks {
+export function createCrashMarks({ node, name: key }: Definition): CrashMarks {
   const space = 'aggregation-crashes'
   return {
     async read() {
-      const found = await (await node.port('records')).get(space, key)
-      return found && JSON.parse(found.value)
+      const record = await (await node.port('records')).get(space, key)
+      return record && JSON.parse(record.value)
     },
     async write(mark) {
       const records = await node.port('records')

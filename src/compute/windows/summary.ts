@@ -31,20 +31,20 @@ export interface Accumulator<Input = unknown, State = unknown, Result = unknown>
 
 const accumulators = processWide('summary.accumulators', () => new WeakMap<object, Accumulator>())
 
-export function summaryOf<Input, State, Result>(
+export function createSummary<Input, State, Result>(
   accumulator: Accumulator<Input, State, Result>,
 ): Summary<unknown, Result> {
   const { input, empty, add, result } = accumulator
-  const made: Summary<unknown, Result> = {
+  const summary: Summary<unknown, Result> = {
     summary: (values) =>
       result(values.reduce<State>((state, value) => add(state, input(value)), empty())),
   }
-  accumulators.set(made, accumulator)
-  return made
+  accumulators.set(summary, accumulator)
+  return summary
 }
 
 /** @throws {InvalidArgumentError} */
-export function accumulatorOf(subject: string, summary: object): Accumulator {
+export function getAccumulator(subject: string, summary: object): Accumulator {
   const accumulator = accumulators.get(summary)
   if (accumulator !== undefined) return accumulator
   throw new InvalidArgumentError(

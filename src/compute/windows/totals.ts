@@ -2,7 +2,7 @@
  * Count, sum and average. A sum is kept without rounding, as a floating-point expansion (Shewchuk, "Adaptive Precision
  * Floating-Point Arithmetic", 1997), and is rounded once. So the order of the events does not change its last digit.
  */
-import { numberInput, type Summary, summaryOf } from './summary.ts'
+import { createSummary, numberInput, type Summary } from './summary.ts'
 
 /** Numbers whose bits do not overlap, the smallest first. A sum of integers below 2^53 has one. */
 type Expansion = number[]
@@ -22,7 +22,7 @@ function grow(parts: Expansion, value: number): Expansion {
   return parts
 }
 
-function rounded(parts: Expansion): number {
+function round(parts: Expansion): number {
   let total = 0
   for (let index = parts.length - 1; index >= 0; index--) {
     const part = parts[index] as number
@@ -41,7 +41,7 @@ function rounded(parts: Expansion): number {
 /** Counts the events of a window. */
 export function count(): Summary<unknown, number> {
   const plus = (one: number, other: number): number => one + other
-  return summaryOf({
+  return createSummary({
     name: 'count',
     input: () => 1,
     empty: () => 0,
@@ -53,24 +53,24 @@ export function count(): Summary<unknown, number> {
 
 /** Adds the values of a window. The sum is rounded once, so it does not depend on the order of the events. */
 export function sum(): Summary<number, number> {
-  return summaryOf<number, Expansion, number>({
+  return createSummary<number, Expansion, number>({
     name: 'sum',
     input: numberInput,
     empty: () => [0],
     add: grow,
     merge: (state, other) => other.reduce(grow, state),
-    result: rounded,
+    result: round,
   })
 }
 
 /** The arithmetic mean of the values of a window. */
 export function average(): Summary<number, number> {
-  return summaryOf<number, [count: number, sum: Expansion], number>({
+  return createSummary<number, [count: number, sum: Expansion], number>({
     name: 'average',
     input: numberInput,
     empty: () => [0, [0]],
     add: (state, value) => [state[0] + 1, grow(state[1], value)],
     merge: (state, other) => [state[0] + other[0], other[1].reduce(grow, state[1])],
-    result: (state) => rounded(state[1]) / state[0],
+    result: (state) => round(state[1]) / state[0],
   })
 }

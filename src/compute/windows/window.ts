@@ -43,7 +43,7 @@ export function tumbling(options: TumblingOptions): Window {
     'tumbling()',
     options,
     tumblingNames,
-    fixed('tumbling', options, options.sizeMs),
+    createFixedWindow('tumbling', options, options.sizeMs),
   )
 }
 
@@ -57,7 +57,7 @@ export function sliding(options: TumblingOptions & { readonly everyMs: number })
     'sliding()',
     options,
     slidingNames,
-    fixed('sliding', options, options.everyMs),
+    createFixedWindow('sliding', options, options.everyMs),
   )
 }
 
@@ -65,11 +65,11 @@ export function sliding(options: TumblingOptions & { readonly everyMs: number })
 export function sessionWindow(options: { readonly gapMs: number }): Window {
   requireObject('options of sessionWindow', options)
   requireInteger('gapMs of sessionWindow', options.gapMs, 1, durationMsMax)
-  const made: Window = { window: 'session', gapMs: options.gapMs }
-  return deferUnknownOptions('sessionWindow()', options, sessionNames, made)
+  const window: Window = { window: 'session', gapMs: options.gapMs }
+  return deferUnknownOptions('sessionWindow()', options, sessionNames, window)
 }
 
-function fixed(
+function createFixedWindow(
   window: FixedWindow['window'],
   { sizeMs, offsetMs = 0 }: TumblingOptions,
   everyMs: number,
@@ -81,12 +81,12 @@ function fixed(
 }
 
 /** @throws {InvalidArgumentError} */
-export function checkedWindow(subject: string, given: Window): Window {
-  if (given?.window === 'session') return sessionWindow(given)
-  if (given?.window === 'tumbling') return tumbling(given)
-  if (given?.window === 'sliding') return sliding(given)
+export function validateWindow(subject: string, window: Window): Window {
+  if (window?.window === 'session') return sessionWindow(window)
+  if (window?.window === 'tumbling') return tumbling(window)
+  if (window?.window === 'sliding') return sliding(window)
   throw new InvalidArgumentError(
-    `${subject} is ${shownValue(given)}; expected tumbling(), sliding() or sessionWindow()`,
+    `${subject} is ${shownValue(window)}; expected tumbling(), sliding() or sessionWindow()`,
   )
 }
 

@@ -2,19 +2,19 @@
  * Tracks the free capacity of agents during one round of placement, and chooses the replicas that a higher priority must
  * preempt.
  */
-import type { AgentReport, Assignment, CopyReport } from './records.ts'
+import type { AgentReport, Assignment, ReplicaReport } from './records.ts'
 import { isAllowed, type Specification } from './specification.ts'
 
 /** A replica as the scheduler sees it. */
-export interface Placed {
+export interface PlacedReplica {
   assignment: Assignment
   readonly specification: Specification
   readonly isReady: boolean
-  readonly report?: CopyReport | undefined
+  readonly report?: ReplicaReport | undefined
 }
 
 /** Uses integers, so that ten replicas of 0.1 cores fit into one core. */
-interface Room {
+interface Capacity {
   readonly milliCpu: number
   readonly memoryMb: number
 }
@@ -22,36 +22,40 @@ interface Room {
 export interface Host {
   readonly report: AgentReport
   readonly isStale: boolean
-  readonly copies: Placed[]
-  now: Room
+  readonly copies: PlacedReplica[]
+  now: Capacity
   /** The capacity once the draining replicas have exited, minus what is reserved for waiting ones. */
-  soon: Room
+  soon: Capacity
 }
 
-export function hostOf(report: AgentReport, isStale: boolean): Host {
-  const room = plus({ milliCpu: 0, memoryMb: 0 }, { needs: report.offers }, 1)
-  return { report, isStale, copies: [], now: room, soon: room }
+export function createHost(report: AgentReport, isStale: boolean): Host {
+  const free = addNeeds({ milliCpu: 0, memoryMb: 0 }, { needs: report.offers }, 1)
+  return { report, isStale, copies: [], now: free, soon: free }
 }
 
-export function plus(room: Room, { needs }: Pick<Specification, 'needs'>, times: 1 | -1): Room {
+export function addNeeds(
+  free: Capacity,
+  { needs }: Pick<Specification, 'needs'>,
+  times: 1 | -1,
+): Capacity {
   return {
-    milliCpu: room.milliCpu + times * Math.round(needs.cpu * 1_000),
-    memoryMb: room.memoryMb + times * needs.memoryMb,
+    milliCpu: free.milliCpu + times * Math.round(needs.cpu * 1_000),
+    memoryMb: free.memoryMb + times * needs.memoryMb,
   }
 }
 
-export function fits(room: Room, { needs }: Specification): boolean {
-  return room.milliCpu >= Math.round(needs.cpu * 1_000) && room.memoryMb >= needs.memoryMb
+export function fits(free: Capacity, { needs }: Specification): boolean {
+  return free.milliCpu >= Math.round(needs.cpu * 1_000) && free.memoryMb >= needs.memoryMb
 }
 
-export function occupy(host: Host, copy: Placed): void {
-  host.copies.push(copy)
-  host.now = plus(host.now, copy.specification, -1)
-  if (!copy.assignment.isLeaving) host.soon = plus(host.soon, copy.specification, -1)
+export function occupy(host: Host, replica: PlacedReplica): void {
+  host.copies.push(replica)
+  host.now = addNeeds(host.now, replica.specification, -1)
+  if (!replica.assignment.isLeaving) host.soon = addNeeds(host.soon, replica.specification, -1)
 }
 
 /** Returns why the agent cannot run this specification, regardless of its capacity. */
-export function obstacle({ report, isStale }: Host, wanted: Specification): string | undefined {
+export function findObstacle({ report, isStale }: Host, wanted: Specification): string | undefined {
   if (report.isLeaving) return 'is stopping'
   if (isStale) return 'does not report'
   if (!isAllowed(report.allow, wanted.command)) return 'does not allow the command'
@@ -62,7 +66,7 @@ export function obstacle({ report, isStale }: Host, wanted: Specification): stri
 
 export const noAgent = 'no agent runs; start one with "npx holdfast agent"'
 
-export function whyNowhere(hosts: readonly Host[], wanted: Specification): string {
+export function explainNoPlacement(hosts: readonly Host[], wanted: Specification): string {
   if (hosts.length === 0) return noAgent
   const { cpu, memoryMb } = wanted.needs
   const reasons = hosts.slice(0, 5).map((host) => {
@@ -70,12 +74,12 @@ export function whyNowhere(hosts: readonly Host[], wanted: Specification): strin
       host.soon.memoryMb < memoryMb
         ? `has ${host.soon.memoryMb} MB left, not ${memoryMb}`
         : `has ${host.soon.milliCpu / 1_000} cpu left, not ${cpu}`
-    return `${host.report.name} ${obstacle(host, wanted) ?? shortage}`
+    return `${host.report.name} ${findObstacle(host, wanted) ?? shortage}`
   })
   return reasons.join('; ') + (hosts.length > 5 ? `; and ${hosts.length - 5} more agents` : '')
 }
 
-export function copiesOn({ copies }: Host, workload: string): number {
+export function countReplicas({ copies }: Host, workload: string): number {
   return copies.filter(
     ({ assignment }) => assignment.workload === workload && !assignment.isLeaving,
   ).length
@@ -89,23 +93,26 @@ export function usedShare({ soon, report: { offers } }: Host): number {
 }
 
 /** Removes all lower priorities, then spares as many as fit, highest first. Returns `undefined` if preemption would not help. */
-export function victimsOn(host: Host, wanted: Specification): Placed[] | undefined {
+export function choosePreemptions(host: Host, wanted: Specification): PlacedReplica[] | undefined {
   const lower = host.copies
-    .filter((copy) => !copy.assignment.isLeaving && copy.specification.priority < wanted.priority)
+    .filter(
+      (replica) =>
+        !replica.assignment.isLeaving && replica.specification.priority < wanted.priority,
+    )
     .sort((one, other) => other.specification.priority - one.specification.priority)
-  let room = lower.reduce((sum, copy) => plus(sum, copy.specification, 1), host.soon)
-  if (!fits(room, wanted)) return undefined
-  const victims: Placed[] = []
-  for (const copy of lower) {
-    const spared = plus(room, copy.specification, -1)
-    if (fits(spared, wanted)) room = spared
-    else victims.push(copy)
+  let free = lower.reduce((sum, replica) => addNeeds(sum, replica.specification, 1), host.soon)
+  if (!fits(free, wanted)) return undefined
+  const victims: PlacedReplica[] = []
+  for (const replica of lower) {
+    const spared = addNeeds(free, replica.specification, -1)
+    if (fits(spared, wanted)) free = spared
+    else victims.push(replica)
   }
   return victims
 }
 
 /** Returns the first item with the lowest ranks, compared lexicographically. */
-export function lowest<Item>(
+export function minBy<Item>(
   items: readonly Item[],
   ranksOf: (item: Item) => number[],
 ): Item | undefined {

@@ -17,7 +17,7 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { type Space, type WorkloadRecords, workloadRecords } from './records.ts'
+import { openWorkloadRecords, type Space, type WorkloadRecords } from './records.ts'
 
 export interface Term {
   readonly records: WorkloadRecords
@@ -25,9 +25,9 @@ export interface Term {
   readonly lease: HeldLease
 }
 
-export interface Rounds {
+export interface Reconciler {
   /** Runs one round. A failure is reported, and the next round runs as usual. */
-  round(): Promise<void>
+  reconcile(): Promise<void>
   /** Called at the end of the term, before the lease is released. */
   ended?(): Promise<void>
 }
@@ -40,7 +40,7 @@ export interface ControllerOptions {
   /** A change in these begins a round at once. */
   readonly watches?: readonly Space[]
   /** Called for each new lease, so that no state from an earlier term is trusted. */
-  elected(term: Term): Rounds
+  onElected(term: Term): Reconciler
 }
 
 export interface Controller extends Part {
@@ -53,7 +53,7 @@ export const defaultTtlMs = 15_000
 export const leaseName = (kind: ControllerOptions['kind'], name: string): string =>
   `workload-${kind}/${name}`
 
-export function controller(node: HoldfastNode, options: ControllerOptions): Controller {
+export function createController(node: HoldfastNode, options: ControllerOptions): Controller {
   const { kind, name, ttlMs, everyMs, watches = [] } = options
   const { runtime, observer } = node
   const lifecycle = createLifecycle(`the ${kind} "${name}"`, {
@@ -75,20 +75,20 @@ export function controller(node: HoldfastNode, options: ControllerOptions): Cont
   let running: { readonly leases: LeaseHolder; readonly loop: Promise<void> } | undefined
 
   async function lead(store: RecordStore, leases: LeaseHolder, lease: HeldLease): Promise<void> {
-    const watched: Parameters<typeof workloadRecords>[0] = {
-      get: (...asked) => health.watch(store.get(...asked)),
-      list: (...asked) => health.watch(store.list(...asked)),
+    const watched: Parameters<typeof openWorkloadRecords>[0] = {
+      get: (...args) => health.watch(store.get(...args)),
+      list: (...args) => health.watch(store.list(...args)),
       put: (write) => health.watch(store.put(write)),
     }
-    const rounds = options.elected({ records: workloadRecords(watched), leases, lease })
+    const reconciler = options.onElected({ records: openWorkloadRecords(watched), leases, lease })
     const watching = watches.map((space) => store.watch(space, changes.notify))
     while (!signal.aborted && lease.isHeld()) {
       changes.clear()
-      await rounds.round().then(health.recovered, onError)
+      await reconciler.reconcile().then(health.recovered, onError)
       await changes.wait({ timeoutMs: everyMs, signal, background: true })
     }
     for (const unwatch of watching) unwatch()
-    await rounds.ended?.()
+    await reconciler.ended?.()
   }
 
   return {

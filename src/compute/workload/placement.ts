@@ -4,27 +4,27 @@
  * proven stable, the previous one replaces lost replicas. It never moves a replica just to balance the load.
  */
 import {
-  copiesOn,
+  addNeeds,
+  choosePreemptions,
+  countReplicas,
+  createHost,
+  explainNoPlacement,
+  findObstacle,
   fits,
   type Host,
-  hostOf,
-  lowest,
-  obstacle,
+  minBy,
   occupy,
-  type Placed,
-  plus,
+  type PlacedReplica,
   usedShare,
-  victimsOn,
-  whyNowhere,
 } from './capacity.ts'
 import {
   type AgedReport,
   type Assignment,
-  copiesById,
   type Definition,
   type Plan,
+  replicasById,
 } from './records.ts'
-import { type UpdateProgress, updateProgress } from './rolling-update.ts'
+import { getUpdateProgress, type UpdateProgress } from './rolling-update.ts'
 import { limits } from './specification.ts'
 
 export interface PlacementInput {
@@ -41,7 +41,7 @@ export interface Change {
   readonly reason?: string
 }
 
-interface Updating extends UpdateProgress {
+interface ActiveUpdate extends UpdateProgress {
   /** The previous revision, if some agent can run it. */
   readonly fallback: Definition | undefined
 }
@@ -51,24 +51,24 @@ const idleCpu = 0.05
 
 interface Round {
   readonly hosts: ReadonlyMap<string, Host>
-  readonly copies: Placed[]
+  readonly copies: PlacedReplica[]
   readonly changes: Change[]
   failed: Plan['failed']
   /** By workload. */
-  readonly updates: Map<string, Updating>
+  readonly updates: Map<string, ActiveUpdate>
   newId(): string
 }
 
 export function nextPlan(input: PlacementInput): { plan: Plan; changes: readonly Change[] } {
-  const round = survivors(input)
+  const round = startRound(input)
   const definitions = input.definitions.toSorted(
     (one, other) => other.specification.priority - one.specification.priority,
   )
-  for (const definition of definitions) judgeUpdate(round, input.plan, definition)
+  for (const definition of definitions) assessUpdate(round, input.plan, definition)
   // Scale down first, so that no replica is preempted for capacity that is about to be freed.
-  for (const definition of definitions) shrink(round, definition)
+  for (const definition of definitions) scaleDown(round, definition)
   const waiting = definitions.flatMap((definition) => {
-    const reasons = [grow(round, definition), fallBack(round, definition)]
+    const reasons = [scaleUp(round, definition), fallBack(round, definition)]
     const reason = reasons.find((one) => one !== undefined)
     return reason === undefined ? [] : [{ workload: definition.name, reason }]
   })
@@ -82,7 +82,9 @@ export function nextPlan(input: PlacementInput): { plan: Plan; changes: readonly
   const plan = {
     copies: round.copies.map(({ assignment }) => assignment),
     specifications: Object.fromEntries([
-      ...round.copies.map((copy) => [copy.assignment.revision, copy.specification] as const),
+      ...round.copies.map(
+        (replica) => [replica.assignment.revision, replica.specification] as const,
+      ),
       ...kept,
     ]),
     waiting,
@@ -93,8 +95,10 @@ export function nextPlan(input: PlacementInput): { plan: Plan; changes: readonly
 }
 
 /** Starts with the replicas that may still be running. An agent that returns under a new lease keeps those that it reports. */
-function survivors({ plan, reports, definitions, newId }: PlacementInput): Round {
-  const hosts = new Map(reports.map(({ value, isStale }) => [value.name, hostOf(value, isStale)]))
+function startRound({ plan, reports, definitions, newId }: PlacementInput): Round {
+  const hosts = new Map(
+    reports.map(({ value, isStale }) => [value.name, createHost(value, isStale)]),
+  )
   const round: Round = {
     hosts,
     copies: [],
@@ -103,7 +107,7 @@ function survivors({ plan, reports, definitions, newId }: PlacementInput): Round
     updates: new Map(),
     newId,
   }
-  const reported = copiesById(reports)
+  const reported = replicasById(reports)
   const defined = new Set(definitions.map(({ name }) => name))
   for (const before of plan.copies) {
     const host = hosts.get(before.agent)
@@ -116,17 +120,22 @@ function survivors({ plan, reports, definitions, newId }: PlacementInput): Round
       continue
     }
     const assignment = { ...before, term: host.report.term }
-    const copy = { assignment, specification, report, isReady: state === 'ready' && !host.isStale }
-    round.copies.push(copy)
-    occupy(host, copy)
-    if (host.report.isLeaving) retire(round, copy, 'its agent is stopping')
-    if (!defined.has(before.workload)) retire(round, copy, 'its workload was removed')
+    const replica = {
+      assignment,
+      specification,
+      report,
+      isReady: state === 'ready' && !host.isStale,
+    }
+    round.copies.push(replica)
+    occupy(host, replica)
+    if (host.report.isLeaving) retire(round, replica, 'its agent is stopping')
+    if (!defined.has(before.workload)) retire(round, replica, 'its workload was removed')
   }
   return round
 }
 
-function judgeUpdate(round: Round, plan: Plan, definition: Definition): void {
-  const progress = updateProgress(plan, definition, copiesOf(round, definition).active)
+function assessUpdate(round: Round, plan: Plan, definition: Definition): void {
+  const progress = getUpdateProgress(plan, definition, groupReplicas(round, definition).active)
   if (progress === undefined) return
   const { from: revision = '' } = progress.update
   const specification = plan.specifications[revision]
@@ -136,56 +145,60 @@ function judgeUpdate(round: Round, plan: Plan, definition: Definition): void {
 }
 
 const suitableHosts = ({ hosts }: Round, { specification }: Pick<Definition, 'specification'>) =>
-  [...hosts.values()].filter((host) => obstacle(host, specification) === undefined)
+  [...hosts.values()].filter((host) => findObstacle(host, specification) === undefined)
 
-const hostOfCopy = ({ hosts }: Round, copy: Placed) => hosts.get(copy.assignment.agent) as Host
+const hostOf = ({ hosts }: Round, replica: PlacedReplica) =>
+  hosts.get(replica.assignment.agent) as Host
 
-function retire(round: Round, copy: Placed, reason: string): void {
-  if (copy.assignment.isLeaving) return
-  const host = hostOfCopy(round, copy)
-  host.soon = plus(host.soon, copy.specification, 1)
-  copy.assignment = { ...copy.assignment, isLeaving: true }
-  round.changes.push({ event: 'copyRetired', copy: copy.assignment, reason })
+function retire(round: Round, replica: PlacedReplica, reason: string): void {
+  if (replica.assignment.isLeaving) return
+  const host = hostOf(round, replica)
+  host.soon = addNeeds(host.soon, replica.specification, 1)
+  replica.assignment = { ...replica.assignment, isLeaving: true }
+  round.changes.push({ event: 'copyRetired', copy: replica.assignment, reason })
 }
 
-function copiesOf(round: Round, { name, revision }: Definition) {
+function groupReplicas(round: Round, { name, revision }: Definition) {
   const all = round.copies.filter(({ assignment }) => assignment.workload === name)
   const active = all.filter(({ assignment }) => !assignment.isLeaving)
-  const isFresh = ({ assignment }: Placed) => assignment.revision === revision && !assignment.isWorn
+  const isFresh = ({ assignment }: PlacedReplica) =>
+    assignment.revision === revision && !assignment.isWorn
   const fresh = active.filter(isFresh)
   // A quarantined replica stalls a new release, but not the replacement of replicas that are predicted to fail.
   const updating = round.updates.get(name)
   const isRelease =
     updating?.fallback !== undefined ||
     active.some(({ assignment }) => assignment.revision !== revision)
-  const isSettled = (copy: Placed) =>
-    isRelease ? updating?.proven.has(copy) : copy.isReady || copy.assignment.isQuarantined
-  const outdated = active.filter((copy) => !isFresh(copy))
+  const isSettled = (replica: PlacedReplica) =>
+    isRelease ? updating?.proven.has(replica) : replica.isReady || replica.assignment.isQuarantined
+  const outdated = active.filter((replica) => !isFresh(replica))
   return { all, active, fresh, outdated, settled: fresh.filter(isSettled).length }
 }
 
 /** Retires excess replicas: unready ones first, then those on the fullest agent, then idle ones, then the youngest. */
-function shrink(round: Round, definition: Definition): void {
+function scaleDown(round: Round, definition: Definition): void {
   const { name, wanted } = definition
   const updating = round.updates.get(name)
   // One failing replica is enough to show whether the revision recovers.
-  for (const copy of updating?.fallback ? updating.crashed.slice(1) : [])
-    retire(round, copy, 'its revision keeps failing')
-  const { fresh, outdated, settled } = copiesOf(round, definition)
-  function keep(copies: readonly Placed[], count: number, reason: string): void {
-    const counts = new Map([...round.hosts.values()].map((host) => [host, copiesOn(host, name)]))
+  for (const replica of updating?.fallback ? updating.crashed.slice(1) : [])
+    retire(round, replica, 'its revision keeps failing')
+  const { fresh, outdated, settled } = groupReplicas(round, definition)
+  function keep(copies: readonly PlacedReplica[], count: number, reason: string): void {
+    const counts = new Map(
+      [...round.hosts.values()].map((host) => [host, countReplicas(host, name)]),
+    )
     const left = copies.toReversed()
     while (left.length > Math.max(0, count)) {
-      const crowd = (copy: Placed) => counts.get(hostOfCopy(round, copy)) ?? 0
-      const copy = lowest(left, (one) => [
-        Number(one.isReady),
-        Number(one.assignment.revision === updating?.update.from),
-        -crowd(one),
-        Number((one.report?.cpu ?? 0) >= idleCpu),
-      ]) as Placed
-      counts.set(hostOfCopy(round, copy), crowd(copy) - 1)
-      left.splice(left.indexOf(copy), 1)
-      retire(round, copy, reason)
+      const countOnHost = (replica: PlacedReplica) => counts.get(hostOf(round, replica)) ?? 0
+      const replica = minBy(left, (candidate) => [
+        Number(candidate.isReady),
+        Number(candidate.assignment.revision === updating?.update.from),
+        -countOnHost(candidate),
+        Number((candidate.report?.cpu ?? 0) >= idleCpu),
+      ]) as PlacedReplica
+      counts.set(hostOf(round, replica), countOnHost(replica) - 1)
+      left.splice(left.indexOf(replica), 1)
+      retire(round, replica, reason)
     }
   }
   if (fresh.length > wanted) keep(fresh, wanted, 'fewer copies are wanted')
@@ -194,11 +207,11 @@ function shrink(round: Round, definition: Definition): void {
 }
 
 /** Places missing replicas, and returns the reason if some must wait. */
-function grow(round: Round, definition: Definition): string | undefined {
+function scaleUp(round: Round, definition: Definition): string | undefined {
   const { wanted, specification } = definition
-  const { all, active, fresh, outdated, settled } = copiesOf(round, definition)
+  const { all, active, fresh, outdated, settled } = groupReplicas(round, definition)
   // A replacement may exceed the wanted count by one replica.
-  const freshMax = isOnTrial(round.updates.get(definition.name)) ? settled + 1 : wanted
+  const freshMax = isCanary(round.updates.get(definition.name)) ? settled + 1 : wanted
   const missing = Math.min(Math.min(wanted, freshMax) - fresh.length, wanted + 1 - active.length)
   if (missing <= 0) return undefined
   const hosts = [...round.hosts.values()]
@@ -212,8 +225,8 @@ function grow(round: Round, definition: Definition): string | undefined {
     reason = 'another copy has to end first'
     const isExtra = active.length + added >= wanted
     if (!isExtra && reserve(round, definition, suitable)) continue
-    const old = isExtra ? replaceable(round, definition, suitable, outdated) : undefined
-    if (old === undefined) return whyNowhere(hosts, specification)
+    const old = isExtra ? findReplaceable(round, definition, suitable, outdated) : undefined
+    if (old === undefined) return explainNoPlacement(hosts, specification)
     // No extra replica can start, so retire an old one first, once all earlier steps have succeeded.
     if (added === 0 && all.length === active.length && settled === fresh.length) {
       retire(round, old, 'it is replaced')
@@ -223,7 +236,7 @@ function grow(round: Round, definition: Definition): string | undefined {
 }
 
 /** In the canary phase, the new revision gets one replica at a time, and the previous revision runs the rest. */
-function isOnTrial(updating: Updating | undefined): boolean {
+function isCanary(updating: ActiveUpdate | undefined): boolean {
   if (updating?.fallback === undefined) return false
   return updating.proven.size === 0 || updating.update.stalled !== undefined
 }
@@ -231,14 +244,14 @@ function isOnTrial(updating: Updating | undefined): boolean {
 /** Fills the gaps with the previous revision, and returns the reason if replicas must wait. */
 function fallBack(round: Round, definition: Definition): string | undefined {
   const updating = round.updates.get(definition.name)
-  if (updating?.fallback === undefined || !isOnTrial(updating)) return undefined
+  if (updating?.fallback === undefined || !isCanary(updating)) return undefined
   const { fallback } = updating
   const { wanted, specification } = fallback
-  const { all, active, fresh, outdated, settled } = copiesOf(round, definition)
+  const { all, active, fresh, outdated, settled } = groupReplicas(round, definition)
   const missing = Math.min(wanted - settled - outdated.length, wanted + 1 - active.length)
   // An old replica that drains on a running agent is making room for the first new one.
-  const isMakingRoom = (copy: Placed) =>
-    copy.assignment.isLeaving && !hostOfCopy(round, copy).report.isLeaving
+  const isMakingRoom = (replica: PlacedReplica) =>
+    replica.assignment.isLeaving && !hostOf(round, replica).report.isLeaving
   if (fresh.length === 0 && all.some(isMakingRoom)) return undefined
   const suitable = suitableHosts(round, fallback)
   const hasFence = specification.fence || definition.specification.fence
@@ -247,39 +260,39 @@ function fallBack(round: Round, definition: Definition): string | undefined {
     if (place(round, fallback, suitable)) continue
     if (active.length + added >= wanted) return undefined
     if (!reserve(round, fallback, suitable))
-      return whyNowhere([...round.hosts.values()], specification)
+      return explainNoPlacement([...round.hosts.values()], specification)
   }
   return undefined
 }
 
 /** Finds an outdated replica whose removal leaves room for a new one. */
-function replaceable(
+function findReplaceable(
   round: Round,
   { specification }: Definition,
   hosts: readonly Host[],
-  outdated: readonly Placed[],
-): Placed | undefined {
+  outdated: readonly PlacedReplica[],
+): PlacedReplica | undefined {
   const hasRoom = hosts.some(({ soon }) => fits(soon, specification))
-  const helpful = outdated.filter((copy) => {
-    const host = hostOfCopy(round, copy)
+  const helpful = outdated.filter((replica) => {
+    const host = hostOf(round, replica)
     return (
       hasRoom ||
-      (hosts.includes(host) && fits(plus(host.soon, copy.specification, 1), specification))
+      (hosts.includes(host) && fits(addNeeds(host.soon, replica.specification, 1), specification))
     )
   })
-  return lowest(helpful, ({ isReady }) => [Number(isReady)])
+  return minBy(helpful, ({ isReady }) => [Number(isReady)])
 }
 
 function place(round: Round, definition: Definition, hosts: readonly Host[]): boolean {
   const { name, revision, specification } = definition
   const failed = round.failed.find(({ workload }) => workload === name)
-  const host = lowest(
+  const host = minBy(
     hosts.filter(({ now, soon }) => fits(now, specification) && fits(soon, specification)),
-    (one) => [
-      Number(one.report.name === failed?.agent),
-      copiesOn(one, name),
-      usedShare(one),
-      one.copies.length,
+    (entry) => [
+      Number(entry.report.name === failed?.agent),
+      countReplicas(entry, name),
+      usedShare(entry),
+      entry.copies.length,
     ],
   )
   if (host === undefined) return false
@@ -293,10 +306,10 @@ function place(round: Round, definition: Definition, hosts: readonly Host[]): bo
     term,
     ...(failed && { isOnProbation: true }),
   }
-  const copy = { assignment, specification, isReady: false }
-  occupy(host, copy)
-  round.copies.push(copy)
-  round.failed = round.failed.filter((one) => one !== failed)
+  const replica = { assignment, specification, isReady: false }
+  occupy(host, replica)
+  round.copies.push(replica)
+  round.failed = round.failed.filter((entry) => entry !== failed)
   round.changes.push({ event: 'copyPlaced', copy: assignment })
   return true
 }
@@ -308,15 +321,15 @@ function reserve(
   hosts: readonly Host[],
 ): boolean {
   const choices = hosts.flatMap((host) => {
-    const victims = victimsOn(host, specification)
+    const victims = choosePreemptions(host, specification)
     return victims === undefined ? [] : [{ host, victims }]
   })
-  const choice = lowest(choices, ({ victims }) => [
+  const choice = minBy(choices, ({ victims }) => [
     victims[0]?.specification.priority ?? Number.MIN_SAFE_INTEGER,
     victims.length,
   ])
   if (choice === undefined) return false
   for (const victim of choice.victims) retire(round, victim, `${name} preempts it`)
-  choice.host.soon = plus(choice.host.soon, specification, -1)
+  choice.host.soon = addNeeds(choice.host.soon, specification, -1)
   return true
 }

@@ -61,7 +61,7 @@ export interface Plan {
   readonly updates?: readonly Update[]
 }
 
-export type CopyState =
+export type ReplicaState =
   | 'starting'
   | 'ready'
   | 'unready'
@@ -70,9 +70,9 @@ export type CopyState =
   | 'stopping'
   | 'stopped'
 
-export interface CopyReport {
+export interface ReplicaReport {
   readonly id: string
-  readonly state: CopyState
+  readonly state: ReplicaState
   readonly restarts: number
   readonly pid?: number | undefined
   readonly port?: number | undefined
@@ -100,7 +100,7 @@ export interface AgentReport {
   readonly offers: Required<Resources>
   readonly allow: AllowList
   readonly isLeaving: boolean
-  readonly copies: readonly CopyReport[]
+  readonly copies: readonly ReplicaReport[]
 }
 
 interface Spaces {
@@ -132,21 +132,23 @@ export interface WorkloadRecords {
   delete(space: Space, before: Stored<{ readonly name: string }>): Promise<boolean>
 }
 
-export function workloadRecords(store: Pick<RecordStore, 'get' | 'list' | 'put'>): WorkloadRecords {
-  function parsed<Name extends Space>(space: Name, { key, value, version }: StoredRecord) {
+export function openWorkloadRecords(
+  store: Pick<RecordStore, 'get' | 'list' | 'put'>,
+): WorkloadRecords {
+  function parse<Name extends Space>(space: Name, { key, value, version }: StoredRecord) {
     return { value: parseRecord<Spaces[Name]>({ space, key }, value), version }
   }
   const get: WorkloadRecords['get'] = async (space, key) => {
-    const found = await store.get(space, key)
-    return found && parsed(space, found)
+    const record = await store.get(space, key)
+    return record && parse(space, record)
   }
   return {
     get,
     plan: () => get(planAddress.space, planAddress.key),
     async list(space) {
       // Concurrent writers can exceed the limit, so read more than it.
-      const found = await store.list(space, { limit: 2 * limits.agentsMax })
-      return found.map((record) => parsed(space, record))
+      const records = await store.list(space, { limit: 2 * limits.agentsMax })
+      return records.map((record) => parse(space, record))
     },
     async put(address, before, value) {
       const expected = before?.version ?? 'absent'
@@ -171,7 +173,10 @@ export interface AgedReport extends Stored<AgentReport> {
 
 export const reportsPerTtl = 10
 
-export function reportReader(records: WorkloadRecords, clock: Clock): () => Promise<AgedReport[]> {
+export function createReportReader(
+  records: WorkloadRecords,
+  clock: Clock,
+): () => Promise<AgedReport[]> {
   let firstSeen = new Map<string, number>()
   return async () => {
     const reports = await records.list('workload-agent')
@@ -187,8 +192,10 @@ export function reportReader(records: WorkloadRecords, clock: Clock): () => Prom
   }
 }
 
-export function copiesById(
+export function replicasById(
   reports: readonly { readonly value: AgentReport }[],
-): Map<string, CopyReport> {
-  return new Map(reports.flatMap(({ value }) => value.copies.map((copy) => [copy.id, copy])))
+): Map<string, ReplicaReport> {
+  return new Map(
+    reports.flatMap(({ value }) => value.copies.map((replica) => [replica.id, replica])),
+  )
 }

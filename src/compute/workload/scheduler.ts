@@ -3,55 +3,61 @@
  * lease, which proves that its fenced replicas have exited.
  */
 import type { HoldfastNode } from '../../ports/node.ts'
-import { type Controller, controller, leaseName, type Rounds, type Term } from './controller.ts'
+import {
+  type Controller,
+  createController,
+  leaseName,
+  type Reconciler,
+  type Term,
+} from './controller.ts'
 import { nextPlan } from './placement.ts'
 import {
   type AgedReport,
+  createReportReader,
   emptyPlan,
   type Plan,
   planAddress,
-  reportReader,
   reportsPerTtl,
 } from './records.ts'
 
 /** @param localAgent the agent in this process, which is alive however late it reports. */
-export function scheduler(node: HoldfastNode, own: string, ttlMs: number): Controller {
-  return controller(node, {
+export function createScheduler(node: HoldfastNode, localAgent: string, ttlMs: number): Controller {
+  return createController(node, {
     ...{ kind: 'scheduler', name: 'plan', ttlMs, everyMs: ttlMs / reportsPerTtl },
     watches: ['workload', 'workload-agent'],
-    elected: (term) => rounds(node, term, own),
+    onElected: (term) => createReconciler(node, term, localAgent),
   })
 }
 
-function rounds(
+function createReconciler(
   { runtime, observer }: HoldfastNode,
   { records, leases }: Term,
-  own: string,
-): Rounds {
-  const readReports = reportReader(records, runtime.clock)
+  localAgent: string,
+): Reconciler {
+  const readReports = createReportReader(records, runtime.clock)
   const newId = () => runtime.random.id('workload-copy').slice(0, 10)
 
-  async function giveUp(report: AgedReport): Promise<boolean> {
+  async function evictAgent(report: AgedReport): Promise<boolean> {
     const { name } = report.value
-    if (name === own) return false
-    const taken = await leases.tryAcquire(leaseName('agent', name))
-    if (taken === undefined) return false
+    if (name === localAgent) return false
+    const lease = await leases.tryAcquire(leaseName('agent', name))
+    if (lease === undefined) return false
     const isDeleted = await records
       .delete('workload-agent', report)
-      .finally(() => taken[Symbol.asyncDispose]())
+      .finally(() => lease[Symbol.asyncDispose]())
     if (isDeleted) observer.event('agentLost', { name })
     return isDeleted
   }
 
-  async function round(): Promise<void> {
+  async function reconcile(): Promise<void> {
     const stored = await records.plan()
     const before = stored?.value ?? emptyPlan
-    const [defined, found] = await Promise.all([records.list('workload'), readReports()])
+    const [defined, allReports] = await Promise.all([records.list('workload'), readReports()])
     // Not even the agent in this process has reported yet.
-    if (found.length === 0) return
+    if (allReports.length === 0) return
     const reports: AgedReport[] = []
-    for (const report of found) {
-      const isGone = report.silentMs >= report.value.ttlMs && (await giveUp(report))
+    for (const report of allReports) {
+      const isGone = report.silentMs >= report.value.ttlMs && (await evictAgent(report))
       if (!isGone) reports.push(report)
     }
     const definitions = defined.map(({ value }) => value)
@@ -63,18 +69,20 @@ function rounds(
     }
     for (const { workload, reason } of plan.waiting) {
       const isKnown = before.waiting.some(
-        (one) => one.workload === workload && one.reason === reason,
+        (entry) => entry.workload === workload && entry.reason === reason,
       )
       if (!isKnown) observer.event('placementDelayed', { name: workload, reason })
     }
     reportUpdates(observer, before, plan)
   }
-  return { round }
+  return { reconcile }
 }
 
 function reportUpdates(observer: HoldfastNode['observer'], before: Plan, plan: Plan): void {
   for (const { workload: name, to, stalled: reason } of plan.updates ?? []) {
-    const wasStalled = before.updates?.some((one) => one.to === to && one.stalled !== undefined)
+    const wasStalled = before.updates?.some(
+      (entry) => entry.to === to && entry.stalled !== undefined,
+    )
     if (reason !== undefined && !wasStalled) observer.event('updateStalled', { name, reason })
     if (reason === undefined && wasStalled) observer.event('updateResumed', { name })
   }

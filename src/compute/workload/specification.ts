@@ -43,7 +43,7 @@ export interface HealthCheck {
   readonly startMs?: number
 }
 
-export interface CopyOptions {
+export interface ReplicaOptions {
   /** The program and its arguments. No shell interprets them. Range: 1 to 100 words, 2_000 characters in all. */
   readonly command: readonly string[]
   /** The resources that each replica reserves on its agent. They are not enforced. */
@@ -73,7 +73,7 @@ export interface CopyOptions {
   readonly steadyMs?: number
 }
 
-export interface Specification extends Required<Omit<CopyOptions, 'health' | 'steadyMs'>> {
+export interface Specification extends Required<Omit<ReplicaOptions, 'health' | 'steadyMs'>> {
   readonly needs: Required<Resources>
   readonly health?: Required<HealthCheck>
   /** Absent by default, so that a specification that was stored without it keeps its revision. */
@@ -86,7 +86,7 @@ export const defaultSteadyMs = 10_000
 export const limits = { workloadsMax: 100, copiesMax: 1_000, agentsMax: 500 } as const
 
 /** @param of such as `of the workload "resizer"`. @throws {InvalidArgumentError} */
-export function specificationOf(of: string, options: CopyOptions): Specification {
+export function toSpecification(of: string, options: ReplicaOptions): Specification {
   requireObject(`options ${of}`, options)
   const { command, health, priority = 0, fence = false, drainMs = 10_000, steadyMs } = options
   requireCommand(`command ${of}`, command)
@@ -97,7 +97,7 @@ export function specificationOf(of: string, options: CopyOptions): Specification
   if (steadyMs !== undefined) requireInteger(`steadyMs ${of}`, steadyMs, 0, 3_600_000)
   requireOptions(`health ${of}`, health)
   const { cpu = 0, memoryMb = 0, labels = {} } = options.needs ?? {}
-  const checked = {
+  const specification = {
     command,
     needs: { cpu, memoryMb, labels },
     priority,
@@ -105,26 +105,30 @@ export function specificationOf(of: string, options: CopyOptions): Specification
     drainMs,
     ...(steadyMs !== undefined && { steadyMs }),
   }
-  if (health === undefined) return checked
+  if (health === undefined) return specification
   const { path, everyMs, startMs = 60_000 } = health
-  requireForm(`health.path ${of}`, path, /^\/[!-~]{0,199}$/, 'a path such as "/health"')
+  requirePattern(`health.path ${of}`, path, /^\/[!-~]{0,199}$/, 'a path such as "/health"')
   requireInteger(`health.everyMs ${of}`, everyMs, 100, 3_600_000)
   requireInteger(`health.startMs ${of}`, startMs, 0, 3_600_000)
-  return { ...checked, health: { path, everyMs, startMs } }
+  return { ...specification, health: { path, everyMs, startMs } }
 }
 
 export function requireCommand(subject: string, command: readonly string[]): void {
   requireList(subject, command, 100)
   requireText(`first word of the ${subject}`, command[0] as string, 2_000)
   for (const [index, word] of command.entries()) {
-    requireForm(`word ${index + 1} of the ${subject}`, word, /^[^\0]*$/, 'a text without U+0000')
+    requirePattern(`word ${index + 1} of the ${subject}`, word, /^[^\0]*$/, 'a text without U+0000')
   }
   requireLength(subject, command.join(' '), 2_000)
 }
 
-export function requireResources(option: string, of: string, given: Resources | undefined): void {
-  requireOptions(`${option} ${of}`, given)
-  const { cpu = 0, memoryMb = 0, labels = {} } = given ?? {}
+export function requireResources(
+  option: string,
+  of: string,
+  resources: Resources | undefined,
+): void {
+  requireOptions(`${option} ${of}`, resources)
+  const { cpu = 0, memoryMb = 0, labels = {} } = resources ?? {}
   requireNumber(`${option}.cpu ${of}`, cpu, 0, 10_000)
   requireInteger(`${option}.memoryMb ${of}`, memoryMb, 0, 100_000_000)
   requireOptions(`${option}.labels ${of}`, labels)
@@ -135,8 +139,13 @@ export function requireResources(option: string, of: string, given: Resources | 
   }
 }
 
-export function requireForm(subject: string, value: string, form: RegExp, expected: string): void {
-  if (typeof value === 'string' && form.test(value)) return
+export function requirePattern(
+  subject: string,
+  value: string,
+  pattern: RegExp,
+  expected: string,
+): void {
+  if (typeof value === 'string' && pattern.test(value)) return
   throw new InvalidArgumentError(`${subject} is ${shownValue(value)}; expected ${expected}`)
 }
 

@@ -9,20 +9,20 @@ import { leaseName } from './controller.ts'
 import {
   type AgentReport,
   type Assignment,
-  type CopyReport,
-  copiesById,
   emptyPlan,
+  openWorkloadRecords,
   type Plan,
   planAddress,
+  type ReplicaReport,
+  replicasById,
   type Stored,
-  workloadRecords,
 } from './records.ts'
 
 export interface WorkloadStatus {
   readonly name: string
   readonly wanted: number
   readonly ready: number
-  readonly copies: readonly (CopyReport & {
+  readonly copies: readonly (ReplicaReport & {
     readonly agent: string
     readonly revision: string
     /** It runs an earlier revision than the one that is defined. */
@@ -51,14 +51,14 @@ export interface WorkloadsSection {
 
 /** @param only the name of one workload, defined or not. */
 export async function readStatus(node: HoldfastNode, only?: string): Promise<WorkloadsSection> {
-  const records = workloadRecords(await node.port('records'))
+  const records = openWorkloadRecords(await node.port('records'))
   const [stored, defined, reports] = await Promise.all([
     records.plan(),
     records.list('workload'),
-    records.list('workload-agent').then((all) => ofLivingAgents(node, all)),
+    records.list('workload-agent').then((all) => filterLiveAgents(node, all)),
   ])
   const plan = stored?.value ?? emptyPlan
-  const reported = copiesById(reports)
+  const reported = replicasById(reports)
   const present = new Set(reports.map(({ value }) => value.name))
   const placed = plan.copies.filter(({ agent }) => present.has(agent))
 
@@ -88,21 +88,21 @@ export async function readStatus(node: HoldfastNode, only?: string): Promise<Wor
 
   if (only !== undefined) return { workloads: [statusOf(only)], agents: [] }
   const agents = reports.map(({ value: { name, offers } }) => {
-    const own = placed.filter(({ agent }) => agent === name)
+    const assigned = placed.filter(({ agent }) => agent === name)
     const use = (resource: 'cpu' | 'memoryMb') => ({
-      reserved: own.reduce(
+      reserved: assigned.reduce(
         (sum, { revision }) => sum + (plan.specifications[revision]?.needs[resource] ?? 0),
         0,
       ),
       offered: offers[resource],
     })
-    return { name, copies: own.length, cpu: use('cpu'), memoryMb: use('memoryMb') }
+    return { name, copies: assigned.length, cpu: use('cpu'), memoryMb: use('memoryMb') }
   })
   return { workloads: defined.map(({ value }) => statusOf(value.name)), agents }
 }
 
 /** The scheduler deletes the reports of dead agents. When the last agent dies, nobody is left to do that. */
-async function ofLivingAgents(
+async function filterLiveAgents(
   node: HoldfastNode,
   reports: readonly Stored<AgentReport>[],
 ): Promise<readonly Stored<AgentReport>[]> {
@@ -115,11 +115,13 @@ async function ofLivingAgents(
 
 /** Retires the quarantined replicas, so that new ones replace them. */
 export async function endQuarantine(node: HoldfastNode, name: string): Promise<void> {
-  const isHeld = (copy: Assignment) =>
-    copy.workload === name && copy.isQuarantined && !copy.isLeaving
+  const isQuarantined = (replica: Assignment) =>
+    replica.workload === name && replica.isQuarantined && !replica.isLeaving
   await changeRecord<Plan>(node.runtime, await node.port('records'), planAddress, (plan) => {
-    if (!plan?.copies.some(isHeld)) return undefined
-    const copies = plan.copies.map((copy) => (isHeld(copy) ? { ...copy, isLeaving: true } : copy))
+    if (!plan?.copies.some(isQuarantined)) return undefined
+    const copies = plan.copies.map((replica) =>
+      isQuarantined(replica) ? { ...replica, isLeaving: true } : replica,
+    )
     return { value: { ...plan, copies }, wakes: true }
   })
 }
@@ -128,8 +130,8 @@ export async function endQuarantine(node: HoldfastNode, name: string): Promise<v
 export function publishStatus(node: HoldfastNode): void {
   node.part('workloads', 'status', {}, () => {
     const { observer, signal } = node
-    const withdraw = observer.snapshot('workloads', () => readStatus(node))
-    const stop = async (): Promise<void> => withdraw()
+    const unpublish = observer.snapshot('workloads', () => readStatus(node))
+    const stop = async (): Promise<void> => unpublish()
     return { signal, stop, [Symbol.asyncDispose]: stop }
   })
 }

@@ -4,8 +4,8 @@ import { withNode } from '../../testing/with-node.ts'
 import { agent, type WorkloadOptions, workload } from '../index.ts'
 import { noAgent } from './capacity.ts'
 import { leaseName } from './controller.ts'
-import { type AgentReport, type Plan, planAddress, workloadRecords } from './records.ts'
-import { isAllowed, specificationOf } from './specification.ts'
+import { type AgentReport, openWorkloadRecords, type Plan, planAddress } from './records.ts'
+import { isAllowed, toSpecification } from './specification.ts'
 
 const needs = { cpu: 1 }
 
@@ -150,7 +150,7 @@ it(
     const web = workload(node, 'web', { command: ['web'], copies: 2 })
     await node.start()
     await pass(2_000)
-    const records = workloadRecords(await node.port('records'))
+    const records = openWorkloadRecords(await node.port('records'))
     const address = { space: 'workload-agent', key: 'a' } as const
     const [plan, report] = [await records.plan(), await records.get(address.space, address.key)]
     await last.stop()
@@ -168,10 +168,10 @@ it(
     const web = workload(node, 'web', { command: ['web'], copies: 2 })
     await node.start()
     await pass(2_000)
-    const records = workloadRecords(await node.port('records'))
+    const records = openWorkloadRecords(await node.port('records'))
     const stored = await records.plan()
     const plan = stored?.value as Plan
-    const good = specificationOf('', { command: ['web'] })
+    const good = toSpecification('', { command: ['web'] })
     const specifications = {
       0: { ...good, command: ['web', '--eval=evil'] },
       1: { ...good, health: { path: '@169.254.169.254/', everyMs: 100, startMs: 0 } },

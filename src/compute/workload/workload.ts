@@ -15,19 +15,19 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { kubernetesYaml, type Scaling } from './kubernetes/manifests.ts'
 import { type KubernetesOptions, kubernetesSettings } from './kubernetes/options.ts'
-import { type Definition, workloadRecords } from './records.ts'
+import { type Definition, openWorkloadRecords } from './records.ts'
 import {
-  type CopyOptions,
   type HealthCheck,
   limits,
+  type ReplicaOptions,
   type Resources,
-  requireForm,
+  requirePattern,
   type Specification,
-  specificationOf,
+  toSpecification,
 } from './specification.ts'
 import { endQuarantine, publishStatus, readStatus, type WorkloadStatus } from './status.ts'
 
-export interface WorkloadOptions extends CopyOptions {
+export interface WorkloadOptions extends ReplicaOptions {
   /** The number of replicas. It overrides `scale()` and the autoscaler only when you change it. Range: 0 to 1_000. */
   readonly copies: number
 }
@@ -92,11 +92,11 @@ const healthNames = optionNames<HealthCheck>(
 )
 
 /** @throws {InvalidArgumentError} */
-export function requireWorkload(subject: string, given: Workload): WorkloadInternals {
-  const found = internals.get(given)
-  if (found !== undefined) return found
+export function requireWorkload(subject: string, candidate: Workload): WorkloadInternals {
+  const state = internals.get(candidate)
+  if (state !== undefined) return state
   throw new InvalidArgumentError(
-    `${subject} is ${shownValue(given)}; expected what workload() returns`,
+    `${subject} is ${shownValue(candidate)}; expected what workload() returns`,
   )
 }
 
@@ -113,8 +113,8 @@ export function requireWorkload(subject: string, given: Workload): WorkloadInter
 export function workload(node: HoldfastNode, name: string, options: WorkloadOptions): Workload {
   requireNode(node)
   const expected = '1 to 50 lower-case letters, digits and inner hyphens'
-  requireForm('name of the workload', name, /^[a-z\d]([a-z\d-]{0,48}[a-z\d])?$/, expected)
-  const specification = specificationOf(`of the workload "${name}"`, options)
+  requirePattern('name of the workload', name, /^[a-z\d]([a-z\d-]{0,48}[a-z\d])?$/, expected)
+  const specification = toSpecification(`of the workload "${name}"`, options)
   const subject = `the workload "${name}"`
   checkOptionNames(node, subject, options, workloadNames)
   checkOptionNames(node, `needs of ${subject}`, options.needs, needsNames)
@@ -122,7 +122,7 @@ export function workload(node: HoldfastNode, name: string, options: WorkloadOpti
   requireCopies(name, options.copies)
   publishStatus(node)
   return node.part('workload', name, options, () =>
-    workloadPart(node, name, specification, options.copies),
+    createWorkloadPart(node, name, specification, options.copies),
   )
 }
 
@@ -130,7 +130,7 @@ function requireCopies(name: string, copies: number): void {
   requireInteger(`copies of the workload "${name}"`, copies, 0, limits.copiesMax)
 }
 
-function workloadPart(
+function createWorkloadPart(
   node: HoldfastNode,
   name: string,
   specification: Specification,
@@ -145,14 +145,14 @@ function workloadPart(
   const first: Definition = { name, revision, specification, defined: copies, wanted: copies }
   let wasStored = false
 
-  function opened() {
+  function openRecords() {
     lifecycle.signal.throwIfAborted()
     return node.port('records')
   }
 
   async function change(next: (before: Definition) => Definition): Promise<void> {
-    const store = await opened()
-    const { length } = await workloadRecords(store).list('workload')
+    const store = await openRecords()
+    const { length } = await openWorkloadRecords(store).list('workload')
     await changeRecord<Definition>(runtime, store, address, (before) => {
       if (before === undefined && wasStored) {
         throw new InvalidArgumentError(
@@ -186,7 +186,7 @@ function workloadPart(
       await change((before) => ({ ...before, wanted, scaled: 'scale() was called' }))
     },
     async status() {
-      await opened()
+      await openRecords()
       return (await readStatus(node, name)).workloads[0] as WorkloadStatus
     },
     async restart() {
@@ -194,13 +194,13 @@ function workloadPart(
       await change((before) => ({ ...before, revision: next }))
     },
     async resume() {
-      await opened()
+      await openRecords()
       await endQuarantine(node, name)
     },
     async remove() {
       await changeRecord(
         runtime,
-        await opened(),
+        await openRecords(),
         address,
         (value) => value && { value, expiresInMs: 0, wakes: true },
       )

@@ -2,11 +2,11 @@
  * Kubernetes manifests for a workload: a Deployment, its PriorityClass and its HorizontalPodAutoscaler. A fenced workload is
  * a StatefulSet, because only that waits for the end of a pod before it starts the replacement.
  */
-import { type HealthCheck, requireForm, type Specification } from '../specification.ts'
-import { exportedMetric, quantity, type ScalingMetric } from './metrics.ts'
+import { type HealthCheck, requirePattern, type Specification } from '../specification.ts'
+import { exportMetric, quantity, type ScalingMetric } from './metrics.ts'
 import { toLabelKey, toLabelValue } from './names.ts'
 import type { KubernetesSettings } from './options.ts'
-import { quoted, yamlLines } from './yaml.ts'
+import { quoteYaml, yamlLines } from './yaml.ts'
 
 export interface Scaling {
   readonly copiesMin: number
@@ -15,7 +15,7 @@ export interface Scaling {
   readonly metrics: readonly ScalingMetric[]
 }
 
-interface Exported extends KubernetesSettings {
+interface ExportedWorkload extends KubernetesSettings {
   readonly name: string
   readonly copies: number
   readonly specification: Specification
@@ -27,7 +27,7 @@ const seconds = (durationMs: number) => Math.ceil(durationMs / 1_000)
 const defaultProgressSeconds = 600
 
 /** @throws {InvalidArgumentError} */
-export function kubernetesYaml(exported: Exported): string {
+export function kubernetesYaml(exported: ExportedWorkload): string {
   const { name, copies, specification, scaling } = exported
   const { priority, fence, needs, steadyMs } = specification
   const labels = { 'app.kubernetes.io/name': name }
@@ -41,10 +41,15 @@ export function kubernetesYaml(exported: Exported): string {
     replicas: scaling ? undefined : copies,
     minReadySeconds: steadyMs && seconds(steadyMs),
     selector,
-    ...(fence ? { serviceName: name, podManagementPolicy: 'Parallel' } : rolloutOf(specification)),
-    template: { metadata: { labels }, spec: { priorityClassName, ...podOf(exported, selector) } },
+    ...(fence
+      ? { serviceName: name, podManagementPolicy: 'Parallel' }
+      : buildRollout(specification)),
+    template: {
+      metadata: { labels },
+      spec: { priorityClassName, ...buildPod(exported, selector) },
+    },
   }
-  const metrics = scaling?.metrics.map((metric) => exportedMetric(metric, name)) ?? []
+  const metrics = scaling?.metrics.map((metric) => exportMetric(metric, name)) ?? []
   const specs = metrics.map((metric) => metric.spec)
   const documents = [
     priorityClassName && {
@@ -54,24 +59,28 @@ export function kubernetesYaml(exported: Exported): string {
       value: priority,
     },
     { ...target, metadata: { name, labels }, spec },
-    scaling && autoscalerOf({ ...target, name }, scaling, specs),
+    scaling && buildAutoscaler({ ...target, name }, scaling, specs),
   ]
   const notes = [...labelNotes(needs.labels), ...metrics.flatMap((metric) => metric.notes)]
   return (
     notes.map((note) => `# ${note}\n`).join('') +
-    documents.flatMap((one) => (one ? `${yamlLines(one).join('\n')}\n` : [])).join('---\n')
+    documents
+      .flatMap((document) => (document ? `${yamlLines(document).join('\n')}\n` : []))
+      .join('---\n')
   )
 }
 
 function labelNotes(labels: Readonly<Record<string, string>>): string[] {
   return Object.entries(labels).flatMap(([key, value]) => {
-    const [given, valid] = [`${key}=${value}`, `${toLabelKey(key)}=${toLabelValue(value)}`]
-    return given === valid ? [] : `${quoted(given)} is not a valid label. Label the nodes ${valid}`
+    const [original, valid] = [`${key}=${value}`, `${toLabelKey(key)}=${toLabelValue(value)}`]
+    return original === valid
+      ? []
+      : `${quoteYaml(original)} is not a valid label. Label the nodes ${valid}`
   })
 }
 
 /** A deadline within `minReadySeconds` is refused, and one within the start would fail a healthy rollout. */
-function rolloutOf({ health, steadyMs = 0 }: Specification): object {
+function buildRollout({ health, steadyMs = 0 }: Specification): object {
   const readySeconds = seconds(health?.startMs ?? 0) + seconds(steadyMs)
   const isSlow = readySeconds > defaultProgressSeconds / 2
   return {
@@ -80,7 +89,7 @@ function rolloutOf({ health, steadyMs = 0 }: Specification): object {
   }
 }
 
-function podOf(exported: Exported, labelSelector: object): object {
+function buildPod(exported: ExportedWorkload, labelSelector: object): object {
   const { specification, isRestricted, runAsUser } = exported
   const labels = Object.entries(specification.needs.labels)
   return {
@@ -101,11 +110,17 @@ function podOf(exported: Exported, labelSelector: object): object {
         labelSelector,
       },
     ],
-    containers: [containerOf(exported)],
+    containers: [buildContainer(exported)],
   }
 }
 
-function containerOf({ name, image, isRestricted, envSecret, specification }: Exported): object {
+function buildContainer({
+  name,
+  image,
+  isRestricted,
+  envSecret,
+  specification,
+}: ExportedWorkload): object {
   const { command, needs, health } = specification
   return {
     name,
@@ -127,14 +142,14 @@ function containerOf({ name, image, isRestricted, envSecret, specification }: Ex
     ...(isRestricted && {
       securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } },
     }),
-    ...(health && probesOf(name, health)),
+    ...(health && buildProbes(name, health)),
   }
 }
 
 /** Liveness by HTTP would restart a pod that answers 503 because its database is unavailable. */
-function probesOf(name: string, { path, everyMs, startMs }: Required<HealthCheck>): object {
+function buildProbes(name: string, { path, everyMs, startMs }: Required<HealthCheck>): object {
   const expected = 'one leading "/", because the kubelet takes what follows "//" for a host'
-  requireForm(`health.path of the workload "${name}"`, path, /^(?!\/\/)/, expected)
+  requirePattern(`health.path of the workload "${name}"`, path, /^(?!\/\/)/, expected)
   const times = { periodSeconds: seconds(everyMs), timeoutSeconds: seconds(everyMs) }
   return {
     ports: [{ name: 'http', containerPort: port }],
@@ -143,7 +158,7 @@ function probesOf(name: string, { path, everyMs, startMs }: Required<HealthCheck
   }
 }
 
-function autoscalerOf(
+function buildAutoscaler(
   scaleTargetRef: { readonly name: string },
   scaling: Scaling,
   metrics: readonly object[],

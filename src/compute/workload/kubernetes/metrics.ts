@@ -1,8 +1,8 @@
 /**
  * The loads of an autoscaler as metrics of a HorizontalPodAutoscaler.
  */
-import { isLabelValue, suffixOf, toMetricName } from './names.ts'
-import { quoted, yamlLines } from './yaml.ts'
+import { hashSuffix, isLabelValue, toMetricName } from './names.ts'
+import { quoteYaml, yamlLines } from './yaml.ts'
 
 interface AgeMetric {
   readonly kind: 'queue' | 'job'
@@ -30,14 +30,14 @@ const external = (metric: object, target: object): object => ({
   external: { metric, target },
 })
 
-export function exportedMetric(metric: ScalingMetric, workload: string): ExportedMetric {
+export function exportMetric(metric: ScalingMetric, workload: string): ExportedMetric {
   if (metric.kind === 'cpu') {
     const target = { type: 'Utilization', averageUtilization: Math.round(metric.share * 100) }
     return { spec: { type: 'Resource', resource: { name: 'cpu', target } }, notes: [] }
   }
   if (metric.kind !== 'custom') return ageMetric(metric, workload)
   const name = toMetricName(metric.name)
-  const note = `Serve the load ${quoted(metric.name)} as the external metric ${name}.`
+  const note = `Serve the load ${quoteYaml(metric.name)} as the external metric ${name}.`
   return {
     spec: external({ name }, { type: 'AverageValue', averageValue: quantity(metric.perCopy) }),
     notes: name === metric.name ? [] : [note],
@@ -50,26 +50,26 @@ function ageMetric({ kind, name, oldestMs }: AgeMetric, workload: string): Expor
   const label = kind === 'job' ? 'name' : 'queue'
   if (typeof name !== 'string') {
     // Without a selector, the series would stand for all queues of the namespace.
-    const own = `${workload.replaceAll('-', '_')}_oldest_seconds`
-    const note = `A source of queueLoad() has no name. Serve the age of its oldest message as the external metric ${own}.`
-    return { spec: external({ name: own }, target), notes: [note] }
+    const metricName = `${workload.replaceAll('-', '_')}_oldest_seconds`
+    const note = `A source of queueLoad() has no name. Serve the age of its oldest message as the external metric ${metricName}.`
+    return { spec: external({ name: metricName }, target), notes: [note] }
   }
   if (isLabelValue(name)) {
     const selector = { matchLabels: { [label]: name } }
     return { spec: external({ name: series, selector }, target), notes: [] }
   }
   // No selector can match this name, so the adapter must select it.
-  const own = `${series}_${suffixOf(name)}`
+  const metricName = `${series}_${hashSuffix(name)}`
   const matcher = `${label}=${promqlString(name)}`
   const rule = {
     seriesQuery: `${series}{${matcher}}`,
     resources: { overrides: { namespace: { resource: 'namespace' } } },
-    name: { as: own },
+    name: { as: metricName },
     metricsQuery: `max(<<.Series>>{${matcher},<<.LabelMatchers>>})`,
   }
-  const note = `The ${kind} ${quoted(name)} is not a valid label value. Add this to the externalRules of prometheus-adapter:`
+  const note = `The ${kind} ${quoteYaml(name)} is not a valid label value. Add this to the externalRules of prometheus-adapter:`
   return {
-    spec: external({ name: own }, target),
+    spec: external({ name: metricName }, target),
     notes: [note, ...yamlLines([rule]).map((line) => `  ${line}`)],
   }
 }

@@ -15,22 +15,22 @@ export function isLabelKey(text: string): boolean {
 }
 
 /** Eight hexadecimal digits. */
-export const suffixOf = (text: string): string =>
+export const hashSuffix = (text: string): string =>
   (textHash()(text).low >>> 0).toString(16).padStart(8, '0')
 
 /** `Tesla T4` becomes `tesla-t4-` and a hash, which is valid as a name, a label key and a label value. */
-function substituteOf(text: string): string {
+function toSubstitute(text: string): string {
   const words = text.toLowerCase().match(/[a-z\d]+/g) ?? []
   const stem = words.join('-').slice(0, 54).replace(/-$/, '')
-  return stem === '' ? suffixOf(text) : `${stem}-${suffixOf(text)}`
+  return stem === '' ? hashSuffix(text) : `${stem}-${hashSuffix(text)}`
 }
 
-export const toLabelKey = (text: string): string => (isLabelKey(text) ? text : substituteOf(text))
+export const toLabelKey = (text: string): string => (isLabelKey(text) ? text : toSubstitute(text))
 export const toLabelValue = (text: string): string =>
-  isLabelValue(text) ? text : substituteOf(text)
+  isLabelValue(text) ? text : toSubstitute(text)
 export const toObjectName = (text: string): string =>
-  subdomain.test(text) ? text : substituteOf(text)
+  subdomain.test(text) ? text : toSubstitute(text)
 
 /** The name of an external metric is a segment of a URL's path. */
 export const toMetricName = (text: string): string =>
-  /[/%]|^\.\.?$/.test(text) ? substituteOf(text).replaceAll('-', '_') : text
+  /[/%]|^\.\.?$/.test(text) ? toSubstitute(text).replaceAll('-', '_') : text

@@ -10,7 +10,7 @@ import {
 } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
-import { requireForm } from '../specification.ts'
+import { requirePattern } from '../specification.ts'
 
 export interface KubernetesOptions {
   /**
@@ -63,7 +63,7 @@ export function kubernetesSettings(
   const { image = name, podSecurity = 'baseline', envSecret } = options ?? {}
   requireText(`image ${of}`, image, 500)
   // Kubernetes accepts such a Deployment, and then refuses each of its pods.
-  requireForm(`image ${of}`, image, /^[^\s\u0085](.*[^\s\u0085])?$/s, 'no white space around it')
+  requirePattern(`image ${of}`, image, /^[^\s\u0085](.*[^\s\u0085])?$/s, 'no white space around it')
   requireOneOf(`podSecurity ${of}`, podSecurity, ['baseline', 'restricted'])
   const isRestricted = podSecurity === 'restricted'
   const { runAsUser = isRestricted ? 1_000 : undefined } = options ?? {}

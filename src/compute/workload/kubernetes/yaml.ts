@@ -6,7 +6,7 @@
 const unprintable = /[\u007f-\u009f\u2028\u2029\ufeff\ufffe\uffff]/g
 
 /** A double-quoted scalar on one line. Half a surrogate pair becomes U+FFFD, as in the arguments of a child process. */
-export function quoted(text: string): string {
+export function quoteYaml(text: string): string {
   return JSON.stringify(text.toWellFormed()).replace(
     unprintable,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
@@ -16,7 +16,7 @@ export function quoted(text: string): string {
 /** Block style, with every string quoted. What is absent or empty is left out. */
 export function yamlLines(value: unknown): string[] {
   if (value === undefined) return []
-  if (typeof value === 'string') return [quoted(value)]
+  if (typeof value === 'string') return [quoteYaml(value)]
   if (typeof value !== 'object' || value === null) return [JSON.stringify(value)]
   if (Array.isArray(value)) {
     return value.flatMap((item) =>
@@ -25,7 +25,7 @@ export function yamlLines(value: unknown): string[] {
   }
   return Object.entries(value).flatMap(([name, member]) => {
     const isPlain = /^(?!(y|n|yes|no|on|off|true|false|null)$)[a-z][\w./-]*$/i.test(name)
-    const key = isPlain ? name : quoted(name)
+    const key = isPlain ? name : quoteYaml(name)
     const lines = yamlLines(member)
     if (lines.length === 0) return []
     return typeof member === 'object'

@@ -2,7 +2,7 @@
  * The panel of batch jobs: the progress of each map-reduce, SQL job and training, and how the last ones ended.
  */
 import type { JSX } from 'preact'
-import type { PublishedJob } from '../../../compute/tasks/published-job.ts'
+import type { ComputationStatus } from '../../../compute/tasks/published-job.ts'
 import { type Published, published } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { type Column, ColumnTable } from '../parts/column-table.tsx'
@@ -12,7 +12,7 @@ import { Nothing, Panel } from '../parts/panel.tsx'
 import { AsOf, bytes, counted, Quantity, time } from '../parts/quantity.tsx'
 import { act } from '../processes/operate.ts'
 
-type Row = PublishedJob & Omit<Published<unknown>, 'part'>
+type Row = ComputationStatus & Omit<Published<unknown>, 'part'>
 
 const keyOf = ({ kind, name, id }: Row): string => `${kind}/${name}/${id}`
 
@@ -59,7 +59,7 @@ export function Jobs({ view }: { readonly view: ConsoleView }): JSX.Element {
 
 /** Running jobs first. After a takeover, the newer report replaces that of the dead coordinator. */
 function rowsOf(view: ConsoleView): Row[] {
-  const reports = published<readonly PublishedJob[]>(view, 'jobs/')
+  const reports = published<readonly ComputationStatus[]>(view, 'jobs/')
     .flatMap(({ part, ...source }) => part.map((job) => ({ ...job, ...source })))
     .sort((one, other) => one.beganAtMs - other.beganAtMs || one.atMs - other.atMs)
   const rows = [...new Map(reports.map((row) => [keyOf(row), row])).values()].reverse()

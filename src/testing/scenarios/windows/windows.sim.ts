@@ -14,7 +14,7 @@ import {
   tumbling,
   type Window,
 } from '../../../compute/index.ts'
-import { pagesAfter } from '../../../compute/windows/outputs.ts'
+import { readPagesAfter } from '../../../compute/windows/outputs.ts'
 import { topic } from '../../../messaging/index.ts'
 import type { Driver } from '../../../ports/driver.ts'
 import type { LogStore, StoredEntry } from '../../../ports/log-store.ts'
@@ -126,7 +126,7 @@ export async function entriesOf(logs: LogStore, log: string): Promise<StoredEntr
   const entries: StoredEntry[] = []
   const { partitions } = await logs.declare(log, {})
   for (let partition = 0; partition < partitions; partition++) {
-    for await (const page of pagesAfter(logs, [log, partition, 'oldest'])) entries.push(...page)
+    for await (const page of readPagesAfter(logs, [log, partition, 'oldest'])) entries.push(...page)
   }
   return entries
 }
