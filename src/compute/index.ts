@@ -37,7 +37,7 @@ export type {
 } from './sql/sql-engine.ts'
 export { type SqlJobOptions, type SqlJobStatement, type SqlResults, sqlJob } from './sql/sql-job.ts'
 export { type SupervisorOptions, supervisor } from './supervisor/supervisor.ts'
-export type { JobOptions, Jobs, JobWaiting } from './tasks/contract.ts'
+export type { JobOptions, Jobs, JobWaiting } from './tasks/types.ts'
 export {
   type Aggregation,
   type AggregationOptions,

@@ -3,7 +3,7 @@
  */
 import type { InputCounts } from '../input/input-counts.ts'
 import type { QueryInputOptions } from '../sql/query-input.ts'
-import type { JobOptions } from '../tasks/contract.ts'
+import type { JobOptions } from '../tasks/types.ts'
 import type { Learner } from './learner.ts'
 
 export interface TrainingOptions<Item, Prediction, Parameters = unknown>

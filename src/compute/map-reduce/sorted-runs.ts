@@ -2,7 +2,7 @@
  * External merge sort: writes sorted runs in blocks, and merges them with one block of each in memory. The merge is stable:
  * entries of one key keep the order of their runs.
  */
-import type { Attempt } from '../tasks/contract.ts'
+import type { Attempt } from '../tasks/types.ts'
 import type { BlockStore } from './block-store.ts'
 import type { UserFunctions } from './values.ts'
 

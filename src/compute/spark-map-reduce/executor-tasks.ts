@@ -14,8 +14,8 @@ import { runMapTask } from '../map-reduce/map-task.ts'
 import { reduceEntries } from '../map-reduce/reduce-task.ts'
 import type { Entry, TaskContext, WriteRun } from '../map-reduce/sorted-runs.ts'
 import type { UserFunctions } from '../map-reduce/values.ts'
-import type { Attempt } from '../tasks/contract.ts'
 import { type Failure, toFailure } from '../tasks/task-table.ts'
+import type { Attempt } from '../tasks/types.ts'
 import {
   decodeKey,
   encodeKey,

@@ -20,13 +20,13 @@ import {
 import type { SparkEngine } from '../spark/spark.ts'
 import { observeQuery } from '../sql/query-task.ts'
 import type { SqlStatement } from '../sql/sql-engine.ts'
+import type { ComputationDefinition } from '../tasks/definition.ts'
 import type {
   Attempt,
   ComputationPlan,
   ComputationProgram,
   RunningComputation,
-} from '../tasks/contract.ts'
-import type { ComputationDefinition } from '../tasks/definition.ts'
+} from '../tasks/types.ts'
 import { type SparkResults, storeResults } from './spark-results.ts'
 import type { TaskSetup } from './task-lines.ts'
 

@@ -9,8 +9,8 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import type { InputCounts } from '../input/input-counts.ts'
 import type { Split } from '../input/splits.ts'
 import { createBlockStore } from '../map-reduce/block-store.ts'
-import type { ComputationProgram, RunningComputation } from '../tasks/contract.ts'
 import type { ComputationDefinition } from '../tasks/definition.ts'
+import type { ComputationProgram, RunningComputation } from '../tasks/types.ts'
 import {
   createRowCleaner,
   type QueryWork,

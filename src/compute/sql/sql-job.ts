@@ -10,9 +10,9 @@ import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import { createBlockStore } from '../map-reduce/block-store.ts'
-import type { ComputationProgram, JobOptions, Jobs } from '../tasks/contract.ts'
+import { createComputationPart } from '../tasks/computation-part.ts'
 import { defineComputation } from '../tasks/definition.ts'
-import { createComputationPart } from '../tasks/jobs.ts'
+import type { ComputationProgram, JobOptions, Jobs } from '../tasks/types.ts'
 import {
   createRowCleaner,
   type QueryContext,

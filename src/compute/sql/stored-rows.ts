@@ -3,7 +3,7 @@
  */
 
 import type { BlockStore } from '../map-reduce/block-store.ts'
-import type { Attempt } from '../tasks/contract.ts'
+import type { Attempt } from '../tasks/types.ts'
 import type { SqlRow } from './sql-engine.ts'
 import { decodeValue, encodeValue } from './stored-value.ts'
 

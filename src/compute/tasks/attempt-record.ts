@@ -6,9 +6,9 @@
 import { CancelledError } from '../../errors.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import type { Attempt } from './contract.ts'
-import type { TaskProgress } from './published-job.ts'
+import type { TaskProgress } from './computation-status.ts'
 import type { Task, TaskTable } from './task-table.ts'
+import type { Attempt } from './types.ts'
 
 export interface AttemptRecord {
   readonly handle: Pick<Attempt, 'id' | 'report' | 'claim' | 'release'>

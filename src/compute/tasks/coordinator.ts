@@ -9,11 +9,11 @@ import type { Ownership } from '../../primitives/decision/types.ts'
 import type { StoredInput } from '../input/input.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import { computeSplits } from '../input/splits.ts'
-import type { ComputationPlan, ComputationProgram, RunningComputation } from './contract.ts'
+import type { ComputationStatus, StageProgress } from './computation-status.ts'
 import type { ComputationDefinition } from './definition.ts'
-import type { ComputationStatus, StageProgress } from './published-job.ts'
 import { runStage } from './stage.ts'
 import { type Completion, isFinal, type TaskTable, taskKey, toFailure } from './task-table.ts'
+import type { ComputationPlan, ComputationProgram, RunningComputation } from './types.ts'
 
 /** The plan is absent if the computation was cancelled before it started. */
 export type ComputationState = {

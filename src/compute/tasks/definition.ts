@@ -14,7 +14,7 @@ import type { FileSource } from '../../ports/data/object-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { requireSchema, type Schema } from '../../ports/schema.ts'
 import { diskSource } from '../input/splits.ts'
-import type { JobOptions } from './contract.ts'
+import type { JobOptions } from './types.ts'
 
 export interface ComputationDefinition
   extends Required<Omit<JobOptions<unknown>, 'schema' | 'from'>> {

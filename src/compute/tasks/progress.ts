@@ -4,7 +4,7 @@
 import type { DurableView } from '../../ports/durable.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import type { StageProgress, TaskProgress } from './published-job.ts'
+import type { StageProgress, TaskProgress } from './computation-status.ts'
 import type { Completion } from './task-table.ts'
 
 const everyMs = 1_000

@@ -6,7 +6,7 @@ import { withStoreRetries } from '../../primitives/decision/conditional-write.ts
 import { notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import type { StageProgress } from './published-job.ts'
+import type { StageProgress } from './computation-status.ts'
 import { type Task, type TaskTable, taskKey, unwrapOutput } from './task-table.ts'
 
 export interface Stage {

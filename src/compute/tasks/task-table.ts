@@ -6,8 +6,8 @@ import { HoldfastError, UnavailableError } from '../../errors.ts'
 import { type Queue, queue } from '../../messaging/queue/queue.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { withStoreRetries } from '../../primitives/decision/conditional-write.ts'
+import type { TaskProgress } from './computation-status.ts'
 import type { ComputationDefinition } from './definition.ts'
-import type { TaskProgress } from './published-job.ts'
 
 export type Failure = Pick<HoldfastError, 'code' | 'outcome' | 'message' | 'details'>
 export type Completion<Output> = { readonly output: Output } | { readonly failure: Failure }

@@ -9,7 +9,6 @@ import { sleep } from '../../runtime/sleep.ts'
 import { reasonOf } from '../input/bad-record.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import { type AttemptRecord, createAttemptRecord } from './attempt-record.ts'
-import type { Attempt, ComputationProgram } from './contract.ts'
 import type { ComputationDefinition } from './definition.ts'
 import {
   type Completion,
@@ -19,6 +18,7 @@ import {
   type TaskTable,
   toFailure,
 } from './task-table.ts'
+import type { Attempt, ComputationProgram } from './types.ts'
 
 /**
  * The computation fails after this many attempts at a task. With the queue's backoff, they outlast an outage of about five

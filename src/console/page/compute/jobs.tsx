@@ -2,7 +2,7 @@
  * The panel of batch jobs: the progress of each map-reduce, SQL job and training, and how the last ones ended.
  */
 import type { JSX } from 'preact'
-import type { ComputationStatus } from '../../../compute/tasks/published-job.ts'
+import type { ComputationStatus } from '../../../compute/tasks/computation-status.ts'
 import { type Published, published } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { type Column, ColumnTable } from '../parts/column-table.tsx'

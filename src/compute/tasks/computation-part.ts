@@ -21,11 +21,11 @@ import { reasonOf } from '../input/bad-record.ts'
 import { listFiles } from '../input/files.ts'
 import { type Input, toStoredInput, validateInput } from '../input/input.ts'
 import type { InputCounts } from '../input/input-counts.ts'
-import type { ComputationPlan, ComputationProgram, Jobs, JobWaiting } from './contract.ts'
 import { type ComputationState, type Coordinator, createCoordinator } from './coordinator.ts'
 import type { ComputationDefinition } from './definition.ts'
 import { showProgress, toStep } from './progress.ts'
 import { type Completion, openTaskTable, toFailure, unwrapOutput } from './task-table.ts'
+import type { ComputationPlan, ComputationProgram, Jobs, JobWaiting } from './types.ts'
 import { createTaskHandler } from './worker.ts'
 
 const callNames = optionNames<BeginOptions & JobWaiting>(

@@ -13,7 +13,7 @@ import type { Input, StoredInput } from '../input/input.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import type { ScanContext } from '../input/scan.ts'
 import type { Split } from '../input/splits.ts'
-import type { TaskProgress } from './published-job.ts'
+import type { TaskProgress } from './computation-status.ts'
 
 export interface JobOptions<Item> {
   /** Validates and converts each record. A record that fails is a bad record. */
