@@ -1,6 +1,5 @@
 /**
- * Kafka client: the requests that the driver needs of a client library, and the failures of all
- * requests sorted by outcome.
+ * The requests that the driver needs from a Kafka client library, and the classification of their errors by outcome.
  */
 import {
   ConfigurationError,
@@ -10,10 +9,10 @@ import {
   UnavailableError,
 } from '../../errors.ts'
 
-/** Connects when it is first asked. Methods throw the library's errors. */
+/** Connects on first use. Methods throw the library's errors. */
 export interface KafkaClient {
   metadata(topic: string): Promise<TopicMetadata>
-  /** With as many replicas as the cluster's default says. */
+  /** Creates a topic with the cluster's default replication factor. */
   create(topic: string, partitions: number, configs: TopicConfigs): Promise<void>
   configs(topic: string): Promise<TopicConfigs>
   /** Leaves other settings as they are. */
@@ -26,10 +25,14 @@ export interface KafkaClient {
 /** Each method is one request. Maps are by partition. Reads see committed transactions only. */
 export interface KafkaBroker {
   fetch(topic: string, from: Offsets, limits: FetchLimits): Promise<ReadonlyMap<number, Fetched>>
-  /** @param time in milliseconds, `earliest` or `latest`. The answer is -1 if no record is so late. */
+  /** @param time A timestamp in milliseconds, `earliest` or `latest`. The offset is -1 if all records are older. */
   offsets(topic: string, partitions: readonly number[], time: number): Promise<Offsets>
   newProducerId(): Promise<ProducerId>
-  /** Waits for all in-sync replicas. @param sequences of each first record. @returns the offset of each first record. */
+  /**
+   * Waits for all in-sync replicas.
+   * @param sequences The first sequence number of each batch.
+   * @returns The first offset of each batch.
+   */
   produce(topic: string, batches: Batches, id: ProducerId, sequences: Offsets): Promise<Offsets>
 }
 
@@ -54,7 +57,7 @@ export interface TopicMetadata {
 
 export interface FetchLimits {
   readonly waitMs: number
-  /** For each partition. The first batch of an answer comes even if it is larger. */
+  /** The limit for each partition. The broker returns the first batch even if it is larger. */
   readonly bytes: number
 }
 
@@ -67,7 +70,7 @@ export interface KafkaRecord {
 export interface FetchedRecord extends KafkaRecord {
   readonly offset: number
   readonly timeMs: number
-  /** Only of a record in a transaction. */
+  /** Set only for a transactional record. */
   readonly producerId: Int64 | undefined
   /** The marker that ends a transaction. */
   readonly isControl: boolean
@@ -125,18 +128,17 @@ export function causesOf(
   return [...found]
 }
 
-/** Does the error, or one of its causes, have such a name? */
+/** Whether the name of the error or of one of its causes matches. */
 export const isKafkaError = (error: unknown, names: RegExp): boolean =>
   causesOf(error).some(({ apiId, type, name }) => names.test(apiId ?? type ?? name ?? ''))
 
-/** Did a broker stay silent until a time limit? */
 export const isSilence = (error: unknown): boolean =>
   causesOf(error).some(({ message = '' }) => /^no answer within|^Request.* timed out/.test(message))
 
 const refusals =
   /AUTHORIZATION_FAILED|SASL_AUTHENTICATION|SASLAuthentication|UNSUPPORTED_(SASL|VERSION)|POLICY_VIOLATION|INVALID_(TOPIC|CONFIG|REPLICATION)/
 
-/** @param written how many partitions the request wrote to: the error of one says nothing about the others. */
+/** @param partitionsWritten With several partitions, an error for one says nothing about the others. */
 export function kafkaError(cause: unknown, written: number, access?: Access): Error {
   if (isHoldfastError(cause)) return cause
   const messages = causesOf(cause)

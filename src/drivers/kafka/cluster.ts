@@ -27,11 +27,11 @@ type LeaderRequest<Answer> = (
 /** All requests must be safe to repeat. */
 export interface KafkaCluster {
   ask<Answer>(access: Access, request: (client: KafkaClient) => Promise<Answer>): Promise<Answer>
-  /** Asks a broker each time. */
+  /** Fetches metadata without using the cache. */
   metadata(topic: string): Promise<TopicMetadata>
   /** All partitions, in one list for each leader. */
   byLeader(topic: string): Promise<readonly (readonly number[])[]>
-  /** Asks each leader once, and merges the answers. */
+  /** Sends one request to each leader and merges the responses. */
   read<Answer>(
     access: Access,
     partitions: readonly number[],
@@ -47,7 +47,6 @@ interface Session {
 }
 
 export const outOfRange: RegExp = /OFFSET_OUT_OF_RANGE/
-/** The broker has answered, and would answer the same again. */
 const definite = /OFFSET_OUT_OF_RANGE|UNKNOWN_TOPIC|TOPIC_ALREADY_EXISTS/
 
 function listsOf({ leaders }: TopicMetadata, partitions: readonly number[]): number[][] {
@@ -55,7 +54,7 @@ function listsOf({ leaders }: TopicMetadata, partitions: readonly number[]): num
   return [...ids].map((id) => partitions.filter((partition) => leaders.get(partition) === id))
 }
 
-/** @param pausesMs before each retry. They bridge a change of leader; callers report and outlast longer outages. */
+/** @param retryDelaysMs The delays cover a change of leader. Callers report and retry longer outages. */
 export function kafkaCluster(
   newClient: () => KafkaClient,
   timers: Timers,

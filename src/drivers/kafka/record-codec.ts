@@ -1,6 +1,6 @@
 /**
- * Record codec: key, body and headers are Kafka's own, so other programs can read and write them. The id is one more
- * header; a record without it is named after where it lies.
+ * Converts between log entries and Kafka records. Key, body and headers are native, so other programs can read and write them.
+ * The id is a header; a record without it gets an id from its time, partition and offset.
  */
 import { bytesOfText, isBinary, nullBody, textOfBytes } from '../../ports/data/byte-text.ts'
 import type { LogEntry } from '../../ports/log-store.ts'
@@ -24,7 +24,7 @@ export function recordOf({ id, key, body, headers = {} }: LogEntry): KafkaRecord
   }
 }
 
-/** At least what the record takes in a batch. */
+/** An upper bound on the size of the record in a batch. */
 export function sizeBytes({ key, value, headers }: KafkaRecord): number {
   let size = 42 + (key?.length ?? 0) + (value?.length ?? 0)
   for (const [name, bytes] of headers) size += Buffer.byteLength(name) + (bytes?.length ?? 0) + 10

@@ -37,7 +37,10 @@ const isKafkaJs = (given: unknown): given is KafkaJs =>
 
 export const isIpAddress = (host: string): boolean => /^[\d.]+$|:/.test(host)
 
-/** Checks the arguments at once. @returns loads the library. */
+/**
+ * Validates the arguments immediately.
+ * @returns A function that loads the library.
+ */
 export function kafkaSource(
   brokers: string | readonly string[] | KafkaJs,
   credentials: KafkaCredentials = {},

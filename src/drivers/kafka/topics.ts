@@ -1,5 +1,5 @@
 /**
- * Declares topics: creates and configures Holdfast's own, and only looks at those that the option `existing` names.
+ * Creates and configures Holdfast's topics. Topics named in the option `existing` are only inspected.
  */
 import { CapabilityMissingError, ConfigurationError } from '../../errors.ts'
 import type { DriverContext } from '../../ports/driver.ts'
@@ -38,7 +38,10 @@ export function kafkaTopics(
   const batchBytes = new Map<string, number>()
   const compared = new Set<string>()
 
-  /** Looks first: a user may have the right to a topic, and not the right to create it. @returns whether it is new. */
+  /**
+   * Checks first, because a user may be allowed to use a topic but not to create it.
+   * @returns Whether the topic is new.
+   */
   async function createIfMissing(topic: string, wanted: Partial<LogShape>): Promise<boolean> {
     const { partitions = logDefaults.partitions, retainMs = logDefaults.retainMs } = wanted
     const configs = {
@@ -76,7 +79,7 @@ export function kafkaTopics(
     return { shape, isCompacted: configs['cleanup.policy']?.includes('compact') === true }
   }
 
-  /** Asks until the change has reached the brokers. */
+  /** Polls until the change has reached the brokers. */
   async function whenSpread<Found>(ask: () => Promise<Found>, isSpread = (_: Found) => true) {
     const endMs = clock.monotonicMs() + spreadWithinMs
     while (clock.monotonicMs() < endMs) {

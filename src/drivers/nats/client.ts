@@ -26,22 +26,28 @@ export interface RequestOptions {
 
 export interface NatsClient {
   readonly connection: NatsConnection
-  /** Sends within the call, so requests keep their order. */
+  /** Sends synchronously, so that requests keep their order. */
   request(
     subject: string,
     data: string | Uint8Array,
     options?: RequestOptions,
   ): Promise<NatsMessage>
   /**
-   * Resolves for all callers of this turn of the event loop together, in their order. What they then send is one write to
-   * the socket; otherwise the client makes a system call for each.
+   * Resolves for all callers of this event loop tick together, in order. Their messages then share one socket write instead of
+   * a system call each.
    */
   nextTurn(): Promise<void>
-  /** A subject for answers. */
+  /** Returns a new reply subject. */
   inbox(): string
-  /** Calls back when the connection breaks and when it is back. @returns unsubscribes. */
+  /**
+   * Calls back on each disconnect and reconnect.
+   * @returns A function that unsubscribes.
+   */
   onChange(callback: () => void): () => void
-  /** Calls back when the server refuses a `publish` to the subject, which has no answer to fail. @returns unsubscribes. */
+  /**
+   * Calls back when the server denies a `publish` to the subject, which has no reply that could fail.
+   * @returns A function that unsubscribes.
+   */
   onRefusal(subject: string, callback: (error: Error) => void): () => void
   readonly outages: Outages
   /** Waits briefly for the replies that are due, and leaves the connection open. */
@@ -50,7 +56,7 @@ export interface NatsClient {
 
 interface ConnectionState {
   isDown: boolean
-  /** The server's last objection to the login, for messages. */
+  /** The last authentication error, for use in error messages. */
   why: string
   readonly changes: Subscribers
   readonly closed: Subscribers
@@ -126,7 +132,7 @@ export function natsClient(
   outages: Outages = unreported,
 ): NatsClient {
   const state = stateOf(connection)
-  // Permissions often allow each user only the answers under a prefix of its own.
+  // Permissions often restrict each user to its own inbox prefix.
   const { options } = connection as { readonly options?: { readonly inboxPrefix?: string } }
   const inbox = `${options?.inboxPrefix || '_INBOX'}.${runtime.random.id('nats-inbox')}`
   let inboxes = 0
@@ -181,7 +187,7 @@ export function natsClient(
   }
 }
 
-/** @returns ends the reports. */
+/** @returns A function that stops the reports. */
 export function reportConnection({ connection, onChange }: NatsClient, outage: Outage): () => void {
   const state = stateOf(connection)
   return onChange(() => {

@@ -16,9 +16,9 @@ export interface Envelope {
   readonly publishedAtMs: number
   /** Attempts before this copy was made. */
   readonly attempts: number
-  /** Of a delayed copy, counted from when it was stored. */
+  /** The delay of a delayed copy, counted from when it was stored. */
   readonly delayMs?: number | undefined
-  /** Of a dead letter. */
+  /** Why the message was dead-lettered. */
   readonly reason?: string | undefined
   /** The headers as they arrived. `message` has those of one name joined. */
   readonly pairs?: HeaderPairs | undefined
@@ -124,7 +124,7 @@ const isText = (value: unknown): boolean => value === undefined || typeof value 
 const isAmount = (value: unknown): boolean =>
   value === undefined || (typeof value === 'number' && value >= 0 && Number.isFinite(value))
 
-/** @returns `undefined` if it only looks like ours. */
+/** @returns `undefined` if the line is not valid Holdfast metadata. */
 function headOf(line: string): Head | undefined {
   try {
     const head = JSON.parse(line)

@@ -30,7 +30,7 @@ import {
   type StreamSettings,
 } from './streams.ts'
 
-/** Messages of one partition that are asked for at a time, and the bytes after which a page ends. */
+/** The limit of concurrent requests for one partition, and the size at which a page ends. */
 const windowMax = 64
 const pageBytes = 1024 * 1024
 /** The window for duplicates is not used, and must not be longer than the shortest `retainMs`. */
@@ -77,7 +77,7 @@ export function natsLogs(
 
   const boundsOf = async (stream: Stream) => boundsIn(await streams.info(stream))
 
-  /** Messages without a gap between them. Only the leader may say that the first one is gone. */
+  /** Reads consecutive messages. A replica may lag, so the leader must confirm that the first one is missing. */
   async function readWindow(stream: Stream, from: number, count: number): Promise<StreamMessage[]> {
     const found = await Promise.all(
       Array.from({ length: count }, (_, index) => streams.replicaMessage(stream, from + index)),
@@ -161,7 +161,7 @@ export function natsLogs(
       try {
         connection.publish(changesOf(log), `e ${[...changed]}`)
       } catch {
-        // The entries are stored; readers find them with their next look.
+        // The entries are stored, and readers find them at their next poll.
       }
       return acks.map(({ seq }) => seq - 1)
     },

@@ -28,7 +28,7 @@ const capabilities: QueueCapabilities = {
   delayMaxMs: 3_155_760_000_000,
   delayRounding: 0,
   urgent: 'refused',
-  // JetStream could remember ids, but not find their messages again: `cancel` needs the note in records anyway.
+  // JetStream can deduplicate ids but cannot look messages up by id, so `cancel` needs a marker in the records anyway.
   onceRemembered: 'refused',
   onceWhileWaiting: 'refused',
   cancel: 'refused',

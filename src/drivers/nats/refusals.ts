@@ -14,7 +14,7 @@ import {
   UnavailableError,
 } from '../../errors.ts'
 
-/** The `err_code` of JetStream's answers. */
+/** The values of `err_code` in JetStream responses. */
 export const codes = {
   noStream: [10059],
   streamExists: [10058],
@@ -53,7 +53,10 @@ export const hasCode = (error: unknown, wanted: readonly number[]): boolean =>
 export const isNoResponders = (error: unknown): boolean =>
   noResponders.test(errorMessage(causeOf(error)))
 
-/** For what a user with few permissions can do without. @returns `undefined` if the request is not permitted. */
+/**
+ * Wraps an optional request.
+ * @returns `undefined` if the user lacks the permission.
+ */
 export function ifPermitted<Result>(call: Promise<Result>): Promise<Result | undefined> {
   return call.catch((error: unknown) => {
     if (publishRefused.test(errorMessage(causeOf(error)))) return undefined
@@ -67,7 +70,7 @@ export const permissionError = (text: string, cause?: unknown): Error =>
 /** @param isWrite whether the user's operation may have happened if the request has arrived. */
 export function requestError(subject: string, cause: unknown, isWrite: boolean): Error {
   const text = errorMessage(cause)
-  // With a refused subscription the request has arrived, and only its answer cannot.
+  // If only the subscription was denied, the request has arrived but its reply cannot.
   if (publishRefused.test(text) || (!isWrite && /permissions violation/i.test(text))) {
     return permissionError(text, cause)
   }

@@ -15,7 +15,7 @@ import {
 import { requestError } from './refusals.ts'
 
 export interface Replies {
-  /** Sends within the call. */
+  /** Sends synchronously. */
   request(
     subject: string,
     data: string | Uint8Array,
@@ -23,7 +23,7 @@ export interface Replies {
   ): Promise<NatsMessage>
   /** The server has refused one message to this subject. */
   refused(subject: string, error: Error): void
-  /** No reply will come for the requests that were sent. */
+  /** Rejects all pending requests. */
   fail(cause: unknown): void
   close(): Promise<void>
 }

@@ -31,7 +31,7 @@ import { codes, hasCode, jetStreamError } from './refusals.ts'
 
 export interface Stream {
   readonly name: string
-  /** Of an existing stream: a filter, which may have wildcards. */
+  /** For an existing stream, this is a filter and may contain wildcards. */
   readonly subject: string
   readonly domain: string | undefined
 }
@@ -89,7 +89,10 @@ const chosenShare = 1 / 64
 /** A replica adds these to its answer. */
 const replicaHeader = /^Nats-(Stream|Subject|Sequence|Time-Stamp)$/
 
-/** The names are a format. @throws {InvalidArgumentError} too long for a folder of the server. */
+/**
+ * The names are a stored format.
+ * @throws {InvalidArgumentError} The name is too long for a directory on the server.
+ */
 function streamOf(namespace: string, name: string, part: string): Omit<Stream, 'domain'> {
   const words = ['holdfast', escapeName(namespace), escapeName(name), part]
   const { length } = words.slice(0, -1).join('__')
@@ -113,7 +116,7 @@ export function descriptionOf({ config: { description = '{}' } }: StreamInfo): o
   }
 }
 
-/** For `catch`: `undefined` for these answers of JetStream. */
+/** Returns a `catch` handler that turns these error codes into `undefined`. */
 export const absentOn =
   (expected: readonly number[]) =>
   (error: unknown): undefined => {
@@ -167,7 +170,7 @@ export function natsStreams(
     } catch (error) {
       if (hasCode(error, codes.streamExists)) return info(stream)
       if (hasCode(error, codes.subjectsOverlap)) {
-        // Also the answer while another process creates the same stream.
+        // JetStream also returns this error while another process creates the same stream.
         const found = await find(stream)
         if (found !== undefined) return found
         throw new UnavailableError(errorMessage(error), { cause: error })

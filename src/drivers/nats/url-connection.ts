@@ -32,7 +32,11 @@ const unrefEveryMs = 1_000
 /** With two missed pings, a frozen server is noticed within ten seconds. */
 const pingEveryMs = 3_000
 
-/** Checks the URL at once. @returns connects. @throws {InvalidArgumentError} */
+/**
+ * Validates the URL immediately.
+ * @returns A function that connects.
+ * @throws {InvalidArgumentError}
+ */
 export function urlConnection(given: string): (timers: Timers) => Promise<OwnedConnection> {
   const url = parseConnectionUrl(given, {
     driver: 'nats()',

@@ -73,7 +73,7 @@ export type ConnectAmqp = (heartbeat: number) => Promise<AmqpConnection>
 
 export const answerWithinMs = 30_000
 
-/** A queue without a majority of its replicas answers nothing, on a connection that is alive. */
+/** Calls need a timeout, because a queue without a quorum never responds although the connection stays alive. */
 export function answered<Value>(
   timers: Timers,
   call: Promise<Value>,
@@ -89,7 +89,7 @@ export function answered<Value>(
   })
 }
 
-/** Something that is opened when it is needed, and again after it was lost. */
+/** A connection or channel that opens on first use and reopens after it is lost. */
 export interface Kept<Value> {
   /** @throws {UnavailableError} the server cannot be reached. */
   get(): Promise<Value>
@@ -99,7 +99,7 @@ export interface Kept<Value> {
 }
 
 const connectWithinMs = 10_000
-/** A server that stands still does not say goodbye. */
+/** A frozen server never confirms a close. */
 export const closeWithinMs = 2_000
 
 export function keptConnection(
@@ -133,7 +133,7 @@ function unrefConnection(connection: AmqpConnection): void {
   for (const handle of [stream, heartbeater?.sendTimer, heartbeater?.recvTimer]) unref(handle)
 }
 
-/** Ends what is left of it. Else it would keep the process alive until its heartbeats are missed. */
+/** An abandoned socket would keep the process alive until its heartbeats time out. */
 function cut(connection: AmqpConnection): void {
   const { connection: inner } = connection as { connection?: { stream?: Partial<Cuttable> } }
   inner?.stream?.destroy?.(new Error('the connection was abandoned'))
@@ -221,7 +221,7 @@ function kept<Value extends Closable>(open: () => Promise<Value>): Kept<Value> {
   }
 }
 
-/** A stopped server accepts connections and says nothing. One that comes too late is closed. */
+/** A frozen server accepts connections but never responds. Anything that opens after the timeout is closed. */
 function openedWithin<Value extends Closable>(
   timers: Timers,
   opening: Promise<Value>,

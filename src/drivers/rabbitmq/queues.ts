@@ -1,10 +1,9 @@
 /**
- * Queues in RabbitMQ: quorum queues, publisher confirms, and consumers with as much room as they ask for. What comes later
- * waits in queues whose messages expire into the real one; dead letters of `orders` lie in the queue `orders.dead`.
+ * Queues on RabbitMQ, with quorum queues, publisher confirms and prefetch. Delayed messages wait in queues that expire into
+ * the main one. The dead letters of `orders` are in `orders.dead`.
  *
- * Weaker than the port where RabbitMQ is: it has no ids to remember, no order by key and no way to take a message
- * back. What can be added from outside is added by `messaging/composed`. `stats` tells what this process has in flight,
- * and an age that it has seen itself.
+ * RabbitMQ has no deduplication, ordering by key or cancellation; `messaging/composed` adds what it can. `stats` reports the
+ * messages in flight and the age as this process sees them.
  */
 
 import { ClosedError } from '../../errors.ts'
@@ -51,7 +50,7 @@ export interface RabbitmqQueuesOptions {
 }
 
 export interface ClosableQueueStore extends QueueStore {
-  /** Ends all inflows at once: what they have in flight is lost to them and waits again. */
+  /** Stops all consumers immediately. Their messages in flight return to the queue. */
   close(): Promise<void>
 }
 
@@ -180,7 +179,7 @@ export function rabbitmqQueues(
   }
 }
 
-/** The last three digits keep those of several processes apart. */
+/** Generates dead-letter positions. Three random digits distinguish those of different processes. */
 function positions({ clock, random }: Runtime): () => string {
   let deaths = 0
   return () => {

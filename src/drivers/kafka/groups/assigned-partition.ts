@@ -1,5 +1,5 @@
 /**
- * One assigned partition as its work sees it: pages after the group's offset, and commits that only move forward.
+ * An assigned partition as its handler sees it. Reads start at the group's offset, and commits only move forward.
  */
 import type { Partition, Position } from '../../../ports/log-store.ts'
 import { requirePosition, requireReadPage } from '../../shared/logs/log-arguments.ts'
@@ -9,7 +9,7 @@ import type { MemberPlan } from './start-offsets.ts'
 /** The group's offset in one partition, during one generation. */
 export interface Progress {
   readonly number: number
-  /** All before it is handled. Its commit may have failed. */
+  /** All records before this offset are handled, although the commit may have failed. */
   handled: number
   committed: number
 }
@@ -44,7 +44,7 @@ export function assignedPartition(
       const last = entries.at(-1)
       if (last !== undefined) delivered = offsetOf(last.position)
       else if (progress.handled >= delivered && !revoked.aborted) {
-        // It covers no entry. The next empty page tries again, and the heartbeats report an outage.
+        // This commit covers no entry. The next empty page retries it, and heartbeats report an outage.
         commitTo(delivered).catch(() => {})
       }
       return { entries, next, missed }

@@ -3,7 +3,10 @@
  * each is known under one name only, which would keep us out of a group with members of another client.
  */
 
-/** Those of Java and librdkafka, of `@platformatic/kafka`, and of KafkaJS. Members accept any assignment under them. */
+/**
+ * The assignor names of Java and librdkafka, `@platformatic/kafka`, and KafkaJS. Members accept any assignment under these
+ * names.
+ */
 export const assignorNames: readonly string[] = ['range', 'roundrobin', 'RoundRobinAssigner']
 
 /** Partitions by topic. */

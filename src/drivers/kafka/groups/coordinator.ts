@@ -25,7 +25,7 @@ export interface GroupCoordinator {
   committed(partitions: readonly number[]): Promise<GroupOffsets>
   /** @returns `false`: the generation is over, and nothing was changed. */
   commit(generation: Generation, offsets: GroupOffsets): Promise<boolean>
-  /** Counts those that subscribe to the topic, and during a rebalance all. */
+  /** Counts the members that subscribe to the topic, or all members during a rebalance. */
   members(): Promise<number>
   hasMember(memberId: string): Promise<boolean>
   leave(memberId: string): Promise<void>
@@ -44,7 +44,10 @@ export function groupCoordinator(
   let committing: Promise<unknown> = Promise.resolve()
   let isClosed = false
 
-  /** A broker that is not the coordinator has changed nothing. The first group of a cluster waits for one, too. */
+  /**
+   * Retries until it finds the coordinator. That is safe because other brokers change nothing. A cluster's first group must
+   * also wait for a coordinator.
+   */
   async function askUntilFound<Answer>(
     request: (own: CoordinatorClient) => Promise<Answer>,
     isWrite: boolean,
@@ -61,7 +64,7 @@ export function groupCoordinator(
       } catch (error) {
         if (current === own) current = undefined
         own.close()
-        // A client that was kept may know a broker that has stopped since.
+        // A cached client may refer to a broker that has since stopped.
         const isStale = hasCoordinatorMoved(error) || (isKept && !isWrite)
         if (!isStale || clock.monotonicMs() + movedPauseMs >= endMs)
           throw groupError(error, address, isWrite)
@@ -82,7 +85,7 @@ export function groupCoordinator(
     commit(generation, offsets) {
       const send = () =>
         ask((own) => own.commit(generation, offsets).then(() => true, rejected), true)
-      // In turn, also across generations. The caller of the earlier one gets its failure.
+      // Commits run in sequence, even across generations. Each caller receives its own failure.
       const answer = committing.then(send, send)
       committing = answer
       return answer

@@ -29,12 +29,12 @@ export interface ConsumerSettings {
   /** Also the rebalance timeout. */
   readonly sessionMs: number
   readonly heartbeatMs: number
-  /** Of the consumer that this one replaces. Otherwise the group would wait for that one's session timeout. */
+  /** The member id of the consumer that this one replaces. Without it, the group would wait for the old session to time out. */
   readonly memberId: string | undefined
 }
 
 export interface ConsumerHooks {
-  /** The join request, after which others may get this member's partitions, waits for it. Never rejects. */
+  /** Delays the join request, after which others may get this member's partitions. Never rejects. */
   beforeJoin(): Promise<void>
   /** Kafka starts the member's session no earlier than this. */
   beforeSync(): void
@@ -88,7 +88,7 @@ export interface CoordinatorClient {
   close(): void
 }
 
-/** The group has gone on without this member. */
+/** Whether the group has removed this member or moved to a new generation. */
 export const isExpelled = (error: unknown): boolean =>
   isKafkaError(error, /UNKNOWN_MEMBER_ID|ILLEGAL_GENERATION|STALE_MEMBER_EPOCH|FENCED_MEMBER/)
 

@@ -26,9 +26,9 @@ export interface RecordedProgress {
 }
 
 export interface Claim extends RecordedProgress {
-  /** Those that no record-based member has, or can get. */
+  /** The partitions that no record-based member holds or can acquire. */
   readonly free: readonly number[]
-  /** Those of them that a record-based member has had, but without a checkpoint. They start where the group begins. */
+  /** Free partitions that a record-based member held without a checkpoint. They start where the group begins. */
   readonly unstarted: readonly number[]
   /** The group has begun in the records and is being handed over, so it is not new. */
   readonly hasBegun: boolean
@@ -38,7 +38,7 @@ export interface Claim extends RecordedProgress {
 
 export interface Handover {
   claim(partitions: readonly number[], identity: LogIdentity): Promise<Claim>
-  /** Only reads. */
+  /** Reads the progress without claiming anything. */
   progress(identity: LogIdentity): Promise<RecordedProgress>
 }
 
@@ -104,7 +104,7 @@ export function handover(
       const state = free.every((number) => isCopied(before, number)) ? before : await store.state()
       async function mark(number: number): Promise<void> {
         const found = state.leases.get(number)
-        // A conflict is the same mark, by the partition's previous owner.
+        // A conflict means that the partition's previous owner has already set the flag.
         if (!found?.isCopied)
           await store?.write(`lease/${number}`, found, { ...lease, isCopied: true })
         done.add(number)

@@ -76,7 +76,7 @@ export function withKafkaGroups(
       declared.add(log)
       const identity = await broker.identity(log)
       const numbers = partitionNumbers(identity.partitions)
-      // In this order, a checkpoint that is handed over meanwhile is found in one of the two.
+      // Reading the records first ensures that a checkpoint handed over meanwhile is not missed.
       const old = await recorded.progress(identity)
       const committed = await coordinator.committed(numbers)
       const offsets = numbers.map((one) => old.offsets.get(one) ?? committed.get(one) ?? 0)

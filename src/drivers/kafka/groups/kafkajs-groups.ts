@@ -1,6 +1,6 @@
 /**
- * Consumer groups over the consumer of the user's KafkaJS 2.2, which runs with its topic paused. It hands its cluster to each
- * partition assigner, and gets the group's coordinator from that cluster: there its requests are intercepted.
+ * Consumer groups on the user's KafkaJS 2.2, whose consumer runs with its topic paused. KafkaJS passes its internal cluster to
+ * each partition assigner, and the driver intercepts coordinator requests on that object.
  */
 import { CapabilityMissingError } from '../../../errors.ts'
 import { isKafkaError } from '../client.ts'
@@ -102,7 +102,7 @@ function consumerOf(kafka: KafkaJs, options: object): { consumer: Consumer; clus
 /** A connection that fails to close is not used again either. */
 const disconnect = (cluster: Cluster): void => void cluster.disconnect().catch(() => {})
 
-/** KafkaJS drops the brokers' answers when it finds no coordinator, so they are asked again: it may be a refusal. */
+/** KafkaJS discards the brokers' errors when it finds no coordinator. Repeating the lookup reveals whether access was denied. */
 function coordinatorFinder(cluster: Cluster): Cluster['findGroupCoordinator'] {
   const find = cluster.findGroupCoordinator.bind(cluster)
   return async (which) => {
@@ -147,7 +147,7 @@ function groupConsumer(
   let otherTopics: readonly string[] = []
   let isClosed = false
 
-  /** KafkaJS cannot abort a join, and logs a crash for an error. So a closed consumer gets no answer. */
+  /** KafkaJS cannot abort a join and logs any error as a crash, so the requests of a closed consumer never settle. */
   async function whileOpen<Value>(step: Promise<Value>): Promise<Value> {
     await Promise.allSettled([step])
     if (!isClosed) return step
@@ -235,7 +235,7 @@ function groupConsumer(
       isClosed = true
       const end = () => disconnect(cluster)
       void consumer.stop().then(end, end)
-      // Only the answer to the first join tells the id.
+      // The member id arrives with the response to the first join.
       if (memberId === undefined) await Promise.allSettled([joining])
       end()
     },

@@ -28,14 +28,14 @@ const sessionMsMax = 1_800_000
 const heartbeatMs = 500
 /** How often the topic is checked for added partitions. */
 const topicCheckMs = 5_000
-/** For each of the last two steps. Without them the group waits for the session timeout. */
+/** Limits both closing the consumer and leaving the group. If they fail, the group waits for the session timeout. */
 const leaveWithinMs = 2_000
 const backoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
 const quietAttempts = 4
 /** Ends a consumer that has not failed. */
 const rejoin = Symbol('rejoin')
 
-/** What outlives one consumer. */
+/** The state of a member, which survives when its consumer is replaced. */
 interface Member {
   readonly plan: MemberPlan
   readonly sessionMs: number
@@ -147,7 +147,7 @@ export function joinKafkaGroup(plan: MemberPlan): ClosableMembership {
   const sessionMs = Math.min(join.ttlMs, sessionMsMax)
   const starts = startOffsets(plan)
   const over = new AbortController()
-  /** Also those of earlier generations whose work has not returned. */
+  /** Includes earlier generations whose handlers are still running. */
   const unfinished = new Set<Ownership>()
   let owned: Ownership | undefined
   let declined: Assignment | undefined
@@ -194,7 +194,10 @@ export function joinKafkaGroup(plan: MemberPlan): ClosableMembership {
     declined = undefined
   }
 
-  /** Runs one consumer. @throws why it has ended. */
+  /**
+   * Runs one consumer.
+   * @throws The reason why it ended.
+   */
   async function consume(): Promise<never> {
     if (declined !== undefined) await stayOut(declined)
     await untilAborted(starts.prepare(), over.signal)

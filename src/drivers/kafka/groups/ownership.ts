@@ -22,7 +22,7 @@ export interface Ownership {
   renew(sentMs: number): void
   /** Revokes all. Resolves when their work has returned or the lease is over: from then on others may have them. */
   release(why: Error): Promise<void>
-  /** Others may have them already. */
+  /** Aborts the partitions immediately, because other members may already own them. */
   lose(): void
 }
 
@@ -30,13 +30,16 @@ export interface OwnershipOptions {
   readonly plan: MemberPlan
   readonly starts: StartOffsets
   readonly sessionMs: number
-  /** The group's start is stored. */
+  /** Called when the start offsets are stored. */
   started(): void
-  /** They were lost without a `release`, so the member must join again. */
+  /** Called when the partitions are lost without a `release`. The member must rejoin. */
   expired(): void
 }
 
-/** After work that ended by itself. The partition stays here, since a rebalance would stop all others. */
+/**
+ * The delay before a handler that returned is restarted. The member keeps the partition, because a rebalance would stop all
+ * others.
+ */
 const pauseMs = 1_000
 const startBackoff = { baseMs: 100, capMs: 1_000, jitter: 'equal' } as const
 

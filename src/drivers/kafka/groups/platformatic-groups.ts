@@ -68,7 +68,7 @@ type Open = (
   interceptors?: [string, Interceptor][],
 ) => Opened
 
-/** Our own deadlines come first. */
+/** Disables the library's timeouts, because the driver has its own. */
 const neverMs = 2 ** 31 - 1
 
 function intercept(consumer: Consumer, key: symbol, interceptors: Map<string, Interceptor>): void {

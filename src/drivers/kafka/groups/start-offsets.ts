@@ -10,7 +10,7 @@ import type { GroupCoordinator } from './coordinator.ts'
 import type { GroupAddress, GroupClient, GroupOffsets } from './group-client.ts'
 import type { Handover } from './handover.ts'
 
-/** What one member works with. */
+/** The dependencies and settings of one group member. */
 export interface MemberPlan {
   readonly context: DriverContext
   readonly client: GroupClient
@@ -46,8 +46,8 @@ export function startOffsets(plan: MemberPlan): StartOffsets {
   const { begin = 'oldest' } = plan.join
   let declaredCount = 0
   /**
-   * For a new group that begins at the end. Members of its first generation may each commit their own. All were read before
-   * that generation, so none skips what was appended after a member had joined.
+   * The end offsets, for a new group that starts at the newest record. Each member of the first generation may commit its own.
+   * All were read before that generation, so none skips a record appended after a member joined.
    */
   let ends: GroupOffsets | undefined
   let mayBeNew = begin === 'newest' || plan.expectsOffsets
@@ -57,7 +57,7 @@ export function startOffsets(plan: MemberPlan): StartOffsets {
     return new Map(numbers.map((number, index) => [number, bounds[index]?.[side] ?? 0]))
   }
 
-  /** Also with `newest`: a partition that was added to a group's topic is read whole. */
+  /** Even with `newest`, a partition that was added later is read from its start. */
   async function beginnings(numbers: readonly number[]): Promise<GroupOffsets> {
     if (!(begin instanceof Date)) return boundsOf(numbers, 'first')
     const timeMs = Math.max(0, begin.getTime())

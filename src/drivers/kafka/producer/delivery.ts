@@ -54,14 +54,14 @@ const backoff = { baseMs: 50, capMs: 1_000, jitter: 'equal' } as const
 const queuedWithinMs = 100
 const beforeAppend =
   /^(NOT_ENOUGH_REPLICAS|UNKNOWN_TOPIC_OR_PARTITION)$|_TOO_LARGE|INVALID_(RECORD|TIMESTAMP)/
-/** A broker answers its first producer so, while it gets ids for producers. That is no outage. */
+/** A broker returns this to its first producer while it allocates producer ids. It is not an outage. */
 const fetchingIds = /LOAD_IN_PROGRESS/
 /** Sequence numbers wrap to 0. */
 const sequenceCount = 2 ** 31
 const sequenceErrors = /SEQUENCE|PRODUCER_(ID|EPOCH)/
 const brokerErrors = /LEADER|REPLICAS|REQUEST_TIMED_OUT|STORAGE|LOAD_IN_PROGRESS/
 
-/** Did the broker store nothing of a request to so many partitions? */
+/** Whether the error proves that no partition of the request was written. */
 function isUnwritten(error: unknown, partitions: number): boolean {
   const causes = causesOf(error)
   return (
@@ -74,7 +74,7 @@ function isUnwritten(error: unknown, partitions: number): boolean {
 const needsNewConnections = (error: Error): boolean =>
   isSilence(error) || !isKafkaError(error, brokerErrors)
 
-/** A refused producer id is kept while another partition needs it for a repeat. */
+/** A rejected producer id is kept while another partition needs it to deduplicate a retry. */
 function needsNewId({ errors, perhapsStored, pending }: Round): boolean {
   const isRefused = (partition: number): boolean =>
     isKafkaError(errors.get(partition), sequenceErrors)
@@ -85,7 +85,7 @@ function needsNewId({ errors, perhapsStored, pending }: Round): boolean {
   )
 }
 
-/** Partitions whose leader is not known go alone. */
+/** Each partition with an unknown leader gets its own request. */
 function byLeader(partitions: readonly number[], leaders: ReadonlyMap<number, number>): number[][] {
   const lists = new Map<number | string, number[]>()
   for (const partition of partitions) {
@@ -112,7 +112,7 @@ export function topicDelivery(options: DeliveryOptions): Delivery {
     producer = undefined
   }
 
-  /** The broker takes all batches under a new producer id for new ones. */
+  /** After this, the broker no longer recognizes retries of earlier batches. */
   function resetProducerId(): void {
     retire()
     state = { sequences: new Map() }
@@ -136,7 +136,7 @@ export function topicDelivery(options: DeliveryOptions): Delivery {
       const error = kafkaError(cause, 0, about)
       for (const partition of list.filter((one) => pending.has(one))) {
         if (!isUnwritten(cause, list.length)) perhapsStored.add(partition)
-        // A refused record says nothing about the other partitions, so they are asked one by one.
+        // A rejected record says nothing about the other partitions, so each is retried separately.
         if (!(error instanceof InvalidArgumentError)) errors.set(partition, error)
         else if (list.length === 1) {
           results.set(partition, error)
@@ -146,7 +146,7 @@ export function topicDelivery(options: DeliveryOptions): Delivery {
     }
   }
 
-  /** A repeat sends each partition by itself, which gives each its own answer. */
+  /** A retry sends each partition separately, so that each gets its own result. */
   async function attempt(round: Round, isRetry: boolean): Promise<void> {
     const partitions = [...round.pending.keys()]
     round.errors.clear()

@@ -4,10 +4,10 @@
  */
 import type { Batches, KafkaBroker, KafkaClient, Offsets, ProducerId } from '../client.ts'
 
-/** What a broker recognises a repeated batch by. */
+/** The values by which a broker deduplicates batches. */
 export interface ProducerState {
   id?: ProducerId
-  /** Of the next record of each partition. The caller of `send` advances it. */
+  /** The next sequence number of each partition. The caller of `send` advances it. */
   readonly sequences: Map<number, number>
 }
 

@@ -44,7 +44,7 @@ export function topicWriter(delivery: Delivery): TopicWriter {
   /** Two logs can be mapped to one topic, and its producer takes one request at a time. */
   let line: Promise<unknown> = Promise.resolve()
 
-  /** @param failed what holds back later entries of a partition. */
+  /** @param failed The errors that block later entries, by partition. */
   async function write(items: readonly Item[], failed: Map<number, Error>): Promise<void> {
     const lists = new Map<number, Item[]>()
     for (const item of items) {

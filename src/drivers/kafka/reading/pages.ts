@@ -62,7 +62,10 @@ interface Reading extends OffsetRequest {
   isHeldBack?: boolean
 }
 
-/** Moves those whose records were removed to the oldest that is left. @returns whether there was one. */
+/**
+ * Moves reads whose records were deleted to the oldest remaining offset.
+ * @returns Whether any read moved.
+ */
 async function skipRemoved(
   cluster: KafkaCluster,
   topic: string,
@@ -86,8 +89,8 @@ async function skipRemoved(
 }
 
 /**
- * A partition is asked again if its first batch did not fit beside another one, or held nothing to show.
- * @returns whether any has moved on.
+ * A read stays unfinished if its first batch did not fit into the response or had no visible records.
+ * @returns Whether any read advanced.
  */
 async function readRound(
   cluster: KafkaCluster,
@@ -125,7 +128,7 @@ async function advance(
   if (stuck.length === 0) return
   // KafkaJS does not show a batch that compaction has emptied, so the fetch must reach the next one.
   if (await readRound(cluster, ahead, topic, stuck, fetchBytesMax)) return
-  // A broker that throttles answers with nothing: the reader looks again later.
+  // A throttling broker returns nothing, so the reader polls again later.
   for (const reading of stuck) {
     if (!reading.isDone) reading.isHeldBack = true
     reading.isDone = true

@@ -1,6 +1,6 @@
 /**
- * Keeps what a fetch brought beyond the page that was asked for. Kafka sends whole batches, which can hold thousands of
- * records, so without it each page would download its batch again.
+ * Caches the records that a fetch returned beyond the requested page. Kafka sends whole batches of up to thousands of records,
+ * which each page would otherwise download again.
  */
 import type { Clock } from '../../../runtime/clock.ts'
 import type { OffsetEntry } from '../../shared/logs/offset-log.ts'
@@ -15,14 +15,14 @@ export interface ReadAhead {
 }
 
 interface Kept extends Stretch {
-  /** Of the whole fetch. */
+  /** The size of the whole fetch. */
   readonly size: number
   readonly untilMs: number
 }
 
-/** Characters, for all topics. The least recently read go first, and the newest always stays. */
+/** The cache size in characters, for all topics. Eviction is LRU, and always keeps the newest entry. */
 const sizeMax = 32 * 1024 * 1024
-/** Since its last page. A slower reader fetches again, which then costs little. */
+/** Counted from the last page. A slower reader fetches again, which is cheap at that rate. */
 const keptMs = 10_000
 const entryOverhead = 200
 

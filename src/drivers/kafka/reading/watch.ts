@@ -21,11 +21,11 @@ export interface WatchOptions {
   partitions(): number
 }
 
-/** Only the ends of the partitions are wanted; one batch comes along. */
+/** The watch needs only the end offsets, although the broker always includes one batch. */
 const longPoll: FetchLimits = { waitMs: 1_000, bytes: 1 }
 const backoff = { baseMs: 50, capMs: 2_000, jitter: 'equal' } as const
 
-/** @returns ends it. */
+/** @returns A function that stops the watch. */
 export function watchEnds(options: WatchOptions): () => void {
   const { topic, listener, outage } = options
   const { timers, random } = options.runtime

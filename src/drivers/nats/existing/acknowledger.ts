@@ -17,7 +17,7 @@ export interface Acknowledger {
 }
 
 const pullMax = 256
-/** For what an earlier holder pulled and did not acknowledge, which is redelivered after `ack_wait`. */
+/** The periodic check picks up messages that an earlier holder left unacknowledged, which are redelivered after `ack_wait`. */
 const checkEveryMs = 5_000
 
 export function acknowledger(

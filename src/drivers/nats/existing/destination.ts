@@ -29,9 +29,12 @@ export interface Destination {
   check(message: LogEntry): void
   /** For a message that has passed `check`. */
   send(message: LogEntry): Promise<PubAck>
-  /** That of the queue, or of a group of the topic. */
+  /** The durable consumer of the queue, or of a group of the topic. */
   durable(group?: string): Durable & { readonly isOurs: boolean }
-  /** Finds an existing consumer, or makes ours with `config`. @throws {ConfigurationError} it cannot be used. */
+  /**
+   * Finds the configured consumer, or creates Holdfast's with `config`.
+   * @throws {ConfigurationError} The consumer cannot be used.
+   */
   open(
     group: string | undefined,
     ttlMs: number,
@@ -63,7 +66,7 @@ export function destination(
   const groups = new Map(Object.entries(given.groups ?? {}))
   const isWildcard = hasWildcard(subject)
   const label = `stream ${stream.name} of NATS, which the option existing names for "${name}",`
-  /** As of the last `info`. */
+  /** Whether the stream had `no_ack` at the last call of `info`. */
   let isUnconfirmed = false
 
   async function info(): Promise<StreamInfo> {
@@ -115,7 +118,7 @@ export function destination(
     return { stream, name: named ?? words.map(escapeName).join('__'), isOurs: named === undefined }
   }
 
-  /** @returns how the consumer reads other messages than `subject` selects. */
+  /** @returns A description of the mismatch if the consumer's filter differs from `subject`. */
   async function filterMismatch({ config }: ConsumerInfo): Promise<string | undefined> {
     const filters = config.filter_subjects ?? [config.filter_subject || '>']
     if (filters.length === 1 && filters[0] === subject) return undefined

@@ -32,7 +32,7 @@ export interface ExistingLogsOptions {
   readonly existing: Destinations
 }
 
-/** Only how long a message that was pulled and not acknowledged waits for the next attempt. */
+/** This only determines how soon an unacknowledged message is redelivered. */
 const ackWaitMs = 10_000
 const backoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
 
@@ -102,7 +102,7 @@ export function logsWithExisting(options: ExistingLogsOptions, own: OffsetLog): 
     }
 
     async function workOn(part: Partition): Promise<void> {
-      // A failure gives the partition back, and it is assigned again after a pause.
+      // A failure releases the partition, which is reassigned after a delay.
       let { after, isNew } = await outage.track(beginning(part))
       const acks = acknowledger(client, runtime, durable, open)
       acks.advance(offsetOf(after))
@@ -151,7 +151,7 @@ export function logsWithExisting(options: ExistingLogsOptions, own: OffsetLog): 
     },
     isExisting: (log) => existing.has(log),
     async append(log, entry) {
-      // Here, so that it fails alone and not with the others of its batch.
+      // Validating here keeps an invalid entry from failing its whole batch.
       existing.get(log)?.check(entry)
       return store.append(log, entry)
     },

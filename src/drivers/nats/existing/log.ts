@@ -19,7 +19,7 @@ import { type NatsStreams, nanosPerMs, type StreamMessage } from '../streams.ts'
 import type { Destination } from './destination.ts'
 import { covers } from './subjects.ts'
 
-/** Requests at a time, and the bytes after which a page ends. */
+/** The limit of concurrent requests, and the size at which a page ends. */
 const windowMax = 64
 const pageBytes = 1024 * 1024
 /** Other programs do not announce their messages. */

@@ -21,7 +21,7 @@ export type Ending =
 
 export interface InFlight {
   readonly message: PulledMessage
-  /** Local monotonic time before which the server's lease did not begin. */
+  /** A lower bound on the start of the server's lease, in local monotonic time. */
   leasedAtMs: number
   state: 'held' | 'lost' | 'ending'
 }
@@ -39,7 +39,7 @@ export interface AcknowledgementOptions {
 /** Each resolves with whether the message is settled. */
 export interface Acknowledgements {
   acknowledge(entry: InFlight, ending: Ending): Promise<boolean>
-  /** The positive acknowledgement alone. */
+  /** Sends only the positive acknowledgement. */
   confirm(entry: InFlight): Promise<boolean>
 }
 
@@ -53,7 +53,7 @@ export function acknowledgements(options: AcknowledgementOptions): Acknowledgeme
     `copying retries and dead letters of the NATS stream ${stream.name}`,
   )
 
-  /** Repeats the step while the message is ours. `refused`: repeating cannot help. */
+  /** Retries the step while the lease lasts. Returns `refused` for a permanent error. */
   async function whileHeld(
     entry: InFlight,
     outage: Outage,

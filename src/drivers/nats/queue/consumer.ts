@@ -1,8 +1,8 @@
 /**
- * Pull consumer of one stream: fills its room, renews the lease of each message, and acknowledges.
+ * The pull consumer of one stream. It pulls up to its capacity, renews each message's lease, and acknowledges.
  *
- * JetStream takes a late acknowledgement for that of the newest delivery. So each message has a local deadline, counted
- * from before it was asked for, after which nothing is sent about it.
+ * JetStream applies a late acknowledgement to the newest delivery. Each message therefore has a local deadline, counted from
+ * before the pull, after which the consumer sends nothing about it.
  */
 import type { ReceiveOptions } from '../../../ports/queue-store.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
@@ -24,7 +24,7 @@ export interface StreamConsumerOptions extends ReceiveOptions {
   readonly stream: Stream
   /** Makes sure that the durable consumers exist. */
   prepare(): Promise<Sources>
-  /** @param isWanted `false`: it came after `stop`, or without room. It must be ended all the same. */
+  /** @param isWanted `false` if the message arrived after `stop` or beyond the capacity. It must still be settled. */
   delivered(receipt: string, message: PulledMessage, isWanted: boolean): void
   lost(receipt: string): void
 }
@@ -33,15 +33,15 @@ export interface StreamConsumer {
   end(receipt: string, how: (message: PulledMessage) => Ending): Promise<'settled' | 'lost'>
   /** Resolves when nothing is in flight. */
   stop(): Promise<void>
-  /** Gives back what is in flight, and stops. */
+  /** Releases the messages in flight, and stops. */
   close(): Promise<void>
 }
 
 const pullMax = 1_000
 const pullMsMax = 5_000
-/** The consumer gives up at this share of its lease. */
+/** The consumer treats a message as lost after this fraction of its lease. */
 const sureShare = 0.95
-/** Two consumers that raise the lease at once can leave the shorter one, so each looks again. */
+/** Two consumers that raise the lease concurrently can leave the shorter value, so each rechecks it. */
 const prepareEveryMs = 30_000
 const sidePollMs = 250
 const backoff = { baseMs: 20, capMs: 1_000, jitter: 'equal' } as const
@@ -98,7 +98,7 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
     return sources
   }
 
-  /** @returns how many messages came; `undefined`: there was no capacity. */
+  /** @returns The number of messages received, or `undefined` if no pull was sent. */
   async function pullFrom(source: PullSource, waitMs: number): Promise<number | undefined> {
     const { signal } = stopping
     await client.nextTurn() // one pull for the capacity freed in a turn
@@ -154,7 +154,7 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
   function renew(entry: InFlight): void {
     const askedMs = clock.monotonicMs()
     const renewed = (): void => {
-      // A late answer may be about another consumer's delivery.
+      // A late reply may refer to another consumer's delivery.
       if (leftMs(entry) > 0) entry.leasedAtMs = Math.max(entry.leasedAtMs, askedMs)
     }
     renewing.track(client.request(entry.message.reply, '+WPI')).then(renewed, () => {}) // `track` reports it

@@ -1,6 +1,6 @@
 /**
- * Dead letters, read from their stream one by one. A redrive stores the message and then removes the letter: a crash
- * between the two, or a second redrive at the same time, doubles a message and loses none.
+ * Lists and redrives dead letters. A redrive stores the message before it removes the dead letter, so a crash or a concurrent
+ * redrive can duplicate a message but cannot lose it.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { OutcomeUnknownError } from '../../../errors.ts'
@@ -14,7 +14,7 @@ export function deadLetterInspection(
   streams: NatsStreams,
   opened: (queue: string) => QueueStreams,
 ): QueueInspection {
-  /** Only those that lie there now: a letter that is put back may die again at once. */
+  /** Stops at the current end of the stream, because a redriven message may be dead-lettered again immediately. */
   async function* letters(dead: Stream, after: number): AsyncIterable<StreamMessage> {
     const last = (await streams.find(dead))?.state.last_seq ?? 0
     for (let sequence = after; sequence < last; ) {

@@ -18,31 +18,31 @@ import { nanosPerMs, type StreamMessage } from '../streams.ts'
 
 export interface PulledMessage extends StreamMessage {
   readonly source: PullSource
-  /** Takes the acknowledgement. */
+  /** The subject for the acknowledgement. */
   readonly reply: string
-  /** This one included. */
+  /** The number of deliveries, including this one. */
   readonly deliveries: number
 }
 
 export interface PullRequest {
   readonly source: PullSource
   readonly count: number
-  /** 0: only what is there. */
+  /** With 0, the pull returns only messages that are already available. */
   readonly waitMs: number
   readonly signal?: AbortSignal
   arrived(message: PulledMessage): void
 }
 
-/** The server drops a connection for which 64 MB wait. */
+/** The server drops a connection that has 64 MB pending. */
 const bytesMax = 16 * 1024 * 1024
 const graceMs = 2_000
-/** No messages, and none in time. */
+/** The statuses for no messages and for a pull that timed out. */
 const emptyStatuses = [404, 408]
 
 /**
- * Asks for no more than the consumer's limits allow.
- * @returns how many messages came.
- * @throws nothing came, and the server did not say that there is nothing.
+ * Pulls within the consumer's limits.
+ * @returns The number of messages received.
+ * @throws If the server sent neither a message nor an empty status.
  */
 export async function pull(
   client: NatsClient,
@@ -78,7 +78,7 @@ export async function pull(
     const body = { batch: count, max_bytes: Math.min(bytesMax, source.bytesMax), ...time }
     client.connection.publish(subject, JSON.stringify(body), { reply: inbox })
     await ended.wait({ timeoutMs: waitMs + graceMs, signal })
-    // A message that is under way would otherwise wait for the end of its lease.
+    // Draining receives messages in transit, which would otherwise wait until their lease expires.
     if (got < count && end === undefined) {
       const drained = subscription.drain().catch(() => {}) // the error below reports it
       await settledWithin(timers, graceMs, drained)

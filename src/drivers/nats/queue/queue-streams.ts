@@ -30,7 +30,7 @@ export interface QueueStreams {
 const lookEveryMs = 1_000
 /** Longer than the gap between two pulls of a consumer. */
 const pullGapMs = 100
-/** Each costs a request. */
+/** Limits the delayed messages that `stats` reads, because each costs a request. */
 const delayedReadMax = 100
 /** If the stream has a size limit, it refuses messages and drops none. */
 const kept = { discard: 'new' } as const

@@ -37,7 +37,7 @@ const moverOptions = { inFlightMax: 100, ttlMs: 10_000 }
 const waitMsMax = 86_400_000
 /** How long the mover holds a message that it cannot hand back to the server's timer. */
 const holdMsMax = 1_000
-/** Keeps a message that no handler wants from circling. */
+/** Prevents a tight redelivery loop for a message that no handler takes. */
 const unbegunMs = 100
 const unbegun: Settlement = { outcome: 'retry', delayMs: 0, counts: false }
 
@@ -79,7 +79,7 @@ export function receiving(given: ReceivingOptions): Receiving {
     return sourceOf(durable, await ensureDurable(streams, durable, ttlMs))
   }
 
-  /** A user who may only consume has none. That is reported when a message needs them. */
+  /** A user who may only consume cannot create Holdfast's streams. That is reported when a message needs them. */
   async function sideSource(): Promise<PullSource | undefined> {
     const side = await ownSource(own.ready, options.ttlMs).catch((error: unknown) => {
       if (outcomeOf(error) === 'invalid') return undefined

@@ -12,8 +12,8 @@ export interface Broker {
   readonly outages: Outages
   readonly commands: QueueCommands
   readonly publisher: Publisher
-  /** On the connection for commands, which an alarm does not block. */
+  /** Opens a channel on the command connection, which a resource alarm does not block. */
   openChannel(): Promise<AmqpChannel>
-  /** For the next dead letter. */
+  /** Returns the position for the next dead letter. */
   nextPosition(): string
 }

@@ -1,6 +1,6 @@
 /**
- * Push consumer: RabbitMQ sends as many messages as there is room for (`prefetch`), and gives them to others when the
- * channel is gone. After a loss it subscribes again by itself. `settlements.ts` ends each delivery.
+ * A push consumer. RabbitMQ delivers up to the prefetch count, and redelivers unacknowledged messages when the channel closes.
+ * The consumer resubscribes after a lost channel. `settlements.ts` settles each delivery.
  */
 
 import type {
@@ -33,7 +33,6 @@ export interface ConsumerOptions extends ReceiveOptions {
   connect(): Promise<AmqpChannel>
   readonly queue: OpenedQueue
   readonly outages: Outages
-  /** So many more, or fewer, are in flight. */
   counted(by: number): void
 }
 
@@ -51,7 +50,7 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
   const { runtime, inFlightMax, receiver, closed, queue } = options
   const { clock, timers, random } = runtime
   const name = queue.topology.consumed().queue
-  /** With the receiver, by receipt. */
+  /** The messages that the receiver is handling, by receipt. */
   const delivered = new Map<string, Unacknowledged>()
   /** Ready for the receiver, when it has capacity. */
   let waiting: Unacknowledged[] = []
@@ -121,7 +120,7 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     }
   }
 
-  /** Lost deliveries keep their room until they are settled. Then the present channel may bring more. */
+  /** Lost deliveries use capacity until they are settled. The current channel may then prefetch more. */
   function topUp(): void {
     if (isTopUpDeferred) return
     isTopUpDeferred = true

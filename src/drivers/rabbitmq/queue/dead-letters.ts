@@ -1,6 +1,6 @@
 /**
- * Listing and redrive of the dead letters of one queue. Each is a pass over them, and the later pages of a listing come
- * from the pass of its first page.
+ * Lists and redrives the dead letters of one queue. Each operation scans the queue, and a listing caches its scan for later
+ * pages.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { OutcomeUnknownError, outcomeOf, UnavailableError } from '../../../errors.ts'
@@ -38,7 +38,7 @@ export function deadLettersOf(broker: Broker, queue: OpenedQueue): DeadLetters {
   let last: Promise<unknown> = Promise.resolve()
   let listing: Listing | undefined
 
-  /** Two passes at once would each see a part. */
+  /** Concurrent scans would each see only some of the messages. */
   function inTurn<Value>(work: () => Promise<Value>): Promise<Value> {
     const own = last.then(work)
     last = own.catch(() => {}) // its caller gets the error
@@ -53,7 +53,7 @@ export function deadLettersOf(broker: Broker, queue: OpenedQueue): DeadLetters {
   async function collect(after: string, limit: number): Promise<Omit<Listing, 'after' | 'expiry'>> {
     const found = new Map<string, DeadLetter>()
     let length = 0
-    /** Letters behind it are left out. */
+    /** Dead letters after this position are omitted. */
     let end: string | undefined
     const options = { countMax: listedMax, writes: false }
     await passOver(broker, queue, options, ({ received: _, source: __, ...letter }) => {

@@ -1,29 +1,27 @@
 /**
- * Depth of a queue: is it full, and for how long has its oldest message been ready? RabbitMQ tells how many are ready and
- * nothing else, so this process remembers when it last knew the queue empty, and how old the newest message was that
- * it received: what is left is younger.
+ * Tracks the length of a queue and estimates the age of its oldest message. RabbitMQ reports only the length. The estimate
+ * uses the last time this process saw the queue empty, and the publish time of the newest message that it received.
  */
 import type { Clock } from '../../../runtime/clock.ts'
 
 export interface QueueDepth {
-  /** Ask before sending. Asks the server now and then, so that bursts may pass the limit. */
+  /** Uses a cached length, so a burst of sends may exceed the limit. */
   isFull(): Promise<boolean>
   limit(lengthMax: number): void
-  /** A message of this age was delivered. */
   seen(publishedAtMs: number): void
-  /** Asks the server. `oldestMs` is at least what this process has seen. */
+  /** Queries the server. `oldestMs` is an estimate from what this process has seen. */
   look(): Promise<{ readonly ready: number; readonly oldestMs: number }>
 }
 
 const lookEveryMs = 200
-/** After so long an answer says nothing of the present: the next message waits for a new one. */
+/** When the cached length is this old, the next send waits for a refresh. */
 const staleMs = 1_000
 
 export function queueDepth(clock: Clock, count: () => Promise<number>): QueueDepth {
   let lengthMax = Number.POSITIVE_INFINITY
   let ready = 0
   let lookedMs = Number.NEGATIVE_INFINITY
-  /** No message that is ready has been so for longer. */
+  /** No message became ready before this time. */
   let sinceMs = clock.monotonicMs()
   let looking: Promise<void> | undefined
 
@@ -43,7 +41,7 @@ export function queueDepth(clock: Clock, count: () => Promise<number>): QueueDep
   return {
     async isFull() {
       const ageMs = clock.monotonicMs() - lookedMs
-      // "Full" is said of the present only; "not full" may be a little old.
+      // Rejecting a message requires a fresher length than accepting one.
       if (ageMs >= (ready >= lengthMax ? lookEveryMs : staleMs)) await look()
       else if (ageMs >= lookEveryMs) look().catch(() => {}) // sending says what is wrong
       return ready >= lengthMax

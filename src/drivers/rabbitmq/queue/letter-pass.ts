@@ -1,7 +1,7 @@
 /**
- * One pass over a queue of dead letters. AMQP cannot look at a message without receiving it, and a quorum queue counts
- * each requeue against its delivery limit. So each letter that stays is replaced with a copy at the end of the queue, and
- * a whole pass leaves the order as it was. In a classic queue the letters are requeued.
+ * Scans a dead-letter queue. AMQP cannot peek at messages, and a quorum queue counts each requeue against its delivery limit.
+ * The scan therefore replaces each remaining message with a copy at the tail, so a full scan preserves the order. In a classic
+ * queue it requeues the messages.
  */
 import { createHash } from 'node:crypto'
 import { errorMessage } from '../../../errors/describe-error.ts'
@@ -32,7 +32,7 @@ export interface Letter extends DeadLetter {
 export type Visit = (letter: Letter) => boolean | Promise<boolean>
 
 const batchMax = 200
-/** Nothing has come for so long: another process has the rest. */
+/** If nothing arrives for this long, another process holds the remaining messages. */
 const quietMs = 2_000
 const probe = { content: Buffer.alloc(0), properties: {} }
 
@@ -98,7 +98,7 @@ export async function passOver(
   }
 }
 
-/** A crash in an earlier pass can have left two copies of a letter. The second goes once the first is safe. */
+/** A crash in an earlier scan may have left a duplicate, which is removed once the first copy is stored. */
 async function handleAll(
   letters: readonly Letter[],
   isClassic: boolean,

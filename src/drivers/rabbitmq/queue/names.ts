@@ -9,7 +9,7 @@ export interface QueueNames {
   readonly ready: string
   readonly dead: string
   readonly settings: string
-  /** Messages that wait so long, in steps: see `waitStepMs`. */
+  /** The delay queue for a step. See `waitStepMs`. */
   waiting(stepMs: number): string
 }
 
@@ -43,13 +43,13 @@ const digestOf = (text: string): number =>
 export const waitMsMax = 4_294_967_295
 
 /**
- * Only the head of a queue expires, so messages wait with others of about the same delay: from one step to the next,
- * of which there are two for each doubling. One that stands behind a longer delay is late by at most half of its own.
+ * Rounds a delay down to a step, of which there are two for each doubling. RabbitMQ expires only the head of a queue, so each
+ * step has its own queue. A message behind a longer delay is late by at most half of its own.
  */
 export function waitStepMs(delayMs: number): number {
   const power = 2 ** Math.floor(Math.log2(Math.max(delayMs, stepMsMin)))
   return delayMs >= power * 1.5 ? power * 1.5 : power
 }
 const stepMsMin = 64
-/** Of its own delay. */
+/** The maximum lateness of a message, as a fraction of its delay. */
 export const waitRounding = 0.5

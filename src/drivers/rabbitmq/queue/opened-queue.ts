@@ -22,10 +22,10 @@ import { existingTopology, ownTopology, type Route, type Topology } from './topo
 /** Where a delivery goes next. */
 export interface Move {
   readonly received: Received
-  /** Includes the present one. */
+  /** Includes the current attempt. */
   readonly attempts: number
   readonly how: Exclude<Settlement, { outcome: 'done' }>
-  /** An alarm holds the copy up. */
+  /** Called when a resource alarm blocks the copy. */
   blocked(): void
 }
 
@@ -47,7 +47,7 @@ export interface QueuePlace {
   readonly rawBodies: boolean
 }
 
-/** RabbitMQ logs an error for each question about a queue that is not there. */
+/** RabbitMQ logs an error for each check of a missing queue, so the result is cached. */
 const missingMs = 5_000
 
 export function openQueue(broker: Broker, place: QueuePlace): OpenedQueue {
@@ -84,7 +84,7 @@ export function openQueue(broker: Broker, place: QueuePlace): OpenedQueue {
     return count ?? undefined
   }
 
-  /** Notes the step, so that `stats` counts what waits there. */
+  /** Records the delay step, so that `stats` counts its queue. */
   async function noteStep({ queue, make }: Route, stepMs: number): Promise<void> {
     missingUntilMs.delete(queue ?? '')
     if (make === undefined || settings.hasStep(stepMs)) return
@@ -143,7 +143,7 @@ export function openQueue(broker: Broker, place: QueuePlace): OpenedQueue {
       return stored
     },
     async stats() {
-      const found = await depth.look() // first: who sends now wants to know what was there before
+      const found = await depth.look() // first, so that later sends are not counted
       const hasRegister =
         !existing || (hasSteps && (await countIfThere(topology.settings)) !== undefined)
       const steps = hasRegister ? (await settings.read(existing !== undefined)).waitSteps : []
@@ -172,7 +172,10 @@ function copyFor(broker: Broker, topology: Topology, { received, attempts, how }
   return { route, copy: retryCopy(received, counted, ready.queue), delayMs }
 }
 
-/** RabbitMQ 4.2.6 and later answer only a user who has a permission for the resource. Its first use then tells. */
+/**
+ * Since 4.2.6, RabbitMQ allows the check only with a permission for the resource. Without one, the first use finds a missing
+ * resource.
+ */
 async function requireThere({ commands }: Broker, existing: ExistingRabbitmqQueue): Promise<void> {
   const { queue, delayQueue, deadLetterQueue, exchange } = existing
   const missing = (what: string) => (error: unknown) => {

@@ -1,5 +1,5 @@
 /**
- * Storing a message along a route: creates what is missing where Holdfast owns it, and names what RabbitMQ refuses.
+ * Publishes a message to a route. It creates missing queues that Holdfast owns, and explains rejections.
  */
 import {
   ConfigurationError,
@@ -14,7 +14,7 @@ import type { Broker } from './broker.ts'
 import type { Route } from './topology.ts'
 
 export interface StoredMessage {
-  /** Until then a crash of the server can take it. Absent: it cannot. */
+  /** Resolves when the message would survive a server crash. It is absent if that is already so. */
   readonly lasting?: Promise<void>
 }
 

@@ -1,7 +1,7 @@
 /**
- * Register in a queue: the settings of a queue are one message in a queue beside it. A process that takes that message out
- * is alone with it, and publishes the next one before it acknowledges the old one. It does so after a mere read as well,
- * because a requeued message counts against a delivery limit.
+ * Stores the settings of a queue as a single message in a companion queue. Receiving that message acts as a lock, and the
+ * holder publishes the next version before it acknowledges the old one. Reads also republish it, because a requeue counts
+ * against the delivery limit.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { outcomeOf, UnavailableError } from '../../../errors.ts'
@@ -14,7 +14,7 @@ import type { Broker } from './broker.ts'
 
 export interface StoredSettings extends QueueSettings {
   readonly version: number
-  /** Steps for which there is a queue of waiting messages. */
+  /** The delay steps that have a queue. */
   readonly waitSteps: readonly number[]
 }
 
@@ -31,9 +31,9 @@ export interface SettingsRegister {
   hasStep(step: number): boolean
 }
 
-/** A reader keeps it for a moment. */
+/** Readers hold the message only briefly. */
 const pauseMs = 20
-/** Empty for longer than a dead reader counts as alive: its maker died before the first settings were in. */
+/** A register that stays empty for longer than a dead reader's connection lasts was never initialized. */
 const abandonedMs = 20_000
 const freshMs = 1_000
 /** Each read of a user who cannot write uses up a delivery. */
@@ -113,7 +113,7 @@ export function settingsRegister(broker: Broker, register: string): SettingsRegi
   }
 }
 
-/** A doubt about the register says nothing about the caller's message, which has not been sent. */
+/** The caller's message has not been sent, even if the outcome for the register is unknown. */
 const notApplied = (error: unknown): unknown =>
   outcomeOf(error) === 'unknown'
     ? new UnavailableError(errorMessage(error), { cause: error })

@@ -44,7 +44,7 @@ export const backoff = { baseMs: 50, capMs: 2_000, jitter: 'equal' } as const
 /** Each refusal closes a channel, and is an error in the server's log. */
 const refusedMs = 10_000
 
-/** @returns settles a delivery, and never rejects. */
+/** @returns A function that settles a delivery and never rejects. */
 export function settlements(
   options: SettlementOptions,
 ): (entry: Unacknowledged, how: Settlement) => Promise<Result> {
@@ -120,7 +120,7 @@ export function settlements(
     return 'settled'
   }
 
-  /** At a shutdown. A copy without its delay still keeps the id and the attempts, and uses up no delivery. */
+  /** A copy without its delay still keeps the id and the attempts, and does not count as a delivery. */
   async function giveUp(entry: Unacknowledged, how: Next): Promise<Result> {
     const isDelayed = how.outcome === 'retry' && how.delayMs > 0
     const stored = isDelayed ? await copy(entry, { ...how, delayMs: 0 }) : undefined

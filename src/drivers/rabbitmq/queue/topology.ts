@@ -11,7 +11,7 @@ import { queueNames } from './names.ts'
 export interface Route extends Target {
   /** The queue that takes the message. Absent for an existing exchange. */
   readonly queue?: string
-  /** Absent for what other programs own. */
+  /** Creates the queue. It is absent for resources that other programs own. */
   readonly make?: () => Promise<unknown>
 }
 
@@ -26,7 +26,10 @@ export interface Topology {
   readonly dead: QueueRoute
   /** @throws {ConfigurationError} only an exchange is known. */
   consumed(): QueueRoute
-  /** For a new message. @param stepMs of its delay, if it has one. */
+  /**
+   * The route for a new message.
+   * @param stepMs The step of its delay, if it has one.
+   */
   send(headers: TextHeaders | undefined, stepMs?: number): Route
   retry(stepMs: number): QueueRoute
   /** The queues in which messages may wait. */

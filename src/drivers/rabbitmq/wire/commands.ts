@@ -1,6 +1,6 @@
 /**
- * Queue commands, one after the other on a channel of their own: RabbitMQ answers a question about a queue that is not
- * there by closing the channel, and with it every other question.
+ * Runs queue commands in sequence on a dedicated channel. RabbitMQ closes a channel that checks a missing queue, which would
+ * fail every concurrent command.
  */
 import { UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
@@ -12,18 +12,21 @@ export interface QueueCommands {
   run<Value>(work: (channel: AmqpChannel) => Promise<Value>): Promise<Value>
   /** Messages that are ready there. @returns `undefined` if there is no such queue. */
   ready(queue: string): Promise<number | undefined>
-  /** Makes the queue unless it is there, whatever its arguments. @returns whether it was made. */
+  /**
+   * Creates the queue unless it exists with any arguments.
+   * @returns Whether it was created.
+   */
   make(queue: string, more?: object): Promise<boolean>
-  /** Resolves when the queue is old enough to survive the death of its server. */
+  /** Resolves when the queue is old enough to survive a server crash. */
   grown(queue: string): Promise<void>
 }
 
 /**
- * RabbitMQ 3.10 that is killed within half a second after a quorum queue was made forgets the queue's messages, also
- * confirmed ones. So what is stored in a new queue counts as stored a little later.
+ * RabbitMQ 3.10 loses even confirmed messages if it is killed within half a second of creating a quorum queue. Messages in a
+ * new queue count as stored only after this delay.
  */
 const youngMs = 1_000
-/** Version 4 would drop a message after 20 deliveries. How many there may be is for consumers to say. */
+/** RabbitMQ 4 drops a message after 20 deliveries by default, but consumers set their own limit. */
 const deliveryLimit = 1_000_000_000
 
 export function queueCommands(channels: Kept<AmqpChannel>, timers: Timers): QueueCommands {

@@ -35,7 +35,7 @@ export interface ConfirmLane {
 }
 
 export interface LaneEvents {
-  /** New messages need another lane. May be called repeatedly. */
+  /** New messages need another channel. May be called repeatedly. */
   retired(): void
   /** @param failure what the server said, if it closed the channel. */
   closed(failure: unknown, unconfirmed: readonly Publication[]): void

@@ -30,7 +30,7 @@ const deliveryHeaders: ReadonlySet<string> = new Set([
   'amqp-expiration',
 ])
 
-/** What a copy cannot carry in its place: RabbitMQ would replace it, verify it or act on it. */
+/** Fields that a copy must carry in its envelope, because RabbitMQ would replace, verify or act on them. */
 export interface Origin {
   readonly exchange: string
   readonly routingKey: string
@@ -88,7 +88,7 @@ export function propertiesOf(headers: TextHeaders): AmqpProperties {
   return { ...properties, headers: Object.fromEntries(table) }
 }
 
-/** Everything that another program has said about its message. */
+/** Converts all headers and properties of another program's message. */
 export function headersOf(properties: AmqpProperties, origin: Origin): TextHeaders {
   const described = [
     ...[...textProperties].map(([name, property]) => [name, properties[property]] as const),

@@ -126,7 +126,7 @@ export const isUncountedRedelivery = ({ fields, properties: { headers } }: AmqpM
   fields.redelivered === true &&
   (headers?.['x-delivery-count'] ?? headers?.['x-acquired-count']) === undefined
 
-/** A dead letter as the queue that it died in had it. Dead-lettering replaces the exchange and can replace the routing key. */
+/** Restores the exchange, routing key and expiration that a message had before RabbitMQ dead-lettered it. */
 export function beforeDeath(raw: AmqpMessage): AmqpMessage {
   const [death = {}] = deathsOf(raw.properties.headers)
   const { exchange, 'routing-keys': keys, 'original-expiration': expiration } = death
@@ -234,7 +234,7 @@ export function deadCopy(
   return copyOf(received, dead, { ...table, ...plain })
 }
 
-/** A dead letter that starts again. */
+/** Encodes a dead letter for redrive, with its attempts reset. */
 export function redrivenCopy(received: Received, nowMs: number): EncodedMessage {
   const { raw, envelope } = received
   const headers = withoutDeadHeaders(envelope.headers)

@@ -1,7 +1,7 @@
 /**
- * Publisher with confirms: a message counts as stored when RabbitMQ has said so. Calls do not wait for each other, so
- * those of one turn of the event loop travel together. It has a connection of its own, which RabbitMQ stops reading during
- * a memory or disk alarm, and a channel for each exchange, because a refusal closes the channel.
+ * Publishes with confirms: a message is stored once RabbitMQ has confirmed it. Calls are pipelined. The publisher has its own
+ * connection, because a memory or disk alarm blocks it, and one channel for each exchange, because an error closes the
+ * channel.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
@@ -26,9 +26,12 @@ import {
 import type { EncodedMessage } from './message.ts'
 
 export interface SendOptions {
-  /** The message then goes where its queue says. */
+  /** After this time, the queue dead-letters the message. */
   readonly expiresInMs?: number | undefined
-  /** Called when an alarm holds the message up. With it, a message that has left waits for the end of the alarm, and others are refused at once. */
+  /**
+   * Called when a resource alarm blocks the message. If this is set, a message that was sent waits until the alarm ends, and
+   * an unsent one fails immediately.
+   */
   readonly blocked?: (() => void) | undefined
 }
 
@@ -58,7 +61,7 @@ export function publisher(
   outages: Outages,
 ): Publisher {
   const lanes = new Map<string, Promise<ConfirmLane>>()
-  /** Also those that take no new messages. */
+  /** Includes retired channels that still wait for confirms. */
   const open = new Set<ConfirmLane>()
   let alarm: string | undefined
   const waiting = new Set<() => void>()

@@ -1,6 +1,6 @@
 /**
- * Subscription to a queue on one channel, from its opening to its loss. An acknowledgement has no answer in AMQP, so those
- * of one turn of the event loop are followed by a question that has one.
+ * A subscription to a queue, for the lifetime of one channel. AMQP does not confirm acknowledgements, so each tick's
+ * acknowledgements are followed by a request whose response proves that they arrived.
  */
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { settledWithin, sleep } from '../../../runtime/sleep.ts'
@@ -11,7 +11,7 @@ import { type AmqpChannel, type AmqpMessage, answered, closeChannel } from '../c
 export type Answer = 'ack' | 'requeue' | 'reject'
 
 /**
- * A channel defers its answers to a quorum queue while 32 are not yet in the queue's log, and forgets them when it closes.
+ * A channel defers acknowledgements to a quorum queue while 32 are not yet in the queue's log, and drops them when it closes.
  * AMQP has no way to wait for them.
  */
 const burst = { count: 30, drainMs: 500 } as const
@@ -20,20 +20,20 @@ const burst = { count: 30, drainMs: 500 } as const
 const lull = { quietMs: 250, waitMsMax: 750, lookMs: 5 } as const
 
 export interface Subscription {
-  /** Resolves when the channel is gone: others get what it had. */
+  /** Resolves when the channel has closed, which requeues its unacknowledged messages. */
   readonly ended: Promise<void>
   isOver(): boolean
-  /** Has the server accepted it? */
+  /** Whether the server has accepted the consumer. */
   hasBegun(): boolean
   /** Why it has ended. */
   failure(): unknown
-  /** Makes room for so many messages in all. Never less than before. */
+  /** Raises the prefetch count to this total. It never lowers it. */
   widen(room: number): void
-  /** Makes room for so many more, or ends that with 0. Otherwise never less than before. */
+  /** Allows this many additional messages. The value can only grow, or be reset to 0. */
   extend(extra: number): void
-  /** @returns `false`: the channel was gone before the server had heard of it. */
+  /** @returns `false` if the channel closed before the server confirmed receipt. */
   settle(message: AmqpMessage, answer: Answer): Promise<boolean>
-  /** Takes no more. */
+  /** Stops new deliveries. */
   cancel(): Promise<void>
   close(): Promise<void>
 }
@@ -51,7 +51,7 @@ export function subscription(
   let answers = 0
   let unanswered = 0
   let activeMs = Number.NEGATIVE_INFINITY
-  /** Answers wait for it. */
+  /** Acknowledgements wait until a cancellation has finished. */
   let cancelling: Promise<void> | undefined
   let isOver = false
   let hasBegun = false
@@ -77,7 +77,7 @@ export function subscription(
     if (!isOver) await close()
   }
 
-  /** The room is that of the consumers that follow, so each widening is a consumer of its own. */
+  /** A prefetch count applies only to consumers created after it, so each increase needs a new consumer. */
   async function consume(count: number): Promise<string | undefined> {
     try {
       const prefetched = channel.prefetch(count)
@@ -104,8 +104,8 @@ export function subscription(
   }
 
   /**
-   * What a quorum queue has sent to a cancelled consumer never arrives, and counts against the delivery limit. So this
-   * withholds the answers, which would bring more, until the room is full or nothing comes.
+   * Messages in transit from a quorum queue to a cancelled consumer never arrive, but count against the delivery limit. This
+   * therefore withholds acknowledgements until the prefetch is used up or deliveries stop.
    */
   function cancelInLull(
     all: readonly Promise<string | undefined>[],
