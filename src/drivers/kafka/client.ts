@@ -24,7 +24,11 @@ export interface KafkaClient {
 
 /** Each method is one request. Maps are by partition. Reads see committed transactions only. */
 export interface KafkaBroker {
-  fetch(topic: string, from: Offsets, limits: FetchLimits): Promise<ReadonlyMap<number, Fetched>>
+  fetch(
+    topic: string,
+    from: Offsets,
+    limits: FetchLimits,
+  ): Promise<ReadonlyMap<number, FetchResult>>
   /** @param time A timestamp in milliseconds, `earliest` or `latest`. The offset is -1 if all records are older. */
   offsets(topic: string, partitions: readonly number[], time: number): Promise<Offsets>
   newProducerId(): Promise<ProducerId>
@@ -76,7 +80,7 @@ export interface FetchedRecord extends KafkaRecord {
   readonly isControl: boolean
 }
 
-export interface Fetched {
+export interface FetchResult {
   /** Whole batches, so they can begin before the offset that was asked for. */
   readonly records: readonly FetchedRecord[]
   /** The offset after the last batch. Compaction may have removed the records at its end. 0 without a batch. */
@@ -94,11 +98,11 @@ export const topicResource = 2
 export const fetchBytesMax: number = 16 * 1024 * 1024
 /** How long a broker may wait for its replicas or the controller. */
 export const brokerTimeoutMs = 8_000
-export const answerWithinMs: number = brokerTimeoutMs + 2_000
+export const responseTimeoutMs: number = brokerTimeoutMs + 2_000
 export const unknownTopic: RegExp = /UNKNOWN_TOPIC/
 
 /** What a request is about, for its errors. */
-export interface Access {
+export interface TopicAccess {
   readonly topic: string
   /** The ACL operation that it needs. */
   readonly right: string
@@ -116,34 +120,36 @@ interface LibraryError {
 }
 
 /** The error and all errors inside it, each once. */
-export function causesOf(
+export function collectCauses(
   error: unknown,
-  found: Set<LibraryError> = new Set(),
+  causes: Set<LibraryError> = new Set(),
 ): readonly LibraryError[] {
-  if (typeof error === 'object' && error !== null && !found.has(error)) {
-    found.add(error)
+  if (typeof error === 'object' && error !== null && !causes.has(error)) {
+    causes.add(error)
     const { cause, errors = [] } = error as LibraryError
-    for (const inner of [cause, ...errors]) causesOf(inner, found)
+    for (const inner of [cause, ...errors]) collectCauses(inner, causes)
   }
-  return [...found]
+  return [...causes]
 }
 
 /** Whether the name of the error or of one of its causes matches. */
 export const isKafkaError = (error: unknown, names: RegExp): boolean =>
-  causesOf(error).some(({ apiId, type, name }) => names.test(apiId ?? type ?? name ?? ''))
+  collectCauses(error).some(({ apiId, type, name }) => names.test(apiId ?? type ?? name ?? ''))
 
-export const isSilence = (error: unknown): boolean =>
-  causesOf(error).some(({ message = '' }) => /^no answer within|^Request.* timed out/.test(message))
+export const isTimeout = (error: unknown): boolean =>
+  collectCauses(error).some(({ message = '' }) =>
+    /^no answer within|^Request.* timed out/.test(message),
+  )
 
 const refusals =
   /AUTHORIZATION_FAILED|SASL_AUTHENTICATION|SASLAuthentication|UNSUPPORTED_(SASL|VERSION)|POLICY_VIOLATION|INVALID_(TOPIC|CONFIG|REPLICATION)/
 
 /** @param partitionsWritten With several partitions, an error for one says nothing about the others. */
-export function kafkaError(cause: unknown, written: number, access?: Access): Error {
+export function kafkaError(cause: unknown, partitionsWritten: number, access?: TopicAccess): Error {
   if (isHoldfastError(cause)) return cause
-  const messages = causesOf(cause)
-    .flatMap((one) => [one.message, one.serverErrorMessage])
-    .filter((one) => one !== 'All promises were rejected') // of `Promise.any` over the brokers
+  const messages = collectCauses(cause)
+    .flatMap((item) => [item.message, item.serverErrorMessage])
+    .filter((item) => item !== 'All promises were rejected') // of `Promise.any` over the brokers
   const text = [...new Set(messages.filter(Boolean))].join(' ')
   const where = access === undefined ? '' : ` (topic "${access.topic}")`
   if (access !== undefined && isKafkaError(cause, /AUTHORIZATION_FAILED/)) {
@@ -162,10 +168,10 @@ export function kafkaError(cause: unknown, written: number, access?: Access): Er
       { cause },
     )
   }
-  if (written <= 1 && isKafkaError(cause, /_TOO_LARGE|INVALID_(RECORD|TIMESTAMP)/)) {
+  if (partitionsWritten <= 1 && isKafkaError(cause, /_TOO_LARGE|INVALID_(RECORD|TIMESTAMP)/)) {
     return new InvalidArgumentError(`Kafka refuses the entry: ${text}${where}`, { cause })
   }
-  if (written > 0)
+  if (partitionsWritten > 0)
     return new OutcomeUnknownError(`Kafka may have stored the entries: ${text}${where}`, { cause })
   return new UnavailableError(`Kafka is not available: ${text}${where}`, { cause })
 }

@@ -9,13 +9,13 @@ import { sleep } from '../../runtime/sleep.ts'
 import { processHold } from '../shared/connection/process-hold.ts'
 import { awaitResponse } from '../shared/response-timeout.ts'
 import {
-  type Access,
-  answerWithinMs,
   isKafkaError,
-  isSilence,
+  isTimeout,
   type KafkaBroker,
   type KafkaClient,
   kafkaError,
+  responseTimeoutMs,
+  type TopicAccess,
   type TopicMetadata,
 } from './client.ts'
 
@@ -26,14 +26,17 @@ type LeaderRequest<Answer> = (
 
 /** All requests must be safe to repeat. */
 export interface KafkaCluster {
-  ask<Answer>(access: Access, request: (client: KafkaClient) => Promise<Answer>): Promise<Answer>
+  request<Answer>(
+    access: TopicAccess,
+    request: (client: KafkaClient) => Promise<Answer>,
+  ): Promise<Answer>
   /** Fetches metadata without using the cache. */
   metadata(topic: string): Promise<TopicMetadata>
   /** All partitions, in one list for each leader. */
   byLeader(topic: string): Promise<readonly (readonly number[])[]>
   /** Sends one request to each leader and merges the responses. */
   read<Answer>(
-    access: Access,
+    access: TopicAccess,
     partitions: readonly number[],
     request: LeaderRequest<Answer>,
   ): Promise<ReadonlyMap<number, Answer>>
@@ -47,9 +50,9 @@ interface Session {
 }
 
 export const outOfRange: RegExp = /OFFSET_OUT_OF_RANGE/
-const definite = /OFFSET_OUT_OF_RANGE|UNKNOWN_TOPIC|TOPIC_ALREADY_EXISTS/
+const permanentErrors = /OFFSET_OUT_OF_RANGE|UNKNOWN_TOPIC|TOPIC_ALREADY_EXISTS/
 
-function listsOf({ leaders }: TopicMetadata, partitions: readonly number[]): number[][] {
+function groupByLeader({ leaders }: TopicMetadata, partitions: readonly number[]): number[][] {
   const ids = new Set(partitions.map((partition) => leaders.get(partition)))
   return [...ids].map((id) => partitions.filter((partition) => leaders.get(partition) === id))
 }
@@ -58,7 +61,7 @@ function listsOf({ leaders }: TopicMetadata, partitions: readonly number[]): num
 export function kafkaCluster(
   newClient: () => KafkaClient,
   timers: Timers,
-  pausesMs: readonly number[] = [20, 200, 800],
+  retryDelaysMs: readonly number[] = [20, 200, 800],
 ): KafkaCluster {
   const sessions = new Set<Session>()
   let current: Session | undefined
@@ -89,53 +92,54 @@ export function kafkaCluster(
     }
   }
 
-  async function retried<Answer>(work: (session: Session) => Promise<Answer>): Promise<Answer> {
-    for (const pauseMs of pausesMs) {
+  async function withRetries<Answer>(work: (session: Session) => Promise<Answer>): Promise<Answer> {
+    for (const pauseMs of retryDelaysMs) {
       try {
         return await inSession(work)
       } catch (error) {
-        const isRetriable = error instanceof UnavailableError && !isKafkaError(error, definite)
-        if (!isRetriable || isSilence(error) || isClosed) throw error
+        const isRetriable =
+          error instanceof UnavailableError && !isKafkaError(error, permanentErrors)
+        if (!isRetriable || isTimeout(error) || isClosed) throw error
       }
       await sleep(timers, pauseMs)
     }
     return inSession(work)
   }
 
-  const answered = <Answer>(access: Access, answer: Promise<Answer>): Promise<Answer> =>
-    awaitResponse(timers, answerWithinMs, answer, () => {}).catch((cause: unknown) => {
+  const withTimeout = <Answer>(access: TopicAccess, response: Promise<Answer>): Promise<Answer> =>
+    awaitResponse(timers, responseTimeoutMs, response, () => {}).catch((cause: unknown) => {
       throw kafkaError(cause, 0, access)
     })
 
   async function refresh({ client, topics }: Session, topic: string): Promise<TopicMetadata> {
-    const metadata = await answered({ topic, right: 'Describe' }, client.metadata(topic))
+    const metadata = await withTimeout({ topic, right: 'Describe' }, client.metadata(topic))
     topics.set(topic, metadata)
     return metadata
   }
-  const metadata = (topic: string) => retried((session) => refresh(session, topic))
+  const metadata = (topic: string) => withRetries((session) => refresh(session, topic))
 
   return {
     metadata,
-    ask: (access, request) => retried(({ client }) => answered(access, request(client))),
+    request: (access, request) => withRetries(({ client }) => withTimeout(access, request(client))),
     async byLeader(topic) {
-      const found = await metadata(topic)
-      return listsOf(found, [...found.leaders.keys()])
+      const current = await metadata(topic)
+      return groupByLeader(current, [...current.leaders.keys()])
     },
     read: (access, partitions, request) =>
-      retried(async (session) => {
+      withRetries(async (session) => {
         const { topic } = access
-        let known = session.topics.get(topic)
-        if (known === undefined || partitions.some((one) => !known?.leaders.has(one)))
-          known = await refresh(session, topic)
-        const { leaders } = known
-        const answers = listsOf(known, partitions).map(async (list) => {
+        let cached = session.topics.get(topic)
+        if (cached === undefined || partitions.some((partition) => !cached?.leaders.has(partition)))
+          cached = await refresh(session, topic)
+        const { leaders } = cached
+        const responses = groupByLeader(cached, partitions).map(async (list) => {
           const leader = leaders.get(list[0] ?? 0) ?? -1
           if (leader < 0)
             throw new UnavailableError(`partition ${list[0]} of "${topic}" has no leader in Kafka`)
-          const broker = await answered(access, session.client.broker(leader))
-          return answered(access, request(broker, list))
+          const broker = await withTimeout(access, session.client.broker(leader))
+          return withTimeout(access, request(broker, list))
         })
-        return new Map((await Promise.all(answers)).flatMap((answer) => [...answer]))
+        return new Map((await Promise.all(responses)).flatMap((response) => [...response]))
       }),
     close() {
       isClosed = true

@@ -4,7 +4,7 @@ import { kafkaError } from './client.ts'
 import { loadDecoders } from './compression/decoders.ts'
 import { kafka } from './driver.ts'
 import { kafkaNames } from './names.ts'
-import { connected } from './platformatic-client.ts'
+import { createLazyClient } from './platformatic-client.ts'
 import { javaPartition } from './producer/partitioner.ts'
 import { readAhead } from './reading/read-ahead.ts'
 
@@ -42,7 +42,9 @@ test('a broker without a required request version is refused', async () => {
     listApis: async () => [{ name: 'Fetch', minVersion: 0, maxVersion: 11 }],
     close: async () => {},
   }
-  await expect(connected(source as never, () => old as never).client()).rejects.toMatchObject({
+  await expect(
+    createLazyClient(source as never, () => old as never).client(),
+  ).rejects.toMatchObject({
     outcome: 'invalid',
     message: expect.stringMatching(/version 12 of the request Fetch; expected Kafka 2.8/),
   })

@@ -6,8 +6,8 @@ import { CapabilityMissingError, UnavailableError } from '../../errors.ts'
 import {
   allReplicas,
   brokerTimeoutMs,
-  type Fetched,
   type FetchedRecord,
+  type FetchResult,
   fetchBytesMax,
   type KafkaBroker,
   type KafkaClient,
@@ -55,7 +55,7 @@ interface ConfigEntry {
 
 interface FetchedPartition {
   lastStableOffset: string
-  abortedTransactions: Fetched['aborted']
+  abortedTransactions: FetchResult['aborted']
   messages: Message[]
 }
 
@@ -77,16 +77,16 @@ interface Message {
 /** The source of a setting that was made for this topic. */
 const setForTopic = 1
 
-const entriesOf = (configs: TopicConfigs) =>
+const toConfigEntries = (configs: TopicConfigs) =>
   Object.entries(configs).map(([name, value]) => ({ name, value }))
-const configsOf = (entries: readonly ConfigEntry[]): TopicConfigs =>
-  Object.fromEntries(entries.map((one) => [one.configName, one.configValue]))
+const toTopicConfigs = (entries: readonly ConfigEntry[]): TopicConfigs =>
+  Object.fromEntries(entries.map((entry) => [entry.configName, entry.configValue]))
 
-function clusterOf(kafka: KafkaJs): Cluster {
-  let found: Cluster | undefined
+function captureCluster(kafka: KafkaJs): Cluster {
+  let captured: Cluster | undefined
   let cause: unknown
   const assigner = ({ cluster }: { cluster: Cluster }): void => {
-    found = cluster
+    captured = cluster
   }
   try {
     kafka.consumer({
@@ -97,7 +97,7 @@ function clusterOf(kafka: KafkaJs): Cluster {
   } catch (error) {
     cause = error
   }
-  if (found !== undefined) return found
+  if (captured !== undefined) return captured
   throw new CapabilityMissingError(
     "this client of Kafka cannot read a partition at an offset; expected KafkaJS 2.2 itself, or kafka(['host:port'])",
     { cause },
@@ -105,7 +105,7 @@ function clusterOf(kafka: KafkaJs): Cluster {
 }
 
 export function kafkaJsClient(kafka: KafkaJs): KafkaClient {
-  const cluster = clusterOf(kafka)
+  const cluster = captureCluster(kafka)
   let seed: Promise<string> | undefined
   let isClosed = false
   const disconnect = (): void => void cluster.disconnect().catch(() => {})
@@ -117,22 +117,22 @@ export function kafkaJsClient(kafka: KafkaJs): KafkaClient {
     disconnect()
     throw new UnavailableError('the client of Kafka was closed')
   }
-  const brokerOf = (nodeId: string) => whileOpen(cluster.findBroker({ nodeId }))
+  const connectTo = (nodeId: string) => whileOpen(cluster.findBroker({ nodeId }))
 
-  async function firstToAnswer(topic: string): Promise<string> {
+  async function findLiveBroker(topic: string): Promise<string> {
     await whileOpen(cluster.connect())
     // Without a topic that exists, KafkaJS learns the brokers only by asking for all topics.
     await whileOpen(cluster.addTargetTopic(topic).catch(() => cluster.refreshMetadata()))
     return Promise.any(
       cluster.getNodeIds().map(async (nodeId) => {
-        await (await brokerOf(nodeId)).apiVersions()
+        await (await connectTo(nodeId)).apiVersions()
         return nodeId
       }),
     )
   }
   async function anyBroker(topic: string): Promise<Broker> {
-    seed ??= firstToAnswer(topic)
-    return brokerOf(await seed)
+    seed ??= findLiveBroker(topic)
+    return connectTo(await seed)
   }
 
   async function describe(name: string): Promise<readonly ConfigEntry[]> {
@@ -144,26 +144,28 @@ export function kafkaJsClient(kafka: KafkaJs): KafkaClient {
     async metadata(topic) {
       const [{ partitionMetadata }] = (await (await anyBroker(topic)).metadata([topic]))
         .topicMetadata
-      return { leaders: new Map(partitionMetadata.map((one) => [one.partitionId, one.leader])) }
+      return {
+        leaders: new Map(partitionMetadata.map((entry) => [entry.partitionId, entry.leader])),
+      }
     },
     async create(topic, numPartitions, configs) {
       const topics = [
-        { topic, numPartitions, replicationFactor: -1, configEntries: entriesOf(configs) },
+        { topic, numPartitions, replicationFactor: -1, configEntries: toConfigEntries(configs) },
       ]
       await (await anyBroker(topic)).createTopics({ topics, timeout: brokerTimeoutMs })
     },
-    configs: async (topic) => configsOf(await describe(topic)),
+    configs: async (topic) => toTopicConfigs(await describe(topic)),
     async configure(name, configs) {
       // This request resets every setting that it does not name.
-      const kept = configsOf(
-        (await describe(name)).filter((one) => one.configSource === setForTopic),
+      const overrides = toTopicConfigs(
+        (await describe(name)).filter((entry) => entry.configSource === setForTopic),
       )
       const resources = [
-        { type: topicResource, name, configEntries: entriesOf({ ...kept, ...configs }) },
+        { type: topicResource, name, configEntries: toConfigEntries({ ...overrides, ...configs }) },
       ]
       await (await anyBroker(name)).alterConfigs({ resources })
     },
-    broker: async (id) => requestsOf(await brokerOf(String(id))),
+    broker: async (id) => wrapBroker(await connectTo(String(id))),
     close() {
       isClosed = true
       disconnect()
@@ -171,7 +173,7 @@ export function kafkaJsClient(kafka: KafkaJs): KafkaClient {
   }
 }
 
-function requestsOf(broker: Broker): KafkaBroker {
+function wrapBroker(broker: Broker): KafkaBroker {
   const isolationLevel = readCommitted
   return {
     async fetch(topic, from, { waitMs, bytes }) {
@@ -186,20 +188,27 @@ function requestsOf(broker: Broker): KafkaBroker {
         maxBytes: fetchBytesMax,
         topics: [{ topic, partitions }],
       })
-      return new Map(responses[0]?.partitions.map((one) => [one.partition, fetchedOf(one)]))
+      return new Map(
+        responses[0]?.partitions.map((entry) => [entry.partition, toFetchResult(entry)]),
+      )
     },
     newProducerId: () => broker.initProducerId({ transactionTimeout: brokerTimeoutMs }),
     async produce(topic, batches, { producerId, producerEpoch }, sequences) {
       const partitions = [...batches].map(([partition, records]) => ({
         partition,
         firstSequence: sequences.get(partition),
-        messages: records.map((one) => ({ ...one, headers: Object.fromEntries(one.headers) })),
+        messages: records.map((entry) => ({
+          ...entry,
+          headers: Object.fromEntries(entry.headers),
+        })),
       }))
       const { topics } = await broker.produce({
         ...{ producerId, producerEpoch, acks: allReplicas, timeout: brokerTimeoutMs },
         topicData: [{ topic, partitions }],
       })
-      return new Map(topics[0]?.partitions.map((one) => [one.partition, Number(one.baseOffset)]))
+      return new Map(
+        topics[0]?.partitions.map((entry) => [entry.partition, Number(entry.baseOffset)]),
+      )
     },
     async offsets(topic, numbers, timestamp) {
       const partitions = numbers.map((partition) => ({ partition, timestamp }))
@@ -207,22 +216,34 @@ function requestsOf(broker: Broker): KafkaBroker {
         isolationLevel,
         topics: [{ topic, partitions }],
       })
-      return new Map(responses[0]?.partitions.map((one) => [one.partition, Number(one.offset)]))
+      return new Map(
+        responses[0]?.partitions.map((entry) => [entry.partition, Number(entry.offset)]),
+      )
     },
   }
 }
 
-function fetchedOf({ messages, lastStableOffset, abortedTransactions }: FetchedPartition): Fetched {
+function toFetchResult({
+  messages,
+  lastStableOffset,
+  abortedTransactions,
+}: FetchedPartition): FetchResult {
   const last = messages.at(-1)?.batchContext
   return {
-    records: messages.map(recordOf),
+    records: messages.map(toFetchedRecord),
     next: last === undefined ? 0 : Number(last.firstOffset) + last.lastOffsetDelta + 1,
     end: Number(lastStableOffset),
     aborted: abortedTransactions,
   }
 }
 
-function recordOf({ key, value, headers, batchContext, ...message }: Message): FetchedRecord {
+function toFetchedRecord({
+  key,
+  value,
+  headers,
+  batchContext,
+  ...message
+}: Message): FetchedRecord {
   return {
     key,
     value,

@@ -18,10 +18,10 @@ import { topicDelivery } from './producer/delivery.ts'
 import { javaPartition } from './producer/partitioner.ts'
 import { kafkaProducer, type ProducerState } from './producer/producer.ts'
 import { type TopicWriter, topicWriter } from './producer/writer.ts'
-import { boundsOf, offsetsAt, readPages } from './reading/pages.ts'
+import { offsetsAt, readBounds, readPages } from './reading/pages.ts'
 import { readAhead } from './reading/read-ahead.ts'
 import { watchEnds } from './reading/watch.ts'
-import { bufferOf } from './record-codec.ts'
+import { toBuffer } from './record-codec.ts'
 import type { KafkaSource } from './source.ts'
 import { kafkaTopics } from './topics.ts'
 
@@ -47,10 +47,10 @@ export function kafkaLogs(
   const identities = new Map<string, LogIdentity>()
   let isClosed = false
 
-  function writerOf(topic: string): TopicWriter {
+  function getWriter(topic: string): TopicWriter {
     if (isClosed) throw new ClosedError('the logs were closed')
-    const found = writers.get(topic)
-    if (found !== undefined) return found
+    const cached = writers.get(topic)
+    if (cached !== undefined) return cached
     const newProducer = (state: ProducerState) => kafkaProducer(newClient(), topic, state)
     const outage = outages(`sending to the Kafka topic ${topic}`)
     const writer = topicWriter(topicDelivery({ topic, runtime, retryForMs, outage, newProducer }))
@@ -62,9 +62,9 @@ export function kafkaLogs(
     const { id, leaders } = await cluster.metadata(names.topic(log))
     const before = identities.get(log)
     if (before !== undefined && before.id !== id) ahead.clear()
-    const found = { id, partitions: leaders.size }
-    identities.set(log, found)
-    return found
+    const current = { id, partitions: leaders.size }
+    identities.set(log, current)
+    return current
   }
 
   return {
@@ -79,23 +79,23 @@ export function kafkaLogs(
     countPartitions: async (log) => (await identity(log)).partitions,
     partitionOf: (log, { key }, partitions) =>
       key !== undefined && names.isExisting(log)
-        ? javaPartition(bufferOf(key), partitions)
+        ? javaPartition(toBuffer(key), partitions)
         : undefined,
     async append(log, entries) {
       const topic = names.topic(log)
       const results = await hold.during(
-        writerOf(topic).append(entries, topics.batchBytesMax(topic)),
+        getWriter(topic).append(entries, topics.batchBytesMax(topic)),
       )
-      return results.map((one) => (typeof one === 'number' ? one : Promise.reject(one)))
+      return results.map((result) => (typeof result === 'number' ? result : Promise.reject(result)))
     },
-    read: (log, questions) => readPages(cluster, ahead, names.topic(log), questions),
-    bounds: (log, partitions) => boundsOf(cluster, names.topic(log), partitions),
+    read: (log, requests) => readPages(cluster, ahead, names.topic(log), requests),
+    bounds: (log, partitions) => readBounds(cluster, names.topic(log), partitions),
     async offsetAt(log, partition, timeMs) {
       const at = async (time: number) =>
         (await offsetsAt(cluster, names.topic(log), [partition], time)).get(partition) ?? 0
       const end = await at(latest) // first: what is appended between the two lies behind it
-      const found = await at(timeMs)
-      return found < 0 ? end : found
+      const offset = await at(timeMs)
+      return offset < 0 ? end : offset
     },
     listen(log, listener) {
       const topic = names.topic(log)

@@ -17,22 +17,23 @@ export interface KafkaNames {
 
 export function kafkaNames(namespace: string, existing: KafkaOptions['existing'] = {}): KafkaNames {
   const mapped = new Map(
-    Object.entries(existing).map(([log, given]) => {
-      const { topic, groups = {} } = typeof given === 'string' ? { topic: given } : given
+    Object.entries(existing).map(([log, entry]) => {
+      const { topic, groups = {} } = typeof entry === 'string' ? { topic: entry } : entry
       return [log, { topic, groups: new Map(Object.entries(groups)) }]
     }),
   )
-  const escaped = (log: string): string => [namespace, ...log.split('.')].map(escapeName).join('.')
+  const defaultName = (log: string): string =>
+    [namespace, ...log.split('.')].map(escapeName).join('.')
   return {
     topic(log) {
-      const topic = mapped.get(log)?.topic ?? escaped(log)
+      const topic = mapped.get(log)?.topic ?? defaultName(log)
       if (topic.length <= topicLengthMax) return topic
       throw new InvalidArgumentError(
         `"${log}" needs a topic name of ${topic.length} characters in Kafka; expected at most ${topicLengthMax}`,
       )
     },
     groupId: (log, group) =>
-      mapped.get(log)?.groups.get(group) ?? `${escaped(log)}.${escapeName(group)}`,
+      mapped.get(log)?.groups.get(group) ?? `${defaultName(log)}.${escapeName(group)}`,
     isExisting: (log) => mapped.has(log),
     hasNamedGroups: (log) => (mapped.get(log)?.groups.size ?? 0) > 0,
   }

@@ -67,9 +67,9 @@ const existingNames = optionNames<ExistingKafkaTopic>(
 /** @throws {InvalidArgumentError} the node is strict. */
 export function checkKafkaOptionNames(context: MisuseContext, options?: KafkaOptions): void {
   checkCredentialNames(context, 'kafka()', options, names)
-  for (const [name, one] of Object.entries(options?.existing ?? {})) {
-    if (typeof one === 'object')
-      checkOptionNames(context, `existing.${name} of kafka()`, one, existingNames)
+  for (const [name, entry] of Object.entries(options?.existing ?? {})) {
+    if (typeof entry === 'object')
+      checkOptionNames(context, `existing.${name} of kafka()`, entry, existingNames)
   }
 }
 
@@ -80,13 +80,13 @@ export function requireKafkaOptions(options: KafkaOptions | undefined): void {
   requireInteger('retryForMs of kafka()', retryForMs, 0, 600_000)
   requireOneOf('groups of kafka()', groups, ['kafka', 'records'])
   requireOptions('existing of kafka()', existing)
-  for (const [name, given] of Object.entries(existing ?? {})) {
+  for (const [name, entry] of Object.entries(existing ?? {})) {
     const subject = `existing.${name} of kafka()`
-    const isObject = typeof given === 'object' && given !== null
-    requireTopic(subject, isObject ? given.topic : given)
-    if (!isObject || given.groups === undefined) continue
-    requireOptions(`groups in ${subject}`, given.groups)
-    for (const [group, id] of Object.entries(given.groups))
+    const isObject = typeof entry === 'object' && entry !== null
+    requireTopic(subject, isObject ? entry.topic : entry)
+    if (!isObject || entry.groups === undefined) continue
+    requireOptions(`groups in ${subject}`, entry.groups)
+    for (const [group, id] of Object.entries(entry.groups))
       requireText(`groups.${group} in ${subject}`, id, topicLengthMax)
     if (groups === 'kafka') continue
     throw new InvalidArgumentError(

@@ -8,8 +8,8 @@ import { unref } from '../shared/connection/process-hold.ts'
 import {
   allReplicas,
   brokerTimeoutMs,
-  type Fetched,
   type FetchedRecord,
+  type FetchResult,
   fetchBytesMax,
   type KafkaBroker,
   type KafkaClient,
@@ -38,7 +38,7 @@ const neededVersions = { Fetch: 12, ListOffsets: 5 }
 
 function requireVersions(apis: Awaited<ReturnType<PlatformaticClient['listApis']>>): void {
   for (const [name, version] of Object.entries(neededVersions)) {
-    const { minVersion = 0, maxVersion = -1 } = apis.find((one) => one.name === name) ?? {}
+    const { minVersion = 0, maxVersion = -1 } = apis.find((entry) => entry.name === name) ?? {}
     if (minVersion <= version && version <= maxVersion) continue
     throw new CapabilityMissingError(
       `the broker does not offer version ${version} of the request ${name}; expected Kafka 2.8 or newer, or give kafka() a client of KafkaJS`,
@@ -68,18 +68,24 @@ function guardUnknownBrokers(client: PlatformaticClient): void {
  * A client of the library without retries, which starts from the first seed that answers. The library itself takes the first
  * that accepts a connection, which a paused broker does, too.
  */
-export function connected<Client extends PlatformaticClient>(
+export function createLazyClient<Client extends PlatformaticClient>(
   { seeds, options }: PlatformaticSource,
-  make: (options: object) => Client,
+  createClient: (options: object) => Client,
 ): { client(): Promise<Client>; close(): void } {
   const closers = new Map<Client, () => void>()
   let first: Promise<Client> | undefined
   let isClosed = false
 
-  async function start(seed: Address, given: { readonly tls?: object }): Promise<Client> {
-    const tls: { servername?: string | undefined } | undefined = given.tls && { ...given.tls }
+  async function start(seed: Address, common: { readonly tls?: object }): Promise<Client> {
+    const tls: { servername?: string | undefined } | undefined = common.tls && { ...common.tls }
     const bootstrapBrokers = [seed, ...seeds.filter((other) => other !== seed)]
-    const client = make({ ...given, tls, tlsServerName: false, bootstrapBrokers, retries: 0 })
+    const client = createClient({
+      ...common,
+      tls,
+      tlsServerName: false,
+      bootstrapBrokers,
+      retries: 0,
+    })
     const open = new Set<PlatformaticConnection>()
     client.connections.on('connecting', ({ broker, connection }) => {
       // The library reads it next. Its own setting would also send IP addresses, which TLS forbids.
@@ -101,26 +107,26 @@ export function connected<Client extends PlatformaticClient>(
     return client
   }
 
-  function closeOthers(kept?: Client): void {
+  function closeOthers(winner?: Client): void {
     for (const [client, close] of closers) {
-      if (client === kept) continue
+      if (client === winner) continue
       closers.delete(client)
       close()
     }
   }
 
   async function race(): Promise<Client> {
-    const given = await options()
+    const common = await options()
     if (isClosed) throw new UnavailableError('the client of Kafka was closed')
     try {
-      const client = await Promise.any(seeds.map((seed) => start(seed, given)))
+      const client = await Promise.any(seeds.map((seed) => start(seed, common)))
       closeOthers(client)
       return client
     } catch (error) {
       closeOthers()
       first = undefined
       const { errors } = error as AggregateError
-      throw errors.find((one) => one instanceof CapabilityMissingError) ?? error
+      throw errors.find((entry) => entry instanceof CapabilityMissingError) ?? error
     }
   }
 
@@ -138,21 +144,21 @@ export function connected<Client extends PlatformaticClient>(
 
 export function platformaticClient(source: PlatformaticSource): KafkaClient {
   const { library } = source
-  const { client, close } = connected(
+  const { client, close } = createLazyClient(
     source,
     (options) => new library.Admin({ ...options, timeout: brokerTimeoutMs }),
   )
   const addresses = new Map<number, Address>()
 
   /** The library fails a whole topic if one partition has no leader. The other partitions can be read. */
-  function partly(cause: { message: string; response?: MetadataResponse }) {
+  function recoverPartialMetadata(cause: { message: string; response?: MetadataResponse }) {
     if (cause.message.startsWith('Unknown topic'))
       throw Object.assign(cause, { apiId: 'UNKNOWN_TOPIC_OR_PARTITION' })
-    const { brokers = [], topics: [found] = [] } = cause.response ?? {}
-    if (found?.errorCode !== 0) throw cause
+    const { brokers = [], topics: [info] = [] } = cause.response ?? {}
+    if (info?.errorCode !== 0) throw cause
     for (const broker of brokers) addresses.set(broker.nodeId, broker)
-    const leaders = new Map(found.partitions.map((one) => [one.partitionIndex, one.leaderId]))
-    return { id: found.topicId, leaders }
+    const leaders = new Map(info.partitions.map((entry) => [entry.partitionIndex, entry.leaderId]))
+    return { id: info.topicId, leaders }
   }
 
   return {
@@ -161,12 +167,12 @@ export function platformaticClient(source: PlatformaticSource): KafkaClient {
         .metadata({ topics: [topic], forceUpdate: true })
         .then(({ brokers, topics }) => {
           for (const [id, broker] of brokers) addresses.set(id, broker)
-          const found = topics.get(topic)
-          if (found === undefined)
+          const info = topics.get(topic)
+          if (info === undefined)
             throw new CapabilityMissingError(`"${topic}" is an internal topic of Kafka`)
-          const leaders = new Map(found.partitions.map(({ leader }, index) => [index, leader]))
-          return { id: found.id, leaders }
-        }, partly),
+          const leaders = new Map(info.partitions.map(({ leader }, index) => [index, leader]))
+          return { id: info.id, leaders }
+        }, recoverPartialMetadata),
     async create(topic, partitions, settings) {
       const configs = Object.entries(settings).map(([name, value]) => ({ name, value }))
       await (await client()).createTopics({ topics: [topic], partitions, replicas: -1, configs })
@@ -189,13 +195,13 @@ export function platformaticClient(source: PlatformaticSource): KafkaClient {
       const address = addresses.get(id)
       if (address === undefined) throw new UnavailableError(`broker ${id} of Kafka has no address`)
       const admin = await client()
-      return brokerOn(library, admin, await admin.connections.get(address))
+      return wrapBroker(library, admin, await admin.connections.get(address))
     },
     close,
   }
 }
 
-function brokerOn(
+function wrapBroker(
   { fetchV12, listOffsetsV5, kGetApi }: Platformatic,
   client: PlatformaticClient,
   connection: PlatformaticConnection,
@@ -203,8 +209,10 @@ function brokerOn(
   /** Sends the newest version that the broker offers. */
   async function request<Answer>(name: string, ...fields: unknown[]): Promise<Answer> {
     const api = await new Promise<Api<Answer>>((resolve, reject) =>
-      Reflect.get(client, kGetApi).call(client, name, (error: Error | null, found: Api<Answer>) =>
-        error ? reject(error) : resolve(found),
+      Reflect.get(client, kGetApi).call(
+        client,
+        name,
+        (error: Error | null, selected: Api<Answer>) => (error ? reject(error) : resolve(selected)),
       ),
     )
     return api.async(connection, ...fields)
@@ -224,7 +232,9 @@ function brokerOn(
         [],
         '',
       )
-      return new Map(responses[0]?.partitions.map((one) => [one.partitionIndex, fetchedOf(one)]))
+      return new Map(
+        responses[0]?.partitions.map((entry) => [entry.partitionIndex, toFetchResult(entry)]),
+      )
     },
     newProducerId: () => request('InitProducerId', null, brokerTimeoutMs, -1n, -1),
     async produce(topic, batches, { producerId, producerEpoch }, numbers) {
@@ -246,7 +256,7 @@ function brokerOn(
       ]
       const { responses } = await request<ProduceResponse>('Produce', ...fields)
       return new Map(
-        responses[0]?.partitionResponses.map((one) => [one.index, Number(one.baseOffset)]),
+        responses[0]?.partitionResponses.map((entry) => [entry.index, Number(entry.baseOffset)]),
       )
     },
     async offsets(name, numbers, time) {
@@ -258,26 +268,28 @@ function brokerOn(
       const { topics } = await listOffsetsV5.api.async(connection, -1, readCommitted, [
         { name, partitions },
       ])
-      return new Map(topics[0].partitions.map((one) => [one.partitionIndex, Number(one.offset)]))
+      return new Map(
+        topics[0].partitions.map((entry) => [entry.partitionIndex, Number(entry.offset)]),
+      )
     },
   }
 }
 
-function fetchedOf({
+function toFetchResult({
   records = [],
   lastStableOffset,
   abortedTransactions,
-}: FetchedPartition): Fetched {
+}: FetchedPartition): FetchResult {
   const last = records.at(-1)
   return {
-    records: records.flatMap(recordsOf),
+    records: records.flatMap(toFetchedRecords),
     next: last === undefined ? 0 : Number(last.firstOffset) + last.lastOffsetDelta + 1,
     end: Number(lastStableOffset),
     aborted: abortedTransactions ?? [],
   }
 }
 
-function recordsOf({ attributes, records, ...batch }: RecordBatch): FetchedRecord[] {
+function toFetchedRecords({ attributes, records, ...batch }: RecordBatch): FetchedRecord[] {
   return records.map(({ key, value, headers, offsetDelta, timestampDelta }) => ({
     key,
     value,

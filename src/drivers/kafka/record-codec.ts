@@ -5,20 +5,20 @@
 import { bytesOfText, isBinary, nullBody, textOfBytes } from '../../ports/data/byte-text.ts'
 import type { LogEntry } from '../../ports/log-store.ts'
 import type { OffsetEntry } from '../shared/logs/offset-log.ts'
-import type { Fetched, FetchedRecord, KafkaRecord } from './client.ts'
+import type { FetchedRecord, FetchResult, KafkaRecord } from './client.ts'
 
 const idHeader = 'x-holdfast-id'
 
-export const bufferOf = (text: string): Buffer =>
+export const toBuffer = (text: string): Buffer =>
   isBinary(text) ? Buffer.from(bytesOfText(text)) : Buffer.from(text)
 
-export function recordOf({ id, key, body, headers = {} }: LogEntry): KafkaRecord {
-  const own = Object.entries(headers).filter(([name]) => name !== idHeader)
+export function toKafkaRecord({ id, key, body, headers = {} }: LogEntry): KafkaRecord {
+  const userHeaders = Object.entries(headers).filter(([name]) => name !== idHeader)
   return {
-    key: key === undefined ? null : bufferOf(key),
-    value: body === nullBody ? null : bufferOf(body),
+    key: key === undefined ? null : toBuffer(key),
+    value: body === nullBody ? null : toBuffer(body),
     headers: [
-      ...own.map(([name, text]) => [name, bufferOf(text)] as const),
+      ...userHeaders.map(([name, text]) => [name, toBuffer(text)] as const),
       [idHeader, Buffer.from(id)],
     ],
   }
@@ -36,7 +36,7 @@ const isId = (text: string | undefined): text is string =>
   text !== undefined && text.length <= 200 && text.trim() !== '' && !text.includes('\0')
 
 /** Of a repeated header the last value counts, as in Kafka's `lastHeader`. */
-function entryOf(partition: number, record: FetchedRecord): OffsetEntry {
+function toOffsetEntry(partition: number, record: FetchedRecord): OffsetEntry {
   const { key, value, offset, timeMs } = record
   const id = record.headers.findLast(([name]) => name === idHeader)?.[1]?.toString()
   const headers = record.headers
@@ -52,21 +52,23 @@ function entryOf(partition: number, record: FetchedRecord): OffsetEntry {
 }
 
 /** The entries of a partition up to, and without, the offset `next`. */
-export interface Stretch {
+export interface EntryRange {
   readonly entries: readonly OffsetEntry[]
   readonly next: number
 }
 
 /** Leaves out the markers of transactions, and the records of those that were aborted: the broker sends both. */
-export function stretchOf(partition: number, offset: number, fetched: Fetched): Stretch {
+export function toEntryRange(partition: number, offset: number, fetched: FetchResult): EntryRange {
   const entries: OffsetEntry[] = []
   let { aborted } = fetched
   for (const record of fetched.records) {
-    const own = aborted.find(
-      (one) => one.producerId === record.producerId && Number(one.firstOffset) <= record.offset,
+    const transaction = aborted.find(
+      (other) =>
+        other.producerId === record.producerId && Number(other.firstOffset) <= record.offset,
     )
-    if (record.isControl) aborted = aborted.filter((one) => one !== own)
-    else if (record.offset >= offset && own === undefined) entries.push(entryOf(partition, record))
+    if (record.isControl) aborted = aborted.filter((other) => other !== transaction)
+    else if (record.offset >= offset && transaction === undefined)
+      entries.push(toOffsetEntry(partition, record))
   }
   return { entries, next: Math.max(offset, fetched.next) }
 }

@@ -6,7 +6,7 @@ import { requireOneOf } from '../../ports/arguments.ts'
 import { loadTls } from '../../runtime/tls/credentials.ts'
 import { parseServers } from '../shared/connection/servers.ts'
 import { requireCredentials, requireServers } from '../shared/credentials.ts'
-import { completeKafkaJs, completePlatformatic } from './compression/register.ts'
+import { addKafkaJsDecoders, addPlatformaticDecoders } from './compression/register.ts'
 import type { KafkaJs } from './kafkajs-client.ts'
 import type { KafkaCredentials } from './options.ts'
 import { type Address, loadPlatformatic, type Platformatic } from './platformatic-api.ts'
@@ -32,8 +32,8 @@ export type KafkaSource = PlatformaticSource | { readonly kind: 'kafkajs'; reado
 
 const mechanisms = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN', 'OAUTHBEARER']
 
-const isKafkaJs = (given: unknown): given is KafkaJs =>
-  typeof (given as KafkaJs | undefined)?.consumer === 'function'
+const isKafkaJs = (value: unknown): value is KafkaJs =>
+  typeof (value as KafkaJs | undefined)?.consumer === 'function'
 
 export const isIpAddress = (host: string): boolean => /^[\d.]+$|:/.test(host)
 
@@ -45,12 +45,12 @@ export function kafkaSource(
   brokers: string | readonly string[] | KafkaJs,
   credentials: KafkaCredentials = {},
 ): () => Promise<KafkaSource> {
-  if (typeof brokers === 'string') return sourceOfUrl(brokers, credentials)
+  if (typeof brokers === 'string') return sourceFromUrl(brokers, credentials)
   if (!isKafkaJs(brokers)) return platformaticSource(brokers, credentials)
   const { tls, user, password, mechanism, token } = credentials
-  if ([tls, user, password, mechanism, token].every((one) => one === undefined)) {
+  if ([tls, user, password, mechanism, token].every((value) => value === undefined)) {
     return async () => {
-      await completeKafkaJs()
+      await addKafkaJsDecoders()
       return { kind: 'kafkajs', kafka: brokers }
     }
   }
@@ -59,8 +59,8 @@ export function kafkaSource(
   )
 }
 
-function sourceOfUrl(given: string, extra: KafkaCredentials): () => Promise<KafkaSource> {
-  const { url, addresses, credentials } = parseServers(given, extra, {
+function sourceFromUrl(address: string, extra: KafkaCredentials): () => Promise<KafkaSource> {
+  const { url, addresses, credentials } = parseServers(address, extra, {
     driver: 'kafka()',
     schemes: ['kafka', 'kafka+ssl'],
     example: 'kafka://host-1:9092,host-2:9092, or kafka+ssl:// for TLS',
@@ -82,8 +82,8 @@ function platformaticSource(
 ): () => Promise<KafkaSource> {
   requireServers('kafka', brokers)
   requireCredentials('kafka', credentials)
-  const sasl = saslOf(credentials)
-  const seeds = brokers.map(addressOf)
+  const sasl = toSaslOptions(credentials)
+  const seeds = brokers.map(parseAddress)
   async function options(): Promise<PlatformaticOptions> {
     const tls = await (credentials.tls && loadTls(credentials.tls, 'server'))
     return {
@@ -95,12 +95,12 @@ function platformaticSource(
   }
   return async () => {
     const library = await loadPlatformatic()
-    await completePlatformatic(library)
+    await addPlatformaticDecoders(library)
     return { kind: 'platformatic', library, seeds, options }
   }
 }
 
-function saslOf({ user, password, token, ...rest }: KafkaCredentials): object | undefined {
+function toSaslOptions({ user, password, token, ...rest }: KafkaCredentials): object | undefined {
   const { mechanism = token === undefined ? 'SCRAM-SHA-512' : 'OAUTHBEARER' } = rest
   requireOneOf('mechanism of kafka()', mechanism, mechanisms)
   if (mechanism !== 'OAUTHBEARER' && token === undefined)
@@ -111,23 +111,23 @@ function saslOf({ user, password, token, ...rest }: KafkaCredentials): object | 
       'token of kafka() is not a function; expected one that returns the token',
     )
   if (mechanism === 'OAUTHBEARER' && user === undefined)
-    return { mechanism, token, authBytesValidator: checkTokenAnswer }
+    return { mechanism, token, authBytesValidator: checkTokenResponse }
   throw new InvalidArgumentError(
     'kafka() has a token, and also a user or a mechanism for passwords; expected one kind of login',
   )
 }
 
 /** A broker refuses a token with a message in place of an error code (RFC 7628), which the library takes for success. */
-function checkTokenAnswer(
-  answer: Buffer,
-  done: (error: Error | null, answer?: Buffer) => void,
+function checkTokenResponse(
+  response: Buffer,
+  done: (error: Error | null, response?: Buffer) => void,
 ): void {
-  const message = `the broker rejects the token: ${answer.toString()}`
-  if (answer.length === 0) done(null, answer)
+  const message = `the broker rejects the token: ${response.toString()}`
+  if (response.length === 0) done(null, response)
   else done(Object.assign(new Error(message), { apiId: 'SASL_AUTHENTICATION_FAILED' }))
 }
 
-function addressOf(broker: string): Address {
+function parseAddress(broker: string): Address {
   const [, host, port] = /^\[?([\w.:-]+?)\]?:(\d{1,5})$/.exec(broker) ?? []
   if (host !== undefined && Number(port) < 65_536) return { host, port: Number(port) }
   throw new InvalidArgumentError(

@@ -12,7 +12,7 @@ import type { KafkaNames } from './names.ts'
 import { offsetsAt } from './reading/pages.ts'
 
 export interface KafkaTopics {
-  declare(log: string, wanted: Partial<LogShape>): Promise<LogShape>
+  declare(log: string, settings: Partial<LogShape>): Promise<LogShape>
   /** `undefined` if the user may not read the settings of the topic. */
   batchBytesMax(topic: string): number | undefined
 }
@@ -20,8 +20,8 @@ export interface KafkaTopics {
 /** The port's largest values stand for "no limit". */
 const unlimited = { retainMs: 315_576_000_000, lengthMax: 1_000_000_000 }
 /** The brokers learn of a change one after the other. */
-const spreading = /UNKNOWN_TOPIC|LEADER|OFFSET_NOT_AVAILABLE/
-const spreadWithinMs = 10_000
+const propagationErrors = /UNKNOWN_TOPIC|LEADER|OFFSET_NOT_AVAILABLE/
+const propagationTimeoutMs = 10_000
 
 /** Kafka removes whole segments, so a segment must not stay open for longer than its records are kept. */
 const retention = (retainMs: number): TopicConfigs => ({
@@ -42,8 +42,8 @@ export function kafkaTopics(
    * Checks first, because a user may be allowed to use a topic but not to create it.
    * @returns Whether the topic is new.
    */
-  async function createIfMissing(topic: string, wanted: Partial<LogShape>): Promise<boolean> {
-    const { partitions = logDefaults.partitions, retainMs = logDefaults.retainMs } = wanted
+  async function createIfMissing(topic: string, settings: Partial<LogShape>): Promise<boolean> {
+    const { partitions = logDefaults.partitions, retainMs = logDefaults.retainMs } = settings
     const configs = {
       ...retention(retainMs),
       'cleanup.policy': 'delete',
@@ -56,7 +56,7 @@ export function kafkaTopics(
       if (!isKafkaError(missing, unknownTopic)) throw missing
     }
     await cluster
-      .ask({ topic, right: 'Create' }, (client) => client.create(topic, partitions, configs))
+      .request({ topic, right: 'Create' }, (client) => client.create(topic, partitions, configs))
       .catch((error: unknown) => {
         if (!isKafkaError(error, /TOPIC_ALREADY_EXISTS/)) throw error
       })
@@ -67,7 +67,7 @@ export function kafkaTopics(
   async function describe(topic: string, needsConfigs: boolean) {
     const { leaders } = await cluster.metadata(topic)
     const configs = await cluster
-      .ask({ topic, right: 'DescribeConfigs' }, (client) => client.configs(topic))
+      .request({ topic, right: 'DescribeConfigs' }, (client) => client.configs(topic))
       .catch((error: unknown): TopicConfigs => {
         if (needsConfigs || !isKafkaError(error, /AUTHORIZATION_FAILED/)) throw error
         return {}
@@ -80,18 +80,21 @@ export function kafkaTopics(
   }
 
   /** Polls until the change has reached the brokers. */
-  async function whenSpread<Found>(ask: () => Promise<Found>, isSpread = (_: Found) => true) {
-    const endMs = clock.monotonicMs() + spreadWithinMs
+  async function awaitPropagation<Result>(
+    request: () => Promise<Result>,
+    isPropagated = (_: Result) => true,
+  ) {
+    const endMs = clock.monotonicMs() + propagationTimeoutMs
     while (clock.monotonicMs() < endMs) {
       try {
-        const found = await ask()
-        if (isSpread(found)) return found
+        const result = await request()
+        if (isPropagated(result)) return result
       } catch (error) {
-        if (!isKafkaError(error, spreading)) throw error
+        if (!isKafkaError(error, propagationErrors)) throw error
       }
       await sleep(timers, 100)
     }
-    return ask()
+    return request()
   }
 
   async function declareExisting(log: string, { retainMs }: Partial<LogShape>): Promise<LogShape> {
@@ -114,40 +117,40 @@ export function kafkaTopics(
     if (plain === escaped || !/^[\w.-]+$/.test(plain) || compared.has(log)) return
     compared.add(log)
     // A topic that is missing, or that this user may not see, needs no warning.
-    const found = await cluster.metadata(plain).catch(() => undefined)
-    if (found !== undefined) observer.event('topicNameEscaped', { topic: log, escaped, plain })
+    const result = await cluster.metadata(plain).catch(() => undefined)
+    if (result !== undefined) observer.event('topicNameEscaped', { topic: log, escaped, plain })
   }
 
-  async function declareOwn(log: string, wanted: Partial<LogShape>): Promise<LogShape> {
+  async function declareOwn(log: string, settings: Partial<LogShape>): Promise<LogShape> {
     const topic = names.topic(log)
-    const isNew = await createIfMissing(topic, wanted)
+    const isNew = await createIfMissing(topic, settings)
     await warnOfUnescaped(log, topic)
-    const { shape, isCompacted } = await whenSpread(async () => {
+    const { shape, isCompacted } = await awaitPropagation(async () => {
       // Each leader must serve its partitions.
       if (isNew) await offsetsAt(cluster, topic, (await cluster.byLeader(topic)).flat(), latest)
-      return describe(topic, wanted.retainMs !== undefined)
+      return describe(topic, settings.retainMs !== undefined)
     })
     if (isCompacted) {
       throw new CapabilityMissingError(
         `the topic "${topic}" is compacted, which drops entries unread; expected cleanup.policy=delete, or the topic in the option existing of kafka()`,
       )
     }
-    const { retainMs = shape.retainMs } = wanted
+    const { retainMs = shape.retainMs } = settings
     if (retainMs === shape.retainMs) return shape
-    await cluster.ask({ topic, right: 'AlterConfigs' }, (client) =>
+    await cluster.request({ topic, right: 'AlterConfigs' }, (client) =>
       client.configure(topic, retention(retainMs)),
     )
-    const changed = await whenSpread(
+    const changed = await awaitPropagation(
       () => describe(topic, true),
-      (found) => found.shape.retainMs === retainMs,
+      (result) => result.shape.retainMs === retainMs,
     )
     return changed.shape
   }
 
   return {
-    async declare(log, wanted) {
-      if (wanted.lengthMax === undefined)
-        return names.isExisting(log) ? declareExisting(log, wanted) : declareOwn(log, wanted)
+    async declare(log, settings) {
+      if (settings.lengthMax === undefined)
+        return names.isExisting(log) ? declareExisting(log, settings) : declareOwn(log, settings)
       throw new CapabilityMissingError(
         'Kafka does not offer lengthMax; set retention.bytes of the topic',
       )

@@ -1,6 +1,6 @@
 import { Consumer } from '@platformatic/kafka'
 import { expect, it } from 'vitest'
-import { connected } from './platformatic-client.ts'
+import { createLazyClient } from './platformatic-client.ts'
 
 it('fails a request to a broker that the metadata lacks, where the library would throw in a callback', async () => {
   const source = {
@@ -8,7 +8,7 @@ it('fails a request to a broker that the metadata lacks, where the library would
     options: async () => ({ clientId: 'a' }),
   }
   let cleared = 0
-  const { client, close } = connected(source, (options) =>
+  const { client, close } = createLazyClient(source, (options) =>
     Object.assign(new Consumer({ ...options, groupId: 'g' }), {
       listApis: async () =>
         ['Fetch', 'ListOffsets'].map((name) => ({ name, minVersion: 0, maxVersion: 99 })),

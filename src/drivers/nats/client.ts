@@ -10,9 +10,9 @@ import { type Subscribers, subscribers } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import {
-  answerWithinMs,
   type NatsConnection,
   type NatsMessage,
+  responseTimeoutMs,
   type WireHeaders,
 } from './connection.ts'
 import { permissionError, requestError } from './refusals.ts'
@@ -36,7 +36,7 @@ export interface NatsClient {
    * Resolves for all callers of this event loop tick together, in order. Their messages then share one socket write instead of
    * a system call each.
    */
-  nextTurn(): Promise<void>
+  nextTick(): Promise<void>
   /** Returns a new reply subject. */
   inbox(): string
   /**
@@ -81,7 +81,7 @@ const loginRefused = /authorization|authentication/i
 /** A status iterator ends only with its connection, so all nodes on one connection share it. */
 const states = new WeakMap<NatsConnection, ConnectionState>()
 
-function noteError(state: ConnectionState, { error, data, permissionContext }: Status): void {
+function recordError(state: ConnectionState, { error, data, permissionContext }: Status): void {
   const { operation, subject } = permissionContext ?? error ?? {}
   const text = errorMessage(error ?? data)
   if (operation === undefined && loginRefused.test(text)) state.why = ` (${text})`
@@ -93,9 +93,9 @@ function noteError(state: ConnectionState, { error, data, permissionContext }: S
   })
 }
 
-function stateOf(connection: NatsConnection): ConnectionState {
-  const known = states.get(connection)
-  if (known !== undefined) return known
+function getConnectionState(connection: NatsConnection): ConnectionState {
+  const cached = states.get(connection)
+  if (cached !== undefined) return cached
   const state: ConnectionState = {
     isDown: false,
     why: '',
@@ -104,26 +104,26 @@ function stateOf(connection: NatsConnection): ConnectionState {
     refusals: subscribers(),
   }
   states.set(connection, state)
-  async function follow(): Promise<void> {
+  async function watchStatus(): Promise<void> {
     for await (const status of connection.status()) {
       const { type } = status
-      if (type === 'error') noteError(state, status)
+      if (type === 'error') recordError(state, status)
       if (type !== 'disconnect' && type !== 'reconnect') continue
       state.isDown = type === 'disconnect'
       if (!state.isDown) state.why = ''
       state.changes.notify()
     }
   }
-  follow().catch(() => {}) // the connection is closed, which each request finds out
+  watchStatus().catch(() => {}) // the connection is closed, which each request finds out
   void connection.closed().then(() => state.closed.notify())
   return state
 }
 
 async function closedError(connection: NatsConnection): Promise<Error> {
   const cause = await connection.closed()
-  const why = cause ? ` (${errorMessage(cause)})` : ''
-  const Failure = loginRefused.test(why) ? ConfigurationError : UnavailableError
-  return new Failure(`the connection to NATS is permanently closed${why}`, { cause })
+  const reason = cause ? ` (${errorMessage(cause)})` : ''
+  const Failure = loginRefused.test(reason) ? ConfigurationError : UnavailableError
+  return new Failure(`the connection to NATS is permanently closed${reason}`, { cause })
 }
 
 export function natsClient(
@@ -131,34 +131,34 @@ export function natsClient(
   runtime: Runtime,
   outages: Outages = unreported,
 ): NatsClient {
-  const state = stateOf(connection)
+  const state = getConnectionState(connection)
   // Permissions often restrict each user to its own inbox prefix.
   const { options } = connection as { readonly options?: { readonly inboxPrefix?: string } }
   const inbox = `${options?.inboxPrefix || '_INBOX'}.${runtime.random.id('nats-inbox')}`
   let inboxes = 0
   // It has as many tokens as the client's own inbox, for permissions with `*`.
   const replies = natsReplies(connection, runtime, `${inbox}r`)
-  const broke = 'the connection to NATS broke before the answer'
+  const lostMessage = 'the connection to NATS broke before the answer'
   const stops = [
-    state.changes.add(() => replies.fail(new Error(broke))),
+    state.changes.add(() => replies.fail(new Error(lostMessage))),
     state.closed.add(() => replies.fail(new Error('the connection was closed'))),
     state.refusals.add(({ subject, error }) => replies.refused(subject, error)),
   ]
   let isClosed = false
-  let turn: Promise<void> | undefined
-  function nextTurn(): Promise<void> {
-    turn ??= new Promise((resolve) =>
+  let tick: Promise<void> | undefined
+  function nextTick(): Promise<void> {
+    tick ??= new Promise((resolve) =>
       runtime.timers.defer(() => {
-        turn = undefined
+        tick = undefined
         resolve()
       }),
     )
-    return turn
+    return tick
   }
   return {
     connection,
     outages,
-    nextTurn,
+    nextTick,
     request(subject, data, { headers, isWrite = true } = {}) {
       if (connection.isClosed())
         return closedError(connection).then((error) => Promise.reject(error))
@@ -167,9 +167,9 @@ export function natsClient(
       if (isWrite && isClosed) return Promise.reject(new ClosedError('the NATS driver was closed'))
       if (isWrite) return replies.request(subject, data, headers)
       return new Promise((resolve, reject) => {
-        const unsubscribe = state.changes.add(() => reject(new UnavailableError(broke)))
+        const unsubscribe = state.changes.add(() => reject(new UnavailableError(lostMessage)))
         connection
-          .request(subject, data, { timeout: answerWithinMs })
+          .request(subject, data, { timeout: responseTimeoutMs })
           .then(resolve, (cause: unknown) => reject(requestError(subject, cause, false)))
           .finally(unsubscribe)
       })
@@ -177,9 +177,9 @@ export function natsClient(
     inbox: () => `${inbox}.${inboxes++}`,
     onChange: state.changes.add,
     onRefusal: (subject, callback) =>
-      state.refusals.add((one) => one.subject === subject && callback(one.error)),
+      state.refusals.add((refusal) => refusal.subject === subject && callback(refusal.error)),
     async close() {
-      await turn
+      await tick
       isClosed = true
       await replies.close()
       for (const stop of stops) stop()
@@ -189,7 +189,7 @@ export function natsClient(
 
 /** @returns A function that stops the reports. */
 export function reportConnection({ connection, onChange }: NatsClient, outage: Outage): () => void {
-  const state = stateOf(connection)
+  const state = getConnectionState(connection)
   return onChange(() => {
     if (state.isDown) outage.failed(new UnavailableError(`the client is reconnecting${state.why}`))
     else outage.recovered()

@@ -36,4 +36,4 @@ export interface WireHeaders {
   encode(): Uint8Array
 }
 
-export const answerWithinMs = 5_000
+export const responseTimeoutMs = 5_000

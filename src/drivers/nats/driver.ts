@@ -10,7 +10,7 @@ import type { NatsConnection } from './connection.ts'
 import { destination } from './existing/destination.ts'
 import { logsWithExisting } from './existing/groups.ts'
 import { natsLogs } from './logs.ts'
-import { checkedOptions, checkNames, type NatsOptions } from './options.ts'
+import { checkNames, type NatsOptions, parseOptions } from './options.ts'
 import { natsQueues } from './queues.ts'
 import { natsStreams } from './streams.ts'
 import { type OwnedConnection, urlConnection } from './url-connection.ts'
@@ -29,28 +29,28 @@ export function nats(
   server: string | NatsConnection,
   options?: NatsOptions,
 ): Driver<'queues' | 'logs'> {
-  const connect = typeof server === 'string' ? urlConnection(server) : borrowed(server)
-  const named = checkedOptions(options)
+  const connect = typeof server === 'string' ? urlConnection(server) : borrowConnection(server)
+  const existingOptions = parseOptions(options)
   const isPlain = options?.format === 'plain'
   return {
     name: 'nats',
     offers: { queues: true, logs: true },
     async open(context) {
-      checkNames(context, options, named)
+      checkNames(context, options, existingOptions)
       const { connection, close: disconnect } = await connect(context.runtime.timers)
       const { outages, close: endReports } = driverOutages(context)
       const client = natsClient(connection, context.runtime, outages)
       const unwatch = reportConnection(client, outages('the connection to NATS'))
       const streams = natsStreams(client, context, options ?? {})
       const existing = new Map(
-        [...named].map(([name, given]) => [
+        [...existingOptions].map(([name, entry]) => [
           name,
-          destination(streams, context.namespace, name, given, options?.domain),
+          destination(streams, context.namespace, name, entry, options?.domain),
         ]),
       )
       const queues = natsQueues(client, streams, context, { existing, isPlain })
-      const own = natsLogs(client, streams, context, isPlain)
-      const logs = logsWithExisting({ client, streams, context, existing }, own)
+      const managedLogs = natsLogs(client, streams, context, isPlain)
+      const logs = logsWithExisting({ client, streams, context, existing }, managedLogs)
       async function close(): Promise<void> {
         endReports()
         unwatch()
@@ -61,7 +61,7 @@ export function nats(
   }
 }
 
-function borrowed(connection: NatsConnection): () => Promise<OwnedConnection> {
+function borrowConnection(connection: NatsConnection): () => Promise<OwnedConnection> {
   if (typeof connection?.request !== 'function' || typeof connection.status !== 'function') {
     const expected = 'await connect({ servers }) of @nats-io/transport-node, or a nats:// URL'
     throw noClientError('connection of nats()', connection, expected)

@@ -3,7 +3,7 @@
  */
 import type { ConsumerConfig, ConsumerInfo } from '@nats-io/jetstream'
 import { codes, hasCode, ifPermitted } from './refusals.ts'
-import { absentOn, type NatsStreams, nanosPerMs, type Stream } from './streams.ts'
+import { ignoreCodes, type NatsStreams, nanosPerMs, type Stream } from './streams.ts'
 
 export interface Durable {
   readonly stream: Stream
@@ -23,7 +23,7 @@ export interface PullSource extends Durable {
 /** The one consumer of each of Holdfast's own queue streams. */
 export const ownDurable = (stream: Stream): Durable => ({ stream, name: 'holdfast' })
 
-export function sourceOf(durable: Durable, { config }: ConsumerInfo): PullSource {
+export function toPullSource(durable: Durable, { config }: ConsumerInfo): PullSource {
   const limit = (value = 0): number => (value > 0 ? value : Number.POSITIVE_INFINITY)
   return {
     ...durable,
@@ -44,7 +44,7 @@ export function findDurable(
     .call(stream, `describe consumer ${name} of`, ({ consumers }) =>
       consumers.info(stream.name, name),
     )
-    .catch(absentOn([...codes.noConsumer, ...codes.noStream]))
+    .catch(ignoreCodes([...codes.noConsumer, ...codes.noStream]))
 }
 
 /** Creates the consumer with `config`, or raises its lease to `ttlMs`. Keeps what an operator has set. */
@@ -56,14 +56,14 @@ export async function ensureDurable(
 ): Promise<ConsumerInfo> {
   const { stream, name } = durable
   const ack_wait = ttlMs * nanosPerMs
-  const add = (more: Partial<ConsumerConfig>): Promise<ConsumerInfo> =>
+  const add = (extra: Partial<ConsumerConfig>): Promise<ConsumerInfo> =>
     streams.call(stream, `create consumer ${name} of`, ({ consumers }) =>
       consumers.add(stream.name, {
         ...({ durable_name: name, ack_policy: 'explicit', deliver_policy: 'all' } as const),
-        ...{ ack_wait, max_deliver: -1, max_waiting: 10_000, ...more, ...config },
+        ...{ ack_wait, max_deliver: -1, max_waiting: 10_000, ...extra, ...config },
       }),
     )
-  const found =
+  const info =
     (await findDurable(streams, durable)) ??
     (await add({ max_ack_pending: -1 }).catch(async (error: unknown) => {
       if (hasCode(error, codes.ackPendingLimited)) return add({})
@@ -71,10 +71,10 @@ export async function ensureDurable(
       if (!other) throw error
       return other
     }))
-  if ((found.config.ack_wait ?? 0) >= ack_wait || found.config.backoff?.length) return found
+  if ((info.config.ack_wait ?? 0) >= ack_wait || info.config.backoff?.length) return info
   const raised = streams.call(stream, `update consumer ${name} of`, ({ consumers }) =>
     consumers.update(stream.name, name, { ack_wait }),
   )
   // Without that permission, heartbeats follow the shorter lease.
-  return (await ifPermitted(raised)) ?? found
+  return (await ifPermitted(raised)) ?? info
 }

@@ -24,20 +24,20 @@ export interface Envelope {
   readonly pairs?: HeaderPairs | undefined
 }
 
-type Head = Partial<Omit<Envelope, 'message' | 'pairs'> & Omit<LogEntry, 'body'>>
+type Metadata = Partial<Omit<Envelope, 'message' | 'pairs'> & Omit<LogEntry, 'body'>>
 
-const mark = 'holdfast1 '
-const markBytes = new TextEncoder().encode(mark)
+const prefix = 'holdfast1 '
+const prefixBytes = new TextEncoder().encode(prefix)
 const idHeader = 'Nats-Msg-Id'
 const keyHeader = 'Holdfast-Key'
-const headHeader = 'Holdfast-Envelope'
+const metadataHeader = 'Holdfast-Envelope'
 const decoder = new TextDecoder()
 
 export function encodeEnvelope(envelope: Envelope): WireMessage {
   const { message, publishedAtMs, attempts, delayMs, reason } = envelope
   const { id, key, headers, body } = message
-  const head = { id, key, headers, publishedAtMs, attempts, delayMs, reason }
-  return { data: `${mark}${JSON.stringify(head)}\n${body}` }
+  const metadata = { id, key, headers, publishedAtMs, attempts, delayMs, reason }
+  return { data: `${prefix}${JSON.stringify(metadata)}\n${body}` }
 }
 
 /** @param isDeduplicated `false`: the stream must store it even if it has seen the id. */
@@ -47,39 +47,39 @@ export function encodePlain(envelope: Envelope, isDeduplicated = true): WireMess
   const headers: [string, string][] = []
   const unfit: [string, string][] = []
   for (const [name, value] of Object.entries(message.headers ?? {})) {
-    const isOwn = isServerHeader(name) || name === keyHeader || name === headHeader
-    if (isOwn || !fitsHeader(name, value)) unfit.push([name, value])
+    const isReserved = isServerHeader(name) || name === keyHeader || name === metadataHeader
+    if (isReserved || !fitsHeader(name, value)) unfit.push([name, value])
     else {
       const arrived = pairs?.filter(([other]) => other === name) ?? []
-      for (const [, one] of arrived.length > 1 ? arrived : [[name, value] as const])
-        headers.push([name, one])
+      for (const [, text] of arrived.length > 1 ? arrived : [[name, value] as const])
+        headers.push([name, text])
     }
   }
   const hasId = isDeduplicated && fitsHeader(idHeader, id)
   const hasKey = key !== undefined && fitsHeader(keyHeader, key)
   if (hasId) headers.push([idHeader, id])
   if (hasKey) headers.push([keyHeader, key])
-  const head = JSON.stringify({
+  const metadata = JSON.stringify({
     id: hasId ? undefined : id,
     key: hasKey ? undefined : key,
     headers: unfit.length > 0 ? Object.fromEntries(unfit) : undefined,
     ...((attempts > 0 || !isDeduplicated) && { attempts, publishedAtMs }),
     ...{ delayMs, reason },
   })
-  if (head !== '{}') headers.push([headHeader, head])
+  if (metadata !== '{}') headers.push([metadataHeader, metadata])
   return { data: bytesOfText(body), headers }
 }
 
 export function decodeEnvelope(stored: StreamMessage): Envelope {
   const { data, headers } = stored
   // An envelope can have headers too, from an instrumented connection or a sourced stream.
-  const isPlain = headers.some(([name]) => name === idHeader || name === headHeader)
-  const isMarked = !isPlain && markBytes.every((byte, index) => data[index] === byte)
-  const text = isMarked ? decoder.decode(data) : ''
+  const isPlain = headers.some(([name]) => name === idHeader || name === metadataHeader)
+  const hasPrefix = !isPlain && prefixBytes.every((byte, index) => data[index] === byte)
+  const text = hasPrefix ? decoder.decode(data) : ''
   const end = text.indexOf('\n')
-  const head = end < 0 ? undefined : headOf(text.slice(mark.length, end))
-  if (head?.id === undefined || head.attempts === undefined) return decodePlain(stored)
-  return envelopeOf(stored, head, text.slice(end + 1))
+  const metadata = end < 0 ? undefined : parseMetadata(text.slice(prefix.length, end))
+  if (metadata?.id === undefined || metadata.attempts === undefined) return decodePlain(stored)
+  return toEnvelope(stored, metadata, text.slice(end + 1))
 }
 
 /** For a message of an existing stream, whose subjects can differ. */
@@ -103,19 +103,23 @@ function decodePlain(stored: StreamMessage): Envelope {
   for (const [name, value] of joined) {
     if (value.includes('\0')) joined.set(name, textOfBytes(bytesOfText(value)))
   }
-  const [id, key, line] = [take(idHeader), take(keyHeader), take(headHeader)]
-  const head = (line === undefined ? undefined : headOf(line)) ?? {}
-  const headers = { ...Object.fromEntries(joined), ...head.headers }
-  const whole = {
-    ...{ ...(id && { id }), ...(key && { key }), ...head },
+  const [id, key, line] = [take(idHeader), take(keyHeader), take(metadataHeader)]
+  const metadata = (line === undefined ? undefined : parseMetadata(line)) ?? {}
+  const headers = { ...Object.fromEntries(joined), ...metadata.headers }
+  const merged = {
+    ...{ ...(id && { id }), ...(key && { key }), ...metadata },
     ...(Object.keys(headers).length > 0 && { headers }),
   }
-  return { ...envelopeOf(stored, whole, textOfBytes(stored.data)), pairs: stored.headers }
+  return { ...toEnvelope(stored, merged, textOfBytes(stored.data)), pairs: stored.headers }
 }
 
-function envelopeOf({ sequence, storedAtMs }: StreamMessage, head: Head, body: string): Envelope {
-  const { id = `nats-${storedAtMs}-${sequence}`, key, headers } = head
-  const { publishedAtMs = storedAtMs, attempts = 0, delayMs, reason } = head
+function toEnvelope(
+  { sequence, storedAtMs }: StreamMessage,
+  metadata: Metadata,
+  body: string,
+): Envelope {
+  const { id = `nats-${storedAtMs}-${sequence}`, key, headers } = metadata
+  const { publishedAtMs = storedAtMs, attempts = 0, delayMs, reason } = metadata
   const message = { id, ...(key && { key }), body, ...(headers && { headers }) }
   return { message, publishedAtMs, attempts, delayMs, reason }
 }
@@ -125,16 +129,16 @@ const isAmount = (value: unknown): boolean =>
   value === undefined || (typeof value === 'number' && value >= 0 && Number.isFinite(value))
 
 /** @returns `undefined` if the line is not valid Holdfast metadata. */
-function headOf(line: string): Head | undefined {
+function parseMetadata(line: string): Metadata | undefined {
   try {
-    const head = JSON.parse(line)
-    const { id, key, reason, headers = {}, attempts, publishedAtMs, delayMs } = head
+    const metadata = JSON.parse(line)
+    const { id, key, reason, headers = {}, attempts, publishedAtMs, delayMs } = metadata
     const isValid =
-      typeof head === 'object' &&
+      typeof metadata === 'object' &&
       typeof headers === 'object' &&
       [id, key, reason, ...Object.values(headers)].every(isText) &&
       [attempts, publishedAtMs, delayMs].every(isAmount)
-    return isValid ? head : undefined
+    return isValid ? metadata : undefined
   } catch {
     return undefined
   }

@@ -29,17 +29,17 @@ export function wireHeaders(pairs: HeaderPairs): { encode(): Uint8Array } {
 export const hasReplacements = (pairs: HeaderPairs): boolean =>
   pairs.some(([, value]) => value.includes('\ufffd'))
 
-const textOfLatin1 = (text: string): string =>
+const decodeLatin1 = (text: string): string =>
   textOfBytes(Uint8Array.from(text, (byte) => byte.charCodeAt(0)))
 
 /** @param block has one character for each byte. */
-function pairsOfBlock(block: string): HeaderPairs {
+function parseHeaderBlock(block: string): HeaderPairs {
   return block
     .split('\r\n')
     .slice(1)
     .flatMap((line) => {
       const [, name, value = ''] = /^([^:]+):[ \t]*(.*[^ \t])?/s.exec(line) ?? []
-      return name === undefined ? [] : [[textOfLatin1(name), textOfLatin1(value)] as const]
+      return name === undefined ? [] : [[decodeLatin1(name), decodeLatin1(value)] as const]
     })
 }
 
@@ -70,8 +70,8 @@ export function headerPairs(
       values.map((value) => [name, value] as const),
     )
     const block = hasReplacements(pairs) ? readBlock() : undefined
-    return block === undefined ? pairs : pairsOfBlock(block)
+    return block === undefined ? pairs : parseHeaderBlock(block)
   } catch (error) {
-    return [...pairsOfBlock(readBlock() ?? ''), [errorHeader, errorMessage(error)]]
+    return [...parseHeaderBlock(readBlock() ?? ''), [errorHeader, errorMessage(error)]]
   }
 }

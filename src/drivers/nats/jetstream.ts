@@ -33,18 +33,18 @@ function adapter(request: NatsClient['request']): Parameters<typeof jetstreamMan
 
 const decoder = new TextDecoder()
 
-function ackOf({ data }: NatsMessage): PubAck {
+function parseAck({ data }: NatsMessage): PubAck {
   const ack = JSON.parse(decoder.decode(data))
   if (ack.error) throw new JetStreamApiError(ack.error)
   if (!ack.stream) throw new Error('the reply is no acknowledgement of a stream')
   return ack
 }
 
-export function jetStreamOf(client: NatsClient): JetStream {
+export function createJetStream(client: NatsClient): JetStream {
   const managers = new Map<string | undefined, Promise<JetStreamManager>>()
 
   /** In a cluster, other servers may have JetStream, and only be starting. */
-  function explained(error: unknown, domain: string | undefined): never {
+  function throwExplained(error: unknown, domain: string | undefined): never {
     const info: { cluster?: string | undefined; jetstream?: boolean } | undefined =
       client.connection.info
     const isOff = info !== undefined && !info.jetstream && !info.cluster && domain === undefined
@@ -57,20 +57,23 @@ export function jetStreamOf(client: NatsClient): JetStream {
 
   return {
     async publish(subject, data, headers) {
-      await client.nextTurn()
-      return ackOf(await client.request(subject, data, { headers }))
+      await client.nextTick()
+      return parseAck(await client.request(subject, data, { headers }))
     },
     manager(domain) {
-      const known = managers.get(domain)
-      if (known !== undefined) return known
+      const cached = managers.get(domain)
+      if (cached !== undefined) return cached
       const connection = adapter((subject, data) =>
         client
           .request(subject, data, { isWrite: false })
-          .catch((error) => explained(error, domain)),
+          .catch((error) => throwExplained(error, domain)),
       )
-      const made = jetstreamManager(connection, { apiPrefix: apiPrefixOf(domain), checkAPI: false })
-      managers.set(domain, made)
-      return made
+      const created = jetstreamManager(connection, {
+        apiPrefix: apiPrefixOf(domain),
+        checkAPI: false,
+      })
+      managers.set(domain, created)
+      return created
     },
   }
 }

@@ -21,10 +21,10 @@ import type { NatsClient } from './client.ts'
 import { decodeEnvelope, encodeEnvelope, encodePlain } from './envelope.ts'
 import { permissionError } from './refusals.ts'
 import {
-  descriptionOf,
   durability,
   type NatsStreams,
   nanosPerMs,
+  parseDescription,
   type Stream,
   type StreamMessage,
   type StreamSettings,
@@ -36,7 +36,7 @@ const pageBytes = 1024 * 1024
 /** The window for duplicates is not used, and must not be longer than the shortest `retainMs`. */
 const fixedConfig: StreamSettings = { allow_direct: true, duplicate_window: 1_000 * nanosPerMs }
 
-export function boundsIn({ state: { messages, first_seq, last_seq } }: StreamInfo): OffsetBounds {
+export function toBounds({ state: { messages, first_seq, last_seq } }: StreamInfo): OffsetBounds {
   return { first: messages === 0 ? last_seq : first_seq - 1, end: last_seq }
 }
 
@@ -49,8 +49,8 @@ export async function offsetAt(
 ): Promise<number> {
   while (first < end) {
     const middle = Math.floor((first + end) / 2)
-    const found = await streams.message(stream, middle + 1)
-    if (found !== undefined && found.storedAtMs < timeMs) first = middle + 1
+    const message = await streams.message(stream, middle + 1)
+    if (message !== undefined && message.storedAtMs < timeMs) first = middle + 1
     else end = middle
   }
   return first
@@ -65,34 +65,34 @@ export function natsLogs(
   const { connection } = client
   const encode = isPlain ? encodePlain : encodeEnvelope
   const streamFor = (log: string, partition: number) => streams.named(log, `log-${partition}`)
-  const changesOf = (log: string): string => streams.named(log, 'changes').subject
+  const changeSubject = (log: string): string => streams.named(log, 'changes').subject
 
-  function identityOf(log: string, info: StreamInfo): LogIdentity {
-    const identity = descriptionOf(info) as LogIdentity
+  function parseIdentity(log: string, info: StreamInfo): LogIdentity {
+    const identity = parseDescription(info) as LogIdentity
     if (Number.isInteger(identity.partitions)) return identity
     throw new ConfigurationError(
       `the first stream of log "${log}" in NATS has lost its description`,
     )
   }
 
-  const boundsOf = async (stream: Stream) => boundsIn(await streams.info(stream))
+  const readBounds = async (stream: Stream) => toBounds(await streams.info(stream))
 
   /** Reads consecutive messages. A replica may lag, so the leader must confirm that the first one is missing. */
   async function readWindow(stream: Stream, from: number, count: number): Promise<StreamMessage[]> {
-    const found = await Promise.all(
+    const messages = await Promise.all(
       Array.from({ length: count }, (_, index) => streams.replicaMessage(stream, from + index)),
     )
-    const gap = found.indexOf(undefined)
+    const gap = messages.indexOf(undefined)
     const run =
-      gap === 0 ? [await streams.message(stream, from)] : found.slice(0, gap < 0 ? count : gap)
+      gap === 0 ? [await streams.message(stream, from)] : messages.slice(0, gap < 0 ? count : gap)
     return run.filter((message) => message !== undefined)
   }
 
-  async function readPage(log: string, question: OffsetRequest): Promise<OffsetPage> {
-    const { partition, offset, limit } = question
+  async function readPage(log: string, request: OffsetRequest): Promise<OffsetPage> {
+    const { partition, offset, limit } = request
     const stream = streamFor(log, partition)
     const last = await streams.message(stream, 'last')
-    if (last && last.sequence < offset) requireWithinLog(log, question, await boundsOf(stream))
+    if (last && last.sequence < offset) requireWithinLog(log, request, await readBounds(stream))
     const page: StreamMessage[] = []
     let next = offset
     for (
@@ -125,7 +125,7 @@ export function natsLogs(
         partitions: wanted.partitions ?? logDefaults.partitions,
         id: runtime.random.id('log'),
       }
-      const given = {
+      const overrides = {
         ...(wanted.retainMs && { max_age: wanted.retainMs * nanosPerMs }),
         ...(wanted.lengthMax && { max_msgs: wanted.lengthMax }),
       }
@@ -134,19 +134,19 @@ export function natsLogs(
         ...{
           max_age: logDefaults.retainMs * nanosPerMs,
           max_msgs: logDefaults.lengthMax,
-          ...given,
+          ...overrides,
         },
       })
-      const { partitions } = identityOf(log, first)
-      const { max_age = 0, max_msgs = 0 } = { ...first.config, ...given }
+      const { partitions } = parseIdentity(log, first)
+      const { max_age = 0, max_msgs = 0 } = { ...first.config, ...overrides }
       for (const partition of partitionNumbers(partitions)) {
         const stream = streamFor(log, partition)
-        const found = await streams.ensure(stream, { ...fixedConfig, max_age, max_msgs })
-        await streams.update(stream, found, given)
+        const info = await streams.ensure(stream, { ...fixedConfig, max_age, max_msgs })
+        await streams.update(stream, info, overrides)
       }
       return { partitions, retainMs: Math.round(max_age / nanosPerMs), lengthMax: max_msgs }
     },
-    identity: async (log) => identityOf(log, await streams.info(streamFor(log, 0))),
+    identity: async (log) => parseIdentity(log, await streams.info(streamFor(log, 0))),
     async append(log, entries) {
       const publishedAtMs = runtime.clock.wallMs()
       const acks = await awaitAppends(
@@ -159,25 +159,25 @@ export function natsLogs(
       )
       const changed = new Set(entries.map(({ partition }) => partition))
       try {
-        connection.publish(changesOf(log), `e ${[...changed]}`)
+        connection.publish(changeSubject(log), `e ${[...changed]}`)
       } catch {
         // The entries are stored, and readers find them at their next poll.
       }
       return acks.map(({ seq }) => seq - 1)
     },
-    read: (log, questions) => Promise.all(questions.map((question) => readPage(log, question))),
+    read: (log, requests) => Promise.all(requests.map((request) => readPage(log, request))),
     bounds: (log, partitions) =>
-      Promise.all(partitions.map((one) => boundsOf(streamFor(log, one)))),
+      Promise.all(partitions.map((partition) => readBounds(streamFor(log, partition)))),
     async offsetAt(log, partition, timeMs) {
       const stream = streamFor(log, partition)
-      return offsetAt(streams, stream, await boundsOf(stream), timeMs)
+      return offsetAt(streams, stream, await readBounds(stream), timeMs)
     },
     listen(log, listener) {
       if (connection.isClosed()) return () => {}
       const { message, anything } = parseNotifications(listener)
-      const subscription = connection.subscribe(changesOf(log), {
-        callback(error, heard) {
-          if (!error) return void message(Buffer.from(heard.data).toString())
+      const subscription = connection.subscribe(changeSubject(log), {
+        callback(error, notification) {
+          if (!error) return void message(Buffer.from(notification.data).toString())
           const outage = client.outages(`listening for new messages of topic "${log}" in NATS`)
           outage.failed(permissionError(errorMessage(error), error))
         },

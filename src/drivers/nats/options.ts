@@ -71,7 +71,7 @@ const existingNames = optionNames<NatsExisting>(
   { durable: 'consumer', durable_name: 'consumer', filter_subject: 'subject' },
 )
 
-const subjectOf = (name: string): string => `existing[${JSON.stringify(name)}] of nats()`
+const labelFor = (name: string): string => `existing[${JSON.stringify(name)}] of nats()`
 
 /** Each becomes a token of an API subject. */
 function requireName(subject: string, value: unknown): void {
@@ -90,24 +90,24 @@ export function isSubject(value: unknown): value is string {
   )
 }
 
-function requireExisting(of: string, given: NatsExisting): void {
-  requireObject(of, given)
-  const { stream, subject, consumer, groups, domain } = given
-  requireName(`stream of ${of}`, stream)
-  if (consumer !== undefined) requireName(`consumer of ${of}`, consumer)
-  if (domain !== undefined) requireName(`domain of ${of}`, domain)
-  requireOptions(`groups of ${of}`, groups)
+function requireExisting(label: string, value: NatsExisting): void {
+  requireObject(label, value)
+  const { stream, subject, consumer, groups, domain } = value
+  requireName(`stream of ${label}`, stream)
+  if (consumer !== undefined) requireName(`consumer of ${label}`, consumer)
+  if (domain !== undefined) requireName(`domain of ${label}`, domain)
+  requireOptions(`groups of ${label}`, groups)
   for (const [group, name] of Object.entries(groups ?? {})) {
-    requireName(`the consumer of group ${JSON.stringify(group)} in ${of}`, name)
+    requireName(`the consumer of group ${JSON.stringify(group)} in ${label}`, name)
   }
   if (subject === undefined || isSubject(subject)) return
   throw new InvalidArgumentError(
-    `subject of ${of} is ${shownValue(subject)}; expected a subject such as orders.created or orders.>`,
+    `subject of ${label} is ${shownValue(subject)}; expected a subject such as orders.created or orders.>`,
   )
 }
 
 /** @returns the existing streams by name. @throws {InvalidArgumentError} */
-export function checkedOptions(options: NatsOptions | undefined): Map<string, NatsExisting> {
+export function parseOptions(options: NatsOptions | undefined): Map<string, NatsExisting> {
   requireOptions('options of nats()', options)
   const { replicas, streamSizeBytesMax: size, domain, format, existing } = options ?? {}
   if (replicas !== undefined) requireInteger('replicas of nats()', replicas, 1, 5)
@@ -117,13 +117,13 @@ export function checkedOptions(options: NatsOptions | undefined): Map<string, Na
   if (domain !== undefined) requireName('domain of nats()', domain)
   if (format !== undefined) requireOneOf('format of nats()', format, ['envelope', 'plain'])
   requireOptions('existing of nats()', existing)
-  const found = new Map<string, NatsExisting>()
-  for (const [name, given] of Object.entries(existing ?? {})) {
-    const one = typeof given === 'string' ? { stream: given } : given
-    requireExisting(subjectOf(name), one)
-    found.set(name, one)
+  const entries = new Map<string, NatsExisting>()
+  for (const [name, value] of Object.entries(existing ?? {})) {
+    const entry = typeof value === 'string' ? { stream: value } : value
+    requireExisting(labelFor(name), entry)
+    entries.set(name, entry)
   }
-  return found
+  return entries
 }
 
 export function checkNames(
@@ -132,5 +132,6 @@ export function checkNames(
   existing: ReadonlyMap<string, NatsExisting>,
 ): void {
   checkOptionNames(context, 'nats()', options, names)
-  for (const [name, one] of existing) checkOptionNames(context, subjectOf(name), one, existingNames)
+  for (const [name, entry] of existing)
+    checkOptionNames(context, labelFor(name), entry, existingNames)
 }

@@ -20,7 +20,7 @@ import type { Destinations } from './existing/destination.ts'
 import { existingSettings, existingStats } from './existing/queue.ts'
 import { deadLetterInspection } from './queue/dead-letters.ts'
 import { type QueueStreams, queueStreams } from './queue/queue-streams.ts'
-import { type Receiving, receiving } from './queue/receiving.ts'
+import { createQueueConsumer, type QueueConsumer } from './queue/receiving.ts'
 import { durability, type NatsStreams } from './streams.ts'
 
 const capabilities: QueueCapabilities = {
@@ -49,52 +49,52 @@ export function natsQueues(
 ): ClosableQueueStore {
   const { runtime } = context
   const queues = new Map<string, QueueStreams>()
-  const consumers = new Set<Receiving>()
+  const consumers = new Set<QueueConsumer>()
   const full = new Set<string>()
   const sending = (queue: string) => client.outages(`sending to queue "${queue}" in NATS`)
   let isClosed = false
 
-  function opened(queue: string): QueueStreams {
+  function getStreams(queue: string): QueueStreams {
     requireQueue(queue)
     if (isClosed) throw new ClosedError('the queues were closed')
-    const own =
+    const managed =
       queues.get(queue) ?? queueStreams(streams, runtime, queue, isPlain || existing.has(queue))
-    queues.set(queue, own)
-    return own
+    queues.set(queue, managed)
+    return managed
   }
 
   async function publish(queue: string, message: QueueMessage): Promise<Published> {
-    const own = opened(queue)
+    const managed = getStreams(queue)
     requireMessage(message, capabilities)
     const { delayMs = 0 } = message
-    const theirs = existing.get(queue)
-    if (theirs !== undefined) {
+    const external = existing.get(queue)
+    if (external !== undefined) {
       // Only Holdfast's consumers move delayed messages, and this stream may have none.
       if (delayMs > 0) {
         throw new CapabilityMissingError(
           `queue "${queue}" is an existing stream of NATS, which does not offer delayMs`,
         )
       }
-      theirs.check(message)
-      return (await theirs.send(message)).duplicate ? 'duplicate' : 'stored'
+      external.check(message)
+      return (await external.send(message)).duplicate ? 'duplicate' : 'stored'
     }
-    if (!(await own.admit())) return 'full'
+    if (!(await managed.admit())) return 'full'
     const envelope = { message, publishedAtMs: runtime.clock.wallMs(), attempts: 0 }
     await (delayMs > 0
-      ? own.put(own.delayed, { ...envelope, delayMs })
-      : own.put(own.ready, envelope))
+      ? managed.put(managed.delayed, { ...envelope, delayMs })
+      : managed.put(managed.ready, envelope))
     return 'stored'
   }
 
   return {
     capabilities,
-    inspection: deadLetterInspection(streams, opened),
+    inspection: deadLetterInspection(streams, getStreams),
     isExisting: (queue) => existing.has(queue),
     async declare(queue, wanted) {
       requireSettings(wanted)
-      const own = opened(queue)
-      const theirs = existing.get(queue)
-      return theirs === undefined ? own.declare(wanted) : existingSettings(theirs, wanted)
+      const managed = getStreams(queue)
+      const external = existing.get(queue)
+      return external === undefined ? managed.declare(wanted) : existingSettings(external, wanted)
     },
     async publish(queue, message) {
       try {
@@ -110,23 +110,33 @@ export function natsQueues(
       }
     },
     receive(queue, options, receiver) {
-      const own = opened(queue)
+      const managed = getStreams(queue)
       requireReceive(options, capabilities)
-      const theirs = existing.get(queue)
-      const consumer = receiving({ client, streams, context, own, theirs, options, receiver })
+      const external = existing.get(queue)
+      const consumer = createQueueConsumer({
+        client,
+        streams,
+        context,
+        managed,
+        external,
+        options,
+        receiver,
+      })
       consumers.add(consumer)
       return {
-        async settle(receipt, how) {
-          requireSettlement(how, capabilities)
-          return consumer.settle(receipt, how)
+        async settle(receipt, settlement) {
+          requireSettlement(settlement, capabilities)
+          return consumer.settle(receipt, settlement)
         },
         stop: () => consumer.stop().then(() => void consumers.delete(consumer)),
       }
     },
     async stats(queue) {
-      const own = opened(queue)
-      const theirs = existing.get(queue)
-      return theirs === undefined ? own.stats() : existingStats(streams, runtime, theirs, own)
+      const managed = getStreams(queue)
+      const external = existing.get(queue)
+      return external === undefined
+        ? managed.stats()
+        : existingStats(streams, runtime, external, managed)
     },
     async cancel(queue) {
       requireQueue(queue)

@@ -42,13 +42,13 @@ const noResponders = /no responders|^503$/i
 
 const causeOf = (error: unknown): unknown => (isHoldfastError(error) ? error.cause : undefined)
 
-function answerIn(error: unknown): JetStreamApiError | undefined {
+function findApiError(error: unknown): JetStreamApiError | undefined {
   if (error instanceof JetStreamApiError) return error
-  return error instanceof Error ? answerIn(error.cause) : undefined
+  return error instanceof Error ? findApiError(error.cause) : undefined
 }
 
-export const hasCode = (error: unknown, wanted: readonly number[]): boolean =>
-  wanted.includes(answerIn(error)?.code ?? 0)
+export const hasCode = (error: unknown, expected: readonly number[]): boolean =>
+  expected.includes(findApiError(error)?.code ?? 0)
 
 export const isNoResponders = (error: unknown): boolean =>
   noResponders.test(errorMessage(causeOf(error)))
@@ -92,11 +92,11 @@ export function requestError(subject: string, cause: unknown, isWrite: boolean):
 export function jetStreamError(action: string, cause: unknown, isWrite: boolean): Error {
   if (isHoldfastError(cause)) return cause
   const Uncertain = isWrite ? OutcomeUnknownError : UnavailableError
-  const answer = answerIn(cause)
-  if (answer === undefined) {
+  const apiError = findApiError(cause)
+  if (apiError === undefined) {
     return new Uncertain(`JetStream failed to ${action}: ${errorMessage(cause)}`, { cause })
   }
-  const { code, status, message } = answer
+  const { code, status, message } = apiError
   const text = `JetStream refused to ${action}: ${message} (${code})`
   if (busy.includes(code)) return new StoreBusyError(text, { cause })
   if (tooLarge.includes(code)) {

@@ -6,10 +6,10 @@ import type { Timer } from '../../runtime/clock.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import {
-  answerWithinMs,
   type NatsConnection,
   type NatsMessage,
   type NatsSubscription,
+  responseTimeoutMs,
   type WireHeaders,
 } from './connection.ts'
 import { requestError } from './refusals.ts'
@@ -28,7 +28,7 @@ export interface Replies {
   close(): Promise<void>
 }
 
-interface Pending {
+interface PendingRequest {
   readonly subject: string
   readonly deadlineMs: number
   resolve(reply: NatsMessage): void
@@ -44,26 +44,26 @@ export function natsReplies(
   inbox: string,
 ): Replies {
   /** In the order of their deadlines. */
-  const pending = new Map<number, Pending>()
+  const pending = new Map<number, PendingRequest>()
   const idle = notifier(timers)
   let tokens = 0
   let subscription: NatsSubscription | undefined
   let timer: Timer | undefined
 
-  function take(token: number): Pending | undefined {
-    const found = pending.get(token)
+  function take(token: number): PendingRequest | undefined {
+    const request = pending.get(token)
     pending.delete(token)
     if (pending.size === 0) {
       timer?.cancel()
       timer = undefined
       idle.notify()
     }
-    return found
+    return request
   }
 
   function reject(token: number, cause: unknown): void {
-    const found = take(token)
-    found?.reject(requestError(found.subject, cause, true))
+    const request = take(token)
+    request?.reject(requestError(request.subject, cause, true))
   }
 
   function fail(cause: unknown): void {
@@ -104,8 +104,8 @@ export function natsReplies(
       unsubscribe(new Error('the driver was closed'))
     },
     refused(subject, error) {
-      for (const [token, one] of pending) {
-        if (one.subject === subject) return take(token)?.reject(error)
+      for (const [token, request] of pending) {
+        if (request.subject === subject) return take(token)?.reject(error)
       }
     },
     request: (subject, data, headers) =>
@@ -113,11 +113,11 @@ export function natsReplies(
         const token = tokens++
         pending.set(token, {
           subject,
-          deadlineMs: clock.monotonicMs() + answerWithinMs,
+          deadlineMs: clock.monotonicMs() + responseTimeoutMs,
           resolve,
           reject: failed,
         })
-        timer ??= timers.schedule(answerWithinMs, expire)
+        timer ??= timers.schedule(responseTimeoutMs, expire)
         try {
           subscription ??= connection.subscribe(`${inbox}.*`, { callback })
           // Every client takes bytes here too. `Buffer.from` uses a pool, where the client would allocate.

@@ -25,7 +25,7 @@ import {
   storedBlock,
   wireHeaders,
 } from './headers.ts'
-import { jetStreamOf } from './jetstream.ts'
+import { createJetStream } from './jetstream.ts'
 import type { NatsOptions } from './options.ts'
 import { codes, hasCode, jetStreamError } from './refusals.ts'
 
@@ -61,14 +61,14 @@ export interface NatsStreams {
   call<Answer>(
     stream: Stream,
     action: string,
-    ask: (manager: JetStreamManager) => Promise<Answer>,
+    request: (manager: JetStreamManager) => Promise<Answer>,
   ): Promise<Answer>
   info(stream: Stream): Promise<StreamInfo>
   find(stream: Stream): Promise<StreamInfo | undefined>
   /** Creates the stream with `config` if there is none. */
   ensure(stream: Stream, config: StreamSettings): Promise<StreamInfo>
   /** Changes what differs, and keeps what an operator has set. */
-  update(stream: Stream, found: StreamInfo, wanted: StreamSettings): Promise<void>
+  update(stream: Stream, existing: StreamInfo, wanted: StreamSettings): Promise<void>
   /** Messages keep the order of the calls. */
   publish(stream: Stream, message: WireMessage): Promise<PubAck>
   /** Asks the leader for the first message from this sequence on, or for the last of all. */
@@ -93,19 +93,19 @@ const replicaHeader = /^Nats-(Stream|Subject|Sequence|Time-Stamp)$/
  * The names are a stored format.
  * @throws {InvalidArgumentError} The name is too long for a directory on the server.
  */
-function streamOf(namespace: string, name: string, part: string): Omit<Stream, 'domain'> {
-  const words = ['holdfast', escapeName(namespace), escapeName(name), part]
-  const { length } = words.slice(0, -1).join('__')
+function streamNames(namespace: string, name: string, part: string): Omit<Stream, 'domain'> {
+  const tokens = ['holdfast', escapeName(namespace), escapeName(name), part]
+  const { length } = tokens.slice(0, -1).join('__')
   if (length > nameLengthMax) {
     throw new InvalidArgumentError(
       `"${name}" needs a stream name of ${length} characters in NATS; expected at most ${nameLengthMax}`,
     )
   }
-  return { name: words.join('__'), subject: words.join('.') }
+  return { name: tokens.join('__'), subject: tokens.join('.') }
 }
 
 /** @throws {ConfigurationError} another program has overwritten it. */
-export function descriptionOf({ config: { description = '{}' } }: StreamInfo): object {
+export function parseDescription({ config: { description = '{}' } }: StreamInfo): object {
   try {
     return { ...JSON.parse(description) }
   } catch (cause) {
@@ -117,13 +117,13 @@ export function descriptionOf({ config: { description = '{}' } }: StreamInfo): o
 }
 
 /** Returns a `catch` handler that turns these error codes into `undefined`. */
-export const absentOn =
+export const ignoreCodes =
   (expected: readonly number[]) =>
   (error: unknown): undefined => {
     if (!hasCode(error, expected)) throw error
   }
 
-function messageOf(stored: StoredMsg): StreamMessage {
+function toStreamMessage(stored: StoredMsg): StreamMessage {
   const { seq: sequence, subject, data, timestamp } = stored
   // Older replicas write `2026-01-02 03:04:05.678 +0000 UTC`.
   const storedAtMs = Date.parse(timestamp.replace(' +0000 UTC', 'Z').replace(' ', 'T'))
@@ -135,7 +135,7 @@ function messageOf(stored: StoredMsg): StreamMessage {
 }
 
 /** JetStream reserves `max_bytes` for each stream, and a topic has many streams. */
-async function fittingSize(manager: JetStreamManager, replicas: number): Promise<number> {
+async function chooseSize(manager: JetStreamManager, replicas: number): Promise<number> {
   const account = await manager.getAccountInfo()
   const tiers: Partial<Record<string, Pick<typeof account, 'limits'>>> = { ...account.tiers }
   const { storage_max_stream_bytes, max_storage } = (tiers[`R${replicas}`] ?? account).limits
@@ -148,31 +148,31 @@ export function natsStreams(
   { namespace, observer }: DriverContext,
   { replicas, domain, streamSizeBytesMax }: NatsOptions,
 ): NatsStreams {
-  const { publish, manager } = jetStreamOf(client)
+  const { publish, manager } = createJetStream(client)
   let isSizeReported = false
 
-  const call: NatsStreams['call'] = (stream, action, ask) =>
+  const call: NatsStreams['call'] = (stream, action, request) =>
     manager(stream.domain)
-      .then(ask)
+      .then(request)
       .catch((error: unknown) => {
         throw jetStreamError(`${action} stream ${stream.name}`, error, false)
       })
   const info = (stream: Stream): Promise<StreamInfo> =>
     call(stream, 'describe', ({ streams }) => streams.info(stream.name))
-  const find = (stream: Stream) => info(stream).catch(absentOn(codes.noStream))
+  const find = (stream: Stream) => info(stream).catch(ignoreCodes(codes.noStream))
 
   async function create(stream: Stream, config: StreamSettings): Promise<StreamInfo> {
     const { name, subject } = stream
     const { num_replicas = 1, max_bytes } = config
     try {
-      const whole = { ...config, name, subjects: [subject] }
-      return await call(stream, 'create', ({ streams }) => streams.add(whole))
+      const fullConfig = { ...config, name, subjects: [subject] }
+      return await call(stream, 'create', ({ streams }) => streams.add(fullConfig))
     } catch (error) {
       if (hasCode(error, codes.streamExists)) return info(stream)
       if (hasCode(error, codes.subjectsOverlap)) {
         // JetStream also returns this error while another process creates the same stream.
-        const found = await find(stream)
-        if (found !== undefined) return found
+        const existing = await find(stream)
+        if (existing !== undefined) return existing
         throw new UnavailableError(errorMessage(error), { cause: error })
       }
       // A leaf node names a cluster even if it is alone.
@@ -180,7 +180,7 @@ export function natsStreams(
         return create(stream, { ...config, num_replicas: 1 })
       }
       if (!hasCode(error, codes.maxBytesRequired) || max_bytes !== undefined) throw error
-      const sizeBytes = await call(stream, 'size', (api) => fittingSize(api, num_replicas))
+      const sizeBytes = await call(stream, 'size', (api) => chooseSize(api, num_replicas))
       if (!isSizeReported) observer.event('streamSizeChosen', { sizeBytes })
       isSizeReported = true
       return create(stream, { ...config, max_bytes: sizeBytes })
@@ -188,13 +188,13 @@ export function natsStreams(
   }
 
   return {
-    named: (name, part) => ({ ...streamOf(namespace, name, part), domain }),
+    named: (name, part) => ({ ...streamNames(namespace, name, part), domain }),
     call,
     info,
     find,
     async ensure(stream, config) {
-      const found = await find(stream)
-      if (found !== undefined) return found
+      const existing = await find(stream)
+      if (existing !== undefined) return existing
       const mayBeCluster = domain !== undefined || Boolean(client.connection.info?.cluster)
       return create(stream, {
         storage: 'file',
@@ -215,25 +215,25 @@ export function natsStreams(
     async message(stream, from) {
       const { name, subject } = stream
       const next = { seq: Number(from), next_by_subj: subject }
-      const which = from === 'last' ? { last_by_subj: subject } : next
-      const found = await call(stream, 'read', ({ streams }) => streams.getMessage(name, which))
-      return found === null ? undefined : messageOf(found)
+      const query = from === 'last' ? { last_by_subj: subject } : next
+      const stored = await call(stream, 'read', ({ streams }) => streams.getMessage(name, query))
+      return stored === null ? undefined : toStreamMessage(stored)
     },
     async replicaMessage(stream, seq) {
       const { direct } = await manager(stream.domain)
-      const found = await direct.getMessage(stream.name, { seq }).catch((error: unknown) => {
+      const stored = await direct.getMessage(stream.name, { seq }).catch((error: unknown) => {
         if (isHoldfastError(error)) throw error
         return null // the caller asks the leader, and reports its failure
       })
-      if (found === null) return undefined
-      const message = messageOf(found)
+      if (stored === null) return undefined
+      const message = toStreamMessage(stored)
       if (hasReplacements(message.headers)) return undefined // the leader's answer has the bytes
       return { ...message, headers: message.headers.filter(([name]) => !replicaHeader.test(name)) }
     },
     async remove(stream, sequence) {
       await call(stream, 'delete a message of', ({ streams }) =>
         streams.deleteMessage(stream.name, sequence, false),
-      ).catch(absentOn(codes.noMessage))
+      ).catch(ignoreCodes(codes.noMessage))
     },
   }
 }

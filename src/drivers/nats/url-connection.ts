@@ -8,7 +8,7 @@ import type { Timer, Timers } from '../../runtime/clock.ts'
 import { missingPackageError, unwrapExports } from '../shared/connection/client-package.ts'
 import { unref } from '../shared/connection/process-hold.ts'
 import { addressesOf, parseConnectionUrl } from '../shared/connection/url.ts'
-import { answerWithinMs, type NatsConnection } from './connection.ts'
+import { type NatsConnection, responseTimeoutMs } from './connection.ts'
 
 export interface OwnedConnection {
   readonly connection: NatsConnection
@@ -37,8 +37,8 @@ const pingEveryMs = 3_000
  * @returns A function that connects.
  * @throws {InvalidArgumentError}
  */
-export function urlConnection(given: string): (timers: Timers) => Promise<OwnedConnection> {
-  const url = parseConnectionUrl(given, {
+export function urlConnection(address: string): (timers: Timers) => Promise<OwnedConnection> {
+  const url = parseConnectionUrl(address, {
     driver: 'nats()',
     schemes: ['nats', 'tls'],
     example: 'nats://host:4222, or tls:// for TLS',
@@ -52,7 +52,7 @@ export function urlConnection(given: string): (timers: Timers) => Promise<OwnedC
     // A user without a password is a token, as for the clients of NATS.
     ...(password === undefined ? user && { token: user } : { user, pass: password }),
     ...(scheme === 'tls' && { tls: {} }),
-    timeout: answerWithinMs,
+    timeout: responseTimeoutMs,
     pingInterval: pingEveryMs,
     maxReconnectAttempts: -1,
     ignoreAuthErrorAbort: true,
@@ -63,14 +63,14 @@ export function urlConnection(given: string): (timers: Timers) => Promise<OwnedC
     const library = await loadNats()
     const connection = await library
       .connect({ ...options, servers: [...options.servers] })
-      .catch(refused)
+      .catch(throwConnectError)
     let timer: Timer
-    function release(): void {
+    function unrefHandles(): void {
       unref(connection.protocol?.transport?.socket)
       unref(connection.protocol?.heartbeats?.timer)
-      timer = timers.schedule(unrefEveryMs, release, { background: true })
+      timer = timers.schedule(unrefEveryMs, unrefHandles, { background: true })
     }
-    release()
+    unrefHandles()
     return {
       connection,
       close() {
@@ -81,7 +81,7 @@ export function urlConnection(given: string): (timers: Timers) => Promise<OwnedC
   }
 }
 
-function refused(cause: unknown): never {
+function throwConnectError(cause: unknown): never {
   const message = errorMessage(cause)
   if (!/authorization|authentication|'tls'|certificate/i.test(message)) {
     throw new UnavailableError(`NATS could not be reached: ${message}`, { cause })

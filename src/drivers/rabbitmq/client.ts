@@ -40,7 +40,7 @@ export interface AmqpChannel extends Emitter {
   prefetch(count: number): Promise<unknown>
   consume(
     name: string,
-    take: (message: AmqpMessage | null) => void,
+    onMessage: (message: AmqpMessage | null) => void,
   ): Promise<{ readonly consumerTag: string }>
   cancel(consumerTag: string): Promise<unknown>
   ack(message: AmqpMessage, allUpTo?: boolean): void
@@ -71,26 +71,26 @@ export interface AmqpConnection extends Emitter {
  */
 export type ConnectAmqp = (heartbeat: number) => Promise<AmqpConnection>
 
-export const answerWithinMs = 30_000
+export const responseTimeoutMs = 30_000
 
 /** Calls need a timeout, because a queue without a quorum never responds although the connection stays alive. */
-export function answered<Value>(
+export function withTimeout<Value>(
   timers: Timers,
   call: Promise<Value>,
-  late?: () => void,
+  onTimeout?: () => void,
 ): Promise<Value> {
   return new Promise((resolve, reject) => {
     const giveUp = (): void => {
-      late?.()
-      reject(new UnavailableError(`RabbitMQ did not answer within ${answerWithinMs} ms`))
+      onTimeout?.()
+      reject(new UnavailableError(`RabbitMQ did not answer within ${responseTimeoutMs} ms`))
     }
-    const timer = timers.schedule(answerWithinMs, giveUp, { background: true })
+    const timer = timers.schedule(responseTimeoutMs, giveUp, { background: true })
     void call.then(resolve, reject).finally(() => timer.cancel())
   })
 }
 
 /** A connection or channel that opens on first use and reopens after it is lost. */
-export interface Kept<Value> {
+export interface Reconnecting<Value> {
   /** @throws {UnavailableError} the server cannot be reached. */
   get(): Promise<Value>
   /** The next caller gets a new one. What still uses the old one may finish. */
@@ -102,19 +102,19 @@ const connectWithinMs = 10_000
 /** A frozen server never confirms a close. */
 export const closeWithinMs = 2_000
 
-export function keptConnection(
+export function reconnectingConnection(
   connect: ConnectAmqp,
   heartbeat: number,
   timers: Timers,
-  opened?: (connection: AmqpConnection) => void,
-): Kept<AmqpConnection> {
+  onOpen?: (connection: AmqpConnection) => void,
+): Reconnecting<AmqpConnection> {
   let last: AmqpConnection | undefined
-  const connections = kept(async () => {
-    const connection = await openedWithin(timers, connect(heartbeat))
+  const connections = reconnecting(async () => {
+    const connection = await withConnectTimeout(timers, connect(heartbeat))
     connection.on('error', () => {}) // 'close' follows
     requireHeartbeat(connection, heartbeat)
     unrefConnection(connection)
-    opened?.(connection)
+    onOpen?.(connection)
     last = connection
     return connection
   })
@@ -122,7 +122,7 @@ export function keptConnection(
     ...connections,
     async close() {
       await settledWithin(timers, closeWithinMs, connections.close())
-      if (last !== undefined) cut(last)
+      if (last !== undefined) destroySocket(last)
     },
   }
 }
@@ -134,35 +134,38 @@ function unrefConnection(connection: AmqpConnection): void {
 }
 
 /** An abandoned socket would keep the process alive until its heartbeats time out. */
-function cut(connection: AmqpConnection): void {
-  const { connection: inner } = connection as { connection?: { stream?: Partial<Cuttable> } }
+function destroySocket(connection: AmqpConnection): void {
+  const { connection: inner } = connection as { connection?: { stream?: Partial<Destroyable> } }
   inner?.stream?.destroy?.(new Error('the connection was abandoned'))
 }
-interface Cuttable {
+interface Destroyable {
   destroy(error: Error): void
 }
 
-export function keptChannel(connection: Kept<AmqpConnection>, timers: Timers): Kept<AmqpChannel> {
-  return kept(async () => openChannel(await connection.get(), timers))
+export function reconnectingChannel(
+  connection: Reconnecting<AmqpConnection>,
+  timers: Timers,
+): Reconnecting<AmqpChannel> {
+  return reconnecting(async () => openChannel(await connection.get(), timers))
 }
 
 export function openChannel(connection: AmqpConnection, timers: Timers): Promise<AmqpChannel> {
-  return channelOf(() => connection.createChannel(), timers)
+  return createChannel(() => connection.createChannel(), timers)
 }
 
 export function openConfirmChannel(
   connection: AmqpConnection,
   timers: Timers,
 ): Promise<AmqpConfirmChannel> {
-  return channelOf(() => connection.createConfirmChannel(), timers)
+  return createChannel(() => connection.createConfirmChannel(), timers)
 }
 
-async function channelOf<Channel extends AmqpChannel>(
+async function createChannel<Channel extends AmqpChannel>(
   create: () => Promise<unknown>,
   timers: Timers,
 ): Promise<Channel> {
   try {
-    const channel = await openedWithin(timers, create() as Promise<Channel>)
+    const channel = await withConnectTimeout(timers, create() as Promise<Channel>)
     channel.on('error', () => {}) // 'close' follows
     return channel
   } catch (error) {
@@ -179,7 +182,7 @@ interface Closable extends Emitter {
   close(): Promise<unknown>
 }
 
-function kept<Value extends Closable>(open: () => Promise<Value>): Kept<Value> {
+function reconnecting<Value extends Closable>(open: () => Promise<Value>): Reconnecting<Value> {
   let current: Promise<Value> | undefined
   let isClosed = false
   function openNow(): Promise<Value> {
@@ -222,7 +225,7 @@ function kept<Value extends Closable>(open: () => Promise<Value>): Kept<Value> {
 }
 
 /** A frozen server accepts connections but never responds. Anything that opens after the timeout is closed. */
-function openedWithin<Value extends Closable>(
+function withConnectTimeout<Value extends Closable>(
   timers: Timers,
   opening: Promise<Value>,
 ): Promise<Value> {
@@ -249,12 +252,12 @@ function openedWithin<Value extends Closable>(
 }
 
 /** Without it a dead consumer would keep its messages for the two minutes that servers wait by default. */
-function requireHeartbeat(connection: AmqpConnection, asked: number): void {
+function requireHeartbeat(connection: AmqpConnection, requested: number): void {
   const inner: unknown = Reflect.get(connection, 'connection')
   const agreed: unknown = typeof inner === 'object' && inner && Reflect.get(inner, 'heartbeat')
-  if (typeof agreed !== 'number' || (agreed > 0 && agreed <= asked)) return
+  if (typeof agreed !== 'number' || (agreed > 0 && agreed <= requested)) return
   connection.close().catch(() => {}) // gone already
   throw new ConfigurationError(
-    `the connection for rabbitmq() has a heartbeat of ${agreed} s; expected ${asked} s: pass on what your function is given`,
+    `the connection for rabbitmq() has a heartbeat of ${agreed} s; expected ${requested} s: pass on what your function is given`,
   )
 }

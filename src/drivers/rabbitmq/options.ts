@@ -94,15 +94,12 @@ export function requireRabbitmqOptions(
   requireBoolean('rawBodies of rabbitmq()', rawBodies)
   requireOptions('existing of rabbitmq()', existing)
   const entries = Object.entries(existing ?? {})
-  return new Map(entries.map(([name, entry]) => [name, checkedEntry(subjectOf(name), entry)]))
+  return new Map(entries.map(([name, entry]) => [name, parseEntry(subjectOf(name), entry)]))
 }
 
-function checkedEntry(
-  subject: string,
-  given: string | ExistingRabbitmqQueue,
-): ExistingRabbitmqQueue {
-  if (typeof given !== 'string') requireOptions(subject, given ?? null)
-  const entry = typeof given === 'string' ? { queue: given } : { ...given }
+function parseEntry(subject: string, value: string | ExistingRabbitmqQueue): ExistingRabbitmqQueue {
+  if (typeof value !== 'string') requireOptions(subject, value ?? null)
+  const entry = typeof value === 'string' ? { queue: value } : { ...value }
   for (const option of ['queue', 'exchange', 'delayQueue', 'deadLetterQueue'] as const) {
     requireShortText(`${option} in ${subject}`, entry[option], 1)
   }
@@ -111,12 +108,12 @@ function checkedEntry(
   requireOneOf(`retries in ${subject}`, retries, ['copy', 'hold'])
   requireOneOf(`deadLetters in ${subject}`, deadLetters, ['copy', 'reject'])
   requireOneOf(`deadLetterQueueType in ${subject}`, deadLetterQueueType, ['classic', 'quorum'])
-  const mistake = mistakeIn(entry)
+  const mistake = findMistake(entry)
   if (mistake !== undefined) throw new InvalidArgumentError(`${subject} ${mistake}`)
   return entry
 }
 
-function mistakeIn(entry: ExistingRabbitmqQueue): string | undefined {
+function findMistake(entry: ExistingRabbitmqQueue): string | undefined {
   const { queue, exchange, routingKey, delayQueue, deadLetterQueue, deadLetterQueueType } = entry
   if (queue === undefined && exchange === undefined)
     return 'names nothing; expected queue or exchange'

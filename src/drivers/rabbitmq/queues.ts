@@ -26,15 +26,15 @@ import {
   type AmqpConnection,
   type ConnectAmqp,
   closeWithinMs,
-  type Kept,
-  keptChannel,
-  keptConnection,
   openChannel,
+  type Reconnecting,
+  reconnectingChannel,
+  reconnectingConnection,
 } from './client.ts'
 import type { ExistingRabbitmqQueue } from './options.ts'
 import type { Broker } from './queue/broker.ts'
 import { rabbitmqConsumer } from './queue/consumer.ts'
-import { type DeadLetters, deadLettersOf } from './queue/dead-letters.ts'
+import { createDeadLetters, type DeadLetters } from './queue/dead-letters.ts'
 import { waitMsMax, waitRounding } from './queue/names.ts'
 import { type OpenedQueue, openQueue } from './queue/opened-queue.ts'
 import { queueCommands } from './wire/commands.ts'
@@ -75,7 +75,7 @@ const capabilities: QueueCapabilities = {
 /** RabbitMQ gives a connection up after two to three heartbeats of silence. */
 const heartbeatOf = (ttlMs: number): number => Math.min(600, Math.floor(ttlMs / 2_000))
 
-interface KnownQueue {
+interface QueueState {
   readonly queue: OpenedQueue
   readonly letters: DeadLetters
   inFlight: number
@@ -86,36 +86,37 @@ export function rabbitmqQueues(
   { runtime, namespace, outages = unreported, existing, rawBodies = false }: RabbitmqQueuesOptions,
 ): ClosableQueueStore {
   const { timers } = runtime
-  const commanding = keptConnection(connect, commandHeartbeat, timers)
-  const receiving = new Map<number, Kept<AmqpConnection>>()
+  const commandConnection = reconnectingConnection(connect, commandHeartbeat, timers)
+  const consumerConnections = new Map<number, Reconnecting<AmqpConnection>>()
   const broker: Broker = {
     runtime,
     outages,
-    commands: queueCommands(keptChannel(commanding, timers), timers),
+    commands: queueCommands(reconnectingChannel(commandConnection, timers), timers),
     publisher: publisher(connect, runtime, outages),
-    openChannel: async () => openChannel(await commanding.get(), timers),
+    openChannel: async () => openChannel(await commandConnection.get(), timers),
     nextPosition: positions(runtime),
   }
-  const queues = new Map<string, KnownQueue>()
+  const queues = new Map<string, QueueState>()
   const inflows = new Set<Promise<void>>()
   const closed = sharedAbortController()
   const hold = processHold(timers)
 
-  function opened(name: string): KnownQueue {
+  function getQueue(name: string): QueueState {
     requireQueue(name)
-    const known = queues.get(name)
-    if (known !== undefined) return known
+    const cached = queues.get(name)
+    if (cached !== undefined) return cached
     const queue = openQueue(broker, { namespace, name, rawBodies, existing: existing?.get(name) })
-    const made = { queue, letters: deadLettersOf(broker, queue), inFlight: 0 }
-    queues.set(name, made)
-    return made
+    const state = { queue, letters: createDeadLetters(broker, queue), inFlight: 0 }
+    queues.set(name, state)
+    return state
   }
 
-  function connectionFor(ttlMs: number): Kept<AmqpConnection> {
+  function connectionFor(ttlMs: number): Reconnecting<AmqpConnection> {
     const heartbeat = heartbeatOf(ttlMs)
-    const known = receiving.get(heartbeat) ?? keptConnection(connect, heartbeat, timers)
-    receiving.set(heartbeat, known)
-    return known
+    const connection =
+      consumerConnections.get(heartbeat) ?? reconnectingConnection(connect, heartbeat, timers)
+    consumerConnections.set(heartbeat, connection)
+    return connection
   }
 
   return {
@@ -123,28 +124,28 @@ export function rabbitmqQueues(
     isExisting: (name) => existing?.has(name) ?? false,
     async declare(name, wanted) {
       requireSettings(wanted)
-      return hold.during(opened(name).queue.declare(wanted))
+      return hold.during(getQueue(name).queue.declare(wanted))
     },
     async publish(name, message) {
-      const { queue } = opened(name)
+      const { queue } = getQueue(name)
       requireMessage(message, capabilities)
       return await hold.during(queue.publish(message))
     },
-    receive(name, wanted, receiver) {
-      const own = opened(name)
-      requireReceive(wanted, capabilities)
+    receive(name, options, receiver) {
+      const state = getQueue(name)
+      requireReceive(options, capabilities)
       closed.signal.throwIfAborted()
-      const { queue } = own
-      const connection = connectionFor(wanted.ttlMs)
+      const { queue } = state
+      const connection = connectionFor(options.ttlMs)
       const inflow = rabbitmqConsumer({
-        ...wanted,
+        ...options,
         ...{ runtime, capabilities, receiver, outages, closed: closed.signal, queue },
         async connect() {
           await queue.topology.consumed().make?.()
           return openChannel(await connection.get(), timers)
         },
-        counted(by) {
-          own.inFlight += by
+        addInFlight(delta) {
+          state.inFlight += delta
         },
       })
       inflows.add(hold.during(inflow.ended))
@@ -152,7 +153,7 @@ export function rabbitmqQueues(
       return inflow
     },
     async stats(name) {
-      const { queue, inFlight } = opened(name)
+      const { queue, inFlight } = getQueue(name)
       return { ...(await hold.during(queue.stats())), inFlight, blocked: 0 }
     },
     async cancel(name) {
@@ -163,17 +164,21 @@ export function rabbitmqQueues(
     inspection: {
       async deadLetters(name, page) {
         requirePage(page)
-        return hold.during(opened(name).letters.list(page.after, page.limit))
+        return hold.during(getQueue(name).letters.list(page.after, page.limit))
       },
       async redrive(name, ids) {
         requireRedrive(ids)
-        return hold.during(opened(name).letters.redrive(ids))
+        return hold.during(getQueue(name).letters.redrive(ids))
       },
     },
     async close() {
       closed.abort(new ClosedError('the queues were closed'))
       await settledWithin(timers, closeWithinMs, Promise.all(inflows))
-      const connections = [...receiving.values(), commanding, broker.publisher.connection]
+      const connections = [
+        ...consumerConnections.values(),
+        commandConnection,
+        broker.publisher.connection,
+      ]
       await Promise.all(connections.map((connection) => connection.close()))
     },
   }

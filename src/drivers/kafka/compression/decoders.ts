@@ -47,7 +47,9 @@ export async function loadDecoders(): Promise<Decoders> {
     snappy(data) {
       const decode = uncompress ?? snappyUncompressor()
       uncompress = decode
-      return Buffer.concat(Array.from(snappyBlocks(data), (one) => decode(one, snappyLength(one))))
+      return Buffer.concat(
+        Array.from(snappyBlocks(data), (block) => decode(block, snappyLength(block))),
+      )
     },
     lz4: decodeLz4Frame,
     zstd(data) {

@@ -9,12 +9,12 @@ const matchLengthMin = 4
 
 /** @throws {RangeError} the frame is damaged. */
 export function decodeLz4Frame(frame: Buffer): Buffer {
-  const given = frame.readUInt8(4)
-  if (frame.readUInt32LE(0) !== magic || given & flags.dictionary)
+  const frameFlags = frame.readUInt8(4)
+  if (frame.readUInt32LE(0) !== magic || frameFlags & flags.dictionary)
     throw new RangeError('a batch is not an LZ4 frame without a dictionary')
   let output = Buffer.allocUnsafe(frame.length * 4)
   let size = 0
-  let at = 7 + (given & flags.contentSize ? 8 : 0)
+  let at = 7 + (frameFlags & flags.contentSize ? 8 : 0)
 
   function reserve(length: number): void {
     if (size + length > output.length) output = Buffer.concat([output], (size + length) * 2)
@@ -26,7 +26,7 @@ export function decodeLz4Frame(frame: Buffer): Buffer {
     at += length
   }
   /** Four bits of a token, continued in further bytes if they are all set. */
-  function lengthOf(bits: number): number {
+  function readLength(bits: number): number {
     let length = bits
     for (let more = bits === 15 ? 255 : 0; more === 255; length += more)
       more = frame.readUInt8(at++)
@@ -35,13 +35,13 @@ export function decodeLz4Frame(frame: Buffer): Buffer {
   function decodeBlock(end: number): void {
     while (at < end) {
       const token = frame.readUInt8(at++)
-      copyLiterals(lengthOf(token >> 4), end)
+      copyLiterals(readLength(token >> 4), end)
       if (at === end) return
       const distance = frame.readUInt16LE(at)
       at += 2
       if (distance === 0 || distance > size)
         throw new RangeError('an LZ4 match lies outside the data')
-      const length = lengthOf(token & 15) + matchLengthMin
+      const length = readLength(token & 15) + matchLengthMin
       reserve(length)
       // Byte by byte: a match may overlap what it produces.
       for (const stop = size + length; size < stop; size++)
@@ -55,7 +55,7 @@ export function decodeLz4Frame(frame: Buffer): Buffer {
     if (at + length > frame.length) throw new RangeError('an LZ4 frame is cut off')
     if (head & isStoredBit) copyLiterals(length, frame.length)
     else decodeBlock(at + length)
-    if (given & flags.blockChecksum) at += 4
+    if (frameFlags & flags.blockChecksum) at += 4
   }
   return output.subarray(0, size)
 }

@@ -11,7 +11,7 @@ interface KafkaJsModule {
 }
 
 /** Version 1.35 reads only bare Snappy blocks, and takes zstd from Node, which has it since 22.15. */
-export async function completePlatformatic({
+export async function addPlatformaticDecoders({
   compressionsAlgorithms,
 }: Platformatic): Promise<void> {
   const decoders = await loadDecoders()
@@ -21,7 +21,7 @@ export async function completePlatformatic({
 }
 
 /** KafkaJS has only gzip. Codecs that the user has registered stay. */
-export async function completeKafkaJs(): Promise<void> {
+export async function addKafkaJsDecoders(): Promise<void> {
   const name = 'kafkajs' // in a variable, so that bundlers do not need it
   // In a bundle it cannot be found. `kafkaError` then says what to do, at the first batch that needs a codec.
   const loaded = await import(/* webpackIgnore: true */ name).catch(() => undefined)

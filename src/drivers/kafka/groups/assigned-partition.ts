@@ -4,10 +4,10 @@
 import type { Partition, Position } from '../../../ports/log-store.ts'
 import { requirePosition, requireReadPage } from '../../shared/logs/log-arguments.ts'
 import { offsetOf, offsetPattern, positionOf } from '../../shared/logs/offset-log.ts'
-import type { MemberPlan } from './start-offsets.ts'
+import type { MemberContext } from './start-offsets.ts'
 
 /** The group's offset in one partition, during one generation. */
-export interface Progress {
+export interface PartitionProgress {
   readonly number: number
   /** All records before this offset are handled, although the commit may have failed. */
   handled: number
@@ -16,10 +16,10 @@ export interface Progress {
 
 /** @param commit stores `progress.handled`. */
 export function assignedPartition(
-  { store, log }: MemberPlan,
-  progress: Progress,
+  { store, log }: MemberContext,
+  progress: PartitionProgress,
   { revoked, lost }: Pick<Partition, 'revoked' | 'lost'>,
-  commit: (progress: Progress) => Promise<boolean>,
+  commit: (progress: PartitionProgress) => Promise<boolean>,
 ): Partition {
   const { number } = progress
   let after: Position = positionOf(number, progress.handled)

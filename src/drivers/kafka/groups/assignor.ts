@@ -39,26 +39,30 @@ export function assignRanges(
 // KafkaJS leaves the encoding to a custom assigner, and its helpers cannot be reached from a client object.
 // The formats are version 0 of Kafka's ConsumerProtocolSubscription and ConsumerProtocolAssignment.
 
-function integer(value: number, bytes: 2 | 4): Buffer {
+function encodeInt(value: number, bytes: 2 | 4): Buffer {
   const buffer = Buffer.alloc(bytes)
   buffer.writeIntBE(value, 0, bytes)
   return buffer
 }
-const text = (value: string): Buffer =>
-  Buffer.concat([integer(Buffer.byteLength(value), 2), Buffer.from(value)])
-const list = (items: readonly Buffer[]): Buffer =>
-  Buffer.concat([integer(items.length, 4), ...items])
+const encodeString = (value: string): Buffer =>
+  Buffer.concat([encodeInt(Buffer.byteLength(value), 2), Buffer.from(value)])
+const encodeArray = (items: readonly Buffer[]): Buffer =>
+  Buffer.concat([encodeInt(items.length, 4), ...items])
 /** The version, the content, and no user data. */
-const message = (content: Buffer): Buffer => Buffer.concat([integer(0, 2), content, integer(0, 4)])
+const encodeMessage = (content: Buffer): Buffer =>
+  Buffer.concat([encodeInt(0, 2), content, encodeInt(0, 4)])
 
 export const encodeSubscription = (topics: readonly string[]): Buffer =>
-  message(list(topics.map(text)))
+  encodeMessage(encodeArray(topics.map(encodeString)))
 
 export function encodeAssignment(assigned: MemberPartitions): Buffer {
   const topics = [...assigned].map(([topic, partitions]) =>
-    Buffer.concat([text(topic), list(partitions.map((one) => integer(one, 4)))]),
+    Buffer.concat([
+      encodeString(topic),
+      encodeArray(partitions.map((partition) => encodeInt(partition, 4))),
+    ]),
   )
-  return message(list(topics))
+  return encodeMessage(encodeArray(topics))
 }
 
 /** Reads every version, because later ones only append fields. @returns nothing for other bytes. */

@@ -7,7 +7,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { processHold } from '../../shared/connection/process-hold.ts'
 import { awaitResponse } from '../../shared/response-timeout.ts'
-import { answerWithinMs } from '../client.ts'
+import { responseTimeoutMs } from '../client.ts'
 import { subscribedTopics } from './assignor.ts'
 import {
   type CoordinatorClient,
@@ -32,7 +32,7 @@ export interface GroupCoordinator {
   close(): void
 }
 
-const movedPauseMs = 200
+const retryDelayMs = 200
 
 export function groupCoordinator(
   client: GroupClient,
@@ -48,56 +48,59 @@ export function groupCoordinator(
    * Retries until it finds the coordinator. That is safe because other brokers change nothing. A cluster's first group must
    * also wait for a coordinator.
    */
-  async function askUntilFound<Answer>(
-    request: (own: CoordinatorClient) => Promise<Answer>,
+  async function callWithRetries<Answer>(
+    request: (target: CoordinatorClient) => Promise<Answer>,
     isWrite: boolean,
   ): Promise<Answer> {
-    const endMs = clock.monotonicMs() + answerWithinMs
+    const endMs = clock.monotonicMs() + responseTimeoutMs
     for (;;) {
       if (isClosed) throw new ClosedError('the logs were closed')
-      const isKept = current !== undefined
+      const isCached = current !== undefined
       current ??= client.coordinator(address)
-      const own = current
+      const target = current
       try {
         const leftMs = Math.max(1, Math.ceil(endMs - clock.monotonicMs()))
-        return await awaitResponse(timers, leftMs, request(own), () => {})
+        return await awaitResponse(timers, leftMs, request(target), () => {})
       } catch (error) {
-        if (current === own) current = undefined
-        own.close()
+        if (current === target) current = undefined
+        target.close()
         // A cached client may refer to a broker that has since stopped.
-        const isStale = hasCoordinatorMoved(error) || (isKept && !isWrite)
-        if (!isStale || clock.monotonicMs() + movedPauseMs >= endMs)
+        const isStale = hasCoordinatorMoved(error) || (isCached && !isWrite)
+        if (!isStale || clock.monotonicMs() + retryDelayMs >= endMs)
           throw groupError(error, address, isWrite)
       }
-      await sleep(timers, movedPauseMs)
+      await sleep(timers, retryDelayMs)
     }
   }
-  const ask = <Answer>(request: (own: CoordinatorClient) => Promise<Answer>, isWrite = false) =>
-    hold.during(askUntilFound(request, isWrite))
+  const call = <Answer>(request: (target: CoordinatorClient) => Promise<Answer>, isWrite = false) =>
+    hold.during(callWithRetries(request, isWrite))
 
-  function rejected(error: unknown): false {
+  function falseIfStale(error: unknown): false {
     if (isExpelled(error) || isRebalancing(error)) return false
     throw error
   }
 
   return {
-    committed: (partitions) => ask((own) => own.committed(partitions)),
+    committed: (partitions) => call((target) => target.committed(partitions)),
     commit(generation, offsets) {
       const send = () =>
-        ask((own) => own.commit(generation, offsets).then(() => true, rejected), true)
+        call((target) => target.commit(generation, offsets).then(() => true, falseIfStale), true)
       // Commits run in sequence, even across generations. Each caller receives its own failure.
-      const answer = committing.then(send, send)
-      committing = answer
-      return answer
+      const response = committing.then(send, send)
+      committing = response
+      return response
     },
     async members() {
-      const all = await ask((own) => own.members())
+      const all = await call((subscribed) => subscribed.members())
       const topics = all.map(({ memberMetadata }) => subscribedTopics(memberMetadata))
-      return topics.filter((own) => own.length === 0 || own.includes(address.topic)).length
+      return topics.filter(
+        (subscribed) => subscribed.length === 0 || subscribed.includes(address.topic),
+      ).length
     },
     hasMember: async (id) =>
-      (await ask((own) => own.members())).some(({ memberId }) => memberId === id),
-    leave: async (memberId) => void (await ask((own) => own.leave(memberId).catch(rejected))),
+      (await call((target) => target.members())).some(({ memberId }) => memberId === id),
+    leave: async (memberId) =>
+      void (await call((target) => target.leave(memberId).catch(falseIfStale))),
     close() {
       isClosed = true
       current?.close()

@@ -40,7 +40,7 @@ export interface ConsumerHooks {
   beforeSync(): void
   assigned(assignment: Assignment): void
   /** Called when a heartbeat is sent. */
-  heartbeat(answer: Promise<unknown>): void
+  heartbeat(response: Promise<unknown>): void
   /** The consumer has given up. */
   failed(error: unknown): void
 }
@@ -99,7 +99,7 @@ export const isRebalancing = (error: unknown): boolean =>
 export const hasCoordinatorMoved = (error: unknown): boolean =>
   isKafkaError(error, /NOT_COORDINATOR|COORDINATOR_NOT_AVAILABLE|LOAD_IN_PROGRESS|CoordinatorNotF/)
 
-function refusalOf(cause: unknown, { groupId, topic }: GroupAddress): string | undefined {
+function explainRefusal(cause: unknown, { groupId, topic }: GroupAddress): string | undefined {
   const reasons: readonly (readonly [RegExp, string])[] = [
     [/GROUP_AUTHORIZATION/, `the user needs the right Read on the group "${groupId}"`],
     [/TOPIC_AUTHORIZATION/, `the user needs the right Read on the topic "${topic}"`],
@@ -120,7 +120,7 @@ function refusalOf(cause: unknown, { groupId, topic }: GroupAddress): string | u
 export function groupError(cause: unknown, address: GroupAddress, isWrite = false): Error {
   if (isHoldfastError(cause)) return cause
   const { groupId } = address
-  const reason = refusalOf(cause, address)
+  const reason = explainRefusal(cause, address)
   if (reason !== undefined)
     return new ConfigurationError(`Kafka refuses the group "${groupId}": ${reason}`, { cause })
   const error = kafkaError(cause, 0)

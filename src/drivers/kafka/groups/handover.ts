@@ -45,7 +45,7 @@ export interface Handover {
 const isCopied = (state: GroupState, number: number): boolean =>
   state.leases.get(number)?.isCopied === true
 
-function offsetsIn(state: GroupState, identity: LogIdentity, numbers: readonly number[]) {
+function uncopiedOffsets(state: GroupState, identity: LogIdentity, numbers: readonly number[]) {
   const offsets = new Map<number, number>()
   for (const number of numbers) {
     const position = isCopied(state, number) ? undefined : resumePosition(state, identity, number)
@@ -57,11 +57,11 @@ function offsetsIn(state: GroupState, identity: LogIdentity, numbers: readonly n
 /** Ends the epoch of the last holder, whose late commit then fails. */
 async function fenceCheckpoint(store: GroupRecords, number: number): Promise<void> {
   for (;;) {
-    const found = await store.read<Checkpoint>(`checkpoint/${number}`)
-    if (found === undefined) return
-    const { version: _, ...checkpoint } = found
-    const fenced = { ...checkpoint, epoch: found.epoch + 1 }
-    if (await store.write(`checkpoint/${number}`, found, fenced)) return
+    const stored = await store.read<Checkpoint>(`checkpoint/${number}`)
+    if (stored === undefined) return
+    const { version: _, ...checkpoint } = stored
+    const fenced = { ...checkpoint, epoch: stored.epoch + 1 }
+    if (await store.write(`checkpoint/${number}`, stored, fenced)) return
   }
 }
 
@@ -72,20 +72,24 @@ export function handover(
   const lease = { member: 'kafka', epoch: 0, movedTo: groupId }
   /** Rebalances after the handover need no records. */
   const done = new Set<number>()
-  const nothing = { offsets: new Map(), members: 0 }
+  const noProgress = { offsets: new Map(), members: 0 }
 
   async function open(): Promise<GroupRecords | undefined> {
     const store = await records()
     return store && groupRecords(store, log, group)
   }
 
-  async function take(store: GroupRecords, state: GroupState, number: number): Promise<number[]> {
-    const found = state.leases.get(number)
-    if (found?.isCopied) return [number]
+  async function claimPartition(
+    store: GroupRecords,
+    state: GroupState,
+    number: number,
+  ): Promise<number[]> {
+    const stored = state.leases.get(number)
+    if (stored?.isCopied) return [number]
     const isOurs =
-      found === undefined
+      stored === undefined
         ? await store.write(`lease/${number}`, undefined, lease)
-        : found.movedTo !== undefined
+        : stored.movedTo !== undefined
     if (isOurs) await fenceCheckpoint(store, number)
     return isOurs ? [number] : []
   }
@@ -95,22 +99,30 @@ export function handover(
       const isDone = done.size > 0 && partitions.every((number) => done.has(number))
       const store = isDone ? undefined : await open()
       if (store === undefined)
-        return { ...nothing, free: partitions, unstarted: [], hasBegun: false, async copied() {} }
+        return {
+          ...noProgress,
+          free: partitions,
+          unstarted: [],
+          hasBegun: false,
+          async copied() {},
+        }
       const before = await store.state()
       // While the old members run they keep all partitions, so a deploy can be rolled back until the last one stops.
-      const isUnderWay = [...before.leases.values()].some(({ movedTo }) => movedTo !== undefined)
-      const wanted = isUnderWay || before.members.size === 0 ? partitions : []
-      const free = (await Promise.all(wanted.map((number) => take(store, before, number)))).flat()
+      const hasStarted = [...before.leases.values()].some(({ movedTo }) => movedTo !== undefined)
+      const wanted = hasStarted || before.members.size === 0 ? partitions : []
+      const free = (
+        await Promise.all(wanted.map((number) => claimPartition(store, before, number)))
+      ).flat()
       const state = free.every((number) => isCopied(before, number)) ? before : await store.state()
-      async function mark(number: number): Promise<void> {
-        const found = state.leases.get(number)
+      async function markCopied(number: number): Promise<void> {
+        const stored = state.leases.get(number)
         // A conflict means that the partition's previous owner has already set the flag.
-        if (!found?.isCopied)
-          await store?.write(`lease/${number}`, found, { ...lease, isCopied: true })
+        if (!stored?.isCopied)
+          await store?.write(`lease/${number}`, stored, { ...lease, isCopied: true })
         done.add(number)
       }
       const all = partitionNumbers(identity.partitions)
-      const offsets = offsetsIn(state, identity, free)
+      const offsets = uncopiedOffsets(state, identity, free)
       return {
         free,
         offsets,
@@ -120,13 +132,13 @@ export function handover(
         ),
         members: state.members.size,
         hasBegun: state.begin !== undefined && !all.every((number) => isCopied(state, number)),
-        copied: async () => void (await Promise.all(free.map(mark))),
+        copied: async () => void (await Promise.all(free.map(markCopied))),
       }
     },
     async progress(identity) {
       const state = await (await open())?.state()
-      if (state === undefined) return nothing
-      const offsets = offsetsIn(state, identity, partitionNumbers(identity.partitions))
+      if (state === undefined) return noProgress
+      const offsets = uncopiedOffsets(state, identity, partitionNumbers(identity.partitions))
       return { offsets, members: state.members.size }
     },
   }

@@ -36,11 +36,11 @@ export function withKafkaGroups(
   const capabilities = { ...store.capabilities, ttlMinMs }
   const members = new Set<ClosableMembership>()
   /** For `stats`, by topic and group id. */
-  const observers = new Map<string, GroupCoordinator>()
+  const statsCoordinators = new Map<string, GroupCoordinator>()
   const declared = new Set<string>()
   let isClosed = false
 
-  function placeOf(log: string, group: string) {
+  function resolveGroup(log: string, group: string) {
     requireLog(log)
     requireGroup(group)
     if (isClosed) throw new ClosedError('the logs were closed')
@@ -53,11 +53,11 @@ export function withKafkaGroups(
     ...store,
     capabilities,
     join(log, group, join, work) {
-      const place = placeOf(log, group)
+      const target = resolveGroup(log, group)
       requireJoin(join, capabilities, work)
-      const coordinator = groupCoordinator(client, place.address, runtime)
+      const coordinator = groupCoordinator(client, target.address, runtime)
       const shared = { context, client, broker, store, expectsOffsets: names.hasNamedGroups(log) }
-      const member = joinKafkaGroup({ ...place, ...shared, coordinator, join, work })
+      const member = joinKafkaGroup({ ...target, ...shared, coordinator, join, work })
       members.add(member)
       return {
         joined: member.joined,
@@ -68,10 +68,10 @@ export function withKafkaGroups(
       }
     },
     async stats(log, group) {
-      const { address, handover: recorded } = placeOf(log, group)
+      const { address, handover: recorded } = resolveGroup(log, group)
       const key = `${address.topic} ${address.groupId}`
-      const coordinator = observers.get(key) ?? groupCoordinator(client, address, runtime)
-      observers.set(key, coordinator)
+      const coordinator = statsCoordinators.get(key) ?? groupCoordinator(client, address, runtime)
+      statsCoordinators.set(key, coordinator)
       if (!declared.has(log)) await store.declare(log, {})
       declared.add(log)
       const identity = await broker.identity(log)
@@ -79,13 +79,13 @@ export function withKafkaGroups(
       // Reading the records first ensures that a checkpoint handed over meanwhile is not missed.
       const old = await recorded.progress(identity)
       const committed = await coordinator.committed(numbers)
-      const offsets = numbers.map((one) => old.offsets.get(one) ?? committed.get(one) ?? 0)
+      const offsets = numbers.map((number) => old.offsets.get(number) ?? committed.get(number) ?? 0)
       const lag = await measureLag(broker, log, offsets, runtime.clock)
       return { ...lag, members: old.members + (await coordinator.members()) }
     },
     async close() {
       isClosed = true
-      for (const coordinator of observers.values()) coordinator.close()
+      for (const coordinator of statsCoordinators.values()) coordinator.close()
       await Promise.all([...members].map((member) => member.abandon()))
       await store.close()
     },

@@ -57,7 +57,7 @@ interface Broker {
   describeGroups(request: object): Promise<{ groups: [{ members: DescribedMember[] }] }>
 }
 
-interface Joined {
+interface GroupJoinEvent {
   readonly isLeader: boolean
   readonly leaderId: string
   readonly memberAssignment: Readonly<Record<string, number[]>>
@@ -74,22 +74,22 @@ const assigner = (name: string, cluster: Cluster): object => ({
   protocol: ({ topics }: { topics: string[] }) => ({ name, metadata: encodeSubscription(topics) }),
   async assign({ members }: { members: { memberId: string; memberMetadata: Uint8Array }[] }) {
     const subscriptions = new Map(
-      members.map((one) => [one.memberId, subscribedTopics(one.memberMetadata)]),
+      members.map((member) => [member.memberId, subscribedTopics(member.memberMetadata)]),
     )
     await cluster.addMultipleTargetTopics([...subscriptions.values()].flat())
     const count = (topic: string) => cluster.findTopicPartitionMetadata(topic).length
-    return [...assignRanges(subscriptions, count)].map(([memberId, own]) => ({
+    return [...assignRanges(subscriptions, count)].map(([memberId, partitions]) => ({
       memberId,
-      memberAssignment: encodeAssignment(own),
+      memberAssignment: encodeAssignment(partitions),
     }))
   },
 })
 
-function consumerOf(kafka: KafkaJs, options: object): { consumer: Consumer; cluster: Cluster } {
+function createConsumer(kafka: KafkaJs, options: object): { consumer: Consumer; cluster: Cluster } {
   let cluster: Cluster | undefined
-  const partitionAssigners = assignorNames.map((name) => (given: { cluster: Cluster }) => {
-    cluster = given.cluster
-    return assigner(name, given.cluster)
+  const partitionAssigners = assignorNames.map((name) => (context: { cluster: Cluster }) => {
+    cluster = context.cluster
+    return assigner(name, context.cluster)
   })
   const all = { ...options, partitionAssigners, metadataMaxAge, allowAutoTopicCreation: false }
   const consumer = kafka.consumer(all as never) as Consumer
@@ -110,12 +110,12 @@ function coordinatorFinder(cluster: Cluster): Cluster['findGroupCoordinator'] {
       return await find(which)
     } catch (error) {
       if (!isKafkaError(error, /GroupCoordinatorNotFound/)) throw error
-      const ask = async (nodeId: string) =>
+      const lookUpAt = async (nodeId: string) =>
         (await cluster.findBroker({ nodeId })).findGroupCoordinator({
           ...which,
           coordinatorType: 0,
         })
-      await Promise.any(cluster.getNodeIds().map(ask))
+      await Promise.any(cluster.getNodeIds().map(lookUpAt))
       throw error
     }
   }
@@ -124,7 +124,8 @@ function coordinatorFinder(cluster: Cluster): Cluster['findGroupCoordinator'] {
 export function kafkaJsGroups(kafka: KafkaJs): GroupClient {
   return {
     consumer: (address, settings, hooks) => groupConsumer(kafka, address, settings, hooks),
-    coordinator: (address) => coordinatorOn(consumerOf(kafka, address).cluster, address),
+    coordinator: (address) =>
+      createCoordinatorClient(createConsumer(kafka, address).cluster, address),
   }
 }
 
@@ -135,7 +136,7 @@ function groupConsumer(
   hooks: ConsumerHooks,
 ): GroupConsumer {
   const { sessionMs, heartbeatMs } = settings
-  const { consumer, cluster } = consumerOf(kafka, {
+  const { consumer, cluster } = createConsumer(kafka, {
     ...{ groupId, heartbeatInterval: heartbeatMs, maxWaitTimeInMs: idleMs },
     ...{ sessionTimeout: sessionMs, rebalanceTimeout: sessionMs },
     retry: { retries: 5, restartOnFailure: async () => false },
@@ -157,9 +158,9 @@ function groupConsumer(
 
   async function join(broker: Broker, request: object): Promise<Generation> {
     try {
-      const answer = await broker.joinGroup({ ...request, memberId: memberId ?? '' })
-      memberId = answer.memberId
-      return answer
+      const response = await broker.joinGroup({ ...request, memberId: memberId ?? '' })
+      memberId = response.memberId
+      return response
     } catch (error) {
       if (isKafkaError(error, /UNKNOWN_MEMBER_ID/)) memberId = undefined
       throw error
@@ -168,15 +169,15 @@ function groupConsumer(
     }
   }
 
-  const intercepted = (broker: Broker): Partial<Broker> => ({
+  const intercept = (broker: Broker): Partial<Broker> => ({
     isConnected: () => broker.isConnected(),
     offsetFetch: (request) => whileOpen(broker.offsetFetch(request)),
     async joinGroup(request) {
       joins += 1
       await whileOpen(hooks.beforeJoin())
-      const answer = join(broker, request)
-      joining = answer
-      return whileOpen(answer)
+      const response = join(broker, request)
+      joining = response
+      return whileOpen(response)
     },
     syncGroup(request) {
       generation = { memberId: request.memberId, generationId: request.generationId }
@@ -186,16 +187,15 @@ function groupConsumer(
     },
     async heartbeat(request) {
       if (isClosed) return
-      const answer = broker.heartbeat(request)
-      hooks.heartbeat(answer)
-      await whileOpen(answer)
+      const response = broker.heartbeat(request)
+      hooks.heartbeat(response)
+      await whileOpen(response)
     },
     // KafkaJS leaves when it crashes, while handlers may still run.
     async leaveGroup() {},
   })
   const find = coordinatorFinder(cluster)
-  cluster.findGroupCoordinator = async (which) =>
-    intercepted(await whileOpen(find(which))) as Broker
+  cluster.findGroupCoordinator = async (which) => intercept(await whileOpen(find(which))) as Broker
 
   consumer.on<{ error: unknown }>(consumer.events.CRASH, ({ payload }) =>
     hooks.failed(payload.error),
@@ -207,7 +207,7 @@ function groupConsumer(
       otherTopics = payload.topicsNotSubscribed
     },
   )
-  consumer.on<Joined>(consumer.events.GROUP_JOIN, ({ payload }) => {
+  consumer.on<GroupJoinEvent>(consumer.events.GROUP_JOIN, ({ payload }) => {
     // Each of its fetchers can start a join, and the last one counts.
     if (joins > 0 || generation === undefined) return
     const count = cluster.findTopicPartitionMetadata(topic).length
@@ -243,8 +243,11 @@ function groupConsumer(
 }
 
 /** The consumer's `commitOffsets` would use whatever generation is current, and resolves without committing after a crash. */
-function coordinatorOn(cluster: Cluster, { groupId, topic }: GroupAddress): CoordinatorClient {
-  let found: Promise<Broker> | undefined
+function createCoordinatorClient(
+  cluster: Cluster,
+  { groupId, topic }: GroupAddress,
+): CoordinatorClient {
+  let lookup: Promise<Broker> | undefined
   let isClosed = false
 
   async function find(): Promise<Broker> {
@@ -257,8 +260,8 @@ function coordinatorOn(cluster: Cluster, { groupId, topic }: GroupAddress): Coor
     }
   }
   async function coordinator(): Promise<Broker> {
-    found ??= find()
-    const broker = await found
+    lookup ??= find()
+    const broker = await lookup
     if (isClosed) throw new Error('the client was closed')
     return broker
   }
@@ -267,8 +270,8 @@ function coordinatorOn(cluster: Cluster, { groupId, topic }: GroupAddress): Coor
     async committed(numbers) {
       const topics = [{ topic, partitions: numbers.map((partition) => ({ partition })) }]
       const { responses } = await (await coordinator()).offsetFetch({ groupId, topics })
-      const known = responses[0]?.partitions.filter(({ offset }) => Number(offset) >= 0)
-      return new Map(known?.map(({ partition, offset }) => [partition, Number(offset)]))
+      const withOffsets = responses[0]?.partitions.filter(({ offset }) => Number(offset) >= 0)
+      return new Map(withOffsets?.map(({ partition, offset }) => [partition, Number(offset)]))
     },
     async commit({ memberId, generationId }, offsets) {
       const partitions = [...offsets].map(([partition, at]) => ({ partition, offset: String(at) }))

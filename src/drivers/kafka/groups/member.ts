@@ -8,8 +8,8 @@ import type { Timer } from '../../../runtime/clock.ts'
 import { untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin, sleep } from '../../../runtime/sleep.ts'
 import type { ClosableMembership } from '../../shared/logs/log-membership.ts'
-import { answerWithinMs } from '../client.ts'
-import { leaderGone, misassigned } from './foreign-leader.ts'
+import { responseTimeoutMs } from '../client.ts'
+import { misassignmentError, waitForLeaderToLeave } from './foreign-leader.ts'
 import {
   type Assignment,
   type ConsumerHooks,
@@ -20,7 +20,7 @@ import {
   isRebalancing,
 } from './group-client.ts'
 import { type Ownership, ownership } from './ownership.ts'
-import { type MemberPlan, startOffsets } from './start-offsets.ts'
+import { type MemberContext, startOffsets } from './start-offsets.ts'
 
 /** The default of the broker's `group.max.session.timeout.ms`. */
 const sessionMsMax = 1_800_000
@@ -29,7 +29,7 @@ const heartbeatMs = 500
 /** How often the topic is checked for added partitions. */
 const topicCheckMs = 5_000
 /** Limits both closing the consumer and leaving the group. If they fail, the group waits for the session timeout. */
-const leaveWithinMs = 2_000
+const leaveTimeoutMs = 2_000
 const backoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
 const quietAttempts = 4
 /** Ends a consumer that has not failed. */
@@ -37,7 +37,7 @@ const rejoin = Symbol('rejoin')
 
 /** The state of a member, which survives when its consumer is replaced. */
 interface Member {
-  readonly plan: MemberPlan
+  readonly plan: MemberContext
   readonly sessionMs: number
   owned(): Ownership | undefined
   own(assignment: Assignment, sentMs: number, expired: () => void): void
@@ -54,20 +54,21 @@ function consumerHooks(member: Member, ending: AbortController): ConsumerHooks {
   const { clock, timers } = plan.context.runtime
   const { groupId } = plan.address
   const { signal } = ending
-  let silence: Timer | undefined
+  let timeout: Timer | undefined
   let syncMs = Number.NEGATIVE_INFINITY
-  signal.addEventListener('abort', () => silence?.cancel())
+  signal.addEventListener('abort', () => timeout?.cancel())
 
-  function expectAnswer(withinMs: number, request: string): void {
-    silence?.cancel()
+  function expectResponse(withinMs: number, request: string): void {
+    timeout?.cancel()
     if (signal.aborted) return
     const message = `Kafka has not answered ${request} of the group "${groupId}" for ${withinMs} ms`
     const giveUp = () => ending.abort(new UnavailableError(message))
-    silence = timers.schedule(withinMs, giveUp, { background: true })
+    timeout = timers.schedule(withinMs, giveUp, { background: true })
   }
   // The other half of the session is left for the handlers, and for finding the next coordinator.
-  const expectHeartbeat = () => expectAnswer(Math.min(sessionMs / 2, answerWithinMs), 'a heartbeat')
-  const expelled = (cause?: unknown) =>
+  const expectHeartbeat = () =>
+    expectResponse(Math.min(sessionMs / 2, responseTimeoutMs), 'a heartbeat')
+  const expelledError = (cause?: unknown) =>
     new LeaseLostError(
       `this member lost its partitions in the Kafka group "${groupId}": it missed its heartbeats or a rebalance`,
       { cause },
@@ -76,7 +77,7 @@ function consumerHooks(member: Member, ending: AbortController): ConsumerHooks {
   function heartbeatFailed(cause: unknown): void {
     if (isRebalancing(cause)) return
     if (isExpelled(cause)) {
-      ending.abort(expelled(cause))
+      ending.abort(expelledError(cause))
       member.owned()?.lose()
       return
     }
@@ -85,14 +86,14 @@ function consumerHooks(member: Member, ending: AbortController): ConsumerHooks {
     else member.failed(error)
   }
 
-  expectAnswer(answerWithinMs, 'the lookup')
+  expectResponse(responseTimeoutMs, 'the lookup')
   return {
     async beforeJoin() {
       if (signal.aborted) return
-      silence?.cancel()
+      timeout?.cancel()
       await member.release()
       // The rebalance waits for members that have crashed.
-      expectAnswer(sessionMs + answerWithinMs, 'the join')
+      expectResponse(sessionMs + responseTimeoutMs, 'the join')
     },
     beforeSync() {
       syncMs = clock.monotonicMs()
@@ -101,30 +102,30 @@ function consumerHooks(member: Member, ending: AbortController): ConsumerHooks {
       if (signal.aborted) return
       if (assignment.otherTopics.length > 0) {
         member.decline(assignment)
-        return ending.abort(misassigned(plan.address, assignment))
+        return ending.abort(misassignmentError(plan.address, assignment))
       }
       expectHeartbeat()
       member.recovered()
-      member.own(assignment, syncMs, () => ending.abort(expelled()))
+      member.own(assignment, syncMs, () => ending.abort(expelledError()))
     },
-    heartbeat(answer) {
+    heartbeat(response) {
       const sentMs = clock.monotonicMs()
       const owned = member.owned()
       const isCurrent = () => !signal.aborted && owned !== undefined && owned === member.owned()
-      const accepted = (): void => {
+      const onAccepted = (): void => {
         if (!isCurrent()) return
         expectHeartbeat()
         member.recovered()
         owned?.renew(sentMs)
       }
-      answer.then(accepted, (cause: unknown) => isCurrent() && heartbeatFailed(cause))
+      response.then(onAccepted, (cause: unknown) => isCurrent() && heartbeatFailed(cause))
     },
     failed: (cause) => ending.abort(cause),
   }
 }
 
 /** Resolves when the group needs a new assignment, or the signal aborts. Kafka leaves it to the leader to notice. */
-async function topicChanged(member: Member, signal: AbortSignal): Promise<void> {
+async function waitForTopicChange(member: Member, signal: AbortSignal): Promise<void> {
   const { broker, log, context } = member.plan
   let firstId: string | undefined
   while (!signal.aborted) {
@@ -141,12 +142,12 @@ async function topicChanged(member: Member, signal: AbortSignal): Promise<void> 
   }
 }
 
-export function joinKafkaGroup(plan: MemberPlan): ClosableMembership {
+export function joinKafkaGroup(plan: MemberContext): ClosableMembership {
   const { client, coordinator, address, join } = plan
   const { timers, random } = plan.context.runtime
   const sessionMs = Math.min(join.ttlMs, sessionMsMax)
   const starts = startOffsets(plan)
-  const over = new AbortController()
+  const stopping = new AbortController()
   /** Includes earlier generations whose handlers are still running. */
   const unfinished = new Set<Ownership>()
   let owned: Ownership | undefined
@@ -165,19 +166,19 @@ export function joinKafkaGroup(plan: MemberPlan): ClosableMembership {
     owned: () => owned,
     own(assignment, sentMs, expired) {
       if (owned !== undefined) return // the same generation, announced twice
-      const one = ownership({ plan, starts, sessionMs, started, expired }, assignment)
-      owned = one
-      unfinished.add(one)
-      void one.ended.then(() => unfinished.delete(one))
-      one.renew(sentMs)
+      const held = ownership({ plan, starts, sessionMs, started, expired }, assignment)
+      owned = held
+      unfinished.add(held)
+      void held.ended.then(() => unfinished.delete(held))
+      held.renew(sentMs)
     },
     decline(assignment) {
       declined = assignment
     },
     async release() {
       owned = undefined
-      const why: Error = over.signal.reason ?? new ClosedError('the group is rebalancing')
-      await Promise.all([...unfinished].map((one) => one.release(why)))
+      const reason: Error = stopping.signal.reason ?? new ClosedError('the group is rebalancing')
+      await Promise.all([...unfinished].map((held) => held.release(reason)))
     },
     failed: (error) => join.outage?.failed(error),
     recovered() {
@@ -188,9 +189,9 @@ export function joinKafkaGroup(plan: MemberPlan): ClosableMembership {
 
   async function stayOut(assignment: Assignment): Promise<void> {
     if (consumer !== undefined)
-      await untilAborted(coordinator.leave(assignment.memberId), over.signal)
+      await untilAborted(coordinator.leave(assignment.memberId), stopping.signal)
     consumer = undefined
-    await leaderGone(plan, assignment, over.signal)
+    await waitForLeaderToLeave(plan, assignment, stopping.signal)
     declined = undefined
   }
 
@@ -200,30 +201,31 @@ export function joinKafkaGroup(plan: MemberPlan): ClosableMembership {
    */
   async function consume(): Promise<never> {
     if (declined !== undefined) await stayOut(declined)
-    await untilAborted(starts.prepare(), over.signal)
-    over.signal.throwIfAborted()
+    await untilAborted(starts.prepare(), stopping.signal)
+    stopping.signal.throwIfAborted()
     const ending = new AbortController()
     const end = () => ending.abort(rejoin)
-    over.signal.addEventListener('abort', end)
+    stopping.signal.addEventListener('abort', end)
     try {
       const settings = { sessionMs, heartbeatMs, memberId: consumer?.memberId() }
       consumer = client.consumer(address, settings, consumerHooks(member, ending))
-      await topicChanged(member, ending.signal)
+      await waitForTopicChange(member, ending.signal)
     } finally {
       end()
-      over.signal.removeEventListener('abort', end)
+      stopping.signal.removeEventListener('abort', end)
       closed = consumer?.close() ?? closed
     }
     throw ending.signal.reason
   }
 
   async function run(): Promise<void> {
-    const { signal } = over
+    const { signal } = stopping
     while (!signal.aborted) {
-      const why = await consume().catch((error: unknown) => error)
+      const reason = await consume().catch((error: unknown) => error)
       // A coordinator that moves is no outage, unless that lasts.
-      const isRoutine = why === rejoin || (failures < quietAttempts && hasCoordinatorMoved(why))
-      if (!isRoutine && !signal.aborted) member.failed(groupError(why, address))
+      const isRoutine =
+        reason === rejoin || (failures < quietAttempts && hasCoordinatorMoved(reason))
+      if (!isRoutine && !signal.aborted) member.failed(groupError(reason, address))
       failures += 1
       await member.release()
       const pauseMs = backoffMs(backoff, random, 'kafka-member', failures)
@@ -231,10 +233,10 @@ export function joinKafkaGroup(plan: MemberPlan): ClosableMembership {
       await sleep(timers, pauseMs, { signal, background: true }).catch(() => {})
     }
     started()
-    await settledWithin(timers, leaveWithinMs, closed)
+    await settledWithin(timers, leaveTimeoutMs, closed)
     const memberId = consumer?.memberId()
     if (memberId !== undefined)
-      await settledWithin(timers, leaveWithinMs, coordinator.leave(memberId))
+      await settledWithin(timers, leaveTimeoutMs, coordinator.leave(memberId))
     coordinator.close()
   }
   const left = run()
@@ -242,12 +244,12 @@ export function joinKafkaGroup(plan: MemberPlan): ClosableMembership {
   return {
     joined,
     async leave() {
-      over.abort(new ClosedError('the member is leaving its group'))
+      stopping.abort(new ClosedError('the member is leaving its group'))
       await Promise.all([member.release(), left, ...[...unfinished].map(({ ended }) => ended)])
     },
     async abandon() {
-      over.abort(new ClosedError('the logs were closed'))
-      for (const one of unfinished) one.lose()
+      stopping.abort(new ClosedError('the logs were closed'))
+      for (const held of unfinished) held.lose()
       await left
     },
   }

@@ -10,9 +10,9 @@ import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
 import { untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { createBatcher } from '../../shared/batcher.ts'
-import { assignedPartition, type Progress } from './assigned-partition.ts'
+import { assignedPartition, type PartitionProgress } from './assigned-partition.ts'
 import type { Assignment, GroupOffsets } from './group-client.ts'
-import type { MemberPlan, StartOffsets } from './start-offsets.ts'
+import type { MemberContext, StartOffsets } from './start-offsets.ts'
 
 export interface Ownership {
   readonly assignment: Assignment
@@ -21,13 +21,13 @@ export interface Ownership {
   /** Kafka has accepted a request that was sent at this time. Revoked partitions get no more time. */
   renew(sentMs: number): void
   /** Revokes all. Resolves when their work has returned or the lease is over: from then on others may have them. */
-  release(why: Error): Promise<void>
+  release(reason: Error): Promise<void>
   /** Aborts the partitions immediately, because other members may already own them. */
   lose(): void
 }
 
 export interface OwnershipOptions {
-  readonly plan: MemberPlan
+  readonly plan: MemberContext
   readonly starts: StartOffsets
   readonly sessionMs: number
   /** Called when the start offsets are stored. */
@@ -40,7 +40,7 @@ export interface OwnershipOptions {
  * The delay before a handler that returned is restarted. The member keeps the partition, because a rebalance would stop all
  * others.
  */
-const pauseMs = 1_000
+const restartDelayMs = 1_000
 const startBackoff = { baseMs: 100, capMs: 1_000, jitter: 'equal' } as const
 
 export function ownership(options: OwnershipOptions, assignment: Assignment): Ownership {
@@ -55,20 +55,20 @@ export function ownership(options: OwnershipOptions, assignment: Assignment): Ow
   const working: Promise<void>[] = []
   let deadline: Timer | undefined
 
-  function revoke(why: Error): void {
-    revoked.abort(why)
-    for (const one of running) one.revoked.abort(why)
+  function revoke(reason: Error): void {
+    revoked.abort(reason)
+    for (const entry of running) entry.revoked.abort(reason)
   }
 
   function lose(): void {
     const isUnexpected = !revoked.signal.aborted
-    const why = new LeaseLostError(
+    const reason = new LeaseLostError(
       `the partitions of "${address.topic}" may now belong to other members of the group "${address.groupId}"`,
     )
     deadline?.cancel()
-    revoke(why)
-    lost.abort(why)
-    for (const one of running) one.lost.abort(why)
+    revoke(reason)
+    lost.abort(reason)
+    for (const entry of running) entry.lost.abort(reason)
     if (isUnexpected) options.expired()
   }
 
@@ -77,32 +77,33 @@ export function ownership(options: OwnershipOptions, assignment: Assignment): Ow
     if (!isStored) lose()
     return isStored
   }
-  const commit = createBatcher<Progress, boolean>({
+  const commit = createBatcher<PartitionProgress, boolean>({
     ...{ defer: timers.defer, sizeMax: 1_000, inFlightMax: 1 },
-    async send(all) {
-      const offsets = new Map(all.map(({ number, handled }) => [number, handled]))
+    async send(batch) {
+      const offsets = new Map(batch.map(({ number, handled }) => [number, handled]))
       const isStored = await store(offsets)
-      if (isStored) for (const one of all) one.committed = offsets.get(one.number) ?? one.committed
-      return all.map(() => isStored)
+      if (isStored)
+        for (const entry of batch) entry.committed = offsets.get(entry.number) ?? entry.committed
+      return batch.map(() => isStored)
     },
   })
 
-  async function workOn(progress: Progress): Promise<void> {
+  async function runPartition(progress: PartitionProgress): Promise<void> {
     while (!revoked.signal.aborted) {
-      const own = { revoked: new AbortController(), lost: new AbortController() }
-      const signals = { revoked: own.revoked.signal, lost: own.lost.signal }
-      running.add(own)
+      const controllers = { revoked: new AbortController(), lost: new AbortController() }
+      const signals = { revoked: controllers.revoked.signal, lost: controllers.lost.signal }
+      running.add(controllers)
       try {
         await plan.work(assignedPartition(plan, progress, signals, commit))
       } catch {
         // The work reports its own errors. Here it only means that the partition starts again.
       }
       // It rejects only when the partition is revoked, and the loop checks that.
-      await sleep(timers, pauseMs, { signal: signals.revoked }).catch(() => {})
-      running.delete(own)
-      const why = new ClosedError('the work on the partition has ended')
-      own.revoked.abort(why)
-      own.lost.abort(why)
+      await sleep(timers, restartDelayMs, { signal: signals.revoked }).catch(() => {})
+      running.delete(controllers)
+      const reason = new ClosedError('the work on the partition has ended')
+      controllers.revoked.abort(reason)
+      controllers.lost.abort(reason)
     }
   }
 
@@ -112,7 +113,7 @@ export function ownership(options: OwnershipOptions, assignment: Assignment): Ow
       if (!(await store(fresh))) throw lost.signal.reason
     })
     for (const [number, offset] of offsets)
-      working.push(workOn({ number, handled: offset, committed: offset }))
+      working.push(runPartition({ number, handled: offset, committed: offset }))
     options.started()
     waiting = waiting.filter((number) => !offsets.has(number))
     if (waiting.length === 0) return
@@ -150,8 +151,8 @@ export function ownership(options: OwnershipOptions, assignment: Assignment): Ow
       if (leftMs <= 0) return lose()
       deadline = timers.schedule(leftMs, lose, { background: true })
     },
-    async release(why) {
-      revoke(why)
+    async release(reason) {
+      revoke(reason)
       await Promise.race([ended, whenLost])
       lose()
     },

@@ -4,7 +4,7 @@
  */
 import { CapabilityMissingError, ClosedError } from '../../../errors.ts'
 import type { Metadata, PlatformaticClient } from '../platformatic-api.ts'
-import { connected } from '../platformatic-client.ts'
+import { createLazyClient } from '../platformatic-client.ts'
 import type { PlatformaticSource } from '../source.ts'
 import { assignorNames, assignRanges } from './assignor.ts'
 import type {
@@ -17,7 +17,7 @@ import type {
   GroupConsumer,
 } from './group-client.ts'
 
-interface Joined {
+interface GroupJoinEvent {
   readonly memberId: string
   readonly generationId: number
   readonly isLeader: boolean
@@ -57,19 +57,19 @@ interface Library {
   }
 }
 
-interface Opened {
+interface ConsumerHandle {
   readonly ready: Promise<Consumer>
   close(): void
 }
 
-type Open = (
+type OpenConsumer = (
   address: GroupAddress,
   options?: object,
   interceptors?: [string, Interceptor][],
-) => Opened
+) => ConsumerHandle
 
 /** Disables the library's timeouts, because the driver has its own. */
-const neverMs = 2 ** 31 - 1
+const noTimeoutMs = 2 ** 31 - 1
 
 function intercept(consumer: Consumer, key: symbol, interceptors: Map<string, Interceptor>): void {
   const getApi = (Reflect.get(consumer, key) as GetApi).bind(consumer)
@@ -81,18 +81,18 @@ function intercept(consumer: Consumer, key: symbol, interceptors: Map<string, In
         const done = values.pop() as Callback
         const send = () =>
           new Promise((resolve, reject) => {
-            api(...values, (failure: unknown, answer: unknown) =>
-              failure ? reject(failure) : resolve(answer),
+            api(...values, (failure: unknown, response: unknown) =>
+              failure ? reject(failure) : resolve(response),
             )
           })
-        interceptor(send).then((answer) => done(null, answer), done)
+        interceptor(send).then((response) => done(null, response), done)
       })
     })
   Reflect.set(consumer, key, intercepting)
 }
 
 /** A partition without a leader fails the whole request in the library, and must not stop the other partitions. */
-const despiteOfflinePartitions: Interceptor = (send) =>
+const ignoreOfflinePartitions: Interceptor = (send) =>
   send().catch((error: { response?: { topics: { errorCode: number }[] } }) => {
     if (error.response?.topics.every(({ errorCode }) => errorCode === 0)) return error.response
     throw error
@@ -106,9 +106,11 @@ function partitionAssigner(
 ): object[] {
   const subscriptions = new Map([...members].map(([id, { topics }]) => [id, topics]))
   const count = (topic: string) => metadata.topics.get(topic)?.partitions.length ?? 0
-  return [...assignRanges(subscriptions, count)].map(([memberId, own]) => ({
+  return [...assignRanges(subscriptions, count)].map(([memberId, assigned]) => ({
     memberId,
-    assignments: new Map([...own].map(([topic, partitions]) => [topic, { topic, partitions }])),
+    assignments: new Map(
+      [...assigned].map(([topic, partitions]) => [topic, { topic, partitions }]),
+    ),
   }))
 }
 
@@ -121,21 +123,21 @@ export function platformaticGroups(source: PlatformaticSource): GroupClient {
     )
   }
 
-  const open: Open = ({ groupId }, options = {}, interceptors = []) => {
-    const all = new Map([['Metadata', despiteOfflinePartitions], ...interceptors])
-    const made: Consumer[] = []
-    const { client, close } = connected(source, (common) => {
-      const limits = { requestTimeout: neverMs, metadataMaxAge: neverMs }
+  const open: OpenConsumer = ({ groupId }, options = {}, interceptors = []) => {
+    const all = new Map([['Metadata', ignoreOfflinePartitions], ...interceptors])
+    const consumers: Consumer[] = []
+    const { client, close } = createLazyClient(source, (common) => {
+      const limits = { requestTimeout: noTimeoutMs, metadataMaxAge: noTimeoutMs }
       const consumer = new library.Consumer({ ...common, ...limits, ...options, groupId: 'unset' })
       consumer.groupId = groupId // the constructor refuses spaces, which Kafka allows
       intercept(consumer, kGetApi, all)
-      made.push(consumer)
+      consumers.push(consumer)
       return consumer
     })
     return {
       ready: client(),
       close() {
-        for (const consumer of made) {
+        for (const consumer of consumers) {
           // Without an id, `leaveGroup` sends nothing and only ends the heartbeats, so it cannot fail.
           consumer.memberId = null
           consumer.leaveGroup().catch(() => {})
@@ -147,12 +149,12 @@ export function platformaticGroups(source: PlatformaticSource): GroupClient {
 
   return {
     consumer: (address, settings, hooks) => groupConsumer(open, address, settings, hooks),
-    coordinator: (address) => coordinatorOn(library, open(address), address),
+    coordinator: (address) => createCoordinatorClient(library, open(address), address),
   }
 }
 
 function groupConsumer(
-  open: Open,
+  open: OpenConsumer,
   address: GroupAddress,
   settings: ConsumerSettings,
   hooks: ConsumerHooks,
@@ -168,18 +170,18 @@ function groupConsumer(
     await hooks.beforeJoin()
     if (isClosed) throw new ClosedError('the consumer was closed')
     running?.clearMetadata() // the leader assigns the partitions that exist now
-    const answer = (await send()) as { leader: string }
-    leaderId = answer.leader
-    return answer
+    const response = (await send()) as { leader: string }
+    leaderId = response.leader
+    return response
   }
   const sync: Interceptor = (send) => {
     hooks.beforeSync()
     return send()
   }
   const heartbeat: Interceptor = (send) => {
-    const answer = send()
-    hooks.heartbeat(answer)
-    return answer
+    const response = send()
+    hooks.heartbeat(response)
+    return response
   }
   const options = {
     ...{ partitionAssigner, heartbeatInterval: heartbeatMs },
@@ -202,17 +204,17 @@ function groupConsumer(
     consumer.on<{ error: unknown }>('consumer:heartbeat:error', ({ error }) =>
       hooks.heartbeat(Promise.reject(error)),
     )
-    consumer.on<Joined>('consumer:group:join', ({ assignments, isLeader, ...generation }) =>
+    consumer.on<GroupJoinEvent>('consumer:group:join', ({ assignments, isLeader, ...generation }) =>
       hooks.assigned({
         ...generation,
-        partitions: assignments.find((one) => one.topic === topic)?.partitions ?? [],
+        partitions: assignments.find((assignment) => assignment.topic === topic)?.partitions ?? [],
         partitionCount: isLeader
           ? consumer.currentMetadata?.topics.get(topic)?.partitions.length
           : undefined,
         leaderId,
         otherTopics: assignments
-          .filter((one) => one.topic !== topic && one.partitions.length > 0)
-          .map((one) => one.topic),
+          .filter((assignment) => assignment.topic !== topic && assignment.partitions.length > 0)
+          .map((assignment) => assignment.topic),
       }),
     )
     await consumer.joinGroup({})
@@ -231,15 +233,17 @@ function groupConsumer(
 }
 
 /** A consumer that never joins. It commits and leaves in the name of the one that has. */
-function coordinatorOn(
+function createCoordinatorClient(
   library: Library,
-  { ready, close }: Opened,
+  { ready, close }: ConsumerHandle,
   { groupId, topic }: GroupAddress,
 ): CoordinatorClient {
   return {
     async committed(partitions) {
-      const found = await (await ready).listCommittedOffsets({ topics: [{ topic, partitions }] })
-      const offsets = partitions.map((one) => [one, Number(found.get(topic)?.[one] ?? -1)] as const)
+      const byTopic = await (await ready).listCommittedOffsets({ topics: [{ topic, partitions }] })
+      const offsets = partitions.map(
+        (partition) => [partition, Number(byTopic.get(topic)?.[partition] ?? -1)] as const,
+      )
       return new Map(offsets.filter(([, offset]) => offset >= 0))
     },
     async commit({ memberId, generationId }, byPartition) {

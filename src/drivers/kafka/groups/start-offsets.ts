@@ -11,7 +11,7 @@ import type { GroupAddress, GroupClient, GroupOffsets } from './group-client.ts'
 import type { Handover } from './handover.ts'
 
 /** The dependencies and settings of one group member. */
-export interface MemberPlan {
+export interface MemberContext {
   readonly context: DriverContext
   readonly client: GroupClient
   readonly coordinator: GroupCoordinator
@@ -41,7 +41,7 @@ export interface StartOffsets {
   ): Promise<GroupOffsets>
 }
 
-export function startOffsets(plan: MemberPlan): StartOffsets {
+export function startOffsets(plan: MemberContext): StartOffsets {
   const { broker, store, coordinator, handover, log, group, address } = plan
   const { begin = 'oldest' } = plan.join
   let declaredCount = 0
@@ -52,14 +52,14 @@ export function startOffsets(plan: MemberPlan): StartOffsets {
   let ends: GroupOffsets | undefined
   let mayBeNew = begin === 'newest' || plan.expectsOffsets
 
-  async function boundsOf(numbers: readonly number[], side: 'first' | 'end') {
+  async function readBounds(numbers: readonly number[], side: 'first' | 'end') {
     const bounds = numbers.length === 0 ? [] : await broker.bounds(log, numbers)
     return new Map(numbers.map((number, index) => [number, bounds[index]?.[side] ?? 0]))
   }
 
   /** Even with `newest`, a partition that was added later is read from its start. */
-  async function beginnings(numbers: readonly number[]): Promise<GroupOffsets> {
-    if (!(begin instanceof Date)) return boundsOf(numbers, 'first')
+  async function initialOffsets(numbers: readonly number[]): Promise<GroupOffsets> {
+    if (!(begin instanceof Date)) return readBounds(numbers, 'first')
     const timeMs = Math.max(0, begin.getTime())
     const at = async (number: number) =>
       [number, await broker.offsetAt(log, number, timeMs)] as const
@@ -70,7 +70,7 @@ export function startOffsets(plan: MemberPlan): StartOffsets {
     async prepare() {
       declaredCount ||= (await store.declare(log, {})).partitions
       if (mayBeNew && begin === 'newest')
-        ends ??= await boundsOf(partitionNumbers(declaredCount), 'end')
+        ends ??= await readBounds(partitionNumbers(declaredCount), 'end')
     },
     async find(partitions, commit) {
       const identity = await broker.identity(log)
@@ -89,7 +89,7 @@ export function startOffsets(plan: MemberPlan): StartOffsets {
         (number) =>
           claim.unstarted.includes(number) || !(fresh.has(number) || committed.has(number)),
       )
-      for (const [number, offset] of await beginnings(unknown)) fresh.set(number, offset)
+      for (const [number, offset] of await initialOffsets(unknown)) fresh.set(number, offset)
       if (fresh.size > 0) await commit(fresh)
       if (isNew && fresh.size > 0 && claim.offsets.size === 0 && plan.expectsOffsets) {
         const start = begin instanceof Date ? begin.toISOString() : `the ${begin} message`
@@ -102,7 +102,9 @@ export function startOffsets(plan: MemberPlan): StartOffsets {
         const fields = { groupId: address.groupId, partitions: claim.offsets.size }
         plan.context.observer.event('groupHandedOver', { group: `${log}.${group}`, ...fields })
       }
-      return new Map(claim.free.map((one) => [one, fresh.get(one) ?? committed.get(one) ?? 0]))
+      return new Map(
+        claim.free.map((number) => [number, fresh.get(number) ?? committed.get(number) ?? 0]),
+      )
     },
   }
 }

@@ -15,12 +15,12 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { awaitResponse } from '../../shared/response-timeout.ts'
 import {
-  answerWithinMs,
   type Batches,
-  causesOf,
+  collectCauses,
   isKafkaError,
-  isSilence,
+  isTimeout,
   kafkaError,
+  responseTimeoutMs,
 } from '../client.ts'
 import { type KafkaProducer, notSent, type ProducerState } from './producer.ts'
 
@@ -33,17 +33,17 @@ export interface DeliveryOptions {
 }
 
 /** For each partition, the offset of its first record or its failure. */
-export type Delivered = Map<number, number | Error>
+export type DeliveryResults = Map<number, number | Error>
 
 export interface Delivery {
   /** One call at a time. */
-  deliver(batches: Batches): Promise<Delivered>
+  deliver(batches: Batches): Promise<DeliveryResults>
   close(): void
 }
 
-interface Round {
+interface DeliveryState {
   readonly pending: Map<number, NonNullable<ReturnType<Batches['get']>>>
-  readonly results: Delivered
+  readonly results: DeliveryResults
   readonly perhapsStored: Set<number>
   /** Why each pending partition failed last. */
   readonly errors: Map<number, Error>
@@ -63,7 +63,7 @@ const brokerErrors = /LEADER|REPLICAS|REQUEST_TIMED_OUT|STORAGE|LOAD_IN_PROGRESS
 
 /** Whether the error proves that no partition of the request was written. */
 function isUnwritten(error: unknown, partitions: number): boolean {
-  const causes = causesOf(error)
+  const causes = collectCauses(error)
   return (
     isKafkaError(error, /TOPIC_AUTHORIZATION_FAILED/) ||
     causes.some(({ name }) => name === notSent) ||
@@ -72,16 +72,16 @@ function isUnwritten(error: unknown, partitions: number): boolean {
 }
 
 const needsNewConnections = (error: Error): boolean =>
-  isSilence(error) || !isKafkaError(error, brokerErrors)
+  isTimeout(error) || !isKafkaError(error, brokerErrors)
 
 /** A rejected producer id is kept while another partition needs it to deduplicate a retry. */
-function needsNewId({ errors, perhapsStored, pending }: Round): boolean {
+function needsNewId({ errors, perhapsStored, pending }: DeliveryState): boolean {
   const isRefused = (partition: number): boolean =>
     isKafkaError(errors.get(partition), sequenceErrors)
   const partitions = [...pending.keys()]
   return (
     partitions.some(isRefused) &&
-    partitions.every((one) => isRefused(one) || !perhapsStored.has(one))
+    partitions.every((partition) => isRefused(partition) || !perhapsStored.has(partition))
   )
 }
 
@@ -98,31 +98,35 @@ function byLeader(partitions: readonly number[], leaders: ReadonlyMap<number, nu
 export function topicDelivery(options: DeliveryOptions): Delivery {
   const { topic, runtime, retryForMs, outage } = options
   const { clock, timers, random } = runtime
-  const about = { topic, right: 'Write' }
+  const access = { topic, right: 'Write' }
   const closed = new AbortController()
   let producer: KafkaProducer | undefined
   let state: ProducerState = { sequences: new Map() }
   let gaveUpMs = Number.NEGATIVE_INFINITY
 
-  const answered = <Answer>(answer: Promise<Answer>): Promise<Answer> =>
-    awaitResponse(timers, answerWithinMs, answer, () => {})
+  const withTimeout = <Answer>(response: Promise<Answer>): Promise<Answer> =>
+    awaitResponse(timers, responseTimeoutMs, response, () => {})
 
-  function retire(): void {
+  function closeProducer(): void {
     producer?.close()
     producer = undefined
   }
 
   /** After this, the broker no longer recognizes retries of earlier batches. */
   function resetProducerId(): void {
-    retire()
+    closeProducer()
     state = { sequences: new Map() }
   }
 
-  async function send(own: KafkaProducer, round: Round, list: readonly number[]): Promise<void> {
-    const { pending, results, perhapsStored, errors } = round
+  async function send(
+    current: KafkaProducer,
+    delivery: DeliveryState,
+    list: readonly number[],
+  ): Promise<void> {
+    const { pending, results, perhapsStored, errors } = delivery
     try {
-      const offsets = await answered(
-        own.send(new Map(list.map((one) => [one, pending.get(one) ?? []]))),
+      const offsets = await withTimeout(
+        current.send(new Map(list.map((partition) => [partition, pending.get(partition) ?? []]))),
       )
       for (const partition of list) {
         const offset = offsets.get(partition)
@@ -133,8 +137,8 @@ export function topicDelivery(options: DeliveryOptions): Delivery {
         pending.delete(partition)
       }
     } catch (cause) {
-      const error = kafkaError(cause, 0, about)
-      for (const partition of list.filter((one) => pending.has(one))) {
+      const error = kafkaError(cause, 0, access)
+      for (const partition of list.filter((partition) => pending.has(partition))) {
         if (!isUnwritten(cause, list.length)) perhapsStored.add(partition)
         // A rejected record says nothing about the other partitions, so each is retried separately.
         if (!(error instanceof InvalidArgumentError)) errors.set(partition, error)
@@ -147,65 +151,66 @@ export function topicDelivery(options: DeliveryOptions): Delivery {
   }
 
   /** A retry sends each partition separately, so that each gets its own result. */
-  async function attempt(round: Round, isRetry: boolean): Promise<void> {
-    const partitions = [...round.pending.keys()]
-    round.errors.clear()
+  async function attempt(delivery: DeliveryState, isRetry: boolean): Promise<void> {
+    const partitions = [...delivery.pending.keys()]
+    delivery.errors.clear()
     try {
       if (closed.signal.aborted) throw new ClosedError('the logs were closed')
       producer ??= options.newProducer(state)
-      const own = producer
-      const leaders = await answered(own.leaders(partitions, isRetry))
+      const current = producer
+      const leaders = await withTimeout(current.leaders(partitions, isRetry))
       const lists = byLeader(partitions, isRetry ? new Map() : leaders)
-      await Promise.all(lists.map((list) => send(own, round, list)))
+      await Promise.all(lists.map((list) => send(current, delivery, list)))
     } catch (cause) {
-      const error = kafkaError(cause, 0, about)
-      for (const partition of partitions) round.errors.set(partition, error)
+      const error = kafkaError(cause, 0, access)
+      for (const partition of partitions) delivery.errors.set(partition, error)
     }
   }
 
   function giveUp(
-    { pending, results, perhapsStored }: Round,
+    { pending, results, perhapsStored }: DeliveryState,
     partition: number,
     cause: Error,
   ): void {
     const message = `Kafka may have stored the entries: ${errorMessage(cause)}`
-    const isSure = !perhapsStored.has(partition)
-    results.set(partition, isSure ? cause : new OutcomeUnknownError(message, { cause }))
+    const isUnstored = !perhapsStored.has(partition)
+    results.set(partition, isUnstored ? cause : new OutcomeUnknownError(message, { cause }))
     pending.delete(partition)
   }
 
   return {
     async deliver(batches) {
-      const round: Round = {
+      const delivery: DeliveryState = {
         ...{ pending: new Map(batches), results: new Map() },
         ...{ perhapsStored: new Set(), errors: new Map() },
       }
       const beganMs = clock.monotonicMs()
       const endMs = beganMs - gaveUpMs < queuedWithinMs ? beganMs : beganMs + retryForMs
-      for (let attempts = 0; round.pending.size > 0; attempts++) {
-        await attempt(round, attempts > 0)
-        const isOver = closed.signal.aborted || clock.monotonicMs() >= endMs
-        for (const [partition, error] of round.errors) {
-          if (outcomeOf(error) === 'invalid') giveUp(round, partition, error)
-          else if (isOver) {
-            giveUp(round, partition, error)
+      for (let attempts = 0; delivery.pending.size > 0; attempts++) {
+        await attempt(delivery, attempts > 0)
+        const isLastAttempt = closed.signal.aborted || clock.monotonicMs() >= endMs
+        for (const [partition, error] of delivery.errors) {
+          if (outcomeOf(error) === 'invalid') giveUp(delivery, partition, error)
+          else if (isLastAttempt) {
+            giveUp(delivery, partition, error)
             gaveUpMs = clock.monotonicMs()
           } else if (attempts >= 3 || !isKafkaError(error, fetchingIds)) outage.failed(error)
         }
-        if (round.errors.size === 0 || round.pending.size === 0) continue
-        if (needsNewId(round)) resetProducerId()
-        else if ([...round.errors.values()].some(needsNewConnections)) retire()
+        if (delivery.errors.size === 0 || delivery.pending.size === 0) continue
+        if (needsNewId(delivery)) resetProducerId()
+        else if ([...delivery.errors.values()].some(needsNewConnections)) closeProducer()
         const pauseMs = backoffMs(backoff, random, 'kafka-send', attempts + 1)
         // After `close`, the next attempt reports it.
         await sleep(timers, pauseMs, { signal: closed.signal }).catch(() => {})
       }
-      if ([...round.results.values()].some((one) => one instanceof Error)) resetProducerId()
+      if ([...delivery.results.values()].some((result) => result instanceof Error))
+        resetProducerId()
       else outage.recovered()
-      return round.results
+      return delivery.results
     },
     close() {
       closed.abort()
-      retire()
+      closeProducer()
     },
   }
 }

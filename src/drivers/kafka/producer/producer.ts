@@ -34,19 +34,19 @@ export function kafkaProducer(
 ): KafkaProducer {
   let leaders: ReadonlyMap<number, number> = new Map()
 
-  async function brokerOf(leader = -1): Promise<KafkaBroker> {
+  async function connectTo(leader = -1): Promise<KafkaBroker> {
     if (leader >= 0) return client.broker(leader)
     throw Object.assign(new Error('the partition has no leader'), { apiId: 'LEADER_NOT_AVAILABLE' })
   }
 
   return {
     async leaders(partitions, isRetry) {
-      if (isRetry || partitions.some((one) => (leaders.get(one) ?? -1) < 0))
+      if (isRetry || partitions.some((number) => (leaders.get(number) ?? -1) < 0))
         leaders = (await client.metadata(topic)).leaders
       if (state.id === undefined) {
-        const needed = [...new Set(partitions.map((one) => leaders.get(one)))]
+        const needed = [...new Set(partitions.map((number) => leaders.get(number)))]
         const id = await Promise.any(
-          needed.map(async (one) => (await brokerOf(one)).newProducerId()),
+          needed.map(async (number) => (await connectTo(number)).newProducerId()),
         )
         state.id ??= id // a late answer must not replace an id that is in use
       }
@@ -55,8 +55,10 @@ export function kafkaProducer(
     async send(batches) {
       const partitions = [...batches.keys()]
       // Read before connecting: by then a retry on another client may have advanced them.
-      const sequences = new Map(partitions.map((one) => [one, state.sequences.get(one) ?? 0]))
-      const broker = await brokerOf(leaders.get(partitions[0] as number)).catch(
+      const sequences = new Map(
+        partitions.map((number) => [number, state.sequences.get(number) ?? 0]),
+      )
+      const broker = await connectTo(leaders.get(partitions[0] as number)).catch(
         (cause: unknown) => {
           throw Object.assign(new Error('The request was not sent:', { cause }), { name: notSent })
         },

@@ -6,7 +6,7 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, outcomeOf, UnavailableError } from '../../../errors.ts'
 import type { PlacedEntry } from '../../shared/logs/log-engine.ts'
 import type { KafkaRecord } from '../client.ts'
-import { recordOf, sizeBytes } from '../record-codec.ts'
+import { sizeBytes, toKafkaRecord } from '../record-codec.ts'
 import type { Delivery } from './delivery.ts'
 
 export interface TopicWriter {
@@ -15,7 +15,7 @@ export interface TopicWriter {
   close(): void
 }
 
-interface Item {
+interface PendingRecord {
   readonly partition: number
   readonly record: KafkaRecord
   result?: number | Error
@@ -24,8 +24,11 @@ interface Item {
 const requestBytesMax = 1_000_000
 const batchHeadBytes = 61
 
-function* requestsOf(items: readonly Item[], bytesMax: number): Iterable<readonly Item[]> {
-  let request: Item[] = []
+function* splitIntoRequests(
+  items: readonly PendingRecord[],
+  bytesMax: number,
+): Iterable<readonly PendingRecord[]> {
+  let request: PendingRecord[] = []
   let bytes = batchHeadBytes
   for (const item of items) {
     const size = sizeBytes(item.record)
@@ -42,11 +45,11 @@ function* requestsOf(items: readonly Item[], bytesMax: number): Iterable<readonl
 
 export function topicWriter(delivery: Delivery): TopicWriter {
   /** Two logs can be mapped to one topic, and its producer takes one request at a time. */
-  let line: Promise<unknown> = Promise.resolve()
+  let lastAppend: Promise<unknown> = Promise.resolve()
 
   /** @param failed The errors that block later entries, by partition. */
-  async function write(items: readonly Item[], failed: Map<number, Error>): Promise<void> {
-    const lists = new Map<number, Item[]>()
+  async function write(items: readonly PendingRecord[], failed: Map<number, Error>): Promise<void> {
+    const lists = new Map<number, PendingRecord[]>()
     for (const item of items) {
       const blocking = failed.get(item.partition)
       if (blocking !== undefined) item.result = blocking
@@ -69,31 +72,31 @@ export function topicWriter(delivery: Delivery): TopicWriter {
       for (const [index, item] of list.entries())
         item.result = typeof result === 'number' ? result + index : result
       if (typeof result !== 'number' && !(result instanceof InvalidArgumentError))
-        failed.set(partition, notSent(result))
+        failed.set(partition, notSentError(result))
     }
   }
 
   async function append(entries: readonly PlacedEntry[], bytesMax: number) {
     const items = entries.map(
-      ({ partition, entry }): Item => ({ partition, record: recordOf(entry) }),
+      ({ partition, entry }): PendingRecord => ({ partition, record: toKafkaRecord(entry) }),
     )
     const failed = new Map<number, Error>()
-    for (const request of requestsOf(items, bytesMax)) await write(request, failed)
+    for (const request of splitIntoRequests(items, bytesMax)) await write(request, failed)
     return items.map(({ result }) => result as number | Error)
   }
 
   return {
     append(entries, batchBytesMax = requestBytesMax) {
       const run = () => append(entries, Math.min(batchBytesMax, requestBytesMax))
-      const appended = line.then(run, run)
-      line = appended
+      const appended = lastAppend.then(run, run)
+      lastAppend = appended
       return appended
     },
     close: delivery.close,
   }
 }
 
-function notSent(cause: Error): Error {
+function notSentError(cause: Error): Error {
   if (outcomeOf(cause) !== 'unknown') return cause
   const message = `the entry was not sent, because an earlier one of its partition failed: ${errorMessage(cause)}`
   return new UnavailableError(message, { cause })

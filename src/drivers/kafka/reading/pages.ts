@@ -10,15 +10,15 @@ import {
 } from '../../shared/logs/offset-log.ts'
 import {
   earliest,
-  type Fetched,
   type FetchLimits,
+  type FetchResult,
   fetchBytesMax,
   isKafkaError,
   latest,
   type Offsets,
 } from '../client.ts'
 import { type KafkaCluster, outOfRange } from '../cluster.ts'
-import { stretchOf } from '../record-codec.ts'
+import { toEntryRange } from '../record-codec.ts'
 import type { ReadAhead } from './read-ahead.ts'
 
 /** Kafka limits bytes, not records. What is fetched beyond a page is kept for the next. */
@@ -30,18 +30,21 @@ export const offsetsAt = (
   partitions: readonly number[],
   time: number,
 ): Promise<Offsets> =>
-  cluster.read({ topic, right: 'Describe' }, partitions, (broker, own) =>
-    broker.offsets(topic, own, time),
+  cluster.read({ topic, right: 'Describe' }, partitions, (broker, subset) =>
+    broker.offsets(topic, subset, time),
   )
 
-export async function boundsOf(
+export async function readBounds(
   cluster: KafkaCluster,
   topic: string,
   partitions: readonly number[],
 ): Promise<readonly OffsetBounds[]> {
   const firsts = await offsetsAt(cluster, topic, partitions, earliest)
   const ends = await offsetsAt(cluster, topic, partitions, latest)
-  return partitions.map((one) => ({ first: firsts.get(one) ?? 0, end: ends.get(one) ?? 0 }))
+  return partitions.map((partition) => ({
+    first: firsts.get(partition) ?? 0,
+    end: ends.get(partition) ?? 0,
+  }))
 }
 
 export const fetchFrom = (
@@ -49,12 +52,16 @@ export const fetchFrom = (
   topic: string,
   from: Offsets,
   limits: FetchLimits,
-): Promise<ReadonlyMap<number, Fetched>> =>
-  cluster.read({ topic, right: 'Read' }, [...from.keys()], (broker, own) =>
-    broker.fetch(topic, new Map(own.map((one) => [one, from.get(one) ?? 0])), limits),
+): Promise<ReadonlyMap<number, FetchResult>> =>
+  cluster.read({ topic, right: 'Read' }, [...from.keys()], (broker, subset) =>
+    broker.fetch(
+      topic,
+      new Map(subset.map((partition) => [partition, from.get(partition) ?? 0])),
+      limits,
+    ),
   )
 
-interface Reading extends OffsetRequest {
+interface PartitionRead extends OffsetRequest {
   offset: number
   entries: OffsetPage['entries']
   missed: boolean
@@ -69,20 +76,20 @@ interface Reading extends OffsetRequest {
 async function skipRemoved(
   cluster: KafkaCluster,
   topic: string,
-  round: readonly Reading[],
+  round: readonly PartitionRead[],
 ): Promise<boolean> {
-  const bounds = await boundsOf(
+  const bounds = await readBounds(
     cluster,
     topic,
     round.map(({ partition }) => partition),
   )
   let hasMoved = false
-  for (const [index, reading] of round.entries()) {
-    const own = bounds[index] as OffsetBounds
-    requireWithinLog(topic, reading, own)
-    if (reading.offset >= own.first) continue
-    reading.offset = own.first
-    reading.missed = true
+  for (const [index, read] of round.entries()) {
+    const range = bounds[index] as OffsetBounds
+    requireWithinLog(topic, read, range)
+    if (read.offset >= range.first) continue
+    read.offset = range.first
+    read.missed = true
     hasMoved = true
   }
   return hasMoved
@@ -96,22 +103,22 @@ async function readRound(
   cluster: KafkaCluster,
   ahead: ReadAhead,
   topic: string,
-  round: readonly Reading[],
+  round: readonly PartitionRead[],
   bytes: number,
 ): Promise<boolean> {
   const from = new Map(round.map(({ partition, offset }) => [partition, offset]))
-  const answers = await fetchFrom(cluster, topic, from, { waitMs: 0, bytes })
+  const responses = await fetchFrom(cluster, topic, from, { waitMs: 0, bytes })
   let hasMoved = false
-  for (const reading of round) {
-    const { partition, offset, limit } = reading
-    const fetched = answers.get(partition)
+  for (const read of round) {
+    const { partition, offset, limit } = read
+    const fetched = responses.get(partition)
     if (fetched === undefined) continue
-    const stretch = stretchOf(partition, offset, fetched)
-    const { entries, next } = ahead.keep(topic, partition, stretch, limit)
+    const range = toEntryRange(partition, offset, fetched)
+    const { entries, next } = ahead.keep(topic, partition, range, limit)
     hasMoved ||= next > offset
-    reading.entries = entries
-    reading.offset = next
-    reading.isDone = entries.length > 0 || next >= fetched.end
+    read.entries = entries
+    read.offset = next
+    read.isDone = entries.length > 0 || next >= fetched.end
   }
   return hasMoved
 }
@@ -120,7 +127,7 @@ async function advance(
   cluster: KafkaCluster,
   ahead: ReadAhead,
   topic: string,
-  round: readonly Reading[],
+  round: readonly PartitionRead[],
 ): Promise<void> {
   const bytes = Math.max(...round.map(({ limit }) => limit)) * bytesPerEntry
   if (await readRound(cluster, ahead, topic, round, bytes)) return
@@ -129,9 +136,9 @@ async function advance(
   // KafkaJS does not show a batch that compaction has emptied, so the fetch must reach the next one.
   if (await readRound(cluster, ahead, topic, stuck, fetchBytesMax)) return
   // A throttling broker returns nothing, so the reader polls again later.
-  for (const reading of stuck) {
-    if (!reading.isDone) reading.isHeldBack = true
-    reading.isDone = true
+  for (const read of stuck) {
+    if (!read.isDone) read.isHeldBack = true
+    read.isDone = true
   }
 }
 
@@ -139,17 +146,17 @@ export async function readPages(
   cluster: KafkaCluster,
   ahead: ReadAhead,
   topic: string,
-  questions: readonly OffsetRequest[],
+  requests: readonly OffsetRequest[],
 ): Promise<readonly OffsetPage[]> {
-  const readings = questions.map((one): Reading => {
-    const kept = ahead.take(topic, one.partition, one.offset, one.limit)
-    const { entries = [], next = one.offset } = kept ?? {}
-    return { ...one, offset: next, entries, missed: false, isDone: kept !== undefined }
+  const reads = requests.map((read): PartitionRead => {
+    const cached = ahead.take(topic, read.partition, read.offset, read.limit)
+    const { entries = [], next = read.offset } = cached ?? {}
+    return { ...read, offset: next, entries, missed: false, isDone: cached !== undefined }
   })
-  const undone = () => readings.filter(({ isDone }) => !isDone)
-  for (let open = undone(); open.length > 0; open = undone()) {
+  const unfinished = () => reads.filter(({ isDone }) => !isDone)
+  for (let open = unfinished(); open.length > 0; open = unfinished()) {
     // One request names each partition once.
-    const round = [...new Map(open.map((one) => [one.partition, one])).values()]
+    const round = [...new Map(open.map((read) => [read.partition, read])).values()]
     try {
       await advance(cluster, ahead, topic, round)
     } catch (error) {
@@ -157,7 +164,7 @@ export async function readPages(
         throw error
     }
   }
-  return readings.map(({ entries, offset, missed, isHeldBack }) => ({
+  return reads.map(({ entries, offset, missed, isHeldBack }) => ({
     entries,
     next: offset,
     missed,

@@ -4,17 +4,17 @@
  */
 import type { Clock } from '../../../runtime/clock.ts'
 import type { OffsetEntry } from '../../shared/logs/offset-log.ts'
-import type { Stretch } from '../record-codec.ts'
+import type { EntryRange } from '../record-codec.ts'
 
 export interface ReadAhead {
   /** The next page, if an earlier one ended at this offset and the rest was kept. */
-  take(topic: string, partition: number, offset: number, limit: number): Stretch | undefined
+  take(topic: string, partition: number, offset: number, limit: number): EntryRange | undefined
   /** @returns the first page of what was fetched. */
-  keep(topic: string, partition: number, fetched: Stretch, limit: number): Stretch
+  keep(topic: string, partition: number, fetched: EntryRange, limit: number): EntryRange
   clear(): void
 }
 
-interface Kept extends Stretch {
+interface CachedRange extends EntryRange {
   /** The size of the whole fetch. */
   readonly size: number
   readonly untilMs: number
@@ -23,7 +23,7 @@ interface Kept extends Stretch {
 /** The cache size in characters, for all topics. Eviction is LRU, and always keeps the newest entry. */
 const sizeMax = 32 * 1024 * 1024
 /** Counted from the last page. A slower reader fetches again, which is cheap at that rate. */
-const keptMs = 10_000
+const cacheTtlMs = 10_000
 const entryOverhead = 200
 
 const sizeOf = ({ entry }: OffsetEntry): number =>
@@ -33,43 +33,43 @@ const sizeOf = ({ entry }: OffsetEntry): number =>
   )
 
 export function readAhead(clock: Pick<Clock, 'monotonicMs'>): ReadAhead {
-  const kept = new Map<string, Kept>()
+  const cache = new Map<string, CachedRange>()
   let total = 0
 
-  function remove(key: string): Kept | undefined {
-    const found = kept.get(key)
-    kept.delete(key)
-    total -= found?.size ?? 0
-    return found
+  function remove(key: string): CachedRange | undefined {
+    const cached = cache.get(key)
+    cache.delete(key)
+    total -= cached?.size ?? 0
+    return cached
   }
 
   function trim(): void {
     const nowMs = clock.monotonicMs()
-    for (const [key, { untilMs }] of kept) {
-      if (nowMs < untilMs && (total <= sizeMax || kept.size === 1)) return
+    for (const [key, { untilMs }] of cache) {
+      if (nowMs < untilMs && (total <= sizeMax || cache.size === 1)) return
       remove(key)
     }
   }
 
   function split(
     prefix: string,
-    { entries, next }: Stretch,
+    { entries, next }: EntryRange,
     limit: number,
-    known?: number,
-  ): Stretch {
+    knownSize?: number,
+  ): EntryRange {
     const last = entries[limit - 1]
     if (last === undefined || entries.length === limit) return { entries, next }
     const page = { entries: entries.slice(0, limit), next: last.offset + 1 }
     // A single entry is a probe, as for `stats`: no next page follows.
     if (limit === 1) return page
     const key = prefix + page.next
-    const size = known ?? entries.reduce((sum, one) => sum + sizeOf(one), 0)
+    const size = knownSize ?? entries.reduce((sum, entry) => sum + sizeOf(entry), 0)
     remove(key)
-    kept.set(key, {
+    cache.set(key, {
       entries: entries.slice(limit),
       next,
       size,
-      untilMs: clock.monotonicMs() + keptMs,
+      untilMs: clock.monotonicMs() + cacheTtlMs,
     })
     total += size
     trim()
@@ -80,12 +80,12 @@ export function readAhead(clock: Pick<Clock, 'monotonicMs'>): ReadAhead {
     take(topic, partition, offset, limit) {
       trim()
       const prefix = `${topic}/${partition}/`
-      const found = remove(prefix + offset)
-      return found && split(prefix, found, limit, found.size)
+      const cached = remove(prefix + offset)
+      return cached && split(prefix, cached, limit, cached.size)
     },
     keep: (topic, partition, fetched, limit) => split(`${topic}/${partition}/`, fetched, limit),
     clear() {
-      kept.clear()
+      cache.clear()
       total = 0
     },
   }

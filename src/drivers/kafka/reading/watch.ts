@@ -34,11 +34,11 @@ export function watchEnds(options: WatchOptions): () => void {
   let cluster: KafkaCluster | undefined
   let failures = 0
 
-  async function pollLeader(own: KafkaCluster, partitions: readonly number[], count: number) {
-    const ends = new Map(await offsetsAt(own, topic, partitions, latest))
+  async function pollLeader(current: KafkaCluster, partitions: readonly number[], count: number) {
+    const ends = new Map(await offsetsAt(current, topic, partitions, latest))
     listener.entries(partitions)
     do {
-      for (const [partition, { end }] of await fetchFrom(own, topic, ends, longPoll)) {
+      for (const [partition, { end }] of await fetchFrom(current, topic, ends, longPoll)) {
         if (end !== ends.get(partition)) listener.entries([partition])
         ends.set(partition, end)
       }
@@ -50,17 +50,17 @@ export function watchEnds(options: WatchOptions): () => void {
   async function run(): Promise<void> {
     while (!signal.aborted) {
       // Without retries: after a change of leader, the partitions must be grouped again.
-      const own = kafkaCluster(options.newClient, timers, [])
-      cluster = own
+      const current = kafkaCluster(options.newClient, timers, [])
+      cluster = current
       try {
-        const lists = await own.byLeader(topic)
-        await Promise.all(lists.map((list) => pollLeader(own, list, lists.flat().length)))
+        const lists = await current.byLeader(topic)
+        await Promise.all(lists.map((list) => pollLeader(current, list, lists.flat().length)))
       } catch (error) {
         failures += 1
         // The first failure may be a change of leader.
         if (failures > 1 && !signal.aborted) outage.failed(error)
       }
-      own.close()
+      current.close()
       const pauseMs = backoffMs(backoff, random, 'kafka-watch', Math.max(1, failures))
       // It rejects only when the watch ends.
       await sleep(timers, pauseMs, { signal, background: true }).catch(() => {})

@@ -5,7 +5,7 @@
 import { notifier } from '../../../runtime/notifier.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { NatsClient } from '../client.ts'
-import { type Durable, sourceOf } from '../durables.ts'
+import { type Durable, toPullSource } from '../durables.ts'
 import { pull } from '../queue/pull.ts'
 import type { Destination } from './destination.ts'
 
@@ -44,12 +44,12 @@ export function acknowledger(
   async function catchUp(): Promise<void> {
     await acknowledge()
     const info = await open()
-    const source = sourceOf(durable, info)
+    const source = toPullSource(durable, info)
     let delivered = info.delivered.stream_seq
-    let strays = info.ack_floor.stream_seq < handled ? info.num_ack_pending - pulled.size : 0
-    while (delivered < handled || strays > 0) {
-      const count = Math.min(pullMax, Math.max(0, handled - delivered) + Math.max(0, strays))
-      const got = await pull(client, timers, {
+    let orphaned = info.ack_floor.stream_seq < handled ? info.num_ack_pending - pulled.size : 0
+    while (delivered < handled || orphaned > 0) {
+      const count = Math.min(pullMax, Math.max(0, handled - delivered) + Math.max(0, orphaned))
+      const received = await pull(client, timers, {
         ...{ source, count, waitMs: 0 },
         arrived({ sequence, reply }) {
           pulled.set(sequence, reply)
@@ -57,8 +57,8 @@ export function acknowledger(
         },
       })
       await acknowledge()
-      if (got === 0 || isStopping) return
-      strays -= got
+      if (received === 0 || isStopping) return
+      orphaned -= received
     }
   }
 

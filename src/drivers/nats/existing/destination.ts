@@ -45,7 +45,7 @@ export interface Destination {
 export type Destinations = ReadonlyMap<string, Destination>
 
 /** @returns why the consumer cannot serve. */
-function objectionTo({ config }: ConsumerInfo, isGroup: boolean): string | undefined {
+function findIncompatibility({ config }: ConsumerInfo, isGroup: boolean): string | undefined {
   if (config.deliver_subject) return 'is a push consumer; expected a pull consumer'
   if (config.ack_policy !== 'explicit' && !(isGroup && config.ack_policy === 'all')) {
     return `has the ack_policy ${config.ack_policy}; expected explicit`
@@ -58,24 +58,24 @@ export function destination(
   streams: NatsStreams,
   namespace: string,
   name: string,
-  given: NatsExisting,
+  options: NatsExisting,
   driverDomain: string | undefined,
 ): Destination {
-  const { subject = '>', domain = driverDomain } = given
-  const stream: Stream = { name: given.stream, subject, domain }
-  const groups = new Map(Object.entries(given.groups ?? {}))
+  const { subject = '>', domain = driverDomain } = options
+  const stream: Stream = { name: options.stream, subject, domain }
+  const groups = new Map(Object.entries(options.groups ?? {}))
   const isWildcard = hasWildcard(subject)
   const label = `stream ${stream.name} of NATS, which the option existing names for "${name}",`
   /** Whether the stream had `no_ack` at the last call of `info`. */
   let isUnconfirmed = false
 
   async function info(): Promise<StreamInfo> {
-    const found = await streams.find(stream)
-    if (found === undefined) throw new ConfigurationError(`${label} does not exist`)
-    const { subjects = [], sources, mirror, subject_transform } = found.config
-    isUnconfirmed = found.config.no_ack === true
+    const current = await streams.find(stream)
+    if (current === undefined) throw new ConfigurationError(`${label} does not exist`)
+    const { subjects = [], sources, mirror, subject_transform } = current.config
+    isUnconfirmed = current.config.no_ack === true
     const hasOthers = Boolean(sources?.length || mirror || subject_transform)
-    if (hasOthers || subjects.some((one) => overlaps(one, subject))) return found
+    if (hasOthers || subjects.some((candidate) => overlaps(candidate, subject))) return current
     throw new ConfigurationError(
       `${label} has the subjects ${subjects.join(', ')}; expected ${subject}`,
     )
@@ -91,16 +91,16 @@ export function destination(
   }
 
   /** Not checked before a send, because the server can map a subject to another. */
-  async function unansweredError(to: string, cause: unknown): Promise<unknown> {
-    const found = await ifPermitted(info())
-    if (found === undefined) {
+  async function noRespondersError(to: string, cause: unknown): Promise<unknown> {
+    const current = await ifPermitted(info())
+    if (current === undefined) {
       return new UnavailableError(
         `nothing in NATS answers on ${to}; check that stream ${stream.name} exists, has this subject and has a leader`,
         { cause },
       )
     }
-    const { subjects = [] } = found.config
-    if (subjects.some((one) => covers(one, to))) return cause
+    const { subjects = [] } = current.config
+    if (subjects.some((candidate) => covers(candidate, to))) return cause
     return new ConfigurationError(
       `${label} has the subjects ${subjects.join(', ') || '(none)'}; expected ${to}`,
       { cause },
@@ -108,14 +108,14 @@ export function destination(
   }
 
   function durable(group?: string): ReturnType<Destination['durable']> {
-    if (group !== undefined && given.consumer !== undefined && given.groups === undefined) {
+    if (group !== undefined && options.consumer !== undefined && options.groups === undefined) {
       throw new ConfigurationError(
-        `the option existing has a consumer for the topic "${name}", whose groups cannot share one; expected groups: { ${JSON.stringify(group)}: "${given.consumer}" }`,
+        `the option existing has a consumer for the topic "${name}", whose groups cannot share one; expected groups: { ${JSON.stringify(group)}: "${options.consumer}" }`,
       )
     }
-    const named = group === undefined ? given.consumer : groups.get(group)
-    const words = ['holdfast', namespace, name, ...(group === undefined ? [] : [group])]
-    return { stream, name: named ?? words.map(escapeName).join('__'), isOurs: named === undefined }
+    const named = group === undefined ? options.consumer : groups.get(group)
+    const tokens = ['holdfast', namespace, name, ...(group === undefined ? [] : [group])]
+    return { stream, name: named ?? tokens.map(escapeName).join('__'), isOurs: named === undefined }
   }
 
   /** @returns A description of the mismatch if the consumer's filter differs from `subject`. */
@@ -123,8 +123,8 @@ export function destination(
     const filters = config.filter_subjects ?? [config.filter_subject || '>']
     if (filters.length === 1 && filters[0] === subject) return undefined
     const { subjects = [] } = (await ifPermitted(info()))?.config ?? {}
-    const isInBoth = (one: string) =>
-      covers(subject, one) && filters.some((own) => covers(own, one))
+    const isInBoth = (candidate: string) =>
+      covers(subject, candidate) && filters.some((filter) => covers(filter, candidate))
     if (subjects.length > 0 && subjects.every(isInBoth)) return undefined
     return `reads ${filters.join(' and ')}; expected the subject of the option, ${subject}`
   }
@@ -157,7 +157,7 @@ export function destination(
       const to = isWildcard ? named : subject
       const wire = encodePlain({ message: { ...entry, headers }, publishedAtMs: 0, attempts: 0 })
       const ack = await streams.publish({ ...stream, subject: to }, wire).catch(async (error) => {
-        throw isNoResponders(error) ? await unansweredError(to, error) : error
+        throw isNoResponders(error) ? await noRespondersError(to, error) : error
       })
       if (ack.stream === stream.name) return ack
       throw new OutcomeUnknownError(
@@ -165,20 +165,21 @@ export function destination(
       )
     },
     async open(group, ttlMs, config) {
-      const own = durable(group)
-      if (own.isOurs) await ifPermitted(info())
+      const consumer = durable(group)
+      if (consumer.isOurs) await ifPermitted(info())
       const filter = subject === '>' ? {} : { filter_subject: subject }
-      const found = own.isOurs
-        ? await ensureDurable(streams, own, ttlMs, { ...filter, ...config })
-        : await findDurable(streams, own)
-      if (found === undefined) throw new ConfigurationError(`${label} has no consumer ${own.name}`)
+      const current = consumer.isOurs
+        ? await ensureDurable(streams, consumer, ttlMs, { ...filter, ...config })
+        : await findDurable(streams, consumer)
+      if (current === undefined)
+        throw new ConfigurationError(`${label} has no consumer ${consumer.name}`)
       const isGroup = group !== undefined
       // A group reads by `subject`, and acknowledges all that its consumer has up to there.
-      const objection =
-        objectionTo(found, isGroup) ??
-        (isGroup || own.isOurs ? await filterMismatch(found) : undefined)
-      if (objection === undefined) return found
-      throw new ConfigurationError(`consumer ${own.name} of ${label} ${objection}`)
+      const problem =
+        findIncompatibility(current, isGroup) ??
+        (isGroup || consumer.isOurs ? await filterMismatch(current) : undefined)
+      if (problem === undefined) return current
+      throw new ConfigurationError(`consumer ${consumer.name} of ${label} ${problem}`)
     },
   }
 }

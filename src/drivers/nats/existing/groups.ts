@@ -37,73 +37,77 @@ const ackWaitMs = 10_000
 const backoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
 
 /** The sequence up to which the consumer needs nothing more. */
-const floorOf = (info: ConsumerInfo): number =>
+const ackFloor = (info: ConsumerInfo): number =>
   (info.num_ack_pending > 0 ? info.ack_floor : info.delivered).stream_seq
 
 /** A work-queue stream accepts only consumers that begin at its start. */
 async function openDurable(
-  theirs: Destination,
+  external: Destination,
   group: string,
   begin: JoinOptions['begin'],
 ): Promise<ConsumerInfo> {
   const config: Partial<ConsumerConfig> = { headers_only: true }
   const isLater = begin === 'newest' || begin instanceof Date
-  if (isLater && (await theirs.info()).config.retention !== 'workqueue') {
+  if (isLater && (await external.info()).config.retention !== 'workqueue') {
     config.deliver_policy = begin === 'newest' ? 'new' : 'by_start_time'
     if (begin instanceof Date) config.opt_start_time = begin.toISOString()
   }
-  return theirs.open(group, ackWaitMs, config)
+  return external.open(group, ackWaitMs, config)
 }
 
-export function logsWithExisting(options: ExistingLogsOptions, own: OffsetLog): ClosableLogStore {
+export function logsWithExisting(
+  options: ExistingLogsOptions,
+  managed: OffsetLog,
+): ClosableLogStore {
   const { client, streams, context, existing } = options
   const { runtime } = context
   const logs = new Map(
-    [...existing].map(([name, one]) => [name, existingLog(streams, runtime.timers, one)]),
+    [...existing].map(([name, external]) => [name, existingLog(streams, runtime.timers, external)]),
   )
-  const of = (log: string) => logs.get(log) ?? own
+  const logFor = (log: string) => logs.get(log) ?? managed
   const broker: OffsetLog = {
-    capabilities: own.capabilities,
-    declare: (log, wanted) => of(log).declare(log, wanted),
-    identity: (log) => of(log).identity(log),
-    append: (log, entries) => of(log).append(log, entries),
-    read: (log, questions) => of(log).read(log, questions),
-    bounds: (log, partitions) => of(log).bounds(log, partitions),
-    offsetAt: (log, partition, timeMs) => of(log).offsetAt(log, partition, timeMs),
-    listen: (log, listener) => of(log).listen(log, listener),
+    capabilities: managed.capabilities,
+    declare: (log, wanted) => logFor(log).declare(log, wanted),
+    identity: (log) => logFor(log).identity(log),
+    append: (log, entries) => logFor(log).append(log, entries),
+    read: (log, requests) => logFor(log).read(log, requests),
+    bounds: (log, partitions) => logFor(log).bounds(log, partitions),
+    offsetAt: (log, partition, timeMs) => logFor(log).offsetAt(log, partition, timeMs),
+    listen: (log, listener) => logFor(log).listen(log, listener),
   }
   const store = offsetLogStore(broker, context)
   const closed = new AbortController()
 
   async function records(): Promise<RecordStore> {
-    const found = await context.records?.()
-    if (found === undefined) throw new CapabilityMissingError('groups on this broker need records')
-    return found
+    const recordStore = await context.records?.()
+    if (recordStore === undefined)
+      throw new CapabilityMissingError('groups on this broker need records')
+    return recordStore
   }
   const { progress } = recordGroups({ records, identity: broker.identity, ends: async () => [] })
 
   function joinExisting(
-    theirs: Destination,
+    external: Destination,
     ...[log, group, join, work]: Parameters<ClosableLogStore['join']>
   ) {
     requireGroup(group)
     requireJoin(join, store.capabilities, work)
-    const durable = theirs.durable(group)
+    const durable = external.durable(group)
     const outage = client.outages(
-      `consumer ${durable.name} of the NATS stream ${theirs.stream.name}`,
+      `consumer ${durable.name} of the NATS stream ${external.stream.name}`,
     )
-    const open = () => openDurable(theirs, group, join.begin)
+    const open = () => openDurable(external, group, join.begin)
 
-    async function beginning(part: Partition): Promise<{ after: string; isNew: boolean }> {
-      const floor = positionOf(0, floorOf(await open()))
+    async function findStart(part: Partition): Promise<{ after: string; isNew: boolean }> {
+      const floor = positionOf(0, ackFloor(await open()))
       const [checkpoint] = (await progress(log, group)).checkpoints
       if (checkpoint === undefined) await part.commit(floor)
       return { after: checkpoint ?? floor, isNew: checkpoint === undefined }
     }
 
-    async function workOn(part: Partition): Promise<void> {
+    async function runPartition(part: Partition): Promise<void> {
       // A failure releases the partition, which is reassigned after a delay.
-      let { after, isNew } = await outage.track(beginning(part))
+      let { after, isNew } = await outage.track(findStart(part))
       const acks = acknowledger(client, runtime, durable, open)
       acks.advance(offsetOf(after))
       try {
@@ -118,9 +122,9 @@ export function logsWithExisting(options: ExistingLogsOptions, own: OffsetLog): 
             return { ...read, missed }
           },
           async commit(position) {
-            const isOurs = await part.commit(position)
-            if (isOurs) acks.advance(offsetOf(position))
-            return isOurs
+            const isOwner = await part.commit(position)
+            if (isOwner) acks.advance(offsetOf(position))
+            return isOwner
           },
         })
       } finally {
@@ -128,7 +132,7 @@ export function logsWithExisting(options: ExistingLogsOptions, own: OffsetLog): 
       }
     }
 
-    const member = store.join(log, group, { ...join, begin: 'oldest' }, workOn)
+    const member = store.join(log, group, { ...join, begin: 'oldest' }, runPartition)
     const left = new AbortController()
     const signal = AbortSignal.any([left.signal, closed.signal])
     const retry = { outage, signal, backoff, stream: 'nats-group', background: true }
@@ -156,13 +160,15 @@ export function logsWithExisting(options: ExistingLogsOptions, own: OffsetLog): 
       return store.append(log, entry)
     },
     join(log, ...rest) {
-      const theirs = existing.get(log)
-      return theirs === undefined ? store.join(log, ...rest) : joinExisting(theirs, log, ...rest)
+      const external = existing.get(log)
+      return external === undefined
+        ? store.join(log, ...rest)
+        : joinExisting(external, log, ...rest)
     },
     async stats(log, group) {
       const stats = await store.stats(log, group)
-      const theirs = existing.get(log)
-      const info = theirs && (await findDurable(streams, theirs.durable(group)))
+      const external = existing.get(log)
+      const info = external && (await findDurable(streams, external.durable(group)))
       if (info === undefined) return stats
       // Sequences also count the messages of other subjects.
       const waiting = Math.min(stats.waiting, info.num_pending + info.num_ack_pending)

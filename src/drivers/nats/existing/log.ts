@@ -13,7 +13,7 @@ import {
   requireWithinLog,
 } from '../../shared/logs/offset-log.ts'
 import { decodeWithSubject } from '../envelope.ts'
-import { boundsIn, offsetAt } from '../logs.ts'
+import { offsetAt, toBounds } from '../logs.ts'
 import { ifPermitted } from '../refusals.ts'
 import { type NatsStreams, nanosPerMs, type StreamMessage } from '../streams.ts'
 import type { Destination } from './destination.ts'
@@ -28,21 +28,21 @@ const pollMs = 250
 export function existingLog(
   streams: NatsStreams,
   timers: Timers,
-  theirs: Destination,
+  external: Destination,
 ): Omit<OffsetLog, 'capabilities'> {
-  const { stream } = theirs
+  const { stream } = external
 
   /** Only then is a removed message known to be one that the reader wanted. */
-  const isWhole = ({ config: { retention, subjects = [] } }: StreamInfo): boolean =>
+  const readsWholeStream = ({ config: { retention, subjects = [] } }: StreamInfo): boolean =>
     retention === 'limits' &&
     (stream.subject === '>' ||
-      (subjects.length > 0 && subjects.every((one) => covers(stream.subject, one))))
+      (subjects.length > 0 && subjects.every((subject) => covers(stream.subject, subject))))
 
-  async function readPage(log: string, question: OffsetRequest): Promise<OffsetPage> {
-    const { offset, limit } = question
-    const info = await theirs.info()
-    const bounds = boundsIn(info)
-    requireWithinLog(log, question, bounds)
+  async function readPage(log: string, request: OffsetRequest): Promise<OffsetPage> {
+    const { offset, limit } = request
+    const info = await external.info()
+    const bounds = toBounds(info)
+    requireWithinLog(log, request, bounds)
     const page: StreamMessage[] = []
     let next = Math.max(offset, bounds.first)
     for (
@@ -51,14 +51,16 @@ export function existingLog(
     ) {
       // Each request finds the first match from its sequence on, so together they skip none.
       const length = Math.min(width, limit - page.length, bounds.end - next)
-      const asked = Array.from({ length }, (_, index) => streams.message(stream, next + 1 + index))
+      const pending = Array.from({ length }, (_, index) =>
+        streams.message(stream, next + 1 + index),
+      )
       const before = page.length
-      for (const found of await Promise.all(asked)) {
-        if (found === undefined || found.sequence > bounds.end) next = bounds.end
-        if (found === undefined || found.sequence <= next) continue
-        page.push(found)
-        bytes += found.data.length
-        next = found.sequence
+      for (const message of await Promise.all(pending)) {
+        if (message === undefined || message.sequence > bounds.end) next = bounds.end
+        if (message === undefined || message.sequence <= next) continue
+        page.push(message)
+        bytes += message.data.length
+        next = message.sequence
       }
       const fitting = Math.ceil((pageBytes * page.length) / (bytes + 1))
       width = Math.max(1, Math.min(windowMax, 2 * (page.length - before), fitting))
@@ -68,12 +70,12 @@ export function existingLog(
       offset: message.sequence - 1,
       appendedAtMs: message.storedAtMs,
     }))
-    return { entries, next, missed: offset < bounds.first && isWhole(info) }
+    return { entries, next, missed: offset < bounds.first && readsWholeStream(info) }
   }
 
   return {
     async declare() {
-      const { max_age = 0, max_msgs = 0 } = (await ifPermitted(theirs.info()))?.config ?? {}
+      const { max_age = 0, max_msgs = 0 } = (await ifPermitted(external.info()))?.config ?? {}
       return {
         partitions: 1,
         retainMs: max_age > 0 ? Math.ceil(max_age / nanosPerMs) : logDefaults.retainMs,
@@ -81,28 +83,28 @@ export function existingLog(
       }
     },
     async identity() {
-      await theirs.info()
+      await external.info()
       // Not the time of creation: some servers change it in a restart, and every group would begin again.
       return { partitions: 1, id: `stream ${stream.name}` }
     },
     async append(_, entries) {
-      const acks = await awaitAppends(entries.map(({ entry }) => theirs.send(entry)))
+      const acks = await awaitAppends(entries.map(({ entry }) => external.send(entry)))
       return acks.map(({ seq }) => seq - 1)
     },
-    read: (log, questions) => Promise.all(questions.map((question) => readPage(log, question))),
-    bounds: (_, partitions) => Promise.all(partitions.map(() => theirs.info().then(boundsIn))),
+    read: (log, requests) => Promise.all(requests.map((request) => readPage(log, request))),
+    bounds: (_, partitions) => Promise.all(partitions.map(() => external.info().then(toBounds))),
     offsetAt: async (_, __, timeMs) =>
-      offsetAt(streams, stream, boundsIn(await theirs.info()), timeMs),
+      offsetAt(streams, stream, toBounds(await external.info()), timeMs),
     listen(_, listener) {
       let timer: Timer
-      function plan(): void {
+      function schedulePoll(): void {
         timer = timers.schedule(pollMs, poll, { background: true })
       }
       function poll(): void {
-        plan()
+        schedulePoll()
         listener.entries()
       }
-      plan()
+      schedulePoll()
       return () => timer.cancel()
     },
   }

@@ -12,18 +12,18 @@ import type { Destination } from './destination.ts'
 
 /** Checks the stream and a named consumer, and changes nothing. */
 export async function existingSettings(
-  theirs: Destination,
+  external: Destination,
   { retainMs = queueDefaults.retainMs }: Partial<QueueSettings>,
 ): Promise<QueueSettings> {
-  const { max_msgs = 0 } = (await ifPermitted(theirs.info()))?.config ?? {}
-  if (!theirs.durable().isOurs) await ifPermitted(theirs.open(undefined, 0))
+  const { max_msgs = 0 } = (await ifPermitted(external.info()))?.config ?? {}
+  if (!external.durable().isOurs) await ifPermitted(external.open(undefined, 0))
   return { lengthMax: max_msgs > 0 ? max_msgs : queueDefaults.lengthMax, retainMs }
 }
 
 /** Before the first consumer, all messages on the subject wait. */
-async function storedCount(streams: NatsStreams, theirs: Destination): Promise<number> {
-  const { stream } = theirs
-  const { messages } = (await theirs.info()).state
+async function storedCount(streams: NatsStreams, external: Destination): Promise<number> {
+  const { stream } = external
+  const { messages } = (await external.info()).state
   if (stream.subject === '>' || messages === 0) return messages
   const { state } = await streams.call(stream, 'count the messages of', (api) =>
     api.streams.info(stream.name, { subjects_filter: stream.subject }),
@@ -34,21 +34,21 @@ async function storedCount(streams: NatsStreams, theirs: Destination): Promise<n
 export async function existingStats(
   streams: NatsStreams,
   { clock }: Runtime,
-  theirs: Destination,
-  own: QueueStreams,
+  external: Destination,
+  managed: QueueStreams,
 ): Promise<QueueStats> {
   const [consumer, copies] = await Promise.all([
-    findDurable(streams, theirs.durable()),
-    ifPermitted(own.stats()),
+    findDurable(streams, external.durable()),
+    ifPermitted(managed.stats()),
   ])
   const { num_ack_pending: held = 0, num_waiting: pulls = 0 } = consumer ?? {}
-  const isIdle = held > 0 && pulls === 0 && copies !== undefined && (await own.isUnattended())
+  const isIdle = held > 0 && pulls === 0 && copies !== undefined && (await managed.isUnattended())
   const abandoned = isIdle ? held : 0
-  const ready = (consumer?.num_pending ?? (await storedCount(streams, theirs))) + abandoned
+  const ready = (consumer?.num_pending ?? (await storedCount(streams, external))) + abandoned
   const from = ((isIdle ? consumer?.ack_floor : consumer?.delivered)?.stream_seq ?? 0) + 1
   const read = {
-    ...theirs.stream,
-    subject: consumer?.config.filter_subject || theirs.stream.subject,
+    ...external.stream,
+    subject: consumer?.config.filter_subject || external.stream.subject,
   }
   const oldest = ready > 0 ? await ifPermitted(streams.message(read, from)) : undefined
   const oldestMs = oldest === undefined ? 0 : clock.wallMs() - oldest.storedAtMs

@@ -9,7 +9,7 @@ import type { NatsClient } from '../client.ts'
 import { nanosPerMs, type Stream } from '../streams.ts'
 import type { PulledMessage } from './pull.ts'
 
-export type Ending =
+export type AckAction =
   /** The stream keeps the message and delivers it again. */
   | { readonly againInMs: number }
   /** The stream drops the message, but only after `copy` has stored it elsewhere. */
@@ -19,7 +19,7 @@ export type Ending =
       readonly otherwiseInMs?: number
     }
 
-export interface InFlight {
+export interface InFlightMessage {
   readonly message: PulledMessage
   /** A lower bound on the start of the server's lease, in local monotonic time. */
   leasedAtMs: number
@@ -31,16 +31,16 @@ export interface AcknowledgementOptions {
   readonly timers: Timers
   readonly stream: Stream
   /** The time until the lease ends. */
-  leftMs(entry: InFlight): number
+  leftMs(entry: InFlightMessage): number
   pauseMs(failures: number): number
   isClosed(): boolean
 }
 
 /** Each resolves with whether the message is settled. */
 export interface Acknowledgements {
-  acknowledge(entry: InFlight, ending: Ending): Promise<boolean>
+  acknowledge(entry: InFlightMessage, action: AckAction): Promise<boolean>
   /** Sends only the positive acknowledgement. */
-  confirm(entry: InFlight): Promise<boolean>
+  confirm(entry: InFlightMessage): Promise<boolean>
 }
 
 const ack = new TextEncoder().encode('+ACK')
@@ -54,8 +54,8 @@ export function acknowledgements(options: AcknowledgementOptions): Acknowledgeme
   )
 
   /** Retries the step while the lease lasts. Returns `refused` for a permanent error. */
-  async function whileHeld(
-    entry: InFlight,
+  async function retryWhileHeld(
+    entry: InFlightMessage,
     outage: Outage,
     step: () => Promise<unknown>,
   ): Promise<'done' | 'refused' | 'lost'> {
@@ -73,30 +73,30 @@ export function acknowledgements(options: AcknowledgementOptions): Acknowledgeme
     return 'lost'
   }
 
-  async function giveBack(entry: InFlight, delayMs: number): Promise<boolean> {
-    const word = delayMs > 0 ? `-NAK {"delay":${delayMs * nanosPerMs}}` : '-NAK'
+  async function nak(entry: InFlightMessage, delayMs: number): Promise<boolean> {
+    const payload = delayMs > 0 ? `-NAK {"delay":${delayMs * nanosPerMs}}` : '-NAK'
     const step = () =>
-      client.request(entry.message.reply, word).catch((error) => {
+      client.request(entry.message.reply, payload).catch((error) => {
         // A repeat could take the message from its next consumer. At worst it waits for the end of its lease.
         if (outcomeOf(error) !== 'unknown') throw error
       })
-    return (await whileHeld(entry, settling, step)) === 'done'
+    return (await retryWhileHeld(entry, settling, step)) === 'done'
   }
 
-  async function acknowledge(entry: InFlight, ending: Ending): Promise<boolean> {
-    if ('againInMs' in ending) return giveBack(entry, ending.againInMs)
-    const { copy, otherwiseInMs } = ending
-    const copied = copy === undefined ? 'done' : await whileHeld(entry, copying, copy)
+  async function acknowledge(entry: InFlightMessage, action: AckAction): Promise<boolean> {
+    if ('againInMs' in action) return nak(entry, action.againInMs)
+    const { copy, otherwiseInMs } = action
+    const copied = copy === undefined ? 'done' : await retryWhileHeld(entry, copying, copy)
     if (copied === 'refused') {
-      return (await giveBack(entry, otherwiseInMs ?? refusedCopyMs)) && otherwiseInMs !== undefined
+      return (await nak(entry, otherwiseInMs ?? refusedCopyMs)) && otherwiseInMs !== undefined
     }
     return copied === 'done' && confirm(entry)
   }
 
-  async function confirm(entry: InFlight): Promise<boolean> {
-    await client.nextTurn()
+  async function confirm(entry: InFlightMessage): Promise<boolean> {
+    await client.nextTick()
     const step = () => client.request(entry.message.reply, ack)
-    return (await whileHeld(entry, settling, step)) === 'done'
+    return (await retryWhileHeld(entry, settling, step)) === 'done'
   }
 
   return { acknowledge, confirm }

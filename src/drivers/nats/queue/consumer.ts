@@ -12,7 +12,7 @@ import { sleep } from '../../../runtime/sleep.ts'
 import type { NatsClient } from '../client.ts'
 import type { PullSource } from '../durables.ts'
 import type { Stream } from '../streams.ts'
-import { acknowledgements, type Ending, type InFlight } from './acknowledgements.ts'
+import { type AckAction, acknowledgements, type InFlightMessage } from './acknowledgements.ts'
 import { type PulledMessage, pull } from './pull.ts'
 
 /** `side` is polled between the pulls from `main`, so that the two share the capacity. */
@@ -30,7 +30,7 @@ export interface StreamConsumerOptions extends ReceiveOptions {
 }
 
 export interface StreamConsumer {
-  end(receipt: string, how: (message: PulledMessage) => Ending): Promise<'settled' | 'lost'>
+  end(receipt: string, decide: (message: PulledMessage) => AckAction): Promise<'settled' | 'lost'>
   /** Resolves when nothing is in flight. */
   stop(): Promise<void>
   /** Releases the messages in flight, and stops. */
@@ -40,7 +40,7 @@ export interface StreamConsumer {
 const pullMax = 1_000
 const pullMsMax = 5_000
 /** The consumer treats a message as lost after this fraction of its lease. */
-const sureShare = 0.95
+const safeLeaseFraction = 0.95
 /** Two consumers that raise the lease concurrently can leave the shorter value, so each rechecks it. */
 const prepareEveryMs = 30_000
 const sidePollMs = 250
@@ -49,7 +49,7 @@ const backoff = { baseMs: 20, capMs: 1_000, jitter: 'equal' } as const
 export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
   const { client, stream, inFlightMax } = options
   const { clock, timers, random } = options.runtime
-  const inFlight = new Map<string, InFlight>()
+  const inFlight = new Map<string, InFlightMessage>()
   const changed = notifier(timers)
   const stopping = new AbortController()
   const ended = new AbortController()
@@ -59,15 +59,15 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
   /** Shorter than asked for if the server's lease is. */
   let ttlMs = options.ttlMs
   let renewEveryMs = Math.floor(ttlMs / 4)
-  let isKeeping = false
+  let isRenewing = false
   let receipts = 0
   let isClosed = false
   /** Messages whose acknowledgement is not yet confirmed. The next pull travels with them. */
   let unconfirmed = 0
   const capacity = (): number => inFlightMax - inFlight.size + Math.min(unconfirmed, inFlightMax)
 
-  const leftMs = ({ leasedAtMs }: InFlight): number =>
-    leasedAtMs + ttlMs * sureShare - clock.monotonicMs()
+  const leftMs = ({ leasedAtMs }: InFlightMessage): number =>
+    leasedAtMs + ttlMs * safeLeaseFraction - clock.monotonicMs()
   const pauseMs = (failures: number): number =>
     backoffMs(backoff, random, 'nats-consumer', failures)
 
@@ -81,7 +81,7 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
   })
 
   function accept(message: PulledMessage, leasedAtMs: number): void {
-    const entry: InFlight = { message, leasedAtMs, state: 'held' }
+    const entry: InFlightMessage = { message, leasedAtMs, state: 'held' }
     if (leftMs(entry) <= renewEveryMs) return // the process stood still: the message is redelivered
     const isWanted = !stopping.signal.aborted && capacity() > 0
     const receipt = `${name}:${receipts++}`
@@ -93,26 +93,26 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
     const sources = await options.prepare()
     ttlMs = Math.min(options.ttlMs, sources.main.leaseMs, sources.side?.leaseMs ?? options.ttlMs)
     renewEveryMs = Math.max(1, Math.floor(ttlMs / 4))
-    if (!isKeeping) void keepLeases()
-    isKeeping = true
+    if (!isRenewing) void renewLeases()
+    isRenewing = true
     return sources
   }
 
   /** @returns The number of messages received, or `undefined` if no pull was sent. */
   async function pullFrom(source: PullSource, waitMs: number): Promise<number | undefined> {
     const { signal } = stopping
-    await client.nextTurn() // one pull for the capacity freed in a turn
+    await client.nextTick() // one pull for the capacity freed in a turn
     changed.clear()
     const count = Math.min(pullMax, capacity())
-    const askedMs = clock.monotonicMs()
-    const arrived = (message: PulledMessage): void => accept(message, askedMs)
+    const sentMs = clock.monotonicMs()
+    const arrived = (message: PulledMessage): void => accept(message, sentMs)
     if (signal.aborted) return undefined
     if (count > 0) return pull(client, timers, { source, count, waitMs, signal, arrived })
     await changed.wait({ signal, timeoutMs: pullMsMax })
     return undefined
   }
 
-  async function fill(): Promise<void> {
+  async function pullLoop(): Promise<void> {
     const { signal } = stopping
     let sources: Sources | undefined
     let sideAtMs = 0
@@ -126,9 +126,9 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
         }
         const { main, side } = sources
         if (side !== undefined && !wasSide && (isSideBusy || clock.monotonicMs() >= sideAtMs)) {
-          const got = await pullFrom(side, 0)
-          if (got === undefined) continue
-          isSideBusy = got > 0
+          const received = await pullFrom(side, 0)
+          if (received === undefined) continue
+          isSideBusy = received > 0
           sideAtMs = clock.monotonicMs() + sidePollMs
           wasSide = true
           continue
@@ -146,21 +146,21 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
     }
   }
 
-  function lose(receipt: string, entry: InFlight): void {
+  function lose(receipt: string, entry: InFlightMessage): void {
     entry.state = 'lost'
     options.lost(receipt)
   }
 
-  function renew(entry: InFlight): void {
-    const askedMs = clock.monotonicMs()
+  function renew(entry: InFlightMessage): void {
+    const sentMs = clock.monotonicMs()
     const renewed = (): void => {
       // A late reply may refer to another consumer's delivery.
-      if (leftMs(entry) > 0) entry.leasedAtMs = Math.max(entry.leasedAtMs, askedMs)
+      if (leftMs(entry) > 0) entry.leasedAtMs = Math.max(entry.leasedAtMs, sentMs)
     }
     renewing.track(client.request(entry.message.reply, '+WPI')).then(renewed, () => {}) // `track` reports it
   }
 
-  async function keepLeases(): Promise<void> {
+  async function renewLeases(): Promise<void> {
     const { signal } = ended
     while (!signal.aborted) {
       let nextMs = renewEveryMs
@@ -177,19 +177,19 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
     }
   }
 
-  const end: StreamConsumer['end'] = async (receipt, how) => {
+  const end: StreamConsumer['end'] = async (receipt, decide) => {
     const entry = inFlight.get(receipt)
     if (entry === undefined || entry.state === 'ending') return 'lost'
     const isHeld = entry.state === 'held'
     entry.state = 'ending'
-    const ending = isHeld ? how(entry.message) : undefined
-    const isDone = ending !== undefined && !('againInMs' in ending) && ending.copy === undefined
+    const action = isHeld ? decide(entry.message) : undefined
+    const isDone = action !== undefined && !('againInMs' in action) && action.copy === undefined
     if (isDone) {
       unconfirmed += 1
       changed.notify()
     }
     const isSettled =
-      ending !== undefined && (await (isDone ? confirm(entry) : acknowledge(entry, ending)))
+      action !== undefined && (await (isDone ? confirm(entry) : acknowledge(entry, action)))
     if (isDone) unconfirmed -= 1
     inFlight.delete(receipt)
     changed.notify()
@@ -197,7 +197,7 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
   }
 
   async function run(): Promise<void> {
-    await fill()
+    await pullLoop()
     while (inFlight.size > 0) await changed.wait()
     ended.abort()
   }

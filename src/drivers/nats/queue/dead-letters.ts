@@ -12,34 +12,34 @@ import type { QueueStreams } from './queue-streams.ts'
 
 export function deadLetterInspection(
   streams: NatsStreams,
-  opened: (queue: string) => QueueStreams,
+  getStreams: (queue: string) => QueueStreams,
 ): QueueInspection {
   /** Stops at the current end of the stream, because a redriven message may be dead-lettered again immediately. */
   async function* letters(dead: Stream, after: number): AsyncIterable<StreamMessage> {
     const last = (await streams.find(dead))?.state.last_seq ?? 0
     for (let sequence = after; sequence < last; ) {
-      const found = await streams.message(dead, sequence + 1)
-      if (found === undefined || found.sequence > last) return
-      yield found
-      sequence = found.sequence
+      const message = await streams.message(dead, sequence + 1)
+      if (message === undefined || message.sequence > last) return
+      yield message
+      sequence = message.sequence
     }
   }
 
   return {
     async deadLetters(queue, page) {
-      const { dead } = opened(queue)
+      const { dead } = getStreams(queue)
       requirePage(page)
-      const found: DeadLetter[] = []
+      const result: DeadLetter[] = []
       for await (const letter of letters(dead, Number(page.after ?? 0))) {
         const { message, reason = '', attempts } = decodeEnvelope(letter)
         const position = String(letter.sequence).padStart(20, '0')
-        found.push({ position, message, reason, attempts, diedAtMs: letter.storedAtMs })
-        if (found.length === page.limit) break
+        result.push({ position, message, reason, attempts, diedAtMs: letter.storedAtMs })
+        if (result.length === page.limit) break
       }
-      return found
+      return result
     },
     async redrive(queue, ids) {
-      const { dead, ready, put } = opened(queue)
+      const { dead, ready, put } = getStreams(queue)
       requireRedrive(ids)
       let moved = 0
       try {

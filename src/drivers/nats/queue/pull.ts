@@ -56,19 +56,19 @@ export async function pull(
   const subject = `${apiPrefixOf(stream.domain)}.CONSUMER.MSG.NEXT.${stream.name}.${name}`
   const ended = notifier(timers)
   const inbox = client.inbox()
-  let got = 0
+  let received = 0
   let end: Error | 'empty' | undefined
-  function endWith(why: Error | 'empty'): void {
-    end ??= why
+  function endWith(reason: Error | 'empty'): void {
+    end ??= reason
     ended.notify()
   }
   const subscription = client.connection.subscribe(inbox, {
     callback(error, message) {
       if (error) endWith(permissionError(errorMessage(error), error))
-      else if (!message.reply) endWith(statusOf(source, message))
+      else if (!message.reply) endWith(parseStatus(source, message))
       else {
-        arrived(pulledMessage(source, message))
-        if (++got === count) ended.notify()
+        arrived(toPulledMessage(source, message))
+        if (++received === count) ended.notify()
       }
     },
   })
@@ -79,7 +79,7 @@ export async function pull(
     client.connection.publish(subject, JSON.stringify(body), { reply: inbox })
     await ended.wait({ timeoutMs: waitMs + graceMs, signal })
     // Draining receives messages in transit, which would otherwise wait until their lease expires.
-    if (got < count && end === undefined) {
+    if (received < count && end === undefined) {
       const drained = subscription.drain().catch(() => {}) // the error below reports it
       await settledWithin(timers, graceMs, drained)
     }
@@ -87,13 +87,13 @@ export async function pull(
     for (const stop of stops) stop()
     subscription.unsubscribe()
   }
-  if (got > 0 || end === 'empty') return got
+  if (received > 0 || end === 'empty') return received
   throw (
     end ?? new UnavailableError(`consumer ${name} of stream ${stream.name} did not answer a pull`)
   )
 }
 
-function statusOf({ stream, name }: PullSource, message: NatsMessage): Error | 'empty' {
+function parseStatus({ stream, name }: PullSource, message: NatsMessage): Error | 'empty' {
   const { code = 0, description = '' } = (message.headers ?? {}) as {
     readonly code?: number
     readonly description?: string
@@ -107,18 +107,18 @@ function statusOf({ stream, name }: PullSource, message: NatsMessage): Error | '
 }
 
 /** The reply subject is `$JS.ACK.[domain.account.]stream.consumer.deliveries.sequence.delivery.nanoseconds.pending`. */
-function pulledMessage(source: PullSource, message: NatsMessage): PulledMessage {
+function toPulledMessage(source: PullSource, message: NatsMessage): PulledMessage {
   const { reply = '', data } = message
-  const words = reply.split('.')
-  const [deliveries, sequence, , nanos = ''] = words.slice(words.length === 9 ? 4 : 6)
-  const whole = message as unknown as Pick<JsMsg, 'subject' | 'headers'>
+  const tokens = reply.split('.')
+  const [deliveries, sequence, , nanos = ''] = tokens.slice(tokens.length === 9 ? 4 : 6)
+  const full = message as unknown as Pick<JsMsg, 'subject' | 'headers'>
   return {
     source,
     reply,
     data,
-    subject: whole.subject,
+    subject: full.subject,
     headers: headerPairs(
-      () => whole.headers,
+      () => full.headers,
       () => deliveredBlock(message),
     ),
     deliveries: Number(deliveries),

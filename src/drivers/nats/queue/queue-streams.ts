@@ -10,7 +10,7 @@ import { sleep } from '../../../runtime/sleep.ts'
 import { queueDefaults } from '../../shared/queue-arguments.ts'
 import { findDurable, ownDurable } from '../durables.ts'
 import { decodeEnvelope, type Envelope, encodeEnvelope, encodePlain } from '../envelope.ts'
-import { descriptionOf, type NatsStreams, type Stream } from '../streams.ts'
+import { type NatsStreams, parseDescription, type Stream } from '../streams.ts'
 
 export interface QueueStreams {
   readonly ready: Stream
@@ -27,14 +27,14 @@ export interface QueueStreams {
   stats(): Promise<QueueStats>
 }
 
-const lookEveryMs = 1_000
+const refreshEveryMs = 1_000
 /** Longer than the gap between two pulls of a consumer. */
 const pullGapMs = 100
 /** Limits the delayed messages that `stats` reads, because each costs a request. */
 const delayedReadMax = 100
 /** If the stream has a size limit, it refuses messages and drops none. */
-const kept = { discard: 'new' } as const
-const work = { ...kept, retention: 'workqueue' } as const
+const discardNew = { discard: 'new' } as const
+const workQueue = { ...discardNew, retention: 'workqueue' } as const
 /** Only other programs send more. As Base64 in an envelope it might no longer fit `max_payload`. */
 const envelopeBodyMax = 262_144
 
@@ -47,29 +47,29 @@ export function queueStreams(
   const ready = streams.named(queue, 'ready')
   const delayed = streams.named(queue, 'delayed')
   const dead = streams.named(queue, 'dead')
-  let room = 0
-  let lookAtMs = 0
-  let looking: Promise<boolean> | undefined
+  let capacity = 0
+  let refreshAtMs = 0
+  let refreshing: Promise<boolean> | undefined
 
   const settingsOf = (info: StreamInfo): QueueSettings => ({
     ...queueDefaults,
-    ...descriptionOf(info),
+    ...parseDescription(info),
   })
   const ensure = () =>
     Promise.all([
-      streams.ensure(ready, work),
-      streams.ensure(delayed, work),
-      streams.ensure(dead, kept),
+      streams.ensure(ready, workQueue),
+      streams.ensure(delayed, workQueue),
+      streams.ensure(dead, discardNew),
     ])
 
-  async function look(): Promise<boolean> {
+  async function refreshCapacity(): Promise<boolean> {
     try {
-      const [found] = await ensure()
-      room = settingsOf(found).lengthMax - found.state.messages
-      lookAtMs = clock.monotonicMs() + lookEveryMs
-      return room > 0
+      const [info] = await ensure()
+      capacity = settingsOf(info).lengthMax - info.state.messages
+      refreshAtMs = clock.monotonicMs() + refreshEveryMs
+      return capacity > 0
     } finally {
-      looking = undefined
+      refreshing = undefined
     }
   }
 
@@ -89,10 +89,10 @@ export function queueStreams(
   async function dueTimes(): Promise<readonly number[]> {
     const times: number[] = []
     for (let read = 0, from = 1; read < delayedReadMax; read += 1) {
-      const found = await streams.message(delayed, from)
-      if (found === undefined) break
-      times.push(found.storedAtMs + (decodeEnvelope(found).delayMs ?? 0))
-      from = found.sequence + 1
+      const message = await streams.message(delayed, from)
+      if (message === undefined) break
+      times.push(message.storedAtMs + (decodeEnvelope(message).delayMs ?? 0))
+      from = message.sequence + 1
     }
     return times.filter((dueMs) => dueMs <= clock.wallMs())
   }
@@ -102,12 +102,12 @@ export function queueStreams(
     delayed,
     dead,
     async declare(wanted) {
-      const [found] = await ensure()
-      const known = settingsOf(found)
-      const { lengthMax = known.lengthMax, retainMs = known.retainMs } = wanted
-      if (lengthMax !== known.lengthMax || retainMs !== known.retainMs) {
-        await streams.update(ready, found, { description: JSON.stringify({ lengthMax, retainMs }) })
-        lookAtMs = 0
+      const [info] = await ensure()
+      const current = settingsOf(info)
+      const { lengthMax = current.lengthMax, retainMs = current.retainMs } = wanted
+      if (lengthMax !== current.lengthMax || retainMs !== current.retainMs) {
+        await streams.update(ready, info, { description: JSON.stringify({ lengthMax, retainMs }) })
+        refreshAtMs = 0
       }
       return { lengthMax, retainMs }
     },
@@ -117,21 +117,21 @@ export function queueStreams(
         ? putPlain(stream, envelope)
         : streams.publish(stream, encodeEnvelope(envelope)),
     async admit() {
-      if (room <= 0 || clock.monotonicMs() >= lookAtMs) looking ??= look()
-      if (looking !== undefined && !(await looking)) return false
-      room -= 1
+      if (capacity <= 0 || clock.monotonicMs() >= refreshAtMs) refreshing ??= refreshCapacity()
+      if (refreshing !== undefined && !(await refreshing)) return false
+      capacity -= 1
       return true
     },
     async stats() {
       const counts = [ready, delayed, dead].map(
-        async (one) => (await streams.find(one))?.state.messages,
+        async (stream) => (await streams.find(stream))?.state.messages,
       )
-      const [all, later = 0, letters = 0] = await Promise.all(counts)
+      const [all, delayedCount = 0, deadCount = 0] = await Promise.all(counts)
       const consumer = await findDurable(streams, ownDurable(ready))
       const held = consumer?.num_ack_pending ?? 0
       // Without a consumer, due messages are not moved, and delivered ones are not in flight.
-      const isIdle = held + later > 0 && (await isUnattended())
-      const due = isIdle && later > 0 ? await dueTimes() : []
+      const isIdle = held + delayedCount > 0 && (await isUnattended())
+      const due = isIdle && delayedCount > 0 ? await dueTimes() : []
       const abandoned = isIdle ? held : 0
       const from = abandoned > 0 ? 1 : (consumer?.delivered.stream_seq ?? 0) + 1
       const oldest = all ? await streams.message(ready, from) : undefined
@@ -139,10 +139,10 @@ export function queueStreams(
       return {
         ready: (consumer?.num_pending ?? all ?? 0) + due.length + abandoned,
         oldestMs: nowMs - Math.min(nowMs, oldest?.storedAtMs ?? nowMs, ...due),
-        delayed: Math.max(0, later - due.length),
+        delayed: Math.max(0, delayedCount - due.length),
         inFlight: held - abandoned,
         blocked: 0,
-        dead: letters,
+        dead: deadCount,
       }
     },
   }

@@ -9,26 +9,26 @@ import type { DriverContext } from '../../../ports/driver.ts'
 import type { Inflow, ReceiveOptions, Receiver, Settlement } from '../../../ports/queue-store.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { NatsClient } from '../client.ts'
-import { ensureDurable, ownDurable, type PullSource, sourceOf } from '../durables.ts'
+import { ensureDurable, ownDurable, type PullSource, toPullSource } from '../durables.ts'
 import { decodeEnvelope, decodeWithSubject, type Envelope } from '../envelope.ts'
 import type { Destination } from '../existing/destination.ts'
 import type { NatsStreams, Stream } from '../streams.ts'
-import type { Ending } from './acknowledgements.ts'
+import type { AckAction } from './acknowledgements.ts'
 import { type Sources, type StreamConsumer, streamConsumer } from './consumer.ts'
 import type { PulledMessage } from './pull.ts'
 import type { QueueStreams } from './queue-streams.ts'
 
-export interface ReceivingOptions {
+export interface QueueConsumerOptions {
   readonly client: NatsClient
   readonly streams: NatsStreams
   readonly context: DriverContext
-  readonly own: QueueStreams
-  readonly theirs: Destination | undefined
+  readonly managed: QueueStreams
+  readonly external: Destination | undefined
   readonly options: ReceiveOptions
   readonly receiver: Receiver
 }
 
-export interface Receiving extends Inflow {
+export interface QueueConsumer extends Inflow {
   close(): Promise<void>
 }
 
@@ -38,18 +38,18 @@ const waitMsMax = 86_400_000
 /** How long the mover holds a message that it cannot hand back to the server's timer. */
 const holdMsMax = 1_000
 /** Prevents a tight redelivery loop for a message that no handler takes. */
-const unbegunMs = 100
-const unbegun: Settlement = { outcome: 'retry', delayMs: 0, counts: false }
+const redeliveryMinMs = 100
+const uncountedRetry: Settlement = { outcome: 'retry', delayMs: 0, counts: false }
 
 /** After this delivery the server would keep the message and never deliver it again. */
-const isLast = ({ deliveries, source }: PulledMessage): boolean =>
+const isLastDelivery = ({ deliveries, source }: PulledMessage): boolean =>
   deliveries >= source.deliveriesMax
 
-export function receiving(given: ReceivingOptions): Receiving {
-  const { client, streams, own, theirs, options, receiver } = given
-  const { runtime, observer } = given.context
+export function createQueueConsumer(params: QueueConsumerOptions): QueueConsumer {
+  const { client, streams, managed, external, options, receiver } = params
+  const { runtime, observer } = params.context
   const { clock, timers } = runtime
-  const stream = theirs?.stream ?? own.ready
+  const stream = external?.stream ?? managed.ready
   const rescuing = client.outages(
     `copying messages at max_deliver of the NATS stream ${stream.name}`,
   )
@@ -57,71 +57,71 @@ export function receiving(given: ReceivingOptions): Receiving {
   const unseen = new Set<string>()
   let mover: StreamConsumer | undefined
   let isStopping = false
-  let hasOwn = theirs === undefined
+  let hasManaged = external === undefined
   let isLimitReported = false
 
-  const isTheirs = ({ source }: PulledMessage): boolean => source.stream === theirs?.stream
+  const isExternal = ({ source }: PulledMessage): boolean => source.stream === external?.stream
   const decode = (pulled: PulledMessage): Envelope =>
-    isTheirs(pulled) ? decodeWithSubject(pulled) : decodeEnvelope(pulled)
+    isExternal(pulled) ? decodeWithSubject(pulled) : decodeEnvelope(pulled)
 
   async function put(to: Stream, envelope: Envelope): Promise<void> {
-    if (!hasOwn) await own.declare({})
-    await own.put(to, envelope)
+    if (!hasManaged) await managed.declare({})
+    await managed.put(to, envelope)
   }
   const requeue = (envelope: Envelope, delayMs: number): Promise<void> =>
     delayMs > 0
-      ? put(own.delayed, { ...envelope, delayMs })
-      : put(own.ready, { ...envelope, delayMs: undefined })
+      ? put(managed.delayed, { ...envelope, delayMs })
+      : put(managed.ready, { ...envelope, delayMs: undefined })
 
-  async function ownSource(of: Stream, ttlMs: number): Promise<PullSource> {
-    await own.declare({})
-    const durable = ownDurable(of)
-    return sourceOf(durable, await ensureDurable(streams, durable, ttlMs))
+  async function managedSource(target: Stream, ttlMs: number): Promise<PullSource> {
+    await managed.declare({})
+    const durable = ownDurable(target)
+    return toPullSource(durable, await ensureDurable(streams, durable, ttlMs))
   }
 
   /** A user who may only consume cannot create Holdfast's streams. That is reported when a message needs them. */
   async function sideSource(): Promise<PullSource | undefined> {
-    const side = await ownSource(own.ready, options.ttlMs).catch((error: unknown) => {
+    const side = await managedSource(managed.ready, options.ttlMs).catch((error: unknown) => {
       if (outcomeOf(error) === 'invalid') return undefined
-      client.outages(`the consumer of the NATS stream ${own.ready.name}`).failed(error)
+      client.outages(`the consumer of the NATS stream ${managed.ready.name}`).failed(error)
     })
-    hasOwn = side !== undefined
+    hasManaged = side !== undefined
     if (side === undefined) return undefined
-    client.outages(`the consumer of the NATS stream ${own.ready.name}`).recovered()
+    client.outages(`the consumer of the NATS stream ${managed.ready.name}`).recovered()
     if (!isStopping) mover ??= moveDelayed()
     return side
   }
 
   async function prepare(): Promise<Sources> {
     const main =
-      theirs === undefined
-        ? await ownSource(own.ready, options.ttlMs)
-        : sourceOf(theirs.durable(), await theirs.open(undefined, options.ttlMs))
+      external === undefined
+        ? await managedSource(managed.ready, options.ttlMs)
+        : toPullSource(external.durable(), await external.open(undefined, options.ttlMs))
     const { name, deliveriesMax } = main
     if (Number.isFinite(deliveriesMax) && !isLimitReported) {
       isLimitReported = true
       observer.event('deliveriesLimited', { consumer: name, stream: stream.name, deliveriesMax })
     }
-    return { main, side: theirs && (await sideSource()) }
+    return { main, side: external && (await sideSource()) }
   }
 
-  function endingOf(pulled: PulledMessage, how: Settlement): Ending {
-    if (how.outcome === 'done') return {}
+  function toAckAction(pulled: PulledMessage, settlement: Settlement): AckAction {
+    if (settlement.outcome === 'done') return {}
     const envelope = decode(pulled)
     const attempts = envelope.attempts + pulled.deliveries
-    if (how.outcome === 'dead') {
-      return { copy: () => put(own.dead, { ...envelope, attempts, reason: how.reason }) }
+    if (settlement.outcome === 'dead') {
+      return { copy: () => put(managed.dead, { ...envelope, attempts, reason: settlement.reason }) }
     }
-    const { delayMs, counts = true } = how
-    const needsCopy = isTheirs(pulled) ? !counts && hasOwn : !counts || delayMs > 0
-    if (!needsCopy && !isLast(pulled)) return { againInMs: delayMs }
+    const { delayMs, counts = true } = settlement
+    const needsCopy = isExternal(pulled) ? !counts && hasManaged : !counts || delayMs > 0
+    if (!needsCopy && !isLastDelivery(pulled)) return { againInMs: delayMs }
     return {
       copy: () => requeue({ ...envelope, attempts: attempts - (counts ? 0 : 1) }, delayMs),
-      otherwiseInMs: Math.max(delayMs, unbegunMs),
+      otherwiseInMs: Math.max(delayMs, redeliveryMinMs),
     }
   }
-  const settle: Inflow['settle'] = (receipt, how) =>
-    consumer.end(receipt, (pulled) => endingOf(pulled, how))
+  const settle: Inflow['settle'] = (receipt, settlement) =>
+    consumer.end(receipt, (pulled) => toAckAction(pulled, settlement))
 
   function deliver(receipt: string, pulled: PulledMessage): void {
     const { message, attempts, publishedAtMs } = decode(pulled)
@@ -139,23 +139,23 @@ export function receiving(given: ReceivingOptions): Receiving {
     )
     const isHeld = unseen.delete(receipt)
     if (!isCopied && isHeld && !isStopping) deliver(receipt, pulled)
-    else await settle(receipt, isCopied ? { outcome: 'done' } : unbegun)
+    else await settle(receipt, isCopied ? { outcome: 'done' } : uncountedRetry)
   }
 
   /** The server keeps the timer of what is not due, so any consumer can move it later. */
   function moveDelayed(): StreamConsumer {
-    function move(pulled: PulledMessage): Ending {
+    function move(pulled: PulledMessage): AckAction {
       const envelope = decodeEnvelope(pulled)
       const earlyMs = () => Math.ceil(pulled.storedAtMs + (envelope.delayMs ?? 0) - clock.wallMs())
       const waitMs = earlyMs()
       if (waitMs <= 0) return { copy: () => requeue(envelope, 0) }
-      if (!isLast(pulled)) return { againInMs: Math.min(waitMs, waitMsMax) }
+      if (!isLastDelivery(pulled)) return { againInMs: Math.min(waitMs, waitMsMax) }
       const held = sleep(timers, Math.min(waitMs, holdMsMax))
       return { copy: () => held.then(() => requeue(envelope, earlyMs())) }
     }
     const moving: StreamConsumer = streamConsumer({
-      ...{ ...moverOptions, client, runtime, stream: own.delayed },
-      prepare: async () => ({ main: await ownSource(own.delayed, moverOptions.ttlMs) }),
+      ...{ ...moverOptions, client, runtime, stream: managed.delayed },
+      prepare: async () => ({ main: await managedSource(managed.delayed, moverOptions.ttlMs) }),
       delivered: (receipt) => void moving.end(receipt, move),
       lost() {},
     })
@@ -165,9 +165,9 @@ export function receiving(given: ReceivingOptions): Receiving {
   const consumer = streamConsumer({
     ...{ ...options, client, runtime, stream, prepare },
     delivered(receipt, pulled, isWanted) {
-      if (!isWanted) void settle(receipt, unbegun)
+      if (!isWanted) void settle(receipt, uncountedRetry)
       // In our own stream with `max_deliver: 1`, the copy would be at its last delivery too.
-      else if (isLast(pulled) && (isTheirs(pulled) || pulled.deliveries > 1))
+      else if (isLastDelivery(pulled) && (isExternal(pulled) || pulled.deliveries > 1))
         void rescue(receipt, pulled)
       else deliver(receipt, pulled)
     },
@@ -175,7 +175,7 @@ export function receiving(given: ReceivingOptions): Receiving {
       if (!unseen.delete(receipt)) receiver.lost(receipt)
     },
   })
-  if (theirs === undefined) mover = moveDelayed()
+  if (external === undefined) mover = moveDelayed()
 
   return {
     settle,

@@ -21,7 +21,7 @@ import { amqpError, isMissing, missingError } from '../refusals.ts'
 import { decodeMessage, isUncountedRedelivery } from '../wire/message.ts'
 import { type Subscription, subscription } from '../wire/subscription.ts'
 import type { OpenedQueue } from './opened-queue.ts'
-import { backoff, settlements, type Unacknowledged } from './settlements.ts'
+import { backoff, createSettler, type PendingDelivery } from './settlements.ts'
 
 export interface ConsumerOptions extends ReceiveOptions {
   readonly runtime: Runtime
@@ -33,7 +33,7 @@ export interface ConsumerOptions extends ReceiveOptions {
   connect(): Promise<AmqpChannel>
   readonly queue: OpenedQueue
   readonly outages: Outages
-  counted(by: number): void
+  addInFlight(delta: number): void
 }
 
 export interface Consumer extends Inflow {
@@ -43,7 +43,7 @@ export interface Consumer extends Inflow {
 
 /** Held messages beyond this take capacity from the handlers. */
 const heldMax = 100
-const giveBack = { outcome: 'retry', delayMs: 0, counts: false } as const
+const uncountedRetry = { outcome: 'retry', delayMs: 0, counts: false } as const
 
 export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
   requireReceive(options, options.capabilities)
@@ -51,11 +51,11 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
   const { clock, timers, random } = runtime
   const name = queue.topology.consumed().queue
   /** The messages that the receiver is handling, by receipt. */
-  const delivered = new Map<string, Unacknowledged>()
+  const delivered = new Map<string, PendingDelivery>()
   /** Ready for the receiver, when it has capacity. */
-  let waiting: Unacknowledged[] = []
+  let waiting: PendingDelivery[] = []
   /** Those whose copy could not be stored at once. The server sends others in their place. */
-  const held = new Set<Unacknowledged>()
+  const held = new Set<PendingDelivery>()
   let unfinished = 0
   const changed = notifier(timers)
   // Each held message listens to it.
@@ -70,7 +70,7 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     over.addEventListener('abort', () => resolve(undefined), { once: true })
   })
   const newId = (): string => random.id('foreign-message')
-  const settle = settlements({
+  const settle = createSettler({
     ...{ runtime, queue, over, stopped, closed, finish },
     outage: options.outages(`moving retries and dead letters of the RabbitMQ queue "${name}"`),
     hold(entry) {
@@ -83,36 +83,36 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     },
   })
 
-  function take(from: Subscription, raw: AmqpMessage): void {
+  function onMessage(from: Subscription, raw: AmqpMessage): void {
     const received = decodeMessage(raw, clock.wallMs(), newId)
     const entry = { received, from, attempt: received.attempts, isLost: false }
-    queue.depth.seen(received.envelope.at)
-    options.counted(1)
+    queue.depth.onDelivered(received.envelope.at)
+    options.addInFlight(1)
     unfinished += 1
     // A copy stores the attempt that crashed. Without it, a poison message would never reach `attemptsMax`.
     const needsCopy = isUncountedRedelivery(raw) && queue.existing?.retries !== 'hold'
-    if (over.aborted || needsCopy) void settle(entry, giveBack)
+    if (over.aborted || needsCopy) void settle(entry, uncountedRetry)
     else if (waiting.length > 0 || delivered.size >= inFlightMax) waiting.push(entry)
     else deliver(entry)
   }
 
-  function deliver(entry: Unacknowledged): void {
+  function deliver(entry: PendingDelivery): void {
     const { message, envelope } = entry.received
     const receipt = random.id('receipt')
     delivered.set(receipt, entry)
     receiver.delivered({ message, receipt, attempt: entry.attempt, publishedAtMs: envelope.at })
   }
 
-  function finish(entry: Unacknowledged): void {
+  function finish(entry: PendingDelivery): void {
     unfinished -= 1
-    options.counted(-1)
+    options.addInFlight(-1)
     changed.notify()
     if (held.delete(entry)) topUp()
   }
 
   function lose(from: Subscription): void {
-    for (const entry of waiting.filter((one) => one.from === from)) finish(entry)
-    waiting = waiting.filter((one) => one.from !== from)
+    for (const entry of waiting.filter((other) => other.from === from)) finish(entry)
+    waiting = waiting.filter((other) => other.from !== from)
     for (const [receipt, entry] of delivered) {
       if (entry.from !== from || entry.isLost) continue
       entry.isLost = true
@@ -127,13 +127,13 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     timers.defer(() => {
       isTopUpDeferred = false
       while (!over.aborted && waiting.length > 0 && delivered.size < inFlightMax) {
-        deliver(waiting.shift() as Unacknowledged)
+        deliver(waiting.shift() as PendingDelivery)
       }
       if (over.aborted || current === undefined) return
       let lost = 0
       for (const { from } of delivered.values()) lost += from === current ? 0 : 1
-      current.widen(inFlightMax - lost)
-      current.extend(Math.min(held.size, heldMax))
+      current.raisePrefetch(inFlightMax - lost)
+      current.setExtraPrefetch(Math.min(held.size, heldMax))
     })
   }
 
@@ -150,11 +150,11 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
       try {
         const channel = await connect()
         if (channel === undefined) break
-        current = subscription(channel, name, runtime, take, consuming.recovered)
+        current = subscription(channel, name, runtime, onMessage, consuming.recovered)
         topUp()
         await Promise.race([current.ended, stopped])
         if (over.aborted) break
-        consuming.failed(failureOf(current.failure(), queue))
+        consuming.failed(toConsumerError(current.failure(), queue))
         if (current.hasBegun()) failures = 1
         lose(current)
       } catch (error) {
@@ -171,7 +171,7 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     if (!closed.aborted) {
       await last?.cancel()
       void last?.ended.then(() => lose(last))
-      for (const entry of waiting.splice(0)) void settle(entry, giveBack)
+      for (const entry of waiting.splice(0)) void settle(entry, uncountedRetry)
     }
     while (unfinished > 0 && !closed.aborted) await changed.wait({ signal: closed })
     if (last !== undefined) lose(last)
@@ -182,13 +182,13 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
   const ended = new Promise<void>((resolve) => timers.defer(() => void run().then(resolve)))
   return {
     ended,
-    async settle(receipt, how) {
-      requireSettlement(how, options.capabilities)
+    async settle(receipt, settlement) {
+      requireSettlement(settlement, options.capabilities)
       const entry = delivered.get(receipt)
       if (entry === undefined) return 'lost'
       delivered.delete(receipt)
       if (waiting.length > 0 || entry.from !== current) topUp()
-      return settle(entry, how)
+      return settle(entry, settlement)
     },
     stop() {
       stop()
@@ -197,7 +197,7 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
   }
 }
 
-function failureOf(error: unknown, { existing }: OpenedQueue): unknown {
+function toConsumerError(error: unknown, { existing }: OpenedQueue): unknown {
   const isGone = existing !== undefined && isMissing(error)
   return isGone ? missingError(`the queue "${existing.queue}"`, error) : amqpError(error)
 }

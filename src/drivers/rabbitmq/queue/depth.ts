@@ -7,54 +7,54 @@ import type { Clock } from '../../../runtime/clock.ts'
 export interface QueueDepth {
   /** Uses a cached length, so a burst of sends may exceed the limit. */
   isFull(): Promise<boolean>
-  limit(lengthMax: number): void
-  seen(publishedAtMs: number): void
+  setLimit(lengthMax: number): void
+  onDelivered(publishedAtMs: number): void
   /** Queries the server. `oldestMs` is an estimate from what this process has seen. */
-  look(): Promise<{ readonly ready: number; readonly oldestMs: number }>
+  measure(): Promise<{ readonly ready: number; readonly oldestMs: number }>
 }
 
-const lookEveryMs = 200
+const refreshEveryMs = 200
 /** When the cached length is this old, the next send waits for a refresh. */
 const staleMs = 1_000
 
 export function queueDepth(clock: Clock, count: () => Promise<number>): QueueDepth {
   let lengthMax = Number.POSITIVE_INFINITY
   let ready = 0
-  let lookedMs = Number.NEGATIVE_INFINITY
+  let refreshedMs = Number.NEGATIVE_INFINITY
   /** No message became ready before this time. */
   let sinceMs = clock.monotonicMs()
-  let looking: Promise<void> | undefined
+  let refreshing: Promise<void> | undefined
 
-  async function lookNow(): Promise<void> {
-    const askedMs = clock.monotonicMs()
-    lookedMs = askedMs
+  async function refreshNow(): Promise<void> {
+    const sentMs = clock.monotonicMs()
+    refreshedMs = sentMs
     ready = await count()
-    if (ready === 0) sinceMs = Math.max(sinceMs, askedMs)
+    if (ready === 0) sinceMs = Math.max(sinceMs, sentMs)
   }
-  function look(): Promise<void> {
-    looking ??= lookNow().finally(() => {
-      looking = undefined
+  function refresh(): Promise<void> {
+    refreshing ??= refreshNow().finally(() => {
+      refreshing = undefined
     })
-    return looking
+    return refreshing
   }
 
   return {
     async isFull() {
-      const ageMs = clock.monotonicMs() - lookedMs
+      const ageMs = clock.monotonicMs() - refreshedMs
       // Rejecting a message requires a fresher length than accepting one.
-      if (ageMs >= (ready >= lengthMax ? lookEveryMs : staleMs)) await look()
-      else if (ageMs >= lookEveryMs) look().catch(() => {}) // sending says what is wrong
+      if (ageMs >= (ready >= lengthMax ? refreshEveryMs : staleMs)) await refresh()
+      else if (ageMs >= refreshEveryMs) refresh().catch(() => {}) // sending says what is wrong
       return ready >= lengthMax
     },
-    limit(max) {
+    setLimit(max) {
       lengthMax = max
     },
-    seen(publishedAtMs) {
+    onDelivered(publishedAtMs) {
       const ageMs = Math.max(0, clock.wallMs() - publishedAtMs)
       sinceMs = Math.max(sinceMs, clock.monotonicMs() - ageMs)
     },
-    async look() {
-      await look()
+    async measure() {
+      await refresh()
       const oldestMs = ready === 0 ? 0 : Math.round(clock.monotonicMs() - sinceMs)
       return { ready, oldestMs }
     },

@@ -8,28 +8,28 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { ConfigurationError, outcomeOf, UnavailableError } from '../../../errors.ts'
 import { type DeadLetter, deadLetterHeaders } from '../../../ports/queue-store.ts'
 import { notifier } from '../../../runtime/notifier.ts'
-import { type AmqpChannel, type AmqpMessage, answered, closeChannel } from '../client.ts'
+import { type AmqpChannel, type AmqpMessage, closeChannel, withTimeout } from '../client.ts'
 import { amqpError, missingError } from '../refusals.ts'
-import { deathsOf } from '../wire/headers.ts'
+import { parseDeaths } from '../wire/headers.ts'
 import {
-  beforeDeath,
   deadCopy,
   decodeMessage,
-  type Received,
+  type ReceivedMessage,
+  restoreRouting,
   withoutDeadHeaders,
 } from '../wire/message.ts'
 import type { Broker } from './broker.ts'
 import type { OpenedQueue } from './opened-queue.ts'
 import { fullError } from './routed-store.ts'
 
-export interface Letter extends DeadLetter {
-  readonly received: Received
+export interface ScannedLetter extends DeadLetter {
+  readonly received: ReceivedMessage
   /** The queue that it came from, if it says. Several queues can share their dead letters. */
   readonly source: string | undefined
 }
 
 /** @returns `true` if the letter has been stored elsewhere, and is to be removed. */
-export type Visit = (letter: Letter) => boolean | Promise<boolean>
+export type Visitor = (letter: ScannedLetter) => boolean | Promise<boolean>
 
 const batchMax = 200
 /** If nothing arrives for this long, another process holds the remaining messages. */
@@ -37,11 +37,11 @@ const quietMs = 2_000
 const probe = { content: Buffer.alloc(0), properties: {} }
 
 /** Visits the letters of this queue among the first `countMax`. @param writes whether `visit` publishes. */
-export async function passOver(
+export async function scanDeadLetters(
   broker: Broker,
   { topology, existing }: OpenedQueue,
   { countMax, writes }: { readonly countMax: number; readonly writes: boolean },
-  visit: Visit,
+  visit: Visitor,
 ): Promise<void> {
   const { commands, publisher, runtime } = broker
   const { dead, ready } = topology
@@ -61,7 +61,7 @@ export async function passOver(
   const channel = await broker.openChannel()
   const finished: AmqpMessage[] = []
 
-  async function handle(letter: Letter, isDuplicate: boolean): Promise<void> {
+  async function handle(letter: ScannedLetter, isDuplicate: boolean): Promise<void> {
     const isForeign =
       existing?.deadLetterQueue !== undefined &&
       ready !== undefined &&
@@ -90,7 +90,7 @@ export async function passOver(
       }
       if (letters.length < size) break
     }
-    await answered(runtime.timers, channel.checkQueue(dead.queue)) // the acknowledgements have arrived
+    await withTimeout(runtime.timers, channel.checkQueue(dead.queue)) // the acknowledgements have arrived
   } catch (error) {
     throw amqpError(error)
   } finally {
@@ -100,9 +100,9 @@ export async function passOver(
 
 /** A crash in an earlier scan may have left a duplicate, which is removed once the first copy is stored. */
 async function handleAll(
-  letters: readonly Letter[],
+  letters: readonly ScannedLetter[],
   isClassic: boolean,
-  handle: (letter: Letter, isDuplicate: boolean) => Promise<void>,
+  handle: (letter: ScannedLetter, isDuplicate: boolean) => Promise<void>,
 ): Promise<void> {
   const firsts = new Map<string, Promise<void>>()
   const results = await Promise.allSettled(
@@ -139,53 +139,53 @@ async function receive(
 ): Promise<readonly AmqpMessage[]> {
   const messages: AmqpMessage[] = []
   const changed = notifier(timers)
-  const take = (message: AmqpMessage | null): void => {
+  const onMessage = (message: AmqpMessage | null): void => {
     if (message !== null) messages.push(message)
     changed.notify()
   }
-  await answered(timers, channel.prefetch(size))
-  const { consumerTag } = await answered(timers, channel.consume(queue, take))
+  await withTimeout(timers, channel.prefetch(size))
+  const { consumerTag } = await withTimeout(timers, channel.consume(queue, onMessage))
   for (let before = -1; messages.length < size && messages.length > before; ) {
     before = messages.length
     changed.clear()
     await changed.wait({ timeoutMs: quietMs })
   }
-  await answered(timers, channel.cancel(consumerTag))
+  await withTimeout(timers, channel.cancel(consumerTag))
   return messages
 }
 
 /** A letter that RabbitMQ has dead-lettered may have neither id nor position. It gets both from its content and place. */
-function letterReader(nowMs: number): (raw: AmqpMessage) => Letter {
-  const equals = new Map<string, number>()
-  let place = 0
+function letterReader(nowMs: number): (raw: AmqpMessage) => ScannedLetter {
+  const digestCounts = new Map<string, number>()
+  let index = 0
 
-  function idOf({ content, properties }: AmqpMessage): string {
+  function deriveId({ content, properties }: AmqpMessage): string {
     const hash = createHash('sha256').update(content).update(JSON.stringify(properties))
     const digest = hash.digest('hex').slice(0, 32)
-    const before = equals.get(digest) ?? 0
-    equals.set(digest, before + 1)
+    const before = digestCounts.get(digest) ?? 0
+    digestCounts.set(digest, before + 1)
     return `${digest}-${before}`
   }
 
   return (raw) => {
-    const received = decodeMessage(beforeDeath(raw), nowMs, () => idOf(raw))
+    const received = decodeMessage(restoreRouting(raw), nowMs, () => deriveId(raw))
     const { envelope, message } = received
-    const told = envelope.headers ?? {}
-    const [death] = told[deadLetterHeaders.position] ? [] : deathsOf(raw.properties.headers)
+    const recorded = envelope.headers ?? {}
+    const [death] = recorded[deadLetterHeaders.position] ? [] : parseDeaths(raw.properties.headers)
     const diedMs = Number(death?.time?.value) * 1_000 || (envelope.origin ? 0 : envelope.at)
-    place = (place + 1) % 1_000_000
+    index = (index + 1) % 1_000_000
     const position =
-      told[deadLetterHeaders.position] ??
-      `${Math.floor(diedMs)}`.padStart(14, '0') + `${place}`.padStart(6, '0')
-    const why =
+      recorded[deadLetterHeaders.position] ??
+      `${Math.floor(diedMs)}`.padStart(14, '0') + `${index}`.padStart(6, '0')
+    const brokerReason =
       typeof death?.reason === 'string' ? `dead-lettered by RabbitMQ: ${death.reason}` : ''
     const headers = withoutDeadHeaders(message.headers)
     return {
       received,
       position,
       message: { id: message.id, body: message.body, ...(headers && { headers }) },
-      reason: told[deadLetterHeaders.reason] ?? why,
-      attempts: Number(told[deadLetterHeaders.attempts]) || (envelope.attempts ?? 0) + 1,
+      reason: recorded[deadLetterHeaders.reason] ?? brokerReason,
+      attempts: Number(recorded[deadLetterHeaders.attempts]) || (envelope.attempts ?? 0) + 1,
       diedAtMs: Number(position.slice(0, 14)),
       source: typeof death?.queue === 'string' ? death.queue : envelope.source,
     }

@@ -26,11 +26,11 @@ export function queueNames(namespace: string, queue: string, target?: string): Q
   const ready = `${namespace.replace(/[:%]/g, (sign) => escapes[sign] ?? sign)}:${queue}`
   const kind = target === undefined ? 'wait' : `delay:${digestOf(target)}`
   const waiting = (stepMs: number): string => `:${kind}:${stepMs}:${ready}`
-  const tooMany = new TextEncoder().encode(waiting(waitMsMax)).length - bytesMax
-  if (tooMany > 0) {
+  const excessBytes = new TextEncoder().encode(waiting(waitMsMax)).length - bytesMax
+  if (excessBytes > 0) {
     throw new InvalidArgumentError(
-      `the name of queue "${queue}" is ${tooMany} bytes too long for RabbitMQ, which has ${bytesMax} for namespace, name and what is added`,
-      { details: { queue, tooMany } },
+      `the name of queue "${queue}" is ${excessBytes} bytes too long for RabbitMQ, which has ${bytesMax} for namespace, name and what is added`,
+      { details: { queue, tooMany: excessBytes } },
     )
   }
   return { ready, dead: `${ready}.dead`, settings: `:settings:${ready}`, waiting }

@@ -11,17 +11,23 @@ import type {
 import { queueDefaults } from '../../shared/queue-arguments.ts'
 import type { ExistingRabbitmqQueue } from '../options.ts'
 import { isForbidden, isMissing, missingError } from '../refusals.ts'
-import { deadCopy, encodeOwn, encodePlain, type Received, retryCopy } from '../wire/message.ts'
+import {
+  deadCopy,
+  encodeOwn,
+  encodePlain,
+  type ReceivedMessage,
+  retryCopy,
+} from '../wire/message.ts'
 import type { Broker } from './broker.ts'
 import { type QueueDepth, queueDepth } from './depth.ts'
 import { waitStepMs } from './names.ts'
-import { fullError, type StoredMessage, storeAlong } from './routed-store.ts'
+import { fullError, publishToRoute, type StoredMessage } from './routed-store.ts'
 import { settingsRegister } from './settings.ts'
 import { existingTopology, ownTopology, type Route, type Topology } from './topology.ts'
 
 /** Where a delivery goes next. */
 export interface Move {
-  readonly received: Received
+  readonly received: ReceivedMessage
   /** Includes the current attempt. */
   readonly attempts: number
   readonly how: Exclude<Settlement, { outcome: 'done' }>
@@ -40,7 +46,7 @@ export interface OpenedQueue {
   stats(): Promise<Omit<QueueStats, 'inFlight' | 'blocked'>>
 }
 
-export interface QueuePlace {
+export interface OpenQueueOptions {
   readonly namespace: string
   readonly name: string
   readonly existing: ExistingRabbitmqQueue | undefined
@@ -48,12 +54,12 @@ export interface QueuePlace {
 }
 
 /** RabbitMQ logs an error for each check of a missing queue, so the result is cached. */
-const missingMs = 5_000
+const missingCacheMs = 5_000
 
-export function openQueue(broker: Broker, place: QueuePlace): OpenedQueue {
+export function openQueue(broker: Broker, params: OpenQueueOptions): OpenedQueue {
   const { commands, runtime } = broker
   const { clock } = runtime
-  const { namespace, name, existing, rawBodies } = place
+  const { namespace, name, existing, rawBodies } = params
   const topology = existing
     ? existingTopology(commands, namespace, name, existing)
     : ownTopology(commands, namespace, name)
@@ -61,7 +67,9 @@ export function openQueue(broker: Broker, place: QueuePlace): OpenedQueue {
   const settings = settingsRegister(broker, topology.settings)
   const depth = queueDepth(clock, countReady)
   const sending = broker.outages(`sending to the queue "${name}" in RabbitMQ`)
-  const noting = broker.outages(`counting the delayed messages of the queue "${name}" in RabbitMQ`)
+  const recording = broker.outages(
+    `counting the delayed messages of the queue "${name}" in RabbitMQ`,
+  )
   const missingUntilMs = new Map<string, number>()
   const hasSteps = topology.delayQueues([1]).length > topology.delayQueues([]).length
   /** An existing queue has the limits of its owner, unless one is asked for. */
@@ -75,21 +83,22 @@ export function openQueue(broker: Broker, place: QueuePlace): OpenedQueue {
   }
 
   /** For queues that Holdfast creates at their first use. The user of an existing queue may have no access to them. */
-  async function countIfThere(queue: string): Promise<number | undefined> {
+  async function countIfExists(queue: string): Promise<number | undefined> {
     if (clock.monotonicMs() < (missingUntilMs.get(queue) ?? 0)) return undefined
     const count = await commands.ready(queue).catch((error: unknown) => {
       if (!existing || !isForbidden(error)) throw error
     })
-    if (count === undefined && existing) missingUntilMs.set(queue, clock.monotonicMs() + missingMs)
+    if (count === undefined && existing)
+      missingUntilMs.set(queue, clock.monotonicMs() + missingCacheMs)
     return count ?? undefined
   }
 
   /** Records the delay step, so that `stats` counts its queue. */
-  async function noteStep({ queue, make }: Route, stepMs: number): Promise<void> {
+  async function recordStep({ queue, make }: Route, stepMs: number): Promise<void> {
     missingUntilMs.delete(queue ?? '')
     if (make === undefined || settings.hasStep(stepMs)) return
     missingUntilMs.delete(topology.settings)
-    await settings.addStep(stepMs).then(noting.recovered, noting.failed)
+    await settings.addStep(stepMs).then(recording.recovered, recording.failed)
   }
 
   async function declareOwn(): Promise<void> {
@@ -101,18 +110,20 @@ export function openQueue(broker: Broker, place: QueuePlace): OpenedQueue {
     existing,
     depth,
     async declare(wanted) {
-      const given: Partial<QueueSettings> = Object.fromEntries(
+      const overrides: Partial<QueueSettings> = Object.fromEntries(
         Object.entries(wanted).filter(([, value]) => value !== undefined),
       )
-      const [found] = await (existing
-        ? Promise.all([{ ...queueDefaults, ...given }, requireThere(broker, existing)])
-        : Promise.all([settings.update(given), declareOwn()]))
-      await Promise.all([ready?.queue ?? '', dead.queue, topology.settings].map(commands.grown))
-      const { lengthMax, retainMs } = found
-      if (existing && given.lengthMax === undefined) return { lengthMax, retainMs }
+      const [effective] = await (existing
+        ? Promise.all([{ ...queueDefaults, ...overrides }, requireExisting(broker, existing)])
+        : Promise.all([settings.update(overrides), declareOwn()]))
+      await Promise.all(
+        [ready?.queue ?? '', dead.queue, topology.settings].map(commands.whenDurable),
+      )
+      const { lengthMax, retainMs } = effective
+      if (existing && overrides.lengthMax === undefined) return { lengthMax, retainMs }
       isLimited = true
-      depth.limit(lengthMax)
-      await depth.look()
+      depth.setLimit(lengthMax)
+      await depth.measure()
       return { lengthMax, retainMs }
     },
     async publish(message) {
@@ -123,33 +134,35 @@ export function openQueue(broker: Broker, place: QueuePlace): OpenedQueue {
         ? encodePlain(message, clock.wallMs())
         : encodeOwn(message, clock.wallMs(), rawBodies)
       if (isLimited && (await depth.isFull())) return 'full'
-      const stored = await storeAlong(broker, route, encoded, { expiresInMs: delayMs || undefined })
+      const stored = await publishToRoute(broker, route, encoded, {
+        expiresInMs: delayMs || undefined,
+      })
       if (stored === 'full') {
         sending.failed(fullError(route))
         return 'full'
       }
       sending.recovered()
-      if (stepMs !== undefined) await Promise.all([stored.lasting, noteStep(route, stepMs)])
-      else if (stored.lasting !== undefined) await stored.lasting
+      if (stepMs !== undefined) await Promise.all([stored.durable, recordStep(route, stepMs)])
+      else if (stored.durable !== undefined) await stored.durable
       return 'stored'
     },
     async move(move) {
       const { route, copy, delayMs } = copyFor(broker, topology, move)
       const options = { expiresInMs: delayMs || undefined, blocked: move.blocked }
-      const stored = await storeAlong(broker, route, copy, options)
+      const stored = await publishToRoute(broker, route, copy, options)
       if (stored === 'full') throw fullError(route)
       missingUntilMs.delete(route.queue)
-      if (delayMs > 0) void noteStep(route, waitStepMs(delayMs))
+      if (delayMs > 0) void recordStep(route, waitStepMs(delayMs))
       return stored
     },
     async stats() {
-      const found = await depth.look() // first, so that later sends are not counted
+      const measured = await depth.measure() // first, so that later sends are not counted
       const hasRegister =
-        !existing || (hasSteps && (await countIfThere(topology.settings)) !== undefined)
+        !existing || (hasSteps && (await countIfExists(topology.settings)) !== undefined)
       const steps = hasRegister ? (await settings.read(existing !== undefined)).waitSteps : []
-      const waiting = await Promise.all(topology.delayQueues(steps).map(countIfThere))
+      const waiting = await Promise.all(topology.delayQueues(steps).map(countIfExists))
       const delayed = waiting.reduce<number>((sum, count) => sum + (count ?? 0), 0)
-      return { ...found, delayed, dead: (await countIfThere(dead.queue)) ?? 0 }
+      return { ...measured, delayed, dead: (await countIfExists(dead.queue)) ?? 0 }
     },
   }
 }
@@ -176,7 +189,10 @@ function copyFor(broker: Broker, topology: Topology, { received, attempts, how }
  * Since 4.2.6, RabbitMQ allows the check only with a permission for the resource. Without one, the first use finds a missing
  * resource.
  */
-async function requireThere({ commands }: Broker, existing: ExistingRabbitmqQueue): Promise<void> {
+async function requireExisting(
+  { commands }: Broker,
+  existing: ExistingRabbitmqQueue,
+): Promise<void> {
   const { queue, delayQueue, deadLetterQueue, exchange } = existing
   const missing = (what: string) => (error: unknown) => {
     if (!isForbidden(error)) throw isMissing(error) ? missingError(what, error) : error

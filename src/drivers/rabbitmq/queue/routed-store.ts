@@ -15,13 +15,13 @@ import type { Route } from './topology.ts'
 
 export interface StoredMessage {
   /** Resolves when the message would survive a server crash. It is absent if that is already so. */
-  readonly lasting?: Promise<void>
+  readonly durable?: Promise<void>
 }
 
 const stored: StoredMessage = {}
 
 /** @returns `full`: the queue rejected the message. */
-export async function storeAlong(
+export async function publishToRoute(
   broker: Broker,
   route: Route,
   message: EncodedMessage,
@@ -31,7 +31,7 @@ export async function storeAlong(
   const { queue, make } = route
   const sent = await publisher.send(route, message, options)
   if (sent === 'stored') return stored
-  if (sent === 'rejected') return rejection(broker, route)
+  if (sent === 'rejected') return classifyRejection(broker, route)
   if (queue === undefined) {
     throw new ConfigurationError(
       `the exchange "${route.exchange}" of RabbitMQ is missing, or routes the message with the routing key "${route.routingKey}" to no queue; nothing was stored`,
@@ -41,29 +41,32 @@ export async function storeAlong(
   if (make === undefined) throw missingError(`the queue "${queue}"`)
   const connection = await publisher.connection.get()
   await make()
-  const again = await publisher.send(route, message, options)
-  if (again === 'rejected') return rejection(broker, route)
-  if (again === 'missing')
+  const retried = await publisher.send(route, message, options)
+  if (retried === 'rejected') return classifyRejection(broker, route)
+  if (retried === 'missing')
     throw new UnavailableError(`another client is deleting the queue "${queue}" in RabbitMQ`)
-  const lasting = commands.grown(queue).then(async () => {
+  const durable = commands.whenDurable(queue).then(async () => {
     // If it cannot be opened, the old connection is gone as well.
     if ((await publisher.connection.get().catch(() => undefined)) === connection) return
     throw new OutcomeUnknownError(
       `RabbitMQ disconnected while the queue "${queue}" was being created`,
     )
   })
-  return { lasting }
+  return { durable }
 }
 
 /** RabbitMQ gives no reason. A queue that still answers has not crashed with the message. */
-async function rejection({ commands }: Broker, { queue, exchange }: Route): Promise<'full'> {
+async function classifyRejection(
+  { commands }: Broker,
+  { queue, exchange }: Route,
+): Promise<'full'> {
   if (queue === undefined) {
     throw new OutcomeUnknownError(
       `a queue behind the exchange "${exchange}" of RabbitMQ rejected the message: it is full (reject-publish) or unavailable. Other queues may have stored it`,
     )
   }
-  const answers = await commands.ready(queue).then((count) => count !== undefined, isForbidden)
-  if (answers) return 'full'
+  const isResponding = await commands.ready(queue).then((count) => count !== undefined, isForbidden)
+  if (isResponding) return 'full'
   throw new OutcomeUnknownError(
     `the queue "${queue}" of RabbitMQ failed before it confirmed the message`,
   )

@@ -32,7 +32,7 @@ export interface SettingsRegister {
 }
 
 /** Readers hold the message only briefly. */
-const pauseMs = 20
+const retryMs = 20
 /** A register that stays empty for longer than a dead reader's connection lasts was never initialized. */
 const abandonedMs = 20_000
 const freshMs = 1_000
@@ -43,50 +43,50 @@ export function settingsRegister(broker: Broker, register: string): SettingsRegi
   const { commands, publisher, runtime } = broker
   const { clock, timers } = runtime
   const outage = broker.outages(`keeping the settings in the RabbitMQ queue "${register}"`)
-  let known: StoredSettings = { ...queueDefaults, version: 0, waitSteps: [] }
+  let cached: StoredSettings = { ...queueDefaults, version: 0, waitSteps: [] }
   let unsaved: Partial<QueueSettings> = {}
   const steps = new Set<number>()
   let freshUntilMs = Number.NEGATIVE_INFINITY
 
-  function changed(stored: StoredSettings): StoredSettings {
+  function withLocalChanges(stored: StoredSettings): StoredSettings {
     const next = { ...stored, ...unsaved, waitSteps: [...new Set([...stored.waitSteps, ...steps])] }
     const isSame = JSON.stringify(next) === JSON.stringify(stored)
     return isSame ? stored : { ...next, version: stored.version + 1 }
   }
 
   /** @returns `false` while another process has it. A failure closes the channel, which requeues what was taken. */
-  async function exchange(channel: AmqpChannel, isNew: boolean): Promise<boolean> {
+  async function readAndReplace(channel: AmqpChannel, isNew: boolean): Promise<boolean> {
     const held: AmqpMessage[] = []
     for (let next = await channel.get(register); next; next = await channel.get(register)) {
       held.push(next)
     }
     // After a crash between the two steps there are two versions.
-    const stored = held.map(read).sort((one, other) => other.version - one.version)[0]
+    const stored = held.map(parseSettings).sort((item, other) => other.version - item.version)[0]
     if (stored === undefined && !isNew) return false
     const saving = unsaved
-    known = changed(stored ?? known)
-    const content = Buffer.from(JSON.stringify(known))
+    cached = withLocalChanges(stored ?? cached)
+    const content = Buffer.from(JSON.stringify(cached))
     const message = { content, properties: { headers: { holdfast: '' } } }
     const sent = await publisher.sendNow({ exchange: '', routingKey: register }, message)
     if (sent !== 'stored') throw new UnavailableError(`RabbitMQ did not store "${register}"`)
-    for (const one of held) channel.ack(one)
+    for (const item of held) channel.ack(item)
     if (unsaved === saving) unsaved = {}
     return true
   }
 
   async function sync(isOptional = false): Promise<StoredSettings> {
     try {
-      const isMade = await commands.make(register)
+      const isCreated = await commands.ensureQueue(register)
       const beganMs = clock.monotonicMs()
       // The first read is worth a delivery. Later ones wait for the end of an alarm.
       while (!publisher.isBlocked() || freshUntilMs === Number.NEGATIVE_INFINITY) {
-        const isNew = isMade || clock.monotonicMs() - beganMs > abandonedMs
-        if (await commands.run((channel) => exchange(channel, isNew))) {
+        const isNew = isCreated || clock.monotonicMs() - beganMs > abandonedMs
+        if (await commands.run((channel) => readAndReplace(channel, isNew))) {
           outage.recovered()
           break
         }
         if (publisher.isBlocked()) break
-        await sleep(timers, pauseMs)
+        await sleep(timers, retryMs)
       }
       freshUntilMs = clock.monotonicMs() + freshMs
     } catch (error) {
@@ -95,7 +95,7 @@ export function settingsRegister(broker: Broker, register: string): SettingsRegi
       if (!(isRefused && isOptional)) outage.failed(error)
       freshUntilMs = clock.monotonicMs() + (isRefused ? refusedMs : freshMs)
     }
-    return changed(known)
+    return withLocalChanges(cached)
   }
 
   return {
@@ -108,8 +108,8 @@ export function settingsRegister(broker: Broker, register: string): SettingsRegi
       return sync()
     },
     read: async (isOptional) =>
-      clock.monotonicMs() < freshUntilMs ? changed(known) : sync(isOptional),
-    hasStep: (step) => steps.has(step) || known.waitSteps.includes(step),
+      clock.monotonicMs() < freshUntilMs ? withLocalChanges(cached) : sync(isOptional),
+    hasStep: (step) => steps.has(step) || cached.waitSteps.includes(step),
   }
 }
 
@@ -119,5 +119,5 @@ const notApplied = (error: unknown): unknown =>
     ? new UnavailableError(errorMessage(error), { cause: error })
     : error
 
-const read = ({ content }: AmqpMessage): StoredSettings =>
+const parseSettings = ({ content }: AmqpMessage): StoredSettings =>
   JSON.parse(new TextDecoder().decode(content)) as StoredSettings

@@ -9,13 +9,13 @@ import { backoffMs } from '../../../runtime/backoff.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import type { Received } from '../wire/message.ts'
-import type { Answer, Subscription } from '../wire/subscription.ts'
+import type { ReceivedMessage } from '../wire/message.ts'
+import type { AckKind, Subscription } from '../wire/subscription.ts'
 import type { Move, OpenedQueue } from './opened-queue.ts'
 import type { StoredMessage } from './routed-store.ts'
 
-export interface Unacknowledged {
-  readonly received: Received
+export interface PendingDelivery {
+  readonly received: ReceivedMessage
   readonly from: Subscription
   /** Grows with each retry from memory. */
   attempt: number
@@ -31,42 +31,45 @@ export interface SettlementOptions {
   readonly stopped: Promise<undefined>
   readonly closed: AbortSignal
   /** It stays unacknowledged for a while, and should take no capacity. */
-  hold(entry: Unacknowledged): void
-  redeliver(entry: Unacknowledged): void
+  hold(entry: PendingDelivery): void
+  redeliver(entry: PendingDelivery): void
   /** The consumer has nothing more to do with it. */
-  finish(entry: Unacknowledged): void
+  finish(entry: PendingDelivery): void
 }
 
 type Result = 'settled' | 'lost'
-type Next = Move['how']
+type RetryOrDead = Move['how']
 
 export const backoff = { baseMs: 50, capMs: 2_000, jitter: 'equal' } as const
 /** Each refusal closes a channel, and is an error in the server's log. */
 const refusedMs = 10_000
 
 /** @returns A function that settles a delivery and never rejects. */
-export function settlements(
+export function createSettler(
   options: SettlementOptions,
-): (entry: Unacknowledged, how: Settlement) => Promise<Result> {
+): (entry: PendingDelivery, how: Settlement) => Promise<Result> {
   const { runtime, queue, outage, over, closed } = options
   const { clock, timers, random } = runtime
   const { retries = 'copy', deadLetters = 'copy' } = queue.existing ?? {}
   const refusedUntilMs = { dead: 0, now: 0, later: 0 }
 
-  async function answer(entry: Unacknowledged, how: Answer): Promise<Result> {
-    const isHeard = await entry.from.settle(entry.received.raw, how)
+  async function sendAck(entry: PendingDelivery, how: AckKind): Promise<Result> {
+    const isConfirmed = await entry.from.settle(entry.received.raw, how)
     options.finish(entry)
-    return isHeard ? 'settled' : 'lost'
+    return isConfirmed ? 'settled' : 'lost'
   }
 
-  function redeliver(entry: Unacknowledged, counts = true): Result {
+  function redeliver(entry: PendingDelivery, counts = true): Result {
     if (counts) entry.attempt += 1
     options.redeliver(entry)
     return 'settled'
   }
 
   /** @returns `undefined` if the copy is not known to be stored. */
-  async function copy(entry: Unacknowledged, how: Next): Promise<StoredMessage | undefined> {
+  async function copy(
+    entry: PendingDelivery,
+    how: RetryOrDead,
+  ): Promise<StoredMessage | undefined> {
     const kind = how.outcome === 'dead' ? 'dead' : how.delayMs === 0 ? 'now' : 'later'
     if (kind !== 'dead' && retries === 'hold') return undefined
     if (clock.monotonicMs() < refusedUntilMs[kind]) return undefined
@@ -78,25 +81,25 @@ export function settlements(
       const move = { received: entry.received, attempts: entry.attempt, how, blocked }
       outage.track(queue.move(move)).then(resolve, (error: unknown) => {
         // `track` has reported it.
-        const isRefused = outcomeOf(error) === 'invalid' && !isOfMessage(error)
+        const isRefused = outcomeOf(error) === 'invalid' && !isMessageError(error)
         if (isRefused) refusedUntilMs[kind] = clock.monotonicMs() + refusedMs
         resolve(undefined)
       })
     })
   }
 
-  async function move(entry: Unacknowledged, first: Next): Promise<Result> {
+  async function move(entry: PendingDelivery, first: RetryOrDead): Promise<Result> {
     const dueMs = clock.monotonicMs() + (first.outcome === 'retry' ? first.delayMs : 0)
     const leftMs = (): number => Math.max(0, Math.ceil(dueMs - clock.monotonicMs()))
     let how = first
-    for (let failures = 1; !entry.from.isOver() && !closed.aborted; failures++) {
+    for (let failures = 1; !entry.from.isClosed() && !closed.aborted; failures++) {
       if (failures > 1 && how.outcome === 'retry') {
         if (leftMs() === 0 && !over.aborted) return redeliver(entry, how.counts)
         how = { ...how, delayMs: leftMs() }
       }
       const stored = await copy(entry, how)
       if (stored !== undefined) return acknowledge(entry, stored)
-      if (over.aborted) return giveUp(entry, how)
+      if (over.aborted) return settleAtShutdown(entry, how)
       options.hold(entry)
       const pauseMs = Math.min(
         leftMs() || backoff.capMs,
@@ -109,34 +112,36 @@ export function settlements(
   }
 
   function acknowledge(
-    entry: Unacknowledged,
-    { lasting }: StoredMessage,
+    entry: PendingDelivery,
+    { durable }: StoredMessage,
   ): Promise<Result> | Result {
-    if (lasting === undefined) return answer(entry, 'ack')
-    void lasting.then(
-      () => answer(entry, 'ack'),
-      () => answer(entry, 'requeue'),
+    if (durable === undefined) return sendAck(entry, 'ack')
+    void durable.then(
+      () => sendAck(entry, 'ack'),
+      () => sendAck(entry, 'requeue'),
     )
     return 'settled'
   }
 
   /** A copy without its delay still keeps the id and the attempts, and does not count as a delivery. */
-  async function giveUp(entry: Unacknowledged, how: Next): Promise<Result> {
+  async function settleAtShutdown(entry: PendingDelivery, how: RetryOrDead): Promise<Result> {
     const isDelayed = how.outcome === 'retry' && how.delayMs > 0
     const stored = isDelayed ? await copy(entry, { ...how, delayMs: 0 }) : undefined
     if (stored !== undefined) return acknowledge(entry, stored)
-    const result = await answer(entry, 'requeue')
+    const result = await sendAck(entry, 'requeue')
     return how.outcome === 'dead' ? 'lost' : result
   }
 
   return async (entry, how) => {
-    if (how.outcome === 'done') return answer(entry, 'ack')
+    if (how.outcome === 'done') return sendAck(entry, 'ack')
     if (how.outcome === 'dead')
-      return deadLetters === 'reject' ? answer(entry, 'reject') : move(entry, how)
-    const isAtOnce = how.delayMs === 0 && how.counts !== false
-    return isAtOnce && !over.aborted && !entry.from.isOver() ? redeliver(entry) : move(entry, how)
+      return deadLetters === 'reject' ? sendAck(entry, 'reject') : move(entry, how)
+    const isImmediate = how.delayMs === 0 && how.counts !== false
+    return isImmediate && !over.aborted && !entry.from.isClosed()
+      ? redeliver(entry)
+      : move(entry, how)
   }
 }
 
-const isOfMessage = (error: unknown): boolean =>
+const isMessageError = (error: unknown): boolean =>
   isHoldfastError(error) && error.code === 'invalid-argument'

@@ -38,9 +38,9 @@ export interface Topology {
 
 const existingQueue = (queue: string): QueueRoute => ({ exchange: '', routingKey: queue, queue })
 
-const ownQueue = (commands: QueueCommands, queue: string, more?: object): QueueRoute => ({
+const ownQueue = (commands: QueueCommands, queue: string, extraArguments?: object): QueueRoute => ({
   ...existingQueue(queue),
-  make: () => commands.make(queue, more),
+  make: () => commands.ensureQueue(queue, extraArguments),
 })
 
 const deadLettersTo = (exchange: string, routingKey?: string): object => ({
@@ -100,15 +100,15 @@ export function existingTopology(
 
   /** A message keeps its routing key through a fanout exchange, and when it expires. */
   function delayedRoute(target: Target, stepMs: number): Route {
-    const own = toExchange.waiting(stepMs)
+    const delayName = toExchange.waiting(stepMs)
     async function make(): Promise<void> {
-      await commands.make(own, expiresInto(target.exchange))
+      await commands.ensureQueue(delayName, expiresInto(target.exchange))
       await commands.run(async (channel) => {
-        await channel.assertExchange(own, 'fanout', { durable: true })
-        await channel.bindQueue(own, own, '')
+        await channel.assertExchange(delayName, 'fanout', { durable: true })
+        await channel.bindQueue(delayName, delayName, '')
       })
     }
-    return { exchange: own, routingKey: target.routingKey, queue: own, make }
+    return { exchange: delayName, routingKey: target.routingKey, queue: delayName, make }
   }
 
   return {

@@ -5,7 +5,7 @@
 import { UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { type AmqpChannel, answered, type Kept } from '../client.ts'
+import { type AmqpChannel, type Reconnecting, withTimeout } from '../client.ts'
 import { amqpError, isMissing, replyCodeOf } from '../refusals.ts'
 
 export interface QueueCommands {
@@ -16,23 +16,23 @@ export interface QueueCommands {
    * Creates the queue unless it exists with any arguments.
    * @returns Whether it was created.
    */
-  make(queue: string, more?: object): Promise<boolean>
+  ensureQueue(queue: string, extraArguments?: object): Promise<boolean>
   /** Resolves when the queue is old enough to survive a server crash. */
-  grown(queue: string): Promise<void>
+  whenDurable(queue: string): Promise<void>
 }
 
 /**
  * RabbitMQ 3.10 loses even confirmed messages if it is killed within half a second of creating a quorum queue. Messages in a
  * new queue count as stored only after this delay.
  */
-const youngMs = 1_000
+const durableAfterMs = 1_000
 /** RabbitMQ 4 drops a message after 20 deliveries by default, but consumers set their own limit. */
 const deliveryLimit = 1_000_000_000
 
-export function queueCommands(channels: Kept<AmqpChannel>, timers: Timers): QueueCommands {
+export function queueCommands(channels: Reconnecting<AmqpChannel>, timers: Timers): QueueCommands {
   let last: Promise<unknown> = Promise.resolve()
-  const growing = new Map<string, Promise<void>>()
-  const making = new Map<string, Promise<boolean>>()
+  const notYetDurable = new Map<string, Promise<void>>()
+  const creating = new Map<string, Promise<boolean>>()
 
   function run<Value>(work: (channel: AmqpChannel) => Promise<Value>): Promise<Value> {
     let isLate = false
@@ -52,9 +52,9 @@ export function queueCommands(channels: Kept<AmqpChannel>, timers: Timers): Queu
         throw amqpError(error)
       })
     })
-    const own = answered(timers, working, abandon)
-    last = own.catch(() => {}) // its caller gets the error
-    return own
+    const result = withTimeout(timers, working, abandon)
+    last = result.catch(() => {}) // its caller gets the error
+    return result
   }
 
   async function ready(queue: string): Promise<number | undefined> {
@@ -66,31 +66,31 @@ export function queueCommands(channels: Kept<AmqpChannel>, timers: Timers): Queu
     }
   }
 
-  async function makeNow(queue: string, more: object): Promise<boolean> {
+  async function create(queue: string, extraArguments: object): Promise<boolean> {
     if ((await ready(queue)) !== undefined) return false
-    const own = { 'x-queue-type': 'quorum', 'x-delivery-limit': deliveryLimit, ...more }
+    const args = { 'x-queue-type': 'quorum', 'x-delivery-limit': deliveryLimit, ...extraArguments }
     try {
-      await run((channel) => channel.assertQueue(queue, { durable: true, arguments: own }))
+      await run((channel) => channel.assertQueue(queue, { durable: true, arguments: args }))
     } catch (error) {
       // Another process has just made it with other arguments.
       if (replyCodeOf(error) === 406 && (await ready(queue)) !== undefined) return false
       throw error
     }
-    const grown = sleep(timers, youngMs).then(() => void growing.delete(queue))
-    growing.set(queue, grown)
+    const durable = sleep(timers, durableAfterMs).then(() => void notYetDurable.delete(queue))
+    notYetDurable.set(queue, durable)
     return true
   }
 
   return {
     run,
     ready,
-    make(queue, more = {}) {
-      const known = making.get(queue)
-      if (known !== undefined) return known
-      const made = makeNow(queue, more).finally(() => making.delete(queue))
-      making.set(queue, made)
-      return made
+    ensureQueue(queue, extraArguments = {}) {
+      const pending = creating.get(queue)
+      if (pending !== undefined) return pending
+      const created = create(queue, extraArguments).finally(() => creating.delete(queue))
+      creating.set(queue, created)
+      return created
     },
-    grown: async (queue) => growing.get(queue),
+    whenDurable: async (queue) => notYetDurable.get(queue),
   }
 }

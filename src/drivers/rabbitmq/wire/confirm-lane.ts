@@ -12,7 +12,7 @@ export interface Target {
 }
 
 /** `missing`: there is no such exchange, or it has no queue for the message. `rejected`: a queue did not take it. */
-export type Sent = 'stored' | 'missing' | 'rejected'
+export type SendResult = 'stored' | 'missing' | 'rejected'
 
 export interface Publication {
   readonly target: Target
@@ -21,11 +21,11 @@ export interface Publication {
   readonly blocked: (() => void) | undefined
   sentMs: number
   isReturned?: boolean
-  resolve(sent: Sent): void
+  resolve(sent: SendResult): void
   reject(error: unknown): void
 }
 
-export interface ConfirmLane {
+export interface ConfirmChannel {
   /** In the order in which they were sent. */
   readonly pending: ReadonlySet<Publication>
   /** @throws {UnavailableError | InvalidArgumentError} nothing was sent. */
@@ -34,14 +34,14 @@ export interface ConfirmLane {
   hasConfirmed(): boolean
 }
 
-export interface LaneEvents {
+export interface ChannelEvents {
   /** New messages need another channel. May be called repeatedly. */
   retired(): void
   /** @param failure what the server said, if it closed the channel. */
   closed(failure: unknown, unconfirmed: readonly Publication[]): void
 }
 
-export function confirmLane(channel: AmqpConfirmChannel, events: LaneEvents): ConfirmLane {
+export function trackConfirms(channel: AmqpConfirmChannel, events: ChannelEvents): ConfirmChannel {
   const pending = new Set<Publication>()
   let failure: unknown
   let hasConfirmed = false
@@ -58,9 +58,9 @@ export function confirmLane(channel: AmqpConfirmChannel, events: LaneEvents): Co
   })
   // A return comes before the confirm of its message, and has no sequence number.
   channel.on('return', (returned) => {
-    for (const one of pending) {
-      if (one.isReturned || !isSame(one, returned as AmqpMessage)) continue
-      one.isReturned = true
+    for (const publication of pending) {
+      if (publication.isReturned || !isSame(publication, returned as AmqpMessage)) continue
+      publication.isReturned = true
       return
     }
   })
@@ -70,7 +70,7 @@ export function confirmLane(channel: AmqpConfirmChannel, events: LaneEvents): Co
     if (isRetired && pending.size === 0) channel.close().catch(() => {}) // gone already
   }
 
-  function confirmed(publication: Publication, error: unknown): void {
+  function onConfirm(publication: Publication, error: unknown): void {
     if (error && !errorMessage(error).includes('nacked')) return // 'close' follows
     hasConfirmed = true
     if (error) {
@@ -97,12 +97,12 @@ export function confirmLane(channel: AmqpConfirmChannel, events: LaneEvents): Co
       }
       try {
         channel.publish(target.exchange, target.routingKey, message.content, options, (error) =>
-          confirmed(publication, error),
+          onConfirm(publication, error),
         )
       } catch (cause) {
         if (cause instanceof RangeError || cause instanceof TypeError) {
-          const why = errorMessage(cause)
-          throw new InvalidArgumentError(`amqplib cannot encode the message: ${why}`, { cause })
+          const reason = errorMessage(cause)
+          throw new InvalidArgumentError(`amqplib cannot encode the message: ${reason}`, { cause })
         }
         events.retired()
         throw new UnavailableError('the connection to RabbitMQ has just ended', { cause })

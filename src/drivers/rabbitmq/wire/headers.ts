@@ -51,7 +51,7 @@ export interface Death {
 
 export const isShort = (text: string): boolean => Buffer.byteLength(text) <= shortTextMax
 
-export function bufferOf(text: string): Buffer {
+export function toBuffer(text: string): Buffer {
   if (!isBinary(text)) return Buffer.from(text)
   const { buffer, byteOffset, byteLength } = bytesOfText(text)
   return Buffer.from(buffer, byteOffset, byteLength)
@@ -75,7 +75,7 @@ export function headerMistake(name: string, value: string): string | undefined {
 }
 
 /** Leaves out the names that are not plain, and those that describe a delivery. */
-export function propertiesOf(headers: TextHeaders): AmqpProperties {
+export function toProperties(headers: TextHeaders): AmqpProperties {
   const properties: Record<string, unknown> = {}
   const table: [string, unknown][] = []
   for (const [name, value] of Object.entries(headers)) {
@@ -83,14 +83,14 @@ export function propertiesOf(headers: TextHeaders): AmqpProperties {
     if (property !== undefined && isShort(value)) properties[property] = value
     else if (name === priorityHeader && isPriority(value)) properties.priority = Number(value)
     else if (isPlainName(name) && !deliveryHeaders.has(name))
-      table.push([name, isBinary(value) ? bufferOf(value) : value])
+      table.push([name, isBinary(value) ? toBuffer(value) : value])
   }
   return { ...properties, headers: Object.fromEntries(table) }
 }
 
 /** Converts all headers and properties of another program's message. */
-export function headersOf(properties: AmqpProperties, origin: Origin): TextHeaders {
-  const described = [
+export function toTextHeaders(properties: AmqpProperties, origin: Origin): TextHeaders {
+  const fromProperties = [
     ...[...textProperties].map(([name, property]) => [name, properties[property]] as const),
     [priorityHeader, properties.priority],
     ['amqp-timestamp', properties.timestamp],
@@ -101,14 +101,14 @@ export function headersOf(properties: AmqpProperties, origin: Origin): TextHeade
     ['CC', origin.cc],
   ] as const
   // RabbitMQ verifies `user-id`, so a header must not pass for it.
-  const table = Object.entries(sendersTable(properties.headers))
-  const all = [...table.filter(([name]) => !deliveryHeaders.has(name)), ...described]
+  const table = Object.entries(senderHeaders(properties.headers))
+  const all = [...table.filter(([name]) => !deliveryHeaders.has(name)), ...fromProperties]
   return Object.fromEntries(
-    all.flatMap(([name, value]) => (value === undefined ? [] : [[name, textOf(value)]])),
+    all.flatMap(([name, value]) => (value === undefined ? [] : [[name, toText(value)]])),
   )
 }
 
-function textOf(value: unknown): string {
+function toText(value: unknown): string {
   if (value instanceof Uint8Array) return textOfBytes(value)
   if (typeof value === 'string')
     return value.includes('\0') || isBinary(value) ? textOfBytes(Buffer.from(value)) : value
@@ -117,7 +117,7 @@ function textOf(value: unknown): string {
   return JSON.stringify(value, (_, part) => (part?.['!'] === undefined ? part : part.value))
 }
 
-export function deathsOf(table: AmqpTable | undefined): readonly Death[] {
+export function parseDeaths(table: AmqpTable | undefined): readonly Death[] {
   const deaths = table?.['x-death']
   return Array.isArray(deaths) ? deaths.map((death) => Object(death) as Death) : []
 }
@@ -129,12 +129,14 @@ const isDelayQueue = (queue: unknown): boolean =>
  * The headers without this driver's, without delivery counts, and without the traces of Holdfast's delay queues.
  * @param returnsTo a queue that the message is to expire into. RabbitMQ would take a death in it for a cycle.
  */
-export function sendersTable(table: AmqpTable = {}, returnsTo?: string): Record<string, unknown> {
+export function senderHeaders(table: AmqpTable = {}, returnsTo?: string): Record<string, unknown> {
   const isOurs = (name: string): boolean => {
     const [prefix] = /^x-(first|last)-death-/.exec(name) ?? []
     return prefix !== undefined && isDelayQueue(table[`${prefix}queue`])
   }
   const kept = Object.entries(table).filter(([name]) => isPlainName(name) && !isOurs(name))
-  const deaths = deathsOf(table).filter(({ queue }) => !isDelayQueue(queue) && queue !== returnsTo)
+  const deaths = parseDeaths(table).filter(
+    ({ queue }) => !isDelayQueue(queue) && queue !== returnsTo,
+  )
   return Object.fromEntries(deaths.length === 0 ? kept : [...kept, ['x-death', deaths]])
 }

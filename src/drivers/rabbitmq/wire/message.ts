@@ -9,15 +9,15 @@ import { isBinary, nullBody, textOfBytes } from '../../../ports/data/byte-text.t
 import { deadLetterHeaders, type QueueMessage } from '../../../ports/queue-store.ts'
 import type { AmqpMessage, AmqpProperties } from '../client.ts'
 import {
-  bufferOf,
-  deathsOf,
   headerMistake,
-  headersOf,
   isShort,
   type Origin,
-  propertiesOf,
-  sendersTable,
+  parseDeaths,
+  senderHeaders,
   type TextHeaders,
+  toBuffer,
+  toProperties,
+  toTextHeaders,
 } from './headers.ts'
 
 type Message = Pick<QueueMessage, 'id' | 'body' | 'headers'>
@@ -42,7 +42,7 @@ interface Envelope {
   readonly source?: string | undefined
 }
 
-export interface Received {
+export interface ReceivedMessage {
   readonly raw: AmqpMessage
   readonly envelope: Envelope
   readonly message: Message
@@ -55,9 +55,9 @@ const tableBytesMax = 56_000
 const idLengthMax = 200
 const looksLikeJson = /^(?:[{["]|(?:-?\d[\d.e+-]*|true|false|null)$)/
 
-function described(body: string, headers: TextHeaders | undefined): AmqpProperties {
+function buildProperties(body: string, headers: TextHeaders | undefined): AmqpProperties {
   const contentType = looksLikeJson.test(body) ? 'application/json' : undefined
-  return headers === undefined ? { contentType } : { contentType, ...propertiesOf(headers) }
+  return headers === undefined ? { contentType } : { contentType, ...toProperties(headers) }
 }
 
 /** For Holdfast's own queues. @param isRaw whether a binary body is sent as bytes. */
@@ -69,9 +69,9 @@ export function encodeOwn(
   const bytes = isRaw && isBinary(body) && body !== nullBody ? true : undefined
   const holdfast = JSON.stringify({ id, at, headers, bytes } satisfies Envelope)
   const hasRoom = headers === undefined || Buffer.byteLength(holdfast) < tableBytesMax / 2
-  const properties = described(body, hasRoom ? headers : undefined)
+  const properties = buildProperties(body, hasRoom ? headers : undefined)
   return {
-    content: bytes ? bufferOf(body) : Buffer.from(body),
+    content: bytes ? toBuffer(body) : Buffer.from(body),
     properties: {
       ...properties,
       messageId: isShort(id) ? id : undefined,
@@ -96,29 +96,33 @@ export function encodePlain({ id, body, headers }: Message, at: number): Encoded
   }
   const timestamp = Math.floor(at / 1_000)
   return {
-    content: bufferOf(body),
-    properties: { ...described(body, headers), messageId: id, timestamp },
+    content: toBuffer(body),
+    properties: { ...buildProperties(body, headers), messageId: id, timestamp },
   }
 }
 
 /** @param newId for a message that has none. Its copies keep it. */
-export function decodeMessage(raw: AmqpMessage, nowMs: number, newId: () => string): Received {
+export function decodeMessage(
+  raw: AmqpMessage,
+  nowMs: number,
+  newId: () => string,
+): ReceivedMessage {
   const { content, properties, fields } = raw
   const { headers: table = {} } = properties
-  const envelope = envelopeOf(properties) ?? firstEnvelope(raw, nowMs, newId)
+  const envelope = parseEnvelope(properties) ?? firstEnvelope(raw, nowMs, newId)
   const { id, origin, bytes } = envelope
   const body =
     origin || bytes
       ? textOfBytes(content)
       : Buffer.from(content.buffer, content.byteOffset, content.byteLength).toString()
   const headers = origin
-    ? { ...headersOf(properties, origin), ...envelope.headers }
+    ? { ...toTextHeaders(properties, origin), ...envelope.headers }
     : envelope.headers
   // Since 4.3 only the second counts what was returned without an error. Classic queues only flag a redelivery.
-  const counts = [table['x-delivery-count'], table['x-acquired-count']].map(count)
+  const counts = [table['x-delivery-count'], table['x-acquired-count']].map(toCount)
   const returned = fields.redelivered ? Math.max(1, ...counts) : 0
   const message = headers === undefined ? { id, body } : { id, body, headers }
-  return { raw, envelope, message, attempts: count(envelope.attempts) + returned + 1 }
+  return { raw, envelope, message, attempts: toCount(envelope.attempts) + returned + 1 }
 }
 
 /** A classic queue says that it has delivered a message before, but not how often. */
@@ -127,8 +131,8 @@ export const isUncountedRedelivery = ({ fields, properties: { headers } }: AmqpM
   (headers?.['x-delivery-count'] ?? headers?.['x-acquired-count']) === undefined
 
 /** Restores the exchange, routing key and expiration that a message had before RabbitMQ dead-lettered it. */
-export function beforeDeath(raw: AmqpMessage): AmqpMessage {
-  const [death = {}] = deathsOf(raw.properties.headers)
+export function restoreRouting(raw: AmqpMessage): AmqpMessage {
+  const [death = {}] = parseDeaths(raw.properties.headers)
   const { exchange, 'routing-keys': keys, 'original-expiration': expiration } = death
   const routingKey: unknown = Array.isArray(keys) ? keys[0] : undefined
   if (typeof exchange !== 'string' || typeof routingKey !== 'string') return raw
@@ -139,7 +143,7 @@ export function beforeDeath(raw: AmqpMessage): AmqpMessage {
   }
 }
 
-const count = (value: unknown): number =>
+const toCount = (value: unknown): number =>
   Number.isSafeInteger(value) ? Math.max(0, value as number) : 0
 
 function firstEnvelope(
@@ -149,11 +153,11 @@ function firstEnvelope(
 ): Envelope {
   const { messageId, timestamp, userId, expiration, headers } = properties
   const { exchange, routingKey } = fields
-  const stamp = count(timestamp)
+  const stamp = toCount(timestamp)
   // AMQP asks for seconds, and many producers write milliseconds.
   const at = stamp === 0 ? nowMs : Math.min(nowMs, stamp < 1e11 ? stamp * 1_000 : stamp)
   const origin = { exchange, routingKey, userId, expiration, cc: headers?.CC }
-  const id = idOf(messageId) ?? newId()
+  const id = normalizeId(messageId) ?? newId()
   const isReplaced = typeof messageId === 'string' && messageId !== '' && id !== messageId
   const original = isReplaced
     ? { 'amqp-message-id': textOfBytes(Buffer.from(messageId)) }
@@ -162,24 +166,26 @@ function firstEnvelope(
 }
 
 /** An id that the stores cannot hold is replaced with its digest. */
-function idOf(messageId: unknown): string | undefined {
+function normalizeId(messageId: unknown): string | undefined {
   if (typeof messageId !== 'string' || messageId.trim() === '') return undefined
   if (messageId.length <= idLengthMax && !messageId.includes('\0')) return messageId
   return createHash('sha256').update(messageId).digest('hex')
 }
 
 /** `undefined`: another program sent it, perhaps with the headers of a message that it had received. */
-function envelopeOf({ headers, messageId }: AmqpProperties): Envelope | undefined {
+function parseEnvelope({ headers, messageId }: AmqpProperties): Envelope | undefined {
   if (typeof headers?.holdfast !== 'string') return undefined
-  let found: Envelope | null
+  let parsed: Envelope | null
   try {
-    found = JSON.parse(headers.holdfast) as Envelope | null
+    parsed = JSON.parse(headers.holdfast) as Envelope | null
   } catch {
     return undefined // not ours
   }
-  if (typeof found?.id !== 'string' || typeof found.at !== 'number') return undefined
-  if (found.headers !== undefined && !isTextHeaders(found.headers)) return undefined
-  return messageId === found.id || (idOf(messageId) ?? found.id) === found.id ? found : undefined
+  if (typeof parsed?.id !== 'string' || typeof parsed.at !== 'number') return undefined
+  if (parsed.headers !== undefined && !isTextHeaders(parsed.headers)) return undefined
+  return messageId === parsed.id || (normalizeId(messageId) ?? parsed.id) === parsed.id
+    ? parsed
+    : undefined
 }
 
 const isTextHeaders = (headers: unknown): boolean =>
@@ -187,8 +193,8 @@ const isTextHeaders = (headers: unknown): boolean =>
   headers !== null &&
   Object.values(headers).every((value) => typeof value === 'string')
 
-function copyOf(
-  { raw }: Received,
+function encodeCopy(
+  { raw }: ReceivedMessage,
   envelope: Envelope,
   table: Readonly<Record<string, unknown>>,
 ): EncodedMessage {
@@ -199,12 +205,12 @@ function copyOf(
 
 /** @param returnsTo the queue that the copy is to expire into, if it is delayed. */
 export function retryCopy(
-  received: Received,
+  received: ReceivedMessage,
   attempts: number,
   returnsTo?: string,
 ): EncodedMessage {
-  const table = sendersTable(received.raw.properties.headers, returnsTo)
-  return copyOf(received, { ...received.envelope, attempts: attempts || undefined }, table)
+  const table = senderHeaders(received.raw.properties.headers, returnsTo)
+  return encodeCopy(received, { ...received.envelope, attempts: attempts || undefined }, table)
 }
 
 export interface DeathRecord {
@@ -215,11 +221,11 @@ export interface DeathRecord {
 }
 
 export function deadCopy(
-  received: Received,
+  received: ReceivedMessage,
   { reason, attempts, position, source }: DeathRecord,
 ): EncodedMessage {
   const { raw, envelope } = received
-  const table = sendersTable(raw.properties.headers)
+  const table = senderHeaders(raw.properties.headers)
   const shortReason = reason.slice(0, 1_000).toWellFormed()
   const plain = {
     [deadLetterHeaders.reason]: shortReason,
@@ -231,15 +237,19 @@ export function deadCopy(
   const isLarge = Buffer.byteLength(JSON.stringify([table, alive, reason])) > tableBytesMax
   const headers = { ...alive, ...plain, [deadLetterHeaders.reason]: isLarge ? shortReason : reason }
   const dead = { ...envelope, attempts: undefined, headers, source }
-  return copyOf(received, dead, { ...table, ...plain })
+  return encodeCopy(received, dead, { ...table, ...plain })
 }
 
 /** Encodes a dead letter for redrive, with its attempts reset. */
-export function redrivenCopy(received: Received, nowMs: number): EncodedMessage {
+export function redrivenCopy(received: ReceivedMessage, nowMs: number): EncodedMessage {
   const { raw, envelope } = received
   const headers = withoutDeadHeaders(envelope.headers)
   const alive = { ...envelope, at: nowMs, attempts: undefined, source: undefined, headers }
-  return copyOf(received, alive, withoutDeadHeaders(sendersTable(raw.properties.headers)) ?? {})
+  return encodeCopy(
+    received,
+    alive,
+    withoutDeadHeaders(senderHeaders(raw.properties.headers)) ?? {},
+  )
 }
 
 const deadNames: readonly string[] = Object.values(deadLetterHeaders)

@@ -11,17 +11,17 @@ import type { Outages } from '../../shared/connection/outages.ts'
 import {
   type AmqpConnection,
   type ConnectAmqp,
-  type Kept,
-  keptConnection,
   openConfirmChannel,
+  type Reconnecting,
+  reconnectingConnection,
 } from '../client.ts'
 import { amqpError, isForbidden, isMissing } from '../refusals.ts'
 import {
-  type ConfirmLane,
-  confirmLane,
+  type ConfirmChannel,
   type Publication,
-  type Sent,
+  type SendResult,
   type Target,
+  trackConfirms,
 } from './confirm-lane.ts'
 import type { EncodedMessage } from './message.ts'
 
@@ -40,37 +40,37 @@ export interface Publisher {
    * @throws {UnavailableError} nothing was sent. @throws {OutcomeUnknownError} no confirm came.
    * @throws {ConfigurationError | InvalidArgumentError} RabbitMQ refused it.
    */
-  send(target: Target, message: EncodedMessage, options?: SendOptions): Promise<Sent>
+  send(target: Target, message: EncodedMessage, options?: SendOptions): Promise<SendResult>
   /** As `send`, but rejects as soon as an alarm holds the message up. */
-  sendNow(target: Target, message: EncodedMessage): Promise<Sent>
+  sendNow(target: Target, message: EncodedMessage): Promise<SendResult>
   isBlocked(): boolean
-  readonly connection: Kept<AmqpConnection>
+  readonly connection: Reconnecting<AmqpConnection>
 }
 
 export const commandHeartbeat = 5
 /** RabbitMQ confirms nothing while a queue has no majority, or during an alarm. */
-const silentMsMax = 30_000
+const confirmTimeoutMs = 30_000
 /** Memory alarms often pass within seconds, so a new message waits this long, unsent. */
 const alarmWaitMs = 10_000
 /** The operator may raise `max_message_size`. */
-const sizeKnownMs = 60_000
+const sizeLimitTtlMs = 60_000
 
 export function publisher(
   connect: ConnectAmqp,
   { clock, timers }: Runtime,
   outages: Outages,
 ): Publisher {
-  const lanes = new Map<string, Promise<ConfirmLane>>()
+  const channels = new Map<string, Promise<ConfirmChannel>>()
   /** Includes retired channels that still wait for confirms. */
-  const open = new Set<ConfirmLane>()
+  const open = new Set<ConfirmChannel>()
   let alarm: string | undefined
   const waiting = new Set<() => void>()
   let size = { bytesMax: Number.POSITIVE_INFINITY, untilMs: 0 }
   let isWatching = false
   const alarmText = (): string => `RabbitMQ blocks publishers during a resource alarm (${alarm})`
-  const pending = (): Publication[] => [...open].flatMap((lane) => [...lane.pending])
+  const pending = (): Publication[] => [...open].flatMap((channel) => [...channel.pending])
 
-  const connection = keptConnection(connect, commandHeartbeat, timers, (opened) => {
+  const connection = reconnectingConnection(connect, commandHeartbeat, timers, (opened) => {
     const publishing = outages('publishing to RabbitMQ')
     opened.on('blocked', (reason) => {
       alarm = typeof reason === 'string' ? reason : 'no reason given'
@@ -79,7 +79,7 @@ export function publisher(
     })
     opened.on('unblocked', () => {
       endAlarm()
-      for (const one of pending()) one.sentMs = clock.monotonicMs()
+      for (const publication of pending()) publication.sentMs = clock.monotonicMs()
       publishing.recovered()
     })
     opened.on('close', endAlarm)
@@ -100,69 +100,80 @@ export function publisher(
     waiting.delete(wake)
   }
 
-  function watchSilence(): void {
+  function watchTimeouts(): void {
     if (isWatching) return
     isWatching = true
-    const look = (): void => {
+    const check = (): void => {
       isWatching = false
-      for (const lane of open) {
-        for (const one of lane.pending) {
-          if (clock.monotonicMs() - one.sentMs < silentMsMax) break
-          if (alarm !== undefined && one.blocked !== undefined) continue
-          const why = alarm === undefined ? '' : `: ${alarmText()}`
-          lane.forget(one)
-          one.reject(
-            new OutcomeUnknownError(`RabbitMQ confirmed nothing for ${silentMsMax} ms${why}`),
+      for (const channel of open) {
+        for (const publication of channel.pending) {
+          if (clock.monotonicMs() - publication.sentMs < confirmTimeoutMs) break
+          if (alarm !== undefined && publication.blocked !== undefined) continue
+          const detail = alarm === undefined ? '' : `: ${alarmText()}`
+          channel.forget(publication)
+          publication.reject(
+            new OutcomeUnknownError(
+              `RabbitMQ confirmed nothing for ${confirmTimeoutMs} ms${detail}`,
+            ),
           )
         }
       }
-      if (pending().length > 0) watchSilence()
+      if (pending().length > 0) watchTimeouts()
     }
-    timers.schedule(silentMsMax / 4, look, { background: true })
+    timers.schedule(confirmTimeoutMs / 4, check, { background: true })
   }
 
-  function laneFor(exchange: string): Promise<ConfirmLane> {
-    const known = lanes.get(exchange)
-    if (known !== undefined) return known
+  function getChannel(exchange: string): Promise<ConfirmChannel> {
+    const cached = channels.get(exchange)
+    if (cached !== undefined) return cached
     const retired = (): void => {
-      if (lanes.get(exchange) === opening) lanes.delete(exchange)
+      if (channels.get(exchange) === opening) channels.delete(exchange)
     }
-    const opening = connection.get().then(async (own) => {
-      const lane: ConfirmLane = confirmLane(await openConfirmChannel(own, timers), {
+    const opening = connection.get().then(async (current) => {
+      const channel: ConfirmChannel = trackConfirms(await openConfirmChannel(current, timers), {
         retired,
         closed(failure, unconfirmed) {
-          open.delete(lane)
-          explain(failure, unconfirmed, lane.hasConfirmed())
+          open.delete(channel)
+          settleUnconfirmed(failure, unconfirmed, channel.hasConfirmed())
         },
       })
-      open.add(lane)
-      return lane
+      open.add(channel)
+      return channel
     })
     opening.catch(retired) // its callers get the error
-    lanes.set(exchange, opening)
+    channels.set(exchange, opening)
     return opening
   }
 
   /** RabbitMQ may have stored what came before the message that it refused, and has ignored what came after. */
-  function explain(failure: unknown, all: readonly Publication[], hasConfirmed: boolean): void {
+  function settleUnconfirmed(
+    failure: unknown,
+    unconfirmed: readonly Publication[],
+    hasConfirmed: boolean,
+  ): void {
     const text = failure === undefined ? '' : errorMessage(failure)
     const bytesMax = Number(/larger than (?:configured )?max size (\d+)/.exec(text)?.[1])
-    if (bytesMax > 0) size = { bytesMax, untilMs: clock.monotonicMs() + sizeKnownMs }
-    const isOfExchange = isMissing(failure) || (isForbidden(failure) && !text.includes('topic '))
+    if (bytesMax > 0) size = { bytesMax, untilMs: clock.monotonicMs() + sizeLimitTtlMs }
+    const isExchangeError = isMissing(failure) || (isForbidden(failure) && !text.includes('topic '))
     const isCause = ({ target, message }: Publication, index: number): boolean => {
       // A channel that has worked can have lost its permission or its exchange at any of them.
-      if (isOfExchange) return !hasConfirmed || index === all.length - 1
+      if (isExchangeError) return !hasConfirmed || index === unconfirmed.length - 1
       if (isForbidden(failure)) return text.includes(`topic '${target.routingKey}' in exchange`)
       return message.content.length > bytesMax
     }
-    const first = all.findIndex(isCause)
-    for (const [index, one] of all.entries()) {
+    const first = unconfirmed.findIndex(isCause)
+    for (const [index, publication] of unconfirmed.entries()) {
       if (first < 0 || index < first) {
         const message = `RabbitMQ did not confirm a message: ${text || 'the connection was lost'}`
-        one.reject(new OutcomeUnknownError(message, { cause: failure }))
-      } else if (isMissing(failure)) one.resolve('missing')
-      else if (isForbidden(failure) && isCause(one, index)) one.reject(amqpError(failure))
-      else send(one.target, one.message, one).then(one.resolve, one.reject)
+        publication.reject(new OutcomeUnknownError(message, { cause: failure }))
+      } else if (isMissing(failure)) publication.resolve('missing')
+      else if (isForbidden(failure) && isCause(publication, index))
+        publication.reject(amqpError(failure))
+      else
+        send(publication.target, publication.message, publication).then(
+          publication.resolve,
+          publication.reject,
+        )
     }
   }
 
@@ -178,19 +189,19 @@ export function publisher(
     target: Target,
     message: EncodedMessage,
     options?: SendOptions,
-  ): Promise<Sent> {
+  ): Promise<SendResult> {
     if (alarm !== undefined && options?.blocked === undefined) await waitOutAlarm()
     requireAccepted(message)
-    const lane = await laneFor(target.exchange).catch((error: unknown) => {
+    const channel = await getChannel(target.exchange).catch((error: unknown) => {
       requireAccepted(message) // an alarm also holds up the opening of a channel
       throw error
     })
     requireAccepted(message)
-    watchSilence()
+    watchTimeouts()
     return new Promise((resolve, reject) => {
       const { expiresInMs, blocked } = options ?? {}
       const sentMs = clock.monotonicMs()
-      lane.publish({ target, message, expiresInMs, blocked, sentMs, resolve, reject })
+      channel.publish({ target, message, expiresInMs, blocked, sentMs, resolve, reject })
     })
   }
 

@@ -5,10 +5,10 @@
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { settledWithin, sleep } from '../../../runtime/sleep.ts'
 import { createBatcher } from '../../shared/batcher.ts'
-import { type AmqpChannel, type AmqpMessage, answered, closeChannel } from '../client.ts'
+import { type AmqpChannel, type AmqpMessage, closeChannel, withTimeout } from '../client.ts'
 
 /** `reject` leaves the message to the dead-letter exchange of its queue. */
-export type Answer = 'ack' | 'requeue' | 'reject'
+export type AckKind = 'ack' | 'requeue' | 'reject'
 
 /**
  * A channel defers acknowledgements to a quorum queue while 32 are not yet in the queue's log, and drops them when it closes.
@@ -17,22 +17,22 @@ export type Answer = 'ack' | 'requeue' | 'reject'
 const burst = { count: 30, drainMs: 500 } as const
 
 /** How long a cancellation waits for deliveries that are under way. */
-const lull = { quietMs: 250, waitMsMax: 750, lookMs: 5 } as const
+const idle = { quietMs: 250, waitMsMax: 750, lookMs: 5 } as const
 
 export interface Subscription {
   /** Resolves when the channel has closed, which requeues its unacknowledged messages. */
   readonly ended: Promise<void>
-  isOver(): boolean
+  isClosed(): boolean
   /** Whether the server has accepted the consumer. */
   hasBegun(): boolean
   /** Why it has ended. */
   failure(): unknown
   /** Raises the prefetch count to this total. It never lowers it. */
-  widen(room: number): void
+  raisePrefetch(prefetch: number): void
   /** Allows this many additional messages. The value can only grow, or be reset to 0. */
-  extend(extra: number): void
+  setExtraPrefetch(extra: number): void
   /** @returns `false` if the channel closed before the server confirmed receipt. */
-  settle(message: AmqpMessage, answer: Answer): Promise<boolean>
+  settle(message: AmqpMessage, kind: AckKind): Promise<boolean>
   /** Stops new deliveries. */
   cancel(): Promise<void>
   close(): Promise<void>
@@ -42,20 +42,20 @@ export function subscription(
   channel: AmqpChannel,
   queue: string,
   { clock, timers }: Runtime,
-  take: (from: Subscription, message: AmqpMessage) => void,
-  begun: () => void,
+  onMessage: (from: Subscription, message: AmqpMessage) => void,
+  onStarted: () => void,
 ): Subscription {
   const consumers: Promise<string | undefined>[] = []
   const extras: Promise<string | undefined>[] = []
-  let extraRoom = 0
-  let answers = 0
-  let unanswered = 0
+  let extraPrefetch = 0
+  let ackCount = 0
+  let unacked = 0
   let activeMs = Number.NEGATIVE_INFINITY
   /** Acknowledgements wait until a cancellation has finished. */
   let cancelling: Promise<void> | undefined
-  let isOver = false
+  let isClosed = false
   let hasBegun = false
-  let room = 0
+  let prefetch = 0
   let failure: unknown
   channel.on('error', (error) => {
     failure ??= error
@@ -63,7 +63,7 @@ export function subscription(
   let end = (): void => {}
   const ended = new Promise<void>((resolve) => {
     end = () => {
-      isOver = true
+      isClosed = true
       resolve()
     }
   })
@@ -74,7 +74,7 @@ export function subscription(
   }
   async function fail(error: unknown): Promise<undefined> {
     failure ??= error
-    if (!isOver) await close()
+    if (!isClosed) await close()
   }
 
   /** A prefetch count applies only to consumers created after it, so each increase needs a new consumer. */
@@ -82,10 +82,10 @@ export function subscription(
     try {
       const prefetched = channel.prefetch(count)
       const consumed = channel.consume(queue, deliver)
-      const [, { consumerTag }] = await answered(timers, Promise.all([prefetched, consumed]))
+      const [, { consumerTag }] = await withTimeout(timers, Promise.all([prefetched, consumed]))
       hasBegun = true
       activeMs = clock.monotonicMs()
-      begun()
+      onStarted()
       return consumerTag
     } catch (error) {
       return fail(error)
@@ -98,88 +98,88 @@ export function subscription(
       void fail(new Error(`the server cancelled the consumer: ${why}`))
       return
     }
-    unanswered += 1
+    unacked += 1
     activeMs = clock.monotonicMs()
-    take(own, message)
+    onMessage(self, message)
   }
 
   /**
    * Messages in transit from a quorum queue to a cancelled consumer never arrive, but count against the delivery limit. This
    * therefore withholds acknowledgements until the prefetch is used up or deliveries stop.
    */
-  function cancelInLull(
+  function cancelWhenIdle(
     all: readonly Promise<string | undefined>[],
-    allRoom: number,
+    totalPrefetch: number,
   ): Promise<void> {
-    const own: Promise<void> = Promise.resolve(cancelling).then(async () => {
+    const pending: Promise<void> = Promise.resolve(cancelling).then(async () => {
       await Promise.all(all)
-      const endMs = clock.monotonicMs() + lull.waitMsMax
-      const isBusy = (): boolean => clock.monotonicMs() < Math.min(endMs, activeMs + lull.quietMs)
-      while (!isOver && unanswered < allRoom && isBusy()) await sleep(timers, lull.lookMs)
+      const endMs = clock.monotonicMs() + idle.waitMsMax
+      const isBusy = (): boolean => clock.monotonicMs() < Math.min(endMs, activeMs + idle.quietMs)
+      while (!isClosed && unacked < totalPrefetch && isBusy()) await sleep(timers, idle.lookMs)
       await Promise.all(all.map(cancel))
-      if (cancelling === own) cancelling = undefined
+      if (cancelling === pending) cancelling = undefined
     })
-    cancelling = own
-    return own
+    cancelling = pending
+    return pending
   }
 
   async function cancel(consumer: Promise<string | undefined>): Promise<void> {
     const tag = await consumer
-    if (tag !== undefined && !isOver) await answered(timers, channel.cancel(tag)).catch(fail)
+    if (tag !== undefined && !isClosed) await withTimeout(timers, channel.cancel(tag)).catch(fail)
   }
 
-  const heard = createBatcher<undefined, boolean>({
+  const confirmAcks = createBatcher<undefined, boolean>({
     defer: timers.defer,
     sizeMax: 1_000,
     inFlightMax: 4,
-    async send(questions) {
-      const hasHeard = await answered(timers, channel.prefetch(1)).then(() => true, fail)
-      return questions.map(() => hasHeard === true)
+    async send(acks) {
+      const isConfirmed = await withTimeout(timers, channel.prefetch(1)).then(() => true, fail)
+      return acks.map(() => isConfirmed === true)
     },
   })
 
-  const own: Subscription = {
+  const self: Subscription = {
     ended,
-    isOver: () => isOver,
+    isClosed: () => isClosed,
     hasBegun: () => hasBegun,
     failure: () => failure ?? new Error('the channel was closed'),
-    widen(wanted) {
-      const more = wanted - room
-      if (more <= 0 || isOver) return
-      room = wanted
+    raisePrefetch(wanted) {
+      const more = wanted - prefetch
+      if (more <= 0 || isClosed) return
+      prefetch = wanted
       consumers.push(consume(more))
     },
-    extend(extra) {
-      if (extra === 0 && extraRoom > 0) {
-        void cancelInLull(extras.splice(0), room + extraRoom)
-        extraRoom = 0
-      } else if (extra > extraRoom && !isOver) {
-        extras.push(consume(extra - extraRoom))
-        extraRoom = extra
+    setExtraPrefetch(extra) {
+      if (extra === 0 && extraPrefetch > 0) {
+        void cancelWhenIdle(extras.splice(0), prefetch + extraPrefetch)
+        extraPrefetch = 0
+      } else if (extra > extraPrefetch && !isClosed) {
+        extras.push(consume(extra - extraPrefetch))
+        extraPrefetch = extra
       }
     },
-    async settle(message, answer) {
+    async settle(message, kind) {
       if (cancelling !== undefined) await cancelling
-      if (isOver) return false
-      answers += 1
-      unanswered -= 1
+      if (isClosed) return false
+      ackCount += 1
+      unacked -= 1
       activeMs = clock.monotonicMs()
       try {
-        if (answer === 'ack') channel.ack(message)
-        else channel.nack(message, false, answer === 'requeue')
-        return await heard(undefined)
+        if (kind === 'ack') channel.ack(message)
+        else channel.nack(message, false, kind === 'requeue')
+        return await confirmAcks(undefined)
       } catch {
         return false // it is closing
       }
     },
     async cancel() {
-      answers = 0
-      await cancelInLull([...consumers, ...extras.splice(0)], room + extraRoom)
+      ackCount = 0
+      await cancelWhenIdle([...consumers, ...extras.splice(0)], prefetch + extraPrefetch)
     },
     async close() {
-      if (answers >= burst.count) await settledWithin(timers, burst.drainMs, ended)
+      if (ackCount >= burst.count) await settledWithin(timers, burst.drainMs, ended)
       await close()
     },
   }
-  return own
+  return self
 }
