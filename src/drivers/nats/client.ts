@@ -15,7 +15,7 @@ import {
   responseTimeoutMs,
   type WireHeaders,
 } from './connection.ts'
-import { permissionError, requestError } from './refusals.ts'
+import { permissionError, requestError } from './errors.ts'
 import { natsReplies } from './replies.ts'
 
 export interface RequestOptions {

@@ -2,7 +2,7 @@
  * Durable pull consumers, and the limits that an operator has given them.
  */
 import type { ConsumerConfig, ConsumerInfo } from '@nats-io/jetstream'
-import { codes, hasCode, ifPermitted } from './refusals.ts'
+import { codes, hasCode, ifPermitted } from './errors.ts'
 import { ignoreCodes, type NatsStreams, nanosPerMs, type Stream } from './streams.ts'
 
 export interface Durable {

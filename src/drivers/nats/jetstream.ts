@@ -11,7 +11,7 @@ import {
 import { ConfigurationError } from '../../errors.ts'
 import type { NatsClient } from './client.ts'
 import type { NatsMessage, WireHeaders } from './connection.ts'
-import { isNoResponders } from './refusals.ts'
+import { isNoResponders } from './errors.ts'
 
 export interface JetStream {
   publish(

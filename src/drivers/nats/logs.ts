@@ -19,7 +19,7 @@ import {
 import { type LogIdentity, partitionNumbers } from '../shared/logs/record-groups.ts'
 import type { NatsClient } from './client.ts'
 import { decodeEnvelope, encodeEnvelope, encodePlain } from './envelope.ts'
-import { permissionError } from './refusals.ts'
+import { permissionError } from './errors.ts'
 import {
   durability,
   type NatsStreams,

@@ -19,8 +19,8 @@ import type { NatsClient } from './client.ts'
 import type { Destinations } from './existing/destination.ts'
 import { existingSettings, existingStats } from './existing/queue.ts'
 import { deadLetterInspection } from './queue/dead-letters.ts'
+import { createQueueConsumer, type QueueConsumer } from './queue/queue-consumer.ts'
 import { type QueueStreams, queueStreams } from './queue/queue-streams.ts'
-import { createQueueConsumer, type QueueConsumer } from './queue/receiving.ts'
 import { durability, type NatsStreams } from './streams.ts'
 
 const capabilities: QueueCapabilities = {

@@ -12,7 +12,7 @@ import {
   responseTimeoutMs,
   type WireHeaders,
 } from './connection.ts'
-import { requestError } from './refusals.ts'
+import { requestError } from './errors.ts'
 
 export interface Replies {
   /** Sends synchronously. */

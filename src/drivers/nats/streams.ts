@@ -18,6 +18,7 @@ import {
 import type { DriverContext } from '../../ports/driver.ts'
 import { escapeName } from '../shared/names.ts'
 import type { NatsClient } from './client.ts'
+import { codes, hasCode, jetStreamError } from './errors.ts'
 import {
   type HeaderPairs,
   hasReplacements,
@@ -27,7 +28,6 @@ import {
 } from './headers.ts'
 import { createJetStream } from './jetstream.ts'
 import type { NatsOptions } from './options.ts'
-import { codes, hasCode, jetStreamError } from './refusals.ts'
 
 export interface Stream {
   readonly name: string

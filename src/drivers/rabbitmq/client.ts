@@ -6,7 +6,7 @@ import { ClosedError, ConfigurationError, UnavailableError } from '../../errors.
 import type { Timers } from '../../runtime/clock.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { unref } from '../shared/connection/process-hold.ts'
-import { amqpError } from './refusals.ts'
+import { amqpError } from './errors.ts'
 
 export type AmqpTable = Readonly<Record<string, unknown>>
 

@@ -7,13 +7,13 @@ import type { Driver } from '../../ports/driver.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { noClientError, parseConnectionUrl } from '../shared/connection/url.ts'
 import type { ConnectAmqp } from './client.ts'
+import { isRefusedVirtualHost, refusedVirtualHost } from './errors.ts'
 import {
   checkRabbitmqOptionNames,
   type RabbitmqOptions,
   requireRabbitmqOptions,
 } from './options.ts'
 import { rabbitmqQueues } from './queues.ts'
-import { isRefusedVirtualHost, refusedVirtualHost } from './refusals.ts'
 
 /**
  * Creates a driver for queues on RabbitMQ 3.10 or newer, with quorum queues and publisher confirms. It opens one

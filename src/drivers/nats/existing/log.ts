@@ -13,8 +13,8 @@ import {
   requireWithinLog,
 } from '../../shared/logs/offset-log.ts'
 import { decodeWithSubject } from '../envelope.ts'
+import { ifPermitted } from '../errors.ts'
 import { offsetAt, toBounds } from '../logs.ts'
-import { ifPermitted } from '../refusals.ts'
 import { type NatsStreams, nanosPerMs, type StreamMessage } from '../streams.ts'
 import type { Destination } from './destination.ts'
 import { covers } from './subjects.ts'

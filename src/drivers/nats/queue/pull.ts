@@ -11,9 +11,9 @@ import { settledWithin } from '../../../runtime/sleep.ts'
 import type { NatsClient } from '../client.ts'
 import type { NatsMessage } from '../connection.ts'
 import type { PullSource } from '../durables.ts'
+import { permissionError } from '../errors.ts'
 import { deliveredBlock, headerPairs } from '../headers.ts'
 import { apiPrefixOf } from '../jetstream.ts'
-import { permissionError } from '../refusals.ts'
 import { nanosPerMs, type StreamMessage } from '../streams.ts'
 
 export interface PulledMessage extends StreamMessage {

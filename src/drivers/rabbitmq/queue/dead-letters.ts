@@ -8,9 +8,9 @@ import type { DeadLetter } from '../../../ports/queue-store.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import { redrivenCopy } from '../wire/message.ts'
 import type { Broker } from './broker.ts'
-import { scanDeadLetters } from './letter-pass.ts'
+import { scanDeadLetters } from './dead-letter-scan.ts'
 import type { OpenedQueue } from './opened-queue.ts'
-import { publishToRoute } from './routed-store.ts'
+import { publishToRoute } from './publish-to-route.ts'
 
 export interface DeadLetters {
   list(after: string | undefined, limit: number): Promise<readonly DeadLetter[]>

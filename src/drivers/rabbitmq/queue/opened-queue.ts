@@ -9,8 +9,8 @@ import type {
   Settlement,
 } from '../../../ports/queue-store.ts'
 import { queueDefaults } from '../../shared/queue-arguments.ts'
+import { isForbidden, isMissing, missingError } from '../errors.ts'
 import type { ExistingRabbitmqQueue } from '../options.ts'
-import { isForbidden, isMissing, missingError } from '../refusals.ts'
 import {
   deadCopy,
   encodeOwn,
@@ -21,7 +21,7 @@ import {
 import type { Broker } from './broker.ts'
 import { type QueueDepth, queueDepth } from './depth.ts'
 import { waitStepMs } from './names.ts'
-import { fullError, publishToRoute, type StoredMessage } from './routed-store.ts'
+import { fullError, publishToRoute, type StoredMessage } from './publish-to-route.ts'
 import { settingsRegister } from './settings.ts'
 import { existingTopology, ownTopology, type Route, type Topology } from './topology.ts'
 

@@ -9,7 +9,7 @@ import type { QueueSettings } from '../../../ports/queue-store.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { queueDefaults } from '../../shared/queue-arguments.ts'
 import type { AmqpChannel, AmqpMessage } from '../client.ts'
-import { isForbidden } from '../refusals.ts'
+import { isForbidden } from '../errors.ts'
 import type { Broker } from './broker.ts'
 
 export interface StoredSettings extends QueueSettings {

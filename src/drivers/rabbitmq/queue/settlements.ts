@@ -12,7 +12,7 @@ import { sleep } from '../../../runtime/sleep.ts'
 import type { ReceivedMessage } from '../wire/message.ts'
 import type { AckKind, Subscription } from '../wire/subscription.ts'
 import type { Move, OpenedQueue } from './opened-queue.ts'
-import type { StoredMessage } from './routed-store.ts'
+import type { StoredMessage } from './publish-to-route.ts'
 
 export interface PendingDelivery {
   readonly received: ReceivedMessage

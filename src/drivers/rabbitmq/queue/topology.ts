@@ -4,7 +4,7 @@
 import { ConfigurationError, InvalidArgumentError } from '../../../errors.ts'
 import type { ExistingRabbitmqQueue } from '../options.ts'
 import type { QueueCommands } from '../wire/commands.ts'
-import type { Target } from '../wire/confirm-lane.ts'
+import type { Target } from '../wire/confirm-channel.ts'
 import { isShort, routingKeyHeader, type TextHeaders } from '../wire/headers.ts'
 import { queueNames } from './names.ts'
 

@@ -6,7 +6,7 @@ import { UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { type AmqpChannel, type Reconnecting, withTimeout } from '../client.ts'
-import { amqpError, isMissing, replyCodeOf } from '../refusals.ts'
+import { amqpError, isMissing, replyCodeOf } from '../errors.ts'
 
 export interface QueueCommands {
   run<Value>(work: (channel: AmqpChannel) => Promise<Value>): Promise<Value>

@@ -15,14 +15,14 @@ import {
   type Reconnecting,
   reconnectingConnection,
 } from '../client.ts'
-import { amqpError, isForbidden, isMissing } from '../refusals.ts'
+import { amqpError, isForbidden, isMissing } from '../errors.ts'
 import {
   type ConfirmChannel,
   type Publication,
   type SendResult,
   type Target,
   trackConfirms,
-} from './confirm-lane.ts'
+} from './confirm-channel.ts'
 import type { EncodedMessage } from './message.ts'
 
 export interface SendOptions {

@@ -9,7 +9,7 @@ import { ConfigurationError, outcomeOf, UnavailableError } from '../../../errors
 import { type DeadLetter, deadLetterHeaders } from '../../../ports/queue-store.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { type AmqpChannel, type AmqpMessage, closeChannel, withTimeout } from '../client.ts'
-import { amqpError, missingError } from '../refusals.ts'
+import { amqpError, missingError } from '../errors.ts'
 import { parseDeaths } from '../wire/headers.ts'
 import {
   deadCopy,
@@ -20,7 +20,7 @@ import {
 } from '../wire/message.ts'
 import type { Broker } from './broker.ts'
 import type { OpenedQueue } from './opened-queue.ts'
-import { fullError } from './routed-store.ts'
+import { fullError } from './publish-to-route.ts'
 
 export interface ScannedLetter extends DeadLetter {
   readonly received: ReceivedMessage

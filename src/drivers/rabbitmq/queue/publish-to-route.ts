@@ -7,7 +7,7 @@ import {
   OutcomeUnknownError,
   UnavailableError,
 } from '../../../errors.ts'
-import { isForbidden, missingError } from '../refusals.ts'
+import { isForbidden, missingError } from '../errors.ts'
 import type { EncodedMessage } from '../wire/message.ts'
 import type { SendOptions } from '../wire/publisher.ts'
 import type { Broker } from './broker.ts'
