@@ -1,10 +1,11 @@
 /**
- * A tamper-evident audit log: entries are appended in the user's own transaction, and a hash chain shows later changes.
+ * A tamper-evident audit log. Entries are appended in your own transaction, and a hash chain reveals later changes.
  *
- * Promised: `verify` finds changed, missing, added and reordered entries, unless their author had a secret of the node.
- * Not promised without a checkpoint that is kept elsewhere: that it finds a log which was emptied or put back from a
- * backup, or, on a node without `secrets`, a chain that was computed anew.
- * The price: from `append` until your transaction ends, other writers of this log wait. So append last.
+ * `verify` detects changed, missing, added and reordered entries, unless whoever made the change had one of the node's
+ * secrets. It needs a checkpoint that you store elsewhere to detect a log that was emptied or restored from a backup, or a
+ * recomputed chain on a node without `secrets`.
+ *
+ * Other writers of the log wait from `append` until your transaction ends, so append last.
  */
 
 import { createToolPart } from '../../coordination/ids/tool-part.ts'
@@ -46,21 +47,21 @@ export interface AuditLog {
    * @param entry 1 to 100 fields, and at most 65_536 characters as JSON.
    */
   append<Tx extends Transaction>(tx: Tx, entry: Readonly<Record<string, string>>): Joined<Tx, void>
-  /** The oldest first; `after` is a `number` in digits. It does not verify the chain. */
+  /** Lists the entries, oldest first, without verifying the chain. `after` is an entry's `number` as a string. */
   list(page?: Page): AsyncIterable<AuditEntry>
-  /** Reads the whole log. `atLeast` is the `checkpoint` of an earlier answer, which the log must still contain. */
+  /** Verifies the whole log. `atLeast` is the `checkpoint` of an earlier result, which the log must still contain. */
   verify(options?: Waiting & { readonly atLeast?: string | undefined }): Promise<AuditVerdict>
 }
 
 export interface AuditEntry {
-  /** From 1 on, without gaps. */
+  /** The sequence number, which starts at 1 and has no gaps. */
   readonly number: number
   readonly at: Date
   readonly entry: Readonly<Record<string, string>>
 }
 
 export interface AuditVerdict {
-  /** How many entries follow each other from the first one on. */
+  /** The number of consecutive valid entries, counted from the first. */
   readonly entries: number
   /** The number of the first entry that is wrong or missing. */
   readonly brokenAt?: number
@@ -139,7 +140,7 @@ function methods(
           },
           node.databaseSchema,
         )
-      // After a failure the caller rolls back, and what waits here must not run outside the transaction.
+      // After a failure the caller rolls back, so queued appends must not run outside the transaction.
       const written: unknown = appending.get(tx)?.then(write) ?? write()
       if (written instanceof Promise) {
         const forget = () => appending.get(tx) === written && appending.delete(tx)

@@ -29,7 +29,7 @@ CREATE TABLE IF NOT EXISTS holdfast_audit_head (
 )${engine}`,
 ]
 
-/** Holdfast only inserts into `holdfast_audit` and reads it, so its user needs no other right there. */
+/** Holdfast needs only the INSERT and SELECT privileges on `holdfast_audit`. */
 export const auditLogTables: PartTables = {
   postgres: tablesOf('TEXT COLLATE "C"', 'TEXT'),
   mysql: tablesOf('VARBINARY(900)', 'MEDIUMTEXT', ' ENGINE=InnoDB CHARACTER SET utf8mb4'),
@@ -62,7 +62,7 @@ const headOf = (row: Readonly<Record<string, unknown>> | undefined): Head => ({
   link: String(row?.link ?? ''),
 })
 
-/** Makes the head if there is none, and locks it. */
+/** Creates the head row if it is missing, and locks it. */
 export function upsertHead(dialect: SqlDialect, path: string): PartStatement {
   const conflict =
     dialect === 'mysql'
@@ -81,10 +81,10 @@ export function* lockHead(dialect: SqlDialect, path: string): TransactionPart<He
   return headOf((yield { text, values: [path] }).rows[0])
 }
 
-/** The head of no log, since their names have a slash. Its link is a random id of the database. */
+/** The name of the row whose link is a random id of the database. It cannot clash with a log, whose name has a slash. */
 const identityName = 'database'
 
-/** In this table, so that a role which may use only the audit tables needs no new right. */
+/** The id is kept in the head table, so that a role that may use only the audit tables needs no further privilege. */
 export async function storedIdentity(database: DatabaseStore, fresh: string): Promise<string> {
   const conflict =
     database.dialect === 'mysql'
@@ -104,7 +104,10 @@ export async function storedIdentity(database: DatabaseStore, fresh: string): Pr
   return String(await read())
 }
 
-/** @param identity of the database that `verify` reads. @returns `false` in any other, where nothing is inserted. */
+/**
+ * @param identity the id of the database that `verify` reads.
+ * @returns `false`, without inserting, in any other database.
+ */
 export function* insertRow(
   path: string,
   row: Row,
@@ -125,7 +128,7 @@ export function* insertRow(
   return true
 }
 
-/** The head with the lowest and highest number of an entry. One statement, so all are of one moment. */
+/** Reads the head and the lowest and highest entry numbers in one statement, so that they are consistent. */
 export async function readEnds(
   database: DatabaseStore,
   path: string,

@@ -1,8 +1,8 @@
 /**
- * The hash chain of an audit log. Each link is an HMAC over an entry and the link before it.
+ * The hash chain of an audit log. Each link is an HMAC over an entry and the previous link.
  *
- * Only the head holds a link; an entry holds a digest of its link, the proof. So somebody who deletes the newest entries
- * finds nothing in the table from which to make a head that fits the rest.
+ * Only the head stores a link. An entry stores a digest of its link, called the proof. An attacker who deletes the newest
+ * entries therefore cannot rebuild a matching head from the table.
  */
 import { outcomeOf } from '../../errors.ts'
 import type { Encryption } from '../../ports/data/encryption.ts'
@@ -35,7 +35,7 @@ export function hashChain(encryption: Encryption, path: string): HashChain {
       next(head, at, encryption.encrypt(text, placeOf(head.number + 1, at))),
     follow(head, row) {
       try {
-        // This refuses a plain entry, whose link anybody could have made.
+        // Decrypting rejects a plaintext entry, whose link anyone could have computed.
         textOf(row)
       } catch (error) {
         if (outcomeOf(error) === 'invalid') return undefined

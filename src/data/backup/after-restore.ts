@@ -1,6 +1,6 @@
 /**
- * What must happen once after a database has been restored, by any program: numbers that do not come from a clock are moved
- * past those that the lost commits gave out.
+ * After any restore of a database, counters that do not follow a clock must be advanced past the values that the lost commits
+ * used.
  */
 import { skipSequences } from '../../coordination/ids/sequence.ts'
 import { errorMessage } from '../../errors/describe-error.ts'
@@ -51,7 +51,7 @@ export async function afterRestore(
   if (database) await advanceEvents(database, Math.floor(node.runtime.clock.wallMs()) * 1_024)
 }
 
-/** From the clock, so that a second restore of the same backup repeats no position either. */
+/** `floor` comes from the clock, so that a second restore of the same backup does not repeat positions either. */
 async function advanceEvents(database: DatabaseStore, floor: number): Promise<void> {
   const run = (text: string, ...values: bigint[]) => database.run({ text, values })
   if (database.dialect === 'mysql') return

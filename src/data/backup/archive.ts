@@ -25,7 +25,6 @@ export interface Generation {
 }
 export type Complete = Generation & { readonly sinceMs: number }
 export const isComplete = (one: Generation): one is Complete => one.sinceMs !== undefined
-/** Its manifest is missing. */
 export const isLost = (one: Generation): boolean =>
   !isComplete(one) && (one.wasCompleted === true || one.verifiedMs !== undefined)
 
@@ -49,13 +48,13 @@ export interface Archive {
   write(name: string, head: object, bytes?: Uint8Array): Promise<void>
   /** @throws {CorruptDataError} missing or damaged. */
   read<Head>(name: string): Promise<ArchivedObject<Head>>
-  /** The oldest first. */
+  /** Lists the generations, oldest first. */
   generations(): Promise<readonly Generation[]>
   /** @returns a number that no other generation has. */
   claim(attempt: string): Promise<number>
   markVerified(number: number, atMs: number): Promise<void>
   markCompleted(number: number): Promise<void>
-  /** The ids of the databases that it has belonged to, the present one last. */
+  /** Lists the ids of the databases that have owned the archive, with the current one last. */
   owners(): Promise<readonly string[]>
   /** Does nothing if another process has added the owner of this number, which counts from 1. */
   addOwner(number: number, id: string): Promise<void>
@@ -67,7 +66,7 @@ export interface Archive {
 
 const deletesAtOnce = 16
 
-/** For a `catch`: an object that is damaged, missing, or of a missing secret gives `undefined`. */
+/** A `catch` handler that returns `undefined` if an object is damaged or missing, or its secret is missing. */
 export function unlessUnreadable(error: unknown): undefined {
   if (error instanceof CorruptDataError || missingKeyOf(error) !== undefined) return undefined
   throw error
@@ -85,7 +84,7 @@ export function archiveIn(store: ObjectStore, prefix: string, format: ObjectForm
     if (await store.create(key(name), object)) return
     const found = await store.get(key(name))
     if (found === undefined) throw new UnavailableError(`${location}/${name} was not stored`)
-    // Two ciphertexts of the same content differ.
+    // Compare the plaintexts, because two encryptions of the same content differ.
     const other = await format.decode(name, found).catch(unlessUnreadable)
     if (other && JSON.stringify(other.head) === JSON.stringify(head) && isSame(other.bytes, bytes))
       return
@@ -145,7 +144,7 @@ export function archiveIn(store: ObjectStore, prefix: string, format: ObjectForm
     markVerified: (number, atMs) => write(`index/${number}.verified.${atMs}`, {}),
     markCompleted: async (number) =>
       void (await store.create(key(`completed/${number}`), Uint8Array.of(10))),
-    // Plain text, so that no secret is needed for as long as the archive lives.
+    // Owners are stored as plain text, so that no secret must be kept for the whole life of the archive.
     owners: async () =>
       Promise.all(
         (await numbersIn('source')).map(async (number) =>
@@ -166,7 +165,7 @@ export function archiveIn(store: ObjectStore, prefix: string, format: ObjectForm
     },
     async remove(generation, signal) {
       await store.delete(key(`completed/${generation.number}`))
-      // Early, so that nothing offers a generation that is half gone.
+      // Delete the manifest early, so that a partly deleted generation is never offered for a restore.
       if (isComplete(generation)) await store.delete(key(manifestName(generation)))
       await deleteAll(`${generation.number}-base`, '', signal)
       await deleteAll(`${generation.number}-log`, '', signal)

@@ -1,8 +1,8 @@
 /**
- * The archiver is the work of the process that holds the lease: it ships the log, takes base backups, restores each in a
- * drill, and deletes what has expired. It keeps no state outside the archive, so it may be killed at any time.
+ * The archiver runs in the process that holds the lease. It ships the log, takes base backups, verifies each with a restore
+ * drill, and deletes expired generations. All its state is in the archive, so it may be killed at any time.
  *
- * A generation ships its log until the next one is complete, so no moment lies between the two.
+ * A generation ships its log until the next one is complete, so there is no gap between them.
  */
 import { CorruptDataError } from '../../errors.ts'
 import { exponentialMs } from '../../runtime/backoff.ts'
@@ -18,7 +18,7 @@ import type { Step } from './status.ts'
 
 const retry = { baseMs: 1_000, capMs: 3_600_000 }
 
-/** Runs until `over` aborts, or the log cannot go on. */
+/** Runs until `stopping` aborts or the log cannot be continued. */
 export async function runArchiver(backup: OpenBackup, over: AbortSignal): Promise<void> {
   const { node, settings, status, archive, engine } = backup
   const { name, everyMs, logEveryMs, retainMs } = settings
@@ -27,7 +27,7 @@ export async function runArchiver(backup: OpenBackup, over: AbortSignal): Promis
   const signal = AbortSignal.any([over, broken.signal])
   const pause = (delayMs: number) => sleep(timers, Math.max(0, delayMs), { signal }).catch(() => {})
   let current: (Complete & LogShipper) | undefined
-  /** The secret has changed. A new base backup lets the old one go as early as possible. */
+  /** After a secret rotation, take a new base backup so that the old secret can be retired soon. */
   let isRotated = false
 
   async function attempt(step: Step, work: () => Promise<unknown>): Promise<boolean> {
@@ -97,7 +97,7 @@ export async function runArchiver(backup: OpenBackup, over: AbortSignal): Promis
       await written
         .then(() => archive.markCompleted(number))
         .catch((error: unknown) => {
-          // It may be there. The archive knows which generation goes on, so the work begins anew from it.
+          // The manifest may have been written, so restart and let the archive decide which generation continues.
           status.failed('base', error)
           broken.abort(error)
           throw error
@@ -107,7 +107,7 @@ export async function runArchiver(backup: OpenBackup, over: AbortSignal): Promis
       node.observer.event('backupTaken', { name, generation: number, since: moment(sinceMs) })
     } catch (error) {
       await shipper.close()
-      if (!broken.signal.aborted) await engine.release(number).catch(() => {}) // or the next attempt does
+      if (!broken.signal.aborted) await engine.release(number).catch(() => {}) // The next attempt retries it.
       throw error
     }
     await previous?.close()
@@ -119,7 +119,7 @@ export async function runArchiver(backup: OpenBackup, over: AbortSignal): Promis
     node.observer.event('backupInterrupted', { name, after, before })
   }
 
-  /** The newest generation proves its base backup, and the one before it a whole log. */
+  /** Verifies the base backup of the newest generation, and the whole log of the previous one. */
   async function drills(): Promise<void> {
     const [newest, previous] = (await archive.generations()).filter(isComplete).reverse()
     if (newest === undefined) return
@@ -134,7 +134,7 @@ export async function runArchiver(backup: OpenBackup, over: AbortSignal): Promis
   async function retention(): Promise<void> {
     if (current === undefined) return
     await clearBefore(current.number)
-    // The database's clock has a say, so that one wrong clock deletes nothing.
+    // Also use the database's clock, so that one wrong clock cannot delete anything.
     const nowMs = Math.min(clock.wallMs(), current.sinceMs)
     for (const old of expired(await archive.generations(), nowMs - retainMs)) {
       await archive.remove(old, signal)
@@ -158,7 +158,7 @@ export async function runArchiver(backup: OpenBackup, over: AbortSignal): Promis
   }
 
   async function follow(): Promise<void> {
-    // The last round comes after the signal: it takes what was written until the node stopped.
+    // One more round runs after the abort, to ship what was written until the node stopped.
     for (let isLast = false; !isLast && !broken.signal.aborted; await pause(logEveryMs)) {
       isLast = signal.aborted
       await ship()

@@ -1,9 +1,10 @@
 /**
- * Continuous backup and point-in-time recovery: base backups and the write-ahead log of a database go to a bucket or a
- * folder, and a restore replays them up to a moment.
+ * Continuous backup and point-in-time recovery. Base backups and the write-ahead log of a database go to a bucket or a folder,
+ * and a restore replays them up to a target time.
  *
- * Promised: a restore stops between two transactions, has none from its moment on, and is whole or leaves nothing. Not
- * promised: the last `logEveryMs` before the loss of the machine, or one consistent moment for several databases.
+ * A restore stops at a transaction boundary, includes no commit from the target time on, and either completes or leaves
+ * nothing behind. The last `logEveryMs` before the loss of a machine can be lost. Several databases are not restored to one
+ * consistent point.
  */
 
 import { lock } from '../../coordination/lock/lock.ts'
@@ -51,7 +52,10 @@ export interface VerifyOptions extends Omit<RestoreOptions, 'into'> {
 }
 
 export interface Restored {
-  /** Each commit that had returned before it is there. On Postgres it is `at`; on SQLite, the last sample before `at`. */
+  /**
+   * Every commit that had returned before this time is restored. On Postgres it is `at`; on SQLite it is the last sample
+   * before `at`.
+   */
   readonly reached: Date
   /**
    * A number that grows with each restore. Positions and counters have gone back, so store it with those that other
@@ -78,7 +82,7 @@ export interface Backup extends Running {
    * @throws {ConfigurationError} the archive is receiving another database than `from`.
    */
   wait(options?: Waiting): Promise<Date>
-  /** The moments that can be restored, the oldest first. */
+  /** Lists the time ranges that can be restored, oldest first. */
   list(): AsyncIterable<RecoveryWindow>
 }
 
@@ -196,7 +200,7 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
     })
   }
 
-  /** For the console. A drill can take hours, so its result goes to the status. */
+  /** Starts a drill for the console. It can take hours, so its result goes to the status. */
   function beginDrill(): boolean {
     if (isDrilling) return false
     isDrilling = true

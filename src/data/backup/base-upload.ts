@@ -19,7 +19,7 @@ export async function uploadBase(
   async function write(bytes: Uint8Array): Promise<void> {
     pieces += 1
     const upload = archive.write(baseName(generation, pieces), {}, bytes)
-    upload.catch(() => {}) // it is awaited in its turn
+    upload.catch(() => {}) // It is awaited later.
     if (uploads.push(upload) === uploadsMax) await uploads.shift()
   }
   try {

@@ -6,7 +6,10 @@ import type { LogFollower, LogPiece } from '../../ports/data/backup-engine.ts'
 import { type Archive, type LogEnd, logName } from './archive.ts'
 
 export interface LogShipper {
-  /** Archives the log up to now. Calls take turns. @returns the latest moment that can be restored. */
+  /**
+   * Archives the log up to now. Calls run one at a time.
+   * @returns the latest time that can be restored.
+   */
   ship(): Promise<number>
   close(): Promise<void>
 }
@@ -18,7 +21,7 @@ export function logShipper(
   end?: LogEnd,
 ): LogShipper {
   let { pieces = 0, untilMs = 0 } = end ?? {}
-  /** Read and not yet confirmed. After an unknown outcome the same bytes go under the same name. */
+  /** A piece that was read but is not yet confirmed. After an unknown outcome, the same bytes are written under the same name. */
   let pending: LogPiece | undefined
   let turn: Promise<unknown> = Promise.resolve()
 
@@ -37,7 +40,7 @@ export function logShipper(
 
   return {
     ship() {
-      // A round that has failed ends in the past, so another one follows it.
+      // Retrying a failed round only catches up to when it started, so another round follows.
       const shipping = turn.catch(round).then(round)
       turn = shipping
       return shipping

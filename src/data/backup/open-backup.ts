@@ -1,5 +1,5 @@
 /**
- * A backup with its archive and its engine opened: restores, drills, and the moments that can be restored.
+ * An opened backup, which runs restores and drills and lists its recovery windows.
  */
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
 import type { BackupEngine, BackupSource, Comparison } from '../../ports/data/backup-engine.ts'
@@ -24,13 +24,13 @@ import { archivedMs } from './waiting.ts'
 
 export interface Verified {
   readonly reached: Date
-  /** Of the restore and the check: about what a real restore takes. */
+  /** How long the restore and the check took, which approximates a real restore. */
   readonly durationMs: number
   /** Present if the restored rows were compared with those of the live database. */
   readonly compared?: Comparison
 }
 
-/** The moments of one generation, both included. Damage between them shows only in a restore or a drill. */
+/** The inclusive time range that one generation can restore. Damage inside it shows only in a restore or a drill. */
 export interface RecoveryWindow {
   readonly since: Date
   /** `undefined` if the end of the log is damaged. */
@@ -49,14 +49,17 @@ export interface OpenBackup {
   readonly status: BackupStatus
   readonly archive: Archive
   readonly engine: BackupEngine
-  /** Of the secret that encrypts. */
+  /** The id of the secret that encrypts new objects. */
   readonly keyId: string
   /** The keys of a generation's base backup and of the end of its log. */
   keyIdsOf(generation: Complete): Promise<readonly string[]>
   restore(into: BackupSource | string, atMs: number | undefined, signal: AbortSignal): Promise<Date>
   /** @param before leaves out the generations from this number on. */
   drill(atMs: number | undefined, signal: AbortSignal, before?: number): Promise<Verified>
-  /** A drill of the present moment. @param isRequired fails if no process is archiving, instead of giving `undefined`. */
+  /**
+   * Runs a drill and compares its rows with the live database.
+   * @param isRequired fails if no process is archiving, instead of returning `undefined`.
+   */
   compare(signal: AbortSignal, isRequired: boolean): Promise<Verified | undefined>
   windows(): AsyncIterable<RecoveryWindow>
   /** The latest moment that can be restored, or 0. */
@@ -67,7 +70,7 @@ export interface OpenBackup {
 
 const surveyedMax = 10
 
-/** One folder, whatever the name is. */
+/** Encodes any name as a single path segment. */
 const folderOf = (name: string): string => encodeURIComponent(name).replaceAll('.', '%2E')
 const dateOf = (ms: number | undefined) => (ms === undefined ? undefined : new Date(ms))
 
@@ -109,7 +112,7 @@ export async function openBackup(
   }
 
   async function compare(signal: AbortSignal, quietMs: number): Promise<Verified> {
-    await archivedMs(open, signal, quietMs) // before the database is read in vain
+    await archivedMs(open, signal, quietMs) // Fail before reading the database.
     let last: { plan: RecoveryPlan; beganMs: number } | undefined
     const { reachedMs, ...compared } = await engine.compare(async (atMs) => {
       const latestMs = await archivedMs(open, signal, quietMs)

@@ -1,7 +1,7 @@
 /**
- * An archive belongs to one database. Another one is refused by its id. A physical copy has the same id, and so has the
- * database itself after a failover or a restore: what tells the copy is that the original still ships its log, or
- * that its file is still there.
+ * An archive belongs to one database, and rejects any database with a different id. A physical copy has the same id, as does
+ * the database itself after a failover or a restore. A copy is detected because the original still ships its log, or its file
+ * still exists.
  */
 import { ConfigurationError, CorruptDataError } from '../../errors.ts'
 import type { BackupEngine, SourceIdentity } from '../../ports/data/backup-engine.ts'
@@ -85,7 +85,7 @@ export async function requireOwner(
   throw foreign(context, owner, id)
 }
 
-/** Makes this database the owner, if it may be. Of two that race, one is refused. */
+/** Makes this database the owner if that is allowed. If two race, one is rejected. */
 async function takeOwnership(context: Context, source: SourceIdentity): Promise<void> {
   const owners = await requireOwner(context, source)
   if (owners.at(-1) === source.id) return
@@ -94,7 +94,10 @@ async function takeOwnership(context: Context, source: SourceIdentity): Promise<
   if (winner !== source.id) throw foreign(context, winner, source.id)
 }
 
-/** Is this database the one whose log the generation receives? Archives of release 0.2 may not say, and then fit any. */
+/**
+ * Returns whether the generation receives this database's log. An archive of release 0.2 may not record its source, and then
+ * matches any database.
+ */
 export async function isOf(
   context: Context,
   newest: Newest,
@@ -112,8 +115,8 @@ export const inUseByAnother = ({ archive }: Context): Error =>
   )
 
 /**
- * Call it before a new generation begins, and the result before its manifest is written.
- * @throws {ConfigurationError} both do, if another database is shipping its log.
+ * Call this before starting a generation, and call the returned function before writing its manifest.
+ * @throws {ConfigurationError} from either call, if another database is shipping its log.
  */
 export async function requireSoleSource(
   context: Context,

@@ -1,6 +1,6 @@
 /**
- * The recovery plan: finds the generation that holds a moment, and reads its pieces in order. It never skips a piece, and
- * never takes another moment than the one asked for.
+ * Plans a recovery: finds the generation that covers the target time, and reads its pieces in order. It never skips a piece or
+ * substitutes a different time.
  */
 import { CorruptDataError, InvalidArgumentError } from '../../errors.ts'
 import type { Recovery } from '../../ports/data/backup-engine.ts'
@@ -26,7 +26,10 @@ const piecesAhead = 4
 
 export const moment = (ms: number): string => new Date(ms).toISOString()
 
-/** @param askedMs default: the latest moment. @param before leaves out the generations from this number on. */
+/**
+ * @param targetMs defaults to the latest time.
+ * @param before excludes the generations from this number on.
+ */
 export async function recoveryPlan(
   archive: Archive,
   askedMs: number | undefined,
@@ -39,7 +42,7 @@ export async function recoveryPlan(
     ({ number, sinceMs }) => number < before && sinceMs <= (askedMs ?? Infinity),
   )
   const [generation, next] = [all[index], all[index + 1]]
-  /** A later generation that would have been taken, were its manifest there. */
+  /** Find a later generation that would have been chosen if its manifest existed. */
   const lost = listed.find(
     (one) =>
       isLost(one) &&
@@ -93,7 +96,7 @@ export async function recoveryPlan(
       while (ahead.length < piecesAhead && asked < count) {
         asked += 1
         const reading = archive.read<Partial<LogHead>>(nameOf(number, asked))
-        reading.catch(() => {}) // damage behind the moment does no harm
+        reading.catch(() => {}) // Damage after the target time is harmless.
         ahead.push(reading)
       }
       const piece = await ahead.shift()?.catch(damaged)

@@ -4,9 +4,9 @@
 import type { Generation } from './archive.ts'
 
 /**
- * A generation goes only when a later one reaches back to `horizonMs` and has passed a drill. So while backups or drills
- * fail, nothing is deleted.
- * @param generations the oldest first.
+ * A generation expires only when a later one reaches back to `horizonMs` and has passed a drill, so nothing is deleted while
+ * backups or drills fail.
+ * @param generations oldest first.
  */
 export function expired(
   generations: readonly Generation[],

@@ -27,7 +27,7 @@ export interface BackupStatus {
   update(progress: Progress): void
   failed(step: Step, error: unknown): void
   succeeded(step: Step): void
-  /** Warns of an upload that hangs. It may only be large, so that is no failure of a step. */
+  /** Warns about an upload that hangs. The step does not fail, because the upload may just be large. */
   watch<Result>(call: Promise<Result>): Promise<Result>
   /** The last error of each step that fails now. */
   readonly failures: ReadonlyMap<Step, unknown>

@@ -1,5 +1,5 @@
 /**
- * Waiting for the archive to have the commits of this process's database, whichever process ships them.
+ * Waits until the archive has the commits of this process's database, whichever process ships them.
  */
 import { outcomeOf, UnavailableError } from '../../errors.ts'
 import { sleep } from '../../runtime/sleep.ts'

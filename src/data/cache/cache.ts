@@ -1,10 +1,10 @@
 /**
- * A two-tier cache with read-through and write-through: copies in this process, before copies that all processes share,
- * before the source.
+ * A two-tier cache with read-through and write-through. A read tries the in-process (near) tier, then the shared tier, then
+ * the source.
  *
- * Promised: one load of a key at a time for all processes; a load that began before a change cannot put the old value back;
- * a `get` that begins after `set` or `delete` has returned gives nothing older, except from another process's near tier.
- * Not promised: that the copies go if the process dies between `save` and the drop. `invalidate` has no such gap.
+ * One process at a time loads a key, and a load that started before a change cannot restore the old value. A `get` that starts
+ * after `set` or `delete` has returned sees nothing older, except from another process's near tier. Entries stay cached if the
+ * process crashes between `save` and their removal; `invalidate` has no such gap.
  */
 
 import { errorMessage } from '../../errors/describe-error.ts'
@@ -130,7 +130,7 @@ export function cache(node: HoldfastNode, name: string, given: object): Cache<un
   return node.part('cache', name, options, () => cachePart(node, settings))
 }
 
-/** One in so many shared hits reports the age of its value. */
+/** The age of a value is sampled once in this many shared hits. */
 const ageSampling = 64
 
 function cachePart<Value>(
@@ -154,7 +154,7 @@ function cachePart<Value>(
   const eviction = coherent?.eviction ?? settings.near
   const decode = async (text: string): Promise<Value> => (await entries.decode(text)).value
   const near = eviction && nearTier(context, eviction, decode, coherent?.holds)
-  // A coherent store ends its own waits, and knows that nothing has happened.
+  // Let a coherent store time out first, because it knows that the call had no effect.
   const answerMs = coherent ? 2 * timeoutMs : Math.max(1_000, Math.ceil(timeoutMs / 5))
   const openStore = coherent?.open ?? storeOnMembers(node, settings, answerMs)
   const shared = sharedTier(context, answerMs, near?.forget, openStore)
@@ -224,7 +224,7 @@ function cachePart<Value>(
         }
       }
     } catch (error) {
-      // The loader meets the same failure, and knows which it can go around.
+      // The loader meets the same failure, and decides whether it can bypass the store.
       if (!loads) throw error
     }
     counters.changing().misses += 1
@@ -235,7 +235,7 @@ function cachePart<Value>(
     return value
   }
 
-  /** No `async` function: a near hit returns the promise that is kept. */
+  /** This is not `async`, so that a near hit can return the cached promise. */
   function get(key: string, options?: Waiting): Promise<Value | undefined> {
     try {
       requireOptions('options of get', options)
@@ -258,7 +258,7 @@ function cachePart<Value>(
     }
     const ready = () => shared.open().catch(unlessInvalid)
     await write(key, value, ready).catch(afterFailedChange(key))
-    // A drop and no put: two writers can reach the source in one order and the cache in the other.
+    // Delete instead of overwriting, because two writers can reach the source and the cache in different orders.
     await dropOrRepeat(key).catch((cause: unknown) => {
       throw new OutcomeUnknownError(`the value is saved, but ${errorMessage(cause)}`, {
         cause,
@@ -287,7 +287,7 @@ function cachePart<Value>(
       checkOptionNames(node, `warm() of the cache "${name}"`, options, warmNames)
       await warmUp({ runtime, concurrency, keys, get }, options)
     },
-    /** A node whose engine is out of reach starts nevertheless; one that has no cache at all does not. */
+    /** An unreachable engine does not fail the start, but an engine without a cache does. */
     async start() {
       await shared.open().catch(unlessInvalid)
       if (settings.outbox) await outbox.start()

@@ -1,6 +1,6 @@
 /**
- * The context that the pieces of one cache share: its name, its end, a logical clock, and its counters. A hit takes less
- * time than a call of the observer, so the counters are passed on once a second.
+ * The state that the components of one cache share: its name, stop signal, logical clock and counters. A hit is faster than a
+ * call to the observer, so the counters are flushed once a second.
  */
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Timer } from '../../runtime/clock.ts'
@@ -14,7 +14,7 @@ export interface CacheContext {
   readonly name: string
   readonly over: AbortSignal
   readonly counters: Counters
-  /** Larger with each call: orders what happens in this process. */
+  /** Advances the logical clock that orders events in this process. */
   tick(): number
   moment(): Moment
   /** Does not keep the process alive. */

@@ -1,7 +1,7 @@
 /**
- * The stored form of a cache entry, which is a format: `[version, freshMs, staleMs, loadMs, value]` as JSON, without the
- * last for `undefined`, and followed by `true` if the value needs a codec. It has durations and no moments: the
- * engine says how much is left, so no two clocks are compared.
+ * The stored format of a cache entry is the JSON `[version, freshMs, staleMs, loadMs, value]`. `value` is omitted if it is
+ * `undefined`, and is followed by `true` if it needs a codec. The entry holds only durations, and the engine reports the
+ * remaining TTL, so clocks are never compared.
  */
 
 import { SchemaMismatchError } from '../../errors.ts'
@@ -36,17 +36,23 @@ export interface Encoded {
 export interface Entry<Value> {
   readonly value: Value
   readonly retainMs: number
-  /** With so much left or less it is stale. */
+  /** The entry is stale when its remaining TTL is at most this. */
   readonly staleMs: number
-  /** With less left it has expired. Above 0 if it was stored with longer times than this process allows. */
+  /**
+   * The entry has expired when its remaining TTL is below this. It is positive if the entry was stored with longer times than
+   * this process allows.
+   */
   readonly expiredMs: number
-  /** With so much left or less it is loaded again: a little more than `staleMs`. */
+  /** The entry is reloaded when its remaining TTL is at most this, which is slightly above `staleMs`. */
   readonly refreshMs: number
 }
 
 export interface Entries<Value> {
   readonly values: VersionedValues<Value, unknown>
-  /** @param loadMs how long its load took; absent for what is `set`. @throws it does not match, or is no JSON. */
+  /**
+   * @param loadMs how long the load took; absent for `set`.
+   * @throws if the value fails the schema or is not JSON.
+   */
   encode(value: unknown, loadMs?: number): Promise<Encoded>
   /** @throws {SchemaMismatchError | FormatTooNewError} */
   decode(text: string): Entry<Value> | Promise<Entry<Value>>
@@ -90,7 +96,7 @@ export function entriesOf<Value>(node: HoldfastNode, settings: Settings<Value>):
             : await values.store(value)
       const json = stored.value
       const isAbsent = isLoaded && (json === undefined || json === null)
-      // What was loaded together must not end together.
+      // Add jitter, so that entries that were loaded together do not expire together.
       const share = isLoaded ? 1 - random.fraction('cache-jitter') / 10 : 1
       const freshMs = Math.ceil(share * (isAbsent ? settings.absentMs : settings.freshMs))
       const staleMs = isAbsent ? 0 : settings.staleMs

@@ -57,7 +57,7 @@ export interface BoundedMap<Item> {
   clear(): void
 }
 
-/** @param evicted is called once for each item that leaves for lack of room. */
+/** @param onEvict is called once for each item that is evicted for lack of space. */
 export function boundedMap<Item extends object>(
   { eviction, entriesMax }: Eviction,
   evicted: () => void,

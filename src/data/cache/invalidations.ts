@@ -25,7 +25,7 @@ import { notifier } from '../../runtime/notifier.ts'
 import type { CacheContext, Moment } from './context.ts'
 
 export interface Invalidations {
-  /** A node without a usable database starts nevertheless: `write` says what is wrong. */
+  /** An unusable database does not fail the start. `write` throws the error instead. */
   start(): Promise<void>
   write<Tx extends Transaction>(tx: Tx, key: string): Joined<Tx, void>
   /** Relays all that is committed. */
@@ -34,7 +34,7 @@ export interface Invalidations {
   drain(): Promise<void>
 }
 
-/** What a dead process has left is found within this time. */
+/** Rows that a crashed process left are found within this time. */
 const idleMs = 5_000
 const batchMax = 100
 

@@ -106,7 +106,7 @@ class Slots implements LoadSlots {
     }
   }
 
-  /** Not at once: a load may prefetch a key without awaiting it, and then the cycle ends by itself. */
+  /** The check is delayed, because a load may prefetch a key without awaiting it, and that cycle resolves by itself. */
   #unlessStuck<Result>(edge: Wait, caller: Load, waiting: Promise<Result>): Promise<Result> {
     return new Promise((resolve, reject) => {
       const timer = this.#timers.schedule(this.#cycleMs, () => {

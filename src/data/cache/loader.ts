@@ -1,6 +1,7 @@
 /**
- * Read-through without a stampede: of all processes that miss a key, the one with the right to fill loads it, and the others
- * look again until it is there. Without a store each process loads for itself, `concurrency` keys at a time.
+ * Read-through with stampede protection. Of all processes that miss a key, the one that gets the fill lease loads it, and the
+ * others poll until the value appears. If the store is unavailable, each process loads for itself, `concurrency` keys at a
+ * time.
  */
 
 import { errorFields } from '../../errors/describe-error.ts'
@@ -20,23 +21,23 @@ import type { SourceLoad } from './source.ts'
 
 export interface Found {
   readonly text: string
-  /** By the monotonic clock. 0: the store does not have it, so that no copy may be kept. */
+  /** The expiry time on the monotonic clock. It is 0 if the value was not stored, so that it is not cached locally. */
   readonly endsMs: number
-  /** A `tick` at which no change had ended that this value lacks. */
+  /** A `tick` at which this value included every completed change. */
   readonly currentAt: number
 }
 
 export interface Loader {
   /** @returns a value that was current at the `tick` or later. */
   find(key: string, since: number, signal: AbortSignal | undefined): Promise<Found>
-  /** Loads in the background, unless somebody else does or more than `staleMs` is left by now. */
+  /** Reloads in the background, unless another caller is loading or the remaining TTL now exceeds `staleMs`. */
   refresh(key: string, staleMs: number): void
-  /** The key was changed: later readers need not wait for the load that runs. */
+  /** Called when the key changes, so that later readers do not wait for the load in flight. */
   detach(key: string): void
 }
 
 const looks = { baseMs: 5, capMs: 200, jitter: 'equal' } as const
-/** A source that fails is asked for a stale key so seldom, by all processes together. */
+/** After a failed refresh, no process refreshes that key for this long. */
 const failedPauseMs = 1_000
 
 export function loader<Value>(
@@ -52,7 +53,7 @@ export function loader<Value>(
   const refreshes = singleFlight<void>(over)
   const refreshing = new Set<string>()
 
-  /** A right that stays taken ends by itself. */
+  /** Errors are ignored, because an unreleased lease expires. */
   async function release(right: FillRight | undefined): Promise<void> {
     if (right) await shared.ask((store) => store.release(right)).catch(() => {})
   }
@@ -98,7 +99,7 @@ export function loader<Value>(
   }
 
   async function fly(key: string, signal: AbortSignal): Promise<Found> {
-    // Enough for a loader that dies and one after it, also on an engine that counts in seconds.
+    // Allow for one crashed loader and its successor, even on an engine that counts in seconds.
     const waitMs = 2 * timeoutMs + 2_000
     const deadlineMs = clock.monotonicMs() + waitMs
     let unusable: string | undefined
@@ -143,7 +144,7 @@ export function loader<Value>(
       slots.waitFor(key, async () => {
         const join = () => flights.join(key, (unwanted) => fly(key, unwanted), signal)
         const found = await join()
-        // The flight may be older than a change that this caller knows of. The next one cannot be.
+        // The joined load may predate a change that this caller has seen. The next load cannot.
         return found.currentAt > since ? found : join()
       }),
     refresh(key, staleMs) {

@@ -1,6 +1,6 @@
 /**
- * The near tier of a cache: copies in this process, with no timer for any of them. An invalidation can overtake the
- * answer that it is about, so each leaves a tombstone, and an answer that was asked for before it is not kept.
+ * The in-process tier of a cache. Entries expire on access, without timers. An invalidation can overtake a read of the same
+ * key, so it leaves a tombstone, and the result of a read that started earlier is not cached.
  */
 import type { CacheContext } from './context.ts'
 import { boundedMap, type Eviction } from './eviction.ts'
@@ -9,13 +9,13 @@ import { hashOf } from './frequency-sketch.ts'
 export interface NearTier<Value> {
   size(): number
   get(key: string): Promise<Value> | undefined
-  /** @param askedAt a `tick` from before the value was asked for. */
+  /** @param requestedAt a `tick` from before the value was requested. */
   keep(key: string, value: Value, text: string, untilMs: number, askedAt: number): void
   forget(keys: readonly string[] | 'all'): void
 }
 
 interface Copy<Value> {
-  /** Resolved, so that a hit allocates nothing. The entry's text if the value cannot be frozen. */
+  /** A resolved promise, so that a hit allocates nothing, or the entry's text if the value cannot be frozen. */
   readonly answer: Promise<Value> | string
   readonly untilMs: number
 }

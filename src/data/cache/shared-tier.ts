@@ -1,6 +1,6 @@
 /**
- * The shared tier of a cache: its store behind a timeout and a circuit breaker, so that an engine that does not answer
- * holds up one reader a second and not all. Drops that fail are repeated while the process lives.
+ * The shared tier of a cache puts its store behind a timeout and a circuit breaker, so an unresponsive engine delays one
+ * reader a second instead of all. Failed deletions are retried while the process runs.
  */
 import { errorFields } from '../../errors/describe-error.ts'
 import { outcomeOf, UnavailableError } from '../../errors.ts'
@@ -10,17 +10,17 @@ import type { CacheContext } from './context.ts'
 
 export interface SharedTier {
   open(): Promise<CacheStore>
-  /** Asks whatever the circuit says. */
+  /** Calls the store even if the circuit is open. */
   ask<Answer>(question: (store: CacheStore) => Promise<Answer>): Promise<Answer>
   read(key: string, claim?: CacheClaim): Promise<CacheAnswer>
-  /** Keeps trying in the background. Beyond 10_000 keys a copy lives until its time is over. */
+  /** Retries the deletion in the background. Beyond 10_000 pending keys, an entry stays until it expires. */
   dropLater(key: string): void
 }
 
 const pauseMs = 1_000
 const undroppedMax = 10_000
 
-/** @param changed hears what the store's `watch` reports. */
+/** @param onChange receives the notifications of the store's `watch`. */
 export function sharedTier(
   { node, name, over, pause }: CacheContext,
   answerMs: number,
@@ -64,7 +64,7 @@ export function sharedTier(
     while (undropped.size > 0 && !over.aborted) {
       const keys = [...undropped].slice(0, 100)
       for (const key of keys) undropped.delete(key)
-      // `ask` reports the outage and the recovery.
+      // `execute` reports the outage and the recovery.
       await ask((using) => using.drop(name, keys)).catch(() => {
         for (const key of keys) undropped.add(key)
         return pause(pauseMs)
@@ -91,7 +91,7 @@ export function sharedTier(
   }
 }
 
-/** For `catch`, where the cache can go on without its store. @throws what is `invalid`. */
+/** A `catch` handler for calls that the cache can do without. */
 export function unlessInvalid(error: unknown): undefined {
   if (outcomeOf(error) === 'invalid') throw error
   return undefined

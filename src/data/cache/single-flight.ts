@@ -11,7 +11,7 @@ export interface SingleFlight<Result> {
     work: (signal: AbortSignal) => Promise<Result>,
     signal: AbortSignal | undefined,
   ): Promise<Result>
-  /** Later callers begin anew; those who have joined keep what they wait for. */
+  /** Makes later callers start new work. Those that have joined keep waiting for the old result. */
   detach(key: string): void
 }
 

@@ -1,5 +1,5 @@
 /**
- * The source of a cache: the user's `load` and `save`, with the journal before them where writes go behind.
+ * The source of a cache is the user's `load` and `save`. With write-behind, a journal stands in front of them.
  */
 
 import { escapedError } from '../../errors/inner-outcome.ts'
@@ -18,9 +18,9 @@ export type SourceLoad = Load<unknown>
 
 export interface Source<Value> {
   readonly load: SourceLoad | undefined
-  /** After it, `load` gives this value or a later one. The value is encoded at once, and written after `ready`. */
+  /** Once this resolves, `load` returns this value or a later one. The value is encoded immediately and written after `ready`. */
   write?(key: string, value: Value, ready: () => Promise<unknown>): Promise<void>
-  /** After it, no value that was set up to this moment is loaded or saved. */
+  /** Once this resolves, no value that was set up to `upTo` is loaded or saved. */
   discard?(key: string, upTo?: Moment): Promise<void>
 }
 

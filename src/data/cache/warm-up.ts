@@ -24,7 +24,7 @@ export interface WarmUp {
   get(key: string): Promise<unknown>
 }
 
-/** Begins nothing more after the first failure, and throws that. */
+/** Stops at the first failure and throws it. */
 export async function warmUp(
   { runtime, concurrency, keys, get }: WarmUp,
   options: WarmOptions = {},

@@ -1,6 +1,6 @@
 /**
- * Write-behind with a journal: one record for each key holds its last value until that is saved. A later `set` changes the
- * value and not the due time, so one process at a time saves a key, and a key that never rests is saved nevertheless.
+ * Write-behind with a journal. One record per key holds its latest value until that is saved. A later `set` changes the value
+ * but not the due time, so one process at a time saves a key, and a key that is written constantly still gets saved.
  */
 
 import { errorFields } from '../../errors/describe-error.ts'
@@ -24,7 +24,7 @@ import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import type { CacheContext, Moment } from './context.ts'
 
 export interface Journal extends Part {
-  /** What is not saved yet. */
+  /** Returns the unsaved value of a key. */
   get(key: string): Promise<StoredValue | undefined>
   set(key: string, value: StoredValue): Promise<void>
   /** Waits for a save in flight, then discards the unsaved value, unless it was set after `upTo`. */
@@ -49,7 +49,7 @@ interface Unsaved extends StoredValue {
   /** An earlier value of the key was being saved when this one was set. */
   readonly followsSave?: boolean
   readonly failures?: number
-  /** Saves that began and left no result. Written before the save, because a crash leaves no time for it. */
+  /** The number of saves that started and recorded no result. It is written before each save, so that a crash is counted. */
   readonly crashes?: number
   readonly isParked?: boolean
 }
@@ -60,7 +60,7 @@ const idleMs = 4_000
 const crashesMax = 5
 /** A value that crashes its process is never dropped. It gets one more attempt after this time, for a release with a fix. */
 const parkedMs = 3_600_000
-/** A process that has not caught up with what is due for so long takes no new keys. */
+/** A process rejects new keys once it has been behind with its saves for this long. */
 const behindMaxMs = 60_000
 const attemptsMax = 30
 const afterConflict = { baseMs: 2, capMs: 200 }
@@ -126,7 +126,8 @@ export function journal({ node, name, moment }: CacheContext, options: JournalOp
     }
     const marked = await mark({ crashes: crashes + 1 }, holdMs)
     if (marked === undefined) {
-      // It was set or discarded since it was taken. A suspect may have waited beyond its hold, and be in another process.
+      // The key was set or discarded since it was claimed. A value that is suspected of crashes may have waited past its hold,
+      // so another process may have it.
       const newer = crashes === 0 && attempt < attemptsMax && (await records.get(space, key))
       if (newer && !isBeingSaved(unsavedOf(newer))) await saveOne(records, newer, attempt + 1)
       return

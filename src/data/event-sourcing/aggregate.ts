@@ -1,9 +1,9 @@
 /**
- * An event-sourced aggregate: the state of a key is the sum of its events, and a command decides on that state which
- * events come next. The append names the revision that it expects, so of two commands at once one decides again.
+ * An event-sourced aggregate. The state of a key is the fold of its events, and a command decides from that state which events
+ * come next. Appends use optimistic concurrency, so one of two concurrent commands is decided again.
  *
- * Promised: the events of a command are stored together, right after those that it saw, and once for each key and `id`.
- * Not promised: anything across keys; one call of `decide`; that a refusal is remembered.
+ * The events of a command are stored atomically, directly after those that it saw, and once for each key and `id`. There are
+ * no guarantees across keys, `decide` can run more than once, and refusals are not stored.
  */
 
 import { CancelledError, InvalidArgumentError, isRefusal, type Refusal } from '../../errors.ts'
@@ -154,7 +154,7 @@ function aggregatePart<State, Event>(
     if (isRefusal(decided)) return { status: 'rolled-back', reason: decided.message }
     const revision = seen.revision + 1
     const command = { key, revision, id, events: await store.encode(key, revision, decided) }
-    // As a replay will see them, and before the append: an event that cannot be applied would block its key for ever.
+    // Apply the decoded events before appending them, because an event that cannot be applied would block its key forever.
     const state = fold(options.apply, seen.state, await store.decode(command))
     if (signal?.aborted)
       throw new CancelledError('aborted before the append', { cause: signal.reason })

@@ -1,9 +1,10 @@
 /**
- * Checkpoints of projections, in the database of the read model, and the statements that create and swap its tables.
+ * The checkpoints of projections, which are stored in the database of the read model, and the statements that create and swap
+ * its tables.
  *
- * A projection has a `live` copy, and a `next` one during a rebuild. Each copy has a generation of its own. A checkpoint
- * moves by compare-and-set on generation and position, which fences every process that is late. Transactions that need
- * both rows lock `live` first.
+ * A projection has a `live` copy of its tables, and a `next` copy during a rebuild. Each copy has its own checkpoint and
+ * generation. A checkpoint advances by compare-and-set on generation and position, which fences stale processes. Transactions
+ * that need both rows lock `live` first.
  */
 
 import { errorText } from '../../errors/describe-error.ts'
@@ -26,7 +27,7 @@ export type ReadModelTables<Name extends string = string> = Readonly<
 >
 
 export interface ModelDefinition {
-  /** The projection as its rows name it. */
+  /** The name of the projection in its stored rows. */
   readonly path: string
   readonly version: number
   readonly dialect: SqlDialect
@@ -36,7 +37,7 @@ export interface ModelDefinition {
 export interface Copy extends Cursor {
   readonly role: 'live' | 'next'
   readonly generation: number
-  /** Of the live copy: a rebuild has nearly caught up, and asks it to stand still. */
+  /** Set on the live copy when a rebuild has nearly caught up and needs it to pause. */
   readonly isPaused: boolean
   readonly version: number
 }
@@ -80,7 +81,7 @@ export function tableNames(
   return Object.fromEntries(Object.keys(tables).map((name) => [name, name + suffix]))
 }
 
-/** Within the 63 characters of a name in Postgres. */
+/** Truncates the name to fit the 63 characters that Postgres allows. */
 export function suffixed(name: string, generation: number): string {
   const suffix = `_rebuild${generation}`
   return name.slice(0, 63 - suffix.length) + suffix
@@ -173,7 +174,7 @@ export function* createNext(model: ModelDefinition, discarded?: number): Transac
   return generation
 }
 
-/** @returns `false` if the copy is no longer where the caller saw it. */
+/** @returns `false` if the checkpoint has changed since the caller read it. */
 export function* advance(
   { path }: ModelDefinition,
   copy: Copy,

@@ -1,6 +1,6 @@
 /**
- * Crash-loop protection for a singleton worker that must not skip its input. A mark is stored before the work begins and
- * removed when it has got somewhere, so marks that pile up count processes that died at the same place.
+ * Crash-loop protection for a singleton worker that must not skip its input. A mark is stored before the work starts and
+ * removed once it makes progress, so the mark counts the processes that crashed at the same input.
  */
 import type { HoldfastNode } from '../../ports/node.ts'
 import { exponentialMs } from '../../runtime/backoff.ts'
@@ -18,17 +18,17 @@ export interface CrashMarks {
 }
 
 export interface GuardedWork {
-  /** Several processes have died here: process one input at a time, and name each first. */
+  /** Several processes have crashed here, so the worker must process one input at a time and pass each to `name` first. */
   readonly isCareful: boolean
   name(suspect: string): Promise<unknown>
-  /** The work is past the place where it began. Cheap after the first call. */
+  /** Records that the work has made progress. It is cheap after the first call. */
   survived(): Promise<void>
 }
 
 const crashesMax = 5
 const pauses = { baseMs: 10_000, capMs: 600_000 }
 
-/** @returns runs the work of one holder of the lease. From `crashesMax` on, it reports and pauses first. */
+/** Returns a function that runs the work of one lease holder. After `crashesMax` crashes, it reports them and pauses first. */
 export function crashGuard(
   { runtime, observer }: HoldfastNode,
   task: string,

@@ -24,14 +24,14 @@ export interface Command {
   readonly key: string
   readonly revision: number
   readonly id: string
-  /** As `encode` gives them. */
+  /** The events, as `encode` returns them. */
   readonly events: string
 }
 
 export interface Cursor {
   /** 0 is before the first command. */
   readonly position: number
-  /** Of the command at this position. It shows a history that was replaced. */
+  /** The id of the command at this position, which detects a replaced history. */
   readonly id: string
 }
 
@@ -40,10 +40,10 @@ export interface PositionedCommand extends Command, Cursor {
 }
 
 export interface EventStore<Event> {
-  /** The aggregate as its rows name it. */
+  /** The name of the aggregate in its stored rows. */
   readonly path: string
   open(): Promise<unknown>
-  /** For statements that append nothing: no failure has an unknown outcome. */
+  /** Runs a statement that appends no events, so its failures never have an unknown outcome. */
   ask(text: string, ...values: PartValue[]): Promise<PartAnswer['rows']>
   encode(key: string, revision: number, events: readonly Event[]): Promise<string>
   decode(command: Omit<Command, 'id'>): Promise<readonly Event[]>
@@ -54,7 +54,7 @@ export interface EventStore<Event> {
   includes(cursor: Cursor): Promise<boolean>
   /** @returns `undefined` while the command is pending. */
   positionOf(seq: string): Promise<number | undefined>
-  /** Change notifications after appends; they can be lost. @returns stops listening. */
+  /** Subscribes to notifications of appends, which can be lost. Resolves with a function that unsubscribes. */
   listen(wake: () => void): Promise<() => void>
 }
 

@@ -65,7 +65,7 @@ CREATE TABLE IF NOT EXISTS holdfast_event_head (
 
 export const eventSchema: SqlSchema = { name: 'event-store', baseline: eventTables, migrations: [] }
 
-/** Commands in one answer. */
+/** The most commands in one page. */
 export const pageMax = 256
 
 const insert = `INSERT INTO holdfast_event (aggregate, key, revision, id, events, at)

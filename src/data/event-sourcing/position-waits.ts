@@ -1,6 +1,6 @@
 /**
- * Read-your-writes: callers wait until the checkpoint has passed their command. They hear of the progress of this process
- * at once, and share their looks at the progress of others.
+ * Read-your-writes: callers wait until the checkpoint has passed their command. They are notified of progress in this process,
+ * and share their polls for progress in others.
  */
 import {
   CancelledError,

@@ -1,9 +1,8 @@
 /**
- * A projection (the query side of CQRS) keeps tables of yours up to date with the events of an aggregate.
+ * A projection (the query side of CQRS) keeps your tables up to date with the events of an aggregate.
  *
- * Promised: each event takes effect in the read model once, in the order of its key, and the events of a command together.
- * An event that fails stops the projection; none is passed over.
- * Not promised: one call of `apply`, since a transaction can roll back. So it must do nothing outside `tx`.
+ * Each event takes effect once, in order for its key, and the events of a command take effect together. A failing event stops
+ * the projection and is never skipped. `apply` can run again after a rollback, so it must have no effects outside `tx`.
  */
 
 import { type ClosedError, ConfigurationError, InvalidArgumentError } from '../../errors.ts'

@@ -22,7 +22,7 @@ export interface Projector {
   readonly model: ReadModel
   readonly over: AbortSignal
   readonly health: Outage
-  /** The live copy has reached this position. */
+  /** Called when the live copy has reached this position. */
   moved(position: number): void
 }
 
@@ -89,7 +89,7 @@ async function afterPause({ node, model, ttlMs, over, health }: Projector): Prom
   }
 }
 
-/** After crashes: all commands before the one that kills the process are applied, and that one is named. */
+/** Used after crashes, so that all commands before the one that kills the process are applied, and that one is identified. */
 async function applyOneByOne(
   projector: Projector,
   from: Copy,
@@ -154,7 +154,7 @@ export async function rebuild(projector: Projector, signal: AbortSignal): Promis
       generation = await model.beginRebuild(generation)
       return 'behind'
     }
-    // The last page has all that the live copy had before it was read, but for what a restore has taken away.
+    // The last page covers everything that the live copy had before the read, except what a restore has removed.
     const covered = Math.max(live.position, (page.commands.at(-1) ?? next).position)
     const moved = await model.apply(next, page.commands, page.isLast ? covered : undefined)
     return moved?.role === 'live' ? 'swapped' : 'behind'

@@ -46,7 +46,7 @@ export interface ReadModelOptions<Tx, Event> extends ModelDefinition {
   readonly ttlMs: number
   /** The `path` that it had before a rename. */
   readonly formerPath: string | undefined
-  /** Rolls back what is under way. */
+  /** Aborting rolls back the current transaction. */
   readonly aborted: AbortSignal
   apply(tx: Tx, event: Event, key: string, tables: Readonly<Record<string, string>>): unknown
 }
@@ -57,8 +57,8 @@ export interface ReadModel {
   /** @param discarded a generation that must not be continued. @returns the generation that is built. */
   beginRebuild(discarded?: number): Promise<number>
   /**
-   * @param swapUpTo makes this copy the live one, unless that has passed this position: readers never go back.
-   * @returns the copy after the commands, or `undefined` if another process has moved it.
+   * @param swapUpTo makes this copy the live one unless that has passed this position, so that readers never go back in time.
+   * @returns the new checkpoint, or `undefined` if another process has moved it.
    */
   apply(
     copy: Copy,
@@ -67,7 +67,10 @@ export interface ReadModel {
   ): Promise<Copy | undefined>
 }
 
-/** Yields what may be a promise and hears its value, so one text is synchronous on SQLite and waits on Postgres. */
+/**
+ * A coroutine that yields values or promises and receives their results, so the same code is synchronous on SQLite and
+ * asynchronous on Postgres.
+ */
 type Steps<Result> = Generator<unknown, Result, unknown>
 
 const transactionMaxMs = 60_000
@@ -182,7 +185,7 @@ export function readModel<Tx, Event>(
 const nameOf = ({ namespace }: HoldfastNode, path: string): string =>
   path.slice(namespace.length + 1)
 
-/** Before the first start. Projections of this process may share a table, as long as none of them is rebuilt. */
+/** Runs before the first start. Projections of this process may share a table, as long as none of them is rebuilt. */
 async function requireNoRename<Tx, Event>(
   node: HoldfastNode,
   { path, store }: ReadModelOptions<Tx, Event>,

@@ -29,7 +29,7 @@ export interface Replayed<State> {
   readonly repeated: string | undefined
 }
 
-/** A replay of so many commands leaves a snapshot. */
+/** A replay of at least this many commands saves a snapshot. */
 const snapshotEvery = 32
 const stateLengthMax = 1_048_576
 /** No snapshot has this version. */

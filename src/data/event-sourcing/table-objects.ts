@@ -1,5 +1,5 @@
 /**
- * Indexes and grants through a rebuild. The new tables get those of the live ones, and what cannot be kept is named.
+ * Copies indexes and grants from the live tables to the rebuilt ones, and reports what cannot be kept.
  */
 import { ConfigurationError } from '../../errors.ts'
 import type { SqlDialect, TransactionPart } from '../../ports/transaction.ts'

@@ -68,8 +68,9 @@ export async function hostGossip(
   }))
 
   /**
-   * Calls peers until one has the same state, or none is left. One in the same phase does not count: two that start are
-   * both empty, and two that stop would hand over to each other. @returns `false` if the time ran out first.
+   * Gossips until a peer has the same state, or no peer is left. Peers in the same phase do not count, because two starting
+   * processes are both empty, and two stopping ones would hand over to each other.
+   * @returns `false` on a timeout.
    */
   async function agree(phase: Phase, withinMs: number, signal?: AbortSignal): Promise<boolean> {
     const endMs = clock.monotonicMs() + withinMs
@@ -113,7 +114,7 @@ export async function hostGossip(
   }
 }
 
-/** One text that is no JSON would spread to all replicas, and make their reads throw. */
+/** A value that is not JSON would spread to all replicas and make their reads throw. */
 function holdsJson({ crdt }: Replica, [key, cells]: Entry): boolean {
   try {
     if (crdt === 'orSet') JSON.parse(key)

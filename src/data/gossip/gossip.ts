@@ -1,9 +1,8 @@
 /**
- * Gossip: a CRDT of which every process has a replica. A change shows here at once and everywhere soon, also after a
- * partition.
+ * Gossip replicates a CRDT to every process. A change is visible locally at once and elsewhere soon, even after a partition.
  *
- * Not promised: durability. The state is in memory only, so a change that no other process has yet dies with this one.
- * Changes of different keys arrive in any order.
+ * The state is in memory only, so a change is lost if its process crashes before another has received it. Changes to different
+ * keys arrive in any order.
  */
 
 import { InvalidArgumentError } from '../../errors.ts'

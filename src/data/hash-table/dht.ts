@@ -1,10 +1,9 @@
 /**
  * A distributed hash table keeps values in the memory of the processes that define it, and finds them by Kademlia.
  *
- * Promised: while the processes reach each other, `get` gives the last value whose `set` has returned, unless all its
- * copies died before they could be replaced. A process that stops hands its values over first.
- * Not promised: durability, agreement during a partition, or a hit while many more processes join than there were.
- * Keep here only what you can make again.
+ * While the processes can reach each other, `get` returns the last value whose `set` has returned, unless all its replicas
+ * crashed before they were replaced. A stopping process hands its values over first. There is no durability and no consistency
+ * during a partition, and reads can miss while many more processes join than were present.
  */
 
 import { DeadlineExceededError, LimitExceededError, OutcomeUnknownError } from '../../errors.ts'

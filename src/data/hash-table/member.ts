@@ -21,7 +21,7 @@ type Answer<Type> = Extract<KademliaEvent, { readonly type: Type }>
 export interface HashTableMember {
   get(key: string): Promise<Answer<'got'>>
   set(write: Write): Promise<Answer<'stored'>>
-  /** Of the copies that the registered processes can keep. */
+  /** Returns a majority of the replicas that the registered processes can hold. */
   majority(): number
   leave(drainMs: number): Promise<void>
 }

@@ -1,6 +1,6 @@
 /**
- * A CacheStore in the memory of the nodes. Every change is a compare-and-set on a majority of the key's copies, and a look
- * reads just enough copies to meet every majority: one of two, or two of three.
+ * A CacheStore in the memory of the nodes. Every change is a compare-and-set on a majority of the key's replicas. A read
+ * contacts just enough replicas to intersect every majority: one of two, or two of three.
  */
 import { cacheStore, valueMaxBytes } from '../../drivers/shared/cache/cache-store.ts'
 import type { Changes } from '../../drivers/shared/cache/change-log.ts'
@@ -11,7 +11,7 @@ import { join, type Vector } from '../../protocols/keyspace/vector.ts'
 import { copiesOf } from './copies.ts'
 import type { CopiesOptions } from './placement.ts'
 
-/** The right to fill is the tag of the slot, so every other write takes it back. */
+/** The fill lease is the tag of the slot, so any other write revokes it. */
 interface Slot extends CacheAnswer {
   readonly rightMs: number
 }
@@ -27,7 +27,7 @@ export async function cacheCopies(
   const { call, position, start } = copiesOf(node, definition)
   await start()
 
-  /** Value and right end so long before their slot does. That way only the members' clocks count. */
+  /** Stores how long before the slot the value and the lease expire, so that only the members' clocks matter. */
   async function write(key: string, slot: Slot, condition: Pick<Request, 'expected'> = {}) {
     const retainMs = Math.max(slot.leftMs, slot.rightMs)
     const value = `${retainMs - slot.leftMs},${retainMs - slot.rightMs} ${slot.value ?? ''}`
@@ -50,7 +50,7 @@ export async function cacheCopies(
     return { found, rightMs, tag }
   }
 
-  /** Also lists the keys that were only filled, which costs a near tier one more look. */
+  /** Also lists keys that were only filled, which costs a near tier one extra read. */
   async function changes(after: string | undefined): Promise<Changes> {
     const since: readonly Vector[] = after === undefined ? position() : JSON.parse(after)
     const answers = await Promise.all(

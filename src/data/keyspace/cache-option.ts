@@ -9,7 +9,7 @@ import { type CopiesOptions, placementOf } from './placement.ts'
 
 const storeCode = lazyModule(() => import('./cache-copies.ts'))
 
-/** @returns opens the store; `undefined` if the cache has neither option. */
+/** Returns a function that opens the store, or `undefined` if the cache has neither option. */
 export function storeOnMembers(
   node: HoldfastNode,
   settings: Partial<CopiesOptions> & { readonly name: string; readonly coherence?: string },

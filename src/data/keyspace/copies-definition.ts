@@ -9,6 +9,6 @@ export interface CopiesDefinition
     Pick<KeyspaceSettings, 'timeoutMs' | 'quorum' | 'keepsSiblings' | 'sizeMax' | 'evicts'> {
   readonly kind: string
   readonly name: string
-  /** Without it the copies are in memory only. */
+  /** Without a folder, the replicas are in memory only. */
   readonly folder?: string
 }

@@ -1,6 +1,7 @@
 /**
- * A cache store that the processes keep in their own memory, coherent by MESI. A line holds the value of a key and the
- * right to fill it, so a write, or the loss of the line, takes that right back. The protocol is loaded when first used.
+ * A cache store that lives in the memory of the processes and is kept coherent by MESI. A cache line holds the value of a key
+ * (`copy`) and its fill lease (`right`), so a write or the loss of the line revokes that lease. The protocol is loaded on
+ * first use.
  */
 
 import { ClosedError } from '../../../errors.ts'
@@ -13,7 +14,7 @@ import { type Eviction, lru } from '../eviction.ts'
 import type { Settings } from '../options.ts'
 import type { MesiHost } from './host.ts'
 
-/** Its moments are by the directory's clock. */
+/** Times are on the directory's clock. */
 export interface Line {
   readonly copy?: { readonly text: string; readonly untilMs: number } | undefined
   readonly right?: { readonly token: string; readonly untilMs: number }
@@ -23,7 +24,7 @@ export interface CoherentStore {
   /** For the decoded values of the lines in this process. */
   readonly eviction: Eviction
   open(): Promise<CacheStore>
-  /** May this process read the key without asking? */
+  /** Returns whether this process may read the key without contacting the directory. */
   holds(key: string): boolean
   close(drainMs: number): Promise<void>
 }
@@ -65,7 +66,7 @@ function storeOver({ runtime }: HoldfastNode, host: MesiHost<Line>): CacheStore 
     const leftMs = leftMsOf(line?.copy)
     return { value: leftMs > 0 ? line?.copy?.text : undefined, leftMs, right }
   }
-  /** @returns makes the line, once the directory's clock is known. */
+  /** Validates the size now, and returns a function that builds the line once the directory's clock is known. */
   function lineOf(text: string, retainMs: number): () => Line {
     if (3 * text.length > valueMaxBytes) {
       requireInteger(

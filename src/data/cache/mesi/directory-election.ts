@@ -1,7 +1,7 @@
 /**
- * The election of the directory: the holder of a lease keeps it. The read leases that it gives end no later than its own
- * lease, and it gives that back only when they are over. So the next directory can begin at once, and empty. At a
- * graceful shutdown it first tries to hand over its state and lease.
+ * The holder of a lease runs the directory. The read leases that it grants end no later than its own lease, which it releases
+ * only after they have ended. The next directory can therefore start immediately with no state. In a graceful shutdown, the
+ * holder first tries to hand over its state and lease.
  */
 
 import { ClosedError } from '../../../errors.ts'
@@ -26,7 +26,7 @@ export interface Candidacy<Value> {
   readonly store: LeaseStore
   readonly host: MachineHost<MesiProcess<Value>, ProcessMessage<Value>>
   readonly over: AbortSignal
-  /** Once `over` has aborted: when the connections close. */
+  /** When the connections close, once `stopped` has aborted. */
   readonly leftByMs: () => number
 }
 
@@ -37,7 +37,7 @@ export function otherAddresses(peers: Peers<never>): readonly string[] {
   return all.filter((address) => address !== peers.self.address)
 }
 
-/** Runs until `over` aborts. Never rejects. */
+/** Runs until `stopped` aborts. Never rejects. */
 export async function standForDirectory<Value>(
   { runtime, observer }: HoldfastNode,
   { name, ttlMs, linesMax, store, host, over, leftByMs }: Candidacy<Value>,

@@ -50,7 +50,7 @@ export interface Departure<Value> {
 
 export interface Handover<Value> {
   receive(from: string, message: HandoverMessage<Value>): void
-  /** @returns whether the lease was given away. If not, the directory is still that of this process. */
+  /** @returns whether the lease was transferred. If not, this process still runs the directory. */
   send(departure: Departure<Value>): Promise<boolean>
 }
 
@@ -65,7 +65,7 @@ export interface HandoverOptions<Value> {
 /** In characters. */
 const partSize = 1_048_576
 const repeatMs = 500
-/** A successor that is silent for this long after it has accepted the offer is given up. */
+/** The timeout for each part after the successor has accepted the offer. */
 const partMs = 3_000
 
 export function handover<Value>(

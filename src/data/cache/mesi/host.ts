@@ -1,6 +1,6 @@
 /**
- * The host of MESI in one process: turns requests into promises, stands for the directory, and publishes what coherence
- * costs. A request takes effect in this process, so one that fails has surely not happened.
+ * Hosts MESI in one process: turns requests into promises, runs for election as the directory, and publishes coherence
+ * metrics. A request takes effect in this process, so a failed one is known to have had no effect.
  */
 import {
   CapabilityMissingError,
@@ -23,7 +23,7 @@ export interface MesiSettings {
   readonly name: string
   readonly ttlMs: number
   readonly timeoutMs: number
-  /** Of this process. The directory keeps ten times as many. */
+  /** The most cache lines in this process. The directory keeps ten times as many. */
   readonly linesMax: number
 }
 
@@ -45,7 +45,10 @@ interface Pending<Value> {
 }
 
 const pendingMax = 100_000
-/** For the directory to hand over, or to revoke its leases and release its own, however short `drainMs` is. Otherwise they run out. */
+/**
+ * The minimum time for the directory to hand over, or to revoke its read leases and release its own, however short `drainMs`
+ * is. Otherwise the leases must expire.
+ */
 const handOverMs = 500
 /** In characters. */
 const writeBackSize = 1_048_576
@@ -139,7 +142,10 @@ export async function mesiHost<Value>(
   }
 }
 
-/** In batches that the send buffer can hold, each confirmed before the next. `leave` alone would send all at once. */
+/**
+ * Writes back in batches that fit the send buffer, and waits for each to be confirmed. `leave` alone would send everything at
+ * once.
+ */
 async function writeBack<Value>(
   { runtime: { clock, timers }, observer }: HoldfastNode,
   name: string,

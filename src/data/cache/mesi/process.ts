@@ -27,7 +27,7 @@ export class MesiProcess<Value> implements Machine<ProcessMessage<Value>, Proces
   readonly cache: MesiCache<Value>
   role: DirectoryRole<Value> | undefined
   handover: Handover<Value> | undefined
-  /** Sent about lines, also to this process itself. Those about leases do not count. */
+  /** The number of messages sent about cache lines, including those to this process. Lease messages are not counted. */
   messages = 0
 
   constructor(cache: MesiCache<Value>) {
