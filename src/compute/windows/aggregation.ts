@@ -5,7 +5,7 @@
  * throughput, because one is active and the others are standbys.
  */
 
-import { crashGuard } from '../../data/event-sourcing/crash-guard.ts'
+import { createCrashGuard } from '../../data/event-sourcing/crash-guard.ts'
 import { type ClosedError, InvalidArgumentError, outcomeOf } from '../../errors.ts'
 import type { Group } from '../../messaging/topic/group.ts'
 import { getTopicInternals, type Topic, topic } from '../../messaging/topic/topic.ts'
@@ -222,7 +222,7 @@ function createAggregationPart(definition: Definition): Part {
     failedEvent: 'aggregationFailed',
     signal,
   })
-  const guard = crashGuard(node, task, createCrashMarks(definition), signal)
+  const guard = createCrashGuard(node, task, createCrashMarks(definition), signal)
   let leases: LeaseHolder | undefined
   let working: Promise<void> | undefined
 

@@ -31,15 +31,15 @@ import { join } from '../../primitives/join/join.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import {
   auditLogSchema,
+  ensureIdentity,
   type Head,
   insertRow,
   lockHead,
   readEnds,
   readRows,
-  storedIdentity,
   upsertHead,
 } from './audit-table.ts'
-import { hashChain } from './hash-chain.ts'
+import { createHashChain } from './hash-chain.ts'
 
 export interface AuditLog {
   /**
@@ -100,39 +100,39 @@ export function auditLog(node: HoldfastNode, name: string): AuditLog {
     // In MariaDB, writers that wait for a first insertion deadlock when it rolls back.
     const { head } = await readEnds(database, path)
     if (head.number === 0) await database.run(upsertHead(database.dialect, path))
-    identity = await loadDatabaseIdentity(node, database, node.signal, storedIdentity)
+    identity = await loadDatabaseIdentity(node, database, node.signal, ensureIdentity)
   }
   return node.part('audit-log', name, {}, () =>
     createToolPart(
       `audit log "${name}"`,
-      (requireOpen) => methods(node, name, path, requireOpen, () => identity),
+      (requireOpen) => createAuditLog(node, name, path, requireOpen, () => identity),
       start,
     ),
   )
 }
 
-function methods(
+function createAuditLog(
   node: HoldfastNode,
   name: string,
   path: string,
   requireOpen: () => void,
-  identityOf: () => DatabaseIdentity | undefined,
+  getIdentity: () => DatabaseIdentity | undefined,
 ): AuditLog {
-  const chain = hashChain(node.encryption, path)
+  const chain = createHashChain(node.encryption, path)
   /** The lock on the head does not order the appends of one transaction. */
   const appending = new WeakMap<Transaction, Promise<void>>()
   return {
     append<Tx extends Transaction>(tx: Tx, entry: Readonly<Record<string, string>>) {
       requireOpen()
       node.nameClaims?.assert('audit-log', name)
-      const text = entryText(entry)
+      const text = encodeEntry(entry)
       const write = () =>
         join(
           tx,
           function* (dialect): TransactionPart<void> {
             const head = yield* lockHead(dialect, path)
             const { row, link } = chain.extend(head, Math.round(node.runtime.clock.wallMs()), text)
-            const identity = identityOf()
+            const identity = getIdentity()
             const isInserted = yield* insertRow(path, row, link, identity?.id)
             if (identity && !isInserted) {
               throw identity.mismatch(`so verify() of audit log "${name}" would not see the entry`)
@@ -154,20 +154,20 @@ function methods(
       checkOptionNames(node, `list() of audit log "${name}"`, page, pageNames)
       const after = Number(page?.after ?? 0)
       requireInteger('after', after, 0, Number.MAX_SAFE_INTEGER)
-      let left = page?.limit ?? Number.POSITIVE_INFINITY
+      let remaining = page?.limit ?? Number.POSITIVE_INFINITY
       await node.nameClaims?.claim('audit-log', name)
       for await (const row of readRows(await node.port('database'), path, after)) {
-        requireWanted(page?.signal)
-        yield { number: row.number, at: new Date(row.at), entry: JSON.parse(chain.textOf(row)) }
-        left -= 1
-        if (left === 0) return
+        throwIfAborted(page?.signal)
+        yield { number: row.number, at: new Date(row.at), entry: JSON.parse(chain.decrypt(row)) }
+        remaining -= 1
+        if (remaining === 0) return
       }
     },
     async verify(options) {
       requireOptions('options of verify', options)
       checkOptionNames(node, `verify() of audit log "${name}"`, options, verifyNames)
       await node.nameClaims?.claim('audit-log', name)
-      const verdict = await verdictOf(node, path, options ?? {})
+      const verdict = await verifyChain(node, path, options ?? {})
       const { brokenAt } = verdict
       if (brokenAt !== undefined) node.observer.event('auditLogBroken', { name, brokenAt })
       return verdict
@@ -175,13 +175,13 @@ function methods(
   }
 }
 
-async function verdictOf(
+async function verifyChain(
   node: HoldfastNode,
   path: string,
   { atLeast, signal }: NonNullable<Parameters<AuditLog['verify']>[0]>,
 ): Promise<AuditVerdict> {
-  const required = atLeast === undefined ? 0 : checkpointNumber(atLeast)
-  const chain = hashChain(node.encryption, path)
+  const required = atLeast === undefined ? 0 : parseCheckpoint(atLeast)
+  const chain = createHashChain(node.encryption, path)
   const database = await node.port('database')
   const { head, lowest, highest } = await readEnds(database, path)
   let reached: Head = { number: 0, link: '' }
@@ -189,9 +189,9 @@ async function verdictOf(
   const broken = (): AuditVerdict => ({ entries: reached.number, brokenAt: reached.number + 1 })
   if (lowest !== 1) return broken()
   for await (const row of readRows(database, path, 0)) {
-    requireWanted(signal)
+    throwIfAborted(signal)
     if (row.number > highest) break // appended since the head was read
-    const next = chain.follow(reached, row)
+    const next = chain.verifyNext(reached, row)
     checkpoint = `${row.number}.${row.proof}`
     if (next === undefined || (row.number === required && checkpoint !== atLeast)) return broken()
     reached = next
@@ -201,15 +201,15 @@ async function verdictOf(
   return { entries: reached.number, ...(checkpoint !== undefined && { checkpoint }) }
 }
 
-function checkpointNumber(checkpoint: string): number {
-  const found = typeof checkpoint === 'string' && /^([1-9]\d{0,14})\.[0-9a-f]{64}$/.exec(checkpoint)
-  if (found) return Number(found[1])
+function parseCheckpoint(checkpoint: string): number {
+  const match = typeof checkpoint === 'string' && /^([1-9]\d{0,14})\.[0-9a-f]{64}$/.exec(checkpoint)
+  if (match) return Number(match[1])
   throw new InvalidArgumentError(
     `atLeast is ${shownValue(checkpoint)}; expected the checkpoint of an earlier verify()`,
   )
 }
 
-function entryText(entry: Readonly<Record<string, string>>): string {
+function encodeEntry(entry: Readonly<Record<string, string>>): string {
   requireObject('entry', entry)
   const fields = Object.entries(entry)
   requireInteger('number of fields of the entry', fields.length, 1, 100)
@@ -221,6 +221,6 @@ function entryText(entry: Readonly<Record<string, string>>): string {
   return text
 }
 
-function requireWanted(signal: AbortSignal | undefined): void {
+function throwIfAborted(signal: AbortSignal | undefined): void {
   if (signal?.aborted) throw new CancelledError('reading was aborted', { cause: signal.reason })
 }

@@ -11,7 +11,7 @@ import type {
 } from '../../ports/transaction.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 
-const tablesOf = (name: string, text: string, engine = ''): readonly string[] => [
+const tableStatements = (name: string, text: string, engine = ''): readonly string[] => [
   `
 CREATE TABLE IF NOT EXISTS holdfast_audit (
   name ${name} NOT NULL,
@@ -31,9 +31,9 @@ CREATE TABLE IF NOT EXISTS holdfast_audit_head (
 
 /** Holdfast needs only the INSERT and SELECT privileges on `holdfast_audit`. */
 export const auditLogTables: PartTables = {
-  postgres: tablesOf('TEXT COLLATE "C"', 'TEXT'),
-  mysql: tablesOf('VARBINARY(900)', 'MEDIUMTEXT', ' ENGINE=InnoDB CHARACTER SET utf8mb4'),
-  sqlite: tablesOf('TEXT', 'TEXT'),
+  postgres: tableStatements('TEXT COLLATE "C"', 'TEXT'),
+  mysql: tableStatements('VARBINARY(900)', 'MEDIUMTEXT', ' ENGINE=InnoDB CHARACTER SET utf8mb4'),
+  sqlite: tableStatements('TEXT', 'TEXT'),
 }
 
 export const auditLogSchema: SqlSchema = {
@@ -57,7 +57,7 @@ export interface Row {
 }
 
 const pageMax = 500
-const headOf = (row: Readonly<Record<string, unknown>> | undefined): Head => ({
+const parseHead = (row: Readonly<Record<string, unknown>> | undefined): Head => ({
   number: Number(row?.number ?? 0),
   link: String(row?.link ?? ''),
 })
@@ -76,16 +76,16 @@ export function upsertHead(dialect: SqlDialect, path: string): PartStatement {
 
 export function* lockHead(dialect: SqlDialect, path: string): TransactionPart<Head> {
   const { rows } = yield upsertHead(dialect, path)
-  if (dialect !== 'mysql') return headOf(rows[0])
+  if (dialect !== 'mysql') return parseHead(rows[0])
   const text = 'SELECT number, link FROM holdfast_audit_head WHERE name = ? FOR UPDATE'
-  return headOf((yield { text, values: [path] }).rows[0])
+  return parseHead((yield { text, values: [path] }).rows[0])
 }
 
 /** The name of the row whose link is a random id of the database. It cannot clash with a log, whose name has a slash. */
 const identityName = 'database'
 
 /** The id is kept in the head table, so that a role that may use only the audit tables needs no further privilege. */
-export async function storedIdentity(database: DatabaseStore, fresh: string): Promise<string> {
+export async function ensureIdentity(database: DatabaseStore, newId: string): Promise<string> {
   const conflict =
     database.dialect === 'mysql'
       ? 'ON DUPLICATE KEY UPDATE number = number'
@@ -97,10 +97,10 @@ export async function storedIdentity(database: DatabaseStore, fresh: string): Pr
         values: [identityName],
       })
     ).rows[0]?.link
-  const known = await read()
-  if (known !== undefined) return String(known)
+  const existing = await read()
+  if (existing !== undefined) return String(existing)
   const text = `INSERT INTO holdfast_audit_head (name, number, link) VALUES (?, 0, ?) ${conflict}`
-  await database.run({ text, values: [identityName, fresh] })
+  await database.run({ text, values: [identityName, newId] })
   return String(await read())
 }
 
@@ -139,7 +139,11 @@ export async function readEnds(
     (SELECT MIN(number) FROM holdfast_audit WHERE name = ?) AS lowest,
     (SELECT MAX(number) FROM holdfast_audit WHERE name = ?) AS highest`
   const [row] = (await database.run({ text, values: [path, path, path, path] })).rows
-  return { head: headOf(row), lowest: Number(row?.lowest ?? 1), highest: Number(row?.highest ?? 0) }
+  return {
+    head: parseHead(row),
+    lowest: Number(row?.lowest ?? 1),
+    highest: Number(row?.highest ?? 0),
+  }
 }
 
 export async function* readRows(

@@ -11,32 +11,32 @@ import type { Head, Row } from './audit-table.ts'
 export interface HashChain {
   extend(head: Head, at: number, text: string): { readonly row: Row; readonly link: string }
   /** @returns the head after this row, or `undefined` if the row does not follow. */
-  follow(head: Head, row: Row): Head | undefined
-  textOf(row: Row): string
+  verifyNext(head: Head, row: Row): Head | undefined
+  decrypt(row: Row): string
 }
 
-export function hashChain(encryption: Encryption, path: string): HashChain {
-  const placeOf = (number: number, at: number) => ['audit', path, String(number), String(at)]
-  const textOf = ({ entry, number, at }: Row): string =>
-    encryption.decrypt(entry, placeOf(number, at))
+export function createHashChain(encryption: Encryption, path: string): HashChain {
+  const cipherContext = (number: number, at: number) => ['audit', path, String(number), String(at)]
+  const decrypt = ({ entry, number, at }: Row): string =>
+    encryption.decrypt(entry, cipherContext(number, at))
 
   function next(head: Head, at: number, entry: string): ReturnType<HashChain['extend']> {
     const number = head.number + 1
     const link = encryption.digest(
-      JSON.stringify([...placeOf(number, at), head.link, entry]),
+      JSON.stringify([...cipherContext(number, at), head.link, entry]),
       entry,
     )
     return { link, row: { number, at, entry, proof: encryption.digest(link, entry) } }
   }
 
   return {
-    textOf,
+    decrypt,
     extend: (head, at, text) =>
-      next(head, at, encryption.encrypt(text, placeOf(head.number + 1, at))),
-    follow(head, row) {
+      next(head, at, encryption.encrypt(text, cipherContext(head.number + 1, at))),
+    verifyNext(head, row) {
       try {
         // Decrypting rejects a plaintext entry, whose link anyone could have computed.
-        textOf(row)
+        decrypt(row)
       } catch (error) {
         if (outcomeOf(error) === 'invalid') return undefined
         throw error

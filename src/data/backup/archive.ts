@@ -13,7 +13,7 @@
 import { ConfigurationError, CorruptDataError, UnavailableError } from '../../errors.ts'
 import type { BaseBackup, LogPiece, SourceIdentity } from '../../ports/data/backup-engine.ts'
 import type { ObjectStore } from '../../ports/data/object-store.ts'
-import { type ArchivedObject, isSame, type ObjectFormat } from './object-format.ts'
+import { type ArchivedObject, bytesEqual, type ObjectFormat } from './object-format.ts'
 
 export interface Generation {
   readonly number: number
@@ -23,10 +23,12 @@ export interface Generation {
   /** It was complete once, whether or not its manifest is there. */
   readonly wasCompleted?: boolean
 }
-export type Complete = Generation & { readonly sinceMs: number }
-export const isComplete = (one: Generation): one is Complete => one.sinceMs !== undefined
-export const isLost = (one: Generation): boolean =>
-  !isComplete(one) && (one.wasCompleted === true || one.verifiedMs !== undefined)
+export type CompleteGeneration = Generation & { readonly sinceMs: number }
+export const isComplete = (generation: Generation): generation is CompleteGeneration =>
+  generation.sinceMs !== undefined
+export const isManifestLost = (generation: Generation): boolean =>
+  !isComplete(generation) &&
+  (generation.wasCompleted === true || generation.verifiedMs !== undefined)
 
 export interface Manifest extends Pick<BaseBackup, 'facts'> {
   readonly engine: string
@@ -40,7 +42,8 @@ export type LogEnd = LogHead & { readonly pieces: number; readonly keyId: string
 
 export const baseName = (number: number, piece: number): string => `${number}-base/${piece}`
 export const logName = (number: number, piece: number): string => `${number}-log/${piece}`
-export const manifestName = (one: Complete): string => `index/${one.number}.complete.${one.sinceMs}`
+export const manifestName = (generation: CompleteGeneration): string =>
+  `index/${generation.number}.complete.${generation.sinceMs}`
 
 export interface Archive {
   readonly location: string
@@ -59,15 +62,15 @@ export interface Archive {
   /** Does nothing if another process has added the owner of this number, which counts from 1. */
   addOwner(number: number, id: string): Promise<void>
   /** `undefined` if there is no piece, or the last one is damaged or its secret is missing. */
-  logEnd(number: number): Promise<LogEnd | undefined>
+  readLogEnd(number: number): Promise<LogEnd | undefined>
   /** Can be repeated after a failure. */
   remove(generation: Generation, signal: AbortSignal): Promise<void>
 }
 
-const deletesAtOnce = 16
+const concurrentDeletesMax = 16
 
 /** A `catch` handler that returns `undefined` if an object is damaged or missing, or its secret is missing. */
-export function unlessUnreadable(error: unknown): undefined {
+export function ignoreUnreadable(error: unknown): undefined {
   if (error instanceof CorruptDataError || missingKeyOf(error) !== undefined) return undefined
   throw error
 }
@@ -75,32 +78,36 @@ export function unlessUnreadable(error: unknown): undefined {
 export const missingKeyOf = (error: unknown): string | undefined =>
   error instanceof ConfigurationError ? (error.details?.keyId as string | undefined) : undefined
 
-export function archiveIn(store: ObjectStore, prefix: string, format: ObjectFormat): Archive {
+export function openArchive(store: ObjectStore, prefix: string, format: ObjectFormat): Archive {
   const location = `${store.location}/${prefix}`
   const key = (name: string): string => `${prefix}/${name}`
 
   const write: Archive['write'] = async (name, head, bytes = new Uint8Array()) => {
     const object = await format.encode(name, head, bytes)
     if (await store.create(key(name), object)) return
-    const found = await store.get(key(name))
-    if (found === undefined) throw new UnavailableError(`${location}/${name} was not stored`)
+    const existing = await store.get(key(name))
+    if (existing === undefined) throw new UnavailableError(`${location}/${name} was not stored`)
     // Compare the plaintexts, because two encryptions of the same content differ.
-    const other = await format.decode(name, found).catch(unlessUnreadable)
-    if (other && JSON.stringify(other.head) === JSON.stringify(head) && isSame(other.bytes, bytes))
+    const other = await format.decode(name, existing).catch(ignoreUnreadable)
+    if (
+      other &&
+      JSON.stringify(other.head) === JSON.stringify(head) &&
+      bytesEqual(other.bytes, bytes)
+    )
       return
     throw new CorruptDataError(`another process has written ${location}/${name}`)
   }
 
   async function read<Head>(name: string): Promise<ArchivedObject<Head>> {
     const stored = await store.get(key(name))
-    const found = stored && (await format.decode<Head>(name, stored))
-    if (found) return found
+    const object = stored && (await format.decode<Head>(name, stored))
+    if (object) return object
     throw new CorruptDataError(`${location}/${name} is ${stored ? 'damaged' : 'missing'}`, {
       details: { object: key(name) },
     })
   }
 
-  async function numbersIn(folder: string): Promise<readonly number[]> {
+  async function listNumbers(folder: string): Promise<readonly number[]> {
     const numbers: number[] = []
     for await (const name of store.list(key(folder)))
       if (/^\d+$/.test(name)) numbers.push(Number(name))
@@ -108,28 +115,28 @@ export function archiveIn(store: ObjectStore, prefix: string, format: ObjectForm
   }
 
   async function generations(): Promise<readonly Generation[]> {
-    const found = new Map<number, { -readonly [Field in keyof Generation]: Generation[Field] }>()
+    const byNumber = new Map<number, { -readonly [Field in keyof Generation]: Generation[Field] }>()
     // Listed first, because they are written after the manifests.
-    for (const number of await numbersIn('completed'))
-      found.set(number, { number, wasCompleted: true })
+    for (const number of await listNumbers('completed'))
+      byNumber.set(number, { number, wasCompleted: true })
     for await (const name of store.list(key('index'))) {
       const [, digits, kind, ms] = /^(\d+)\.(?:begun|(complete|verified)\.(\d+))$/.exec(name) ?? []
       if (digits === undefined) continue
-      const one = found.get(Number(digits)) ?? { number: Number(digits) }
+      const one = byNumber.get(Number(digits)) ?? { number: Number(digits) }
       if (kind === 'complete') one.sinceMs = Number(ms)
       if (kind === 'verified') one.verifiedMs = Math.max(one.verifiedMs ?? 0, Number(ms))
-      found.set(one.number, one)
+      byNumber.set(one.number, one)
     }
-    return [...found.values()].sort((one, other) => one.number - other.number)
+    return [...byNumber.values()].sort((one, other) => one.number - other.number)
   }
 
-  async function deleteAll(folder: string, beginning: string, signal: AbortSignal): Promise<void> {
+  async function deleteAll(folder: string, namePrefix: string, signal: AbortSignal): Promise<void> {
     const keys: string[] = []
     const flush = () => Promise.all(keys.splice(0).map(store.delete))
     for await (const name of store.list(key(folder))) {
       signal.throwIfAborted()
-      if (name.startsWith(beginning)) keys.push(key(`${folder}/${name}`))
-      if (keys.length === deletesAtOnce) await flush()
+      if (name.startsWith(namePrefix)) keys.push(key(`${folder}/${name}`))
+      if (keys.length === concurrentDeletesMax) await flush()
     }
     await flush()
   }
@@ -147,20 +154,20 @@ export function archiveIn(store: ObjectStore, prefix: string, format: ObjectForm
     // Owners are stored as plain text, so that no secret must be kept for the whole life of the archive.
     owners: async () =>
       Promise.all(
-        (await numbersIn('source')).map(async (number) =>
+        (await listNumbers('source')).map(async (number) =>
           new TextDecoder().decode(await store.get(key(`source/${number}`))),
         ),
       ),
     addOwner: async (number, id) =>
       void (await store.create(key(`source/${number}`), new TextEncoder().encode(id))),
-    async logEnd(number) {
+    async readLogEnd(number) {
       let pieces = 0
       for await (const name of store.list(key(`${number}-log`))) {
         pieces = Math.max(pieces, Number(name) || 0)
       }
       return read<LogHead>(logName(number, pieces)).then(
         ({ head, keyId }) => ({ ...head, pieces, keyId }),
-        unlessUnreadable,
+        ignoreUnreadable,
       )
     },
     async remove(generation, signal) {

@@ -7,26 +7,32 @@
 import { CorruptDataError } from '../../errors.ts'
 import { exponentialMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { type Complete, isComplete, isLost, type Manifest, manifestName } from './archive.ts'
+import {
+  type CompleteGeneration,
+  isComplete,
+  isManifestLost,
+  type Manifest,
+  manifestName,
+} from './archive.ts'
 import { uploadBase } from './base-upload.ts'
-import { type LogShipper, logShipper } from './log-shipper.ts'
+import { createLogShipper, type LogShipper } from './log-shipper.ts'
 import type { OpenBackup } from './open-backup.ts'
 import { requireSoleSource } from './ownership.ts'
-import { moment } from './recovery-plan.ts'
-import { expired } from './retention.ts'
+import { formatTime } from './recovery-plan.ts'
+import { findExpired } from './retention.ts'
 import type { Step } from './status.ts'
 
 const retry = { baseMs: 1_000, capMs: 3_600_000 }
 
 /** Runs until `stopping` aborts or the log cannot be continued. */
-export async function runArchiver(backup: OpenBackup, over: AbortSignal): Promise<void> {
+export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Promise<void> {
   const { node, settings, status, archive, engine } = backup
   const { name, everyMs, logEveryMs, retainMs } = settings
   const { clock, timers, random } = node.runtime
   const broken = new AbortController()
-  const signal = AbortSignal.any([over, broken.signal])
+  const signal = AbortSignal.any([stopping, broken.signal])
   const pause = (delayMs: number) => sleep(timers, Math.max(0, delayMs), { signal }).catch(() => {})
-  let current: (Complete & LogShipper) | undefined
+  let current: (CompleteGeneration & LogShipper) | undefined
   /** After a secret rotation, take a new base backup so that the old secret can be retired soon. */
   let isRotated = false
 
@@ -34,23 +40,23 @@ export async function runArchiver(backup: OpenBackup, over: AbortSignal): Promis
     try {
       signal.throwIfAborted()
       await work()
-      status.succeeded(step)
+      status.onSuccess(step)
       return true
     } catch (error) {
-      if (!signal.aborted) status.failed(step, error)
+      if (!signal.aborted) status.onFailure(step, error)
       return false
     }
   }
 
   async function resume(): Promise<void> {
     const last = (await archive.generations()).findLast(isComplete)
-    const end = last && (await archive.logEnd(last.number))
+    const end = last && (await archive.readLogEnd(last.number))
     if (last === undefined || end === undefined) return
     status.update({ untilMs: end.untilMs })
     const follower = await engine.resume(last.number, end.position)
     if (follower) await archive.markCompleted(last.number)
-    isRotated = (await backup.keyIdsOf(last)).some((keyId) => keyId !== backup.keyId)
-    if (follower) current = { ...last, ...logShipper(archive, last.number, follower, end) }
+    isRotated = (await backup.readKeyIds(last)).some((keyId) => keyId !== backup.keyId)
+    if (follower) current = { ...last, ...createLogShipper(archive, last.number, follower, end) }
   }
 
   async function ship(): Promise<void> {
@@ -59,11 +65,11 @@ export async function runArchiver(backup: OpenBackup, over: AbortSignal): Promis
     try {
       const untilMs = await status.watch(shipper.ship())
       status.update({ untilMs })
-      status.succeeded('log')
+      status.onSuccess('log')
       node.observer.measure('backupLagMs', Math.max(0, clock.wallMs() - untilMs), { name })
     } catch (error) {
       if (shipper !== current) return
-      status.failed('log', error)
+      status.onFailure('log', error)
       if (error instanceof CorruptDataError) broken.abort(error)
     }
   }
@@ -74,17 +80,17 @@ export async function runArchiver(backup: OpenBackup, over: AbortSignal): Promis
       signal.throwIfAborted()
       if (old.number >= number || old.number === current?.number) continue
       await engine.release(old.number)
-      if (!isComplete(old) && !isLost(old)) await archive.remove(old, signal)
+      if (!isComplete(old) && !isManifestLost(old)) await archive.remove(old, signal)
     }
   }
 
-  async function newGeneration(): Promise<void> {
+  async function createGeneration(): Promise<void> {
     const source = await engine.identify()
     const requireStillSole = await requireSoleSource(backup, source, signal)
     const number = await archive.claim(random.id('backup'))
     await attempt('retention', () => clearBefore(number))
     const follower = await engine.begin(number)
-    const shipper = logShipper(archive, number, follower)
+    const shipper = createLogShipper(archive, number, follower)
     const previous = current
     try {
       const { sinceMs, facts, pieces } = await uploadBase(archive, number, follower, signal)
@@ -98,13 +104,13 @@ export async function runArchiver(backup: OpenBackup, over: AbortSignal): Promis
         .then(() => archive.markCompleted(number))
         .catch((error: unknown) => {
           // The manifest may have been written, so restart and let the archive decide which generation continues.
-          status.failed('base', error)
+          status.onFailure('base', error)
           broken.abort(error)
           throw error
         })
       current = { number, sinceMs, ...shipper }
       isRotated = false
-      node.observer.event('backupTaken', { name, generation: number, since: moment(sinceMs) })
+      node.observer.event('backupTaken', { name, generation: number, since: formatTime(sinceMs) })
     } catch (error) {
       await shipper.close()
       if (!broken.signal.aborted) await engine.release(number).catch(() => {}) // The next attempt retries it.
@@ -113,51 +119,51 @@ export async function runArchiver(backup: OpenBackup, over: AbortSignal): Promis
     await previous?.close()
     await ship()
     await attempt('retention', () => clearBefore(number))
-    const gap = (await backup.survey()).find(({ beforeMs }) => beforeMs === current?.sinceMs)
+    const gap = (await backup.refreshStatus()).find(({ beforeMs }) => beforeMs === current?.sinceMs)
     if (gap === undefined) return
-    const [after, before] = [gap.afterMs, gap.beforeMs].map(moment)
+    const [after, before] = [gap.afterMs, gap.beforeMs].map(formatTime)
     node.observer.event('backupInterrupted', { name, after, before })
   }
 
   /** Verifies the base backup of the newest generation, and the whole log of the previous one. */
-  async function drills(): Promise<void> {
+  async function runDrills(): Promise<void> {
     const [newest, previous] = (await archive.generations()).filter(isComplete).reverse()
     if (newest === undefined) return
     if (newest.verifiedMs === undefined) await backup.drill(undefined, signal)
     if (previous === undefined) return
-    const end = await archive.logEnd(previous.number)
+    const end = await archive.readLogEnd(previous.number)
     if (end === undefined || end.untilMs !== previous.verifiedMs) {
       await backup.drill(undefined, signal, newest.number)
     }
   }
 
-  async function retention(): Promise<void> {
+  async function applyRetention(): Promise<void> {
     if (current === undefined) return
     await clearBefore(current.number)
     // Also use the database's clock, so that one wrong clock cannot delete anything.
     const nowMs = Math.min(clock.wallMs(), current.sinceMs)
-    for (const old of expired(await archive.generations(), nowMs - retainMs)) {
+    for (const old of findExpired(await archive.generations(), nowMs - retainMs)) {
       await archive.remove(old, signal)
       node.observer.event('backupExpired', { name, generation: old.number })
     }
-    await backup.survey()
+    await backup.refreshStatus()
   }
 
   async function maintain(): Promise<void> {
     const dueInMs = (): number =>
       current && !isRotated ? current.sinceMs + everyMs - clock.wallMs() : 0
     for (let failures = 0; !signal.aborted; ) {
-      const hasBase = dueInMs() > 0 || (await attempt('base', newGeneration))
-      const isVerified = hasBase && (await attempt('drill', drills))
-      const isTidy = hasBase && (await attempt('retention', retention))
-      failures = isVerified && isTidy ? 0 : failures + 1
+      const hasBase = dueInMs() > 0 || (await attempt('base', createGeneration))
+      const isVerified = hasBase && (await attempt('drill', runDrills))
+      const isPruned = hasBase && (await attempt('retention', applyRetention))
+      failures = isVerified && isPruned ? 0 : failures + 1
       const retryMs = failures > 0 ? exponentialMs(retry, failures) : everyMs
       // Without a generation nothing is backed up, so that is tried again soon.
       await pause(Math.min(retryMs, hasBase ? dueInMs() : current ? everyMs : 30_000))
     }
   }
 
-  async function follow(): Promise<void> {
+  async function shipContinuously(): Promise<void> {
     // One more round runs after the abort, to ship what was written until the node stopped.
     for (let isLast = false; !isLast && !broken.signal.aborted; await pause(logEveryMs)) {
       isLast = signal.aborted
@@ -165,9 +171,9 @@ export async function runArchiver(backup: OpenBackup, over: AbortSignal): Promis
     }
   }
 
-  await backup.survey()
+  await backup.refreshStatus()
   await resume()
-  status.succeeded('start')
-  await Promise.all([maintain(), follow()])
+  status.onSuccess('start')
+  await Promise.all([maintain(), shipContinuously()])
   await current?.close()
 }

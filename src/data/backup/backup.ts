@@ -27,11 +27,11 @@ import type { OpenBackup, RecoveryWindow, Verified } from './open-backup.ts'
 import {
   type BackupOptions,
   type BackupSettings,
-  momentOf,
+  parseTargetTime,
   requireSource,
-  settingsOf,
+  resolveSettings,
 } from './options.ts'
-import { backupStatus } from './status.ts'
+import { createBackupStatus } from './status.ts'
 
 export interface RestoreOptions extends Waiting {
   /** The path of a new SQLite file or Postgres data folder, or `postgres(pool)` of an empty database. */
@@ -121,23 +121,23 @@ const verifyNames = optionNames<VerifyOptions>({ at: true, compare: true, signal
  */
 export function backup(node: HoldfastNode, name: string, options: BackupOptions): Backup {
   requireNode(node)
-  const settings = settingsOf(name, options)
+  const settings = resolveSettings(name, options)
   checkOptionNames(node, `the backup "${name}"`, options, backupNames)
-  return node.part('backup', name, options, () => backupPart(node, settings))
+  return node.part('backup', name, options, () => createBackupPart(node, settings))
 }
 
-function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part {
+function createBackupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part {
   const { name, ttlMs, logEveryMs } = settings
   const { observer } = node
   const { clock, timers, tasks } = node.runtime
-  const status = backupStatus(node, settings)
+  const status = createBackupStatus(node, settings)
   // Two holders cannot mix their logs: the archive never replaces an object.
   const lease = lock(node, `backup-${name}`, { ttlMs, fence: false })
   const subject = `the backup "${name}"`
   const lifecycle = createLifecycle(subject, {
     close: (_reason, drainMs) => running && settledWithin(timers, drainMs, running),
   })
-  const opened = openOnce(async () =>
+  const openLazily = openOnce(async () =>
     (await import('./open-backup.ts')).openBackup(node, settings, status),
   )
   let running: Promise<void> | undefined
@@ -153,7 +153,7 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
     )
     try {
       signal.throwIfAborted()
-      return await work(await opened(), signal)
+      return await work(await openLazily(), signal)
     } catch (cause) {
       const mayHaveHappened = cause !== signal.reason && outcomeOf(cause) === 'unknown'
       if (!signal.aborted || mayHaveHappened) throw cause
@@ -164,28 +164,28 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
 
   async function run(): Promise<void> {
     const { signal } = lifecycle
-    const withdrawals = [
+    const cleanups = [
       observer.snapshot(`backups/${name}`, () => ({ ...status.snapshot(), isDrilling })),
       observer.command(`backups/${name}/verify`, { access: 'act' }, beginDrill),
     ]
     while (!signal.aborted) {
       try {
-        const [open, { runArchiver }] = await Promise.all([opened(), import('./archiver.ts')])
+        const [open, { runArchiver }] = await Promise.all([openLazily(), import('./archiver.ts')])
         const work = (held: { readonly signal: AbortSignal }) =>
           runArchiver(open, AbortSignal.any([signal, held.signal]))
         await lease.run('archiver', work, { signal })
       } catch (error) {
-        if (!signal.aborted) status.failed('start', error)
+        if (!signal.aborted) status.onFailure('start', error)
       }
       await sleep(timers, Math.min(logEveryMs, ttlMs), { signal }).catch(() => {})
     }
-    for (const withdraw of withdrawals) withdraw()
+    for (const cleanup of cleanups) cleanup()
   }
 
   const verify: Backup['verify'] = async (options) => {
     requireOptions('options of verify', options)
     checkOptionNames(node, `verify() of ${subject}`, options, verifyNames)
-    const atMs = momentOf(options?.at)
+    const atMs = parseTargetTime(options?.at)
     const { compare } = options ?? {}
     if (compare !== undefined && compare !== false && (compare !== true || atMs !== undefined)) {
       throw new InvalidArgumentError(
@@ -193,9 +193,10 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
       )
     }
     return call(options, async (open, signal) => {
-      const isWanted = atMs === undefined && compare !== false
+      const shouldCompare = atMs === undefined && compare !== false
       return (
-        (isWanted && (await open.compare(signal, compare === true))) || open.drill(atMs, signal)
+        (shouldCompare && (await open.compare(signal, compare === true))) ||
+        open.drill(atMs, signal)
       )
     })
   }
@@ -206,8 +207,8 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
     isDrilling = true
     tasks.spawn('backup-drill', async () => {
       await verify().then(
-        () => status.succeeded('drill'),
-        (error) => lifecycle.signal.aborted || status.failed('drill', error),
+        () => status.onSuccess('drill'),
+        (error) => lifecycle.signal.aborted || status.onFailure('drill', error),
       )
       isDrilling = false
     })
@@ -219,14 +220,18 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
     ...lifecycle.running,
     async start() {
       await node.port('leases')
-      const [open, { requireOwner }] = await Promise.all([opened(), import('./ownership.ts')])
+      const [open, { requireOwner }] = await Promise.all([openLazily(), import('./ownership.ts')])
       const { engine, archive } = open
       // An outage must not keep the service from starting: the archiver reports it and tries again.
-      const refuse = (error: unknown) => outcomeOf(error) === 'invalid' && Promise.reject(error)
-      await Promise.all([engine.check().catch(refuse), archive.generations().catch(refuse)])
+      const rethrowInvalid = (error: unknown) =>
+        outcomeOf(error) === 'invalid' && Promise.reject(error)
+      await Promise.all([
+        engine.check().catch(rethrowInvalid),
+        archive.generations().catch(rethrowInvalid),
+      ])
       // The archiver reports a database that cannot be identified yet, such as a file that is still to be created.
       const source = await engine.identify().catch(() => undefined)
-      if (source) await requireOwner(open, source).catch(refuse)
+      if (source) await requireOwner(open, source).catch(rethrowInvalid)
       running ??= new Promise((resolve) => tasks.spawn('backup', () => run().finally(resolve)))
     },
     async restore(options) {
@@ -240,7 +245,7 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
           'into is a URL; expected a path, or postgres(url) for an empty database',
         )
       }
-      const atMs = momentOf(options.at)
+      const atMs = parseTargetTime(options.at)
       const reached = await observer.span('backup.restore', { attributes: { name } }, () =>
         call(options, (open, signal) => open.restore(into, atMs, signal)),
       )
@@ -251,8 +256,8 @@ function backupPart(node: HoldfastNode, settings: BackupSettings): Backup & Part
       requireOptions('options of wait', options)
       checkSignalOption(node, `wait() of ${subject}`, options)
       return call(options, async (open, signal) => {
-        const { archivedMs } = await import('./waiting.ts')
-        return new Date(await archivedMs(open, signal))
+        const { waitUntilArchived } = await import('./waiting.ts')
+        return new Date(await waitUntilArchived(open, signal))
       })
     },
     async *list() {

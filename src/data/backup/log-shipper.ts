@@ -14,7 +14,7 @@ export interface LogShipper {
   close(): Promise<void>
 }
 
-export function logShipper(
+export function createLogShipper(
   archive: Archive,
   generation: number,
   follower: LogFollower,
@@ -23,9 +23,9 @@ export function logShipper(
   let { pieces = 0, untilMs = 0 } = end ?? {}
   /** A piece that was read but is not yet confirmed. After an unknown outcome, the same bytes are written under the same name. */
   let pending: LogPiece | undefined
-  let turn: Promise<unknown> = Promise.resolve()
+  let previous: Promise<unknown> = Promise.resolve()
 
-  async function round(): Promise<number> {
+  async function shipPending(): Promise<number> {
     for (;;) {
       pending ??= await follower.read()
       const { bytes, position, hasMore } = pending
@@ -41,8 +41,8 @@ export function logShipper(
   return {
     ship() {
       // Retrying a failed round only catches up to when it started, so another round follows.
-      const shipping = turn.catch(round).then(round)
-      turn = shipping
+      const shipping = previous.catch(shipPending).then(shipPending)
+      previous = shipping
       return shipping
     },
     close: follower.close,

@@ -55,26 +55,26 @@ async function unpack<Head>(
   }
 }
 
-export function objectFormat(keys: Keyring, backup: string): ObjectFormat {
-  const placeOf = (name: string) => ['backup', backup, name]
+export function createObjectFormat(keys: Keyring, backup: string): ObjectFormat {
+  const cipherContext = (name: string) => ['backup', backup, name]
 
   function requireSecret(name: string, keyId: string): void {
     if (keys.keyIds.includes(keyId)) return
-    const [found, expected] =
+    const [actual, expected] =
       keyId === unencrypted
         ? ['is not encrypted', `'${unencrypted}' in the option secret, if it predates encryption`]
         : [`is encrypted with key ${keyId}`, 'its secret in the option secret']
     throw new ConfigurationError(
-      `${name} of the backup "${backup}" ${found}; expected ${expected}`,
+      `${name} of the backup "${backup}" ${actual}; expected ${expected}`,
       {
         details: { keyId },
       },
     )
   }
 
-  function decrypted(name: string, header: string, bytes: Uint8Array): Uint8Array | undefined {
+  function tryDecrypt(name: string, header: string, bytes: Uint8Array): Uint8Array | undefined {
     try {
-      return keys.decryptBytes(header, bytes, placeOf(name))
+      return keys.decryptBytes(header, bytes, cipherContext(name))
     } catch (error) {
       if (error instanceof CorruptDataError) return undefined
       throw error
@@ -84,7 +84,7 @@ export function objectFormat(keys: Keyring, backup: string): ObjectFormat {
   return {
     async encode(name, head, bytes) {
       const plain = await pack({ format: formats.plain, name, head }, bytes, 1)
-      const sealed = keys.encryptBytes(plain, placeOf(name))
+      const sealed = keys.encryptBytes(plain, cipherContext(name))
       if (sealed === undefined) return plain
       return pack({ format: formats.encrypted, name, key: sealed.header }, sealed.bytes, 0)
     },
@@ -93,12 +93,12 @@ export function objectFormat(keys: Keyring, backup: string): ObjectFormat {
       if (outer === undefined) return undefined
       const keyId = keyIdOf(String(outer.key))
       requireSecret(name, keyId)
-      const plain = keyId !== unencrypted && decrypted(name, String(outer.key), outer.bytes)
+      const plain = keyId !== unencrypted && tryDecrypt(name, String(outer.key), outer.bytes)
       const inner = keyId === unencrypted ? outer : plain && (await unpack<Head>(name, plain))
       return inner ? { head: inner.head, bytes: inner.bytes, keyId } : undefined
     },
   }
 }
 
-export const isSame = (one: Uint8Array, other: Uint8Array): boolean =>
+export const bytesEqual = (one: Uint8Array, other: Uint8Array): boolean =>
   Buffer.compare(one, other) === 0

@@ -7,20 +7,20 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { keyring } from '../../primitives/encryption/keyring.ts'
 import {
   type Archive,
-  archiveIn,
-  type Complete,
+  type CompleteGeneration,
+  ignoreUnreadable,
   isComplete,
   type Manifest,
   manifestName,
   missingKeyOf,
-  unlessUnreadable,
+  openArchive,
 } from './archive.ts'
-import { objectFormat } from './object-format.ts'
+import { createObjectFormat } from './object-format.ts'
 import type { BackupSettings } from './options.ts'
-import { newestOf } from './ownership.ts'
-import { moment, type RecoveryPlan, recoveryPlan } from './recovery-plan.ts'
+import { readNewest } from './ownership.ts'
+import { formatTime, planRecovery, type RecoveryPlan } from './recovery-plan.ts'
 import type { BackupStatus, Progress } from './status.ts'
-import { archivedMs } from './waiting.ts'
+import { waitUntilArchived } from './waiting.ts'
 
 export interface Verified {
   readonly reached: Date
@@ -52,7 +52,7 @@ export interface OpenBackup {
   /** The id of the secret that encrypts new objects. */
   readonly keyId: string
   /** The keys of a generation's base backup and of the end of its log. */
-  keyIdsOf(generation: Complete): Promise<readonly string[]>
+  readKeyIds(generation: CompleteGeneration): Promise<readonly string[]>
   restore(into: BackupSource | string, atMs: number | undefined, signal: AbortSignal): Promise<Date>
   /** @param before leaves out the generations from this number on. */
   drill(atMs: number | undefined, signal: AbortSignal, before?: number): Promise<Verified>
@@ -65,13 +65,13 @@ export interface OpenBackup {
   /** The latest moment that can be restored, or 0. */
   latestMs(): Promise<number>
   /** Updates the status from the archive. @returns the gaps between the latest generations. */
-  survey(): Promise<NonNullable<Progress['gaps']>>
+  refreshStatus(): Promise<NonNullable<Progress['gaps']>>
 }
 
-const surveyedMax = 10
+const gapCheckMax = 10
 
 /** Encodes any name as a single path segment. */
-const folderOf = (name: string): string => encodeURIComponent(name).replaceAll('.', '%2E')
+const encodeFolder = (name: string): string => encodeURIComponent(name).replaceAll('.', '%2E')
 const dateOf = (ms: number | undefined) => (ms === undefined ? undefined : new Date(ms))
 
 export async function openBackup(
@@ -81,24 +81,24 @@ export async function openBackup(
 ): Promise<OpenBackup> {
   const { runtime, observer } = node
   const { name, from, to, scratchFolder, unloggedTables } = settings
-  const prefix = `holdfast/backups/${folderOf(node.namespace)}/${folderOf(name)}`
+  const prefix = `holdfast/backups/${encodeFolder(node.namespace)}/${encodeFolder(name)}`
   const keys = keyring(runtime, node.namespace, settings.secrets)
-  const archive = archiveIn(await to.objectStore(), prefix, objectFormat(keys, name))
+  const archive = openArchive(await to.objectStore(), prefix, createObjectFormat(keys, name))
   const unbounded = (setting: string) => observer.event('backupUnbounded', { name, setting })
   const context = { runtime, id: archive.location, scratchFolder, unloggedTables, unbounded }
   const engine = await from.backupEngine(context)
-  const complete = async () => (await archive.generations()).filter(isComplete)
-  const untilMsOf = async (number: number) => (await archive.logEnd(number))?.untilMs
+  const listComplete = async () => (await archive.generations()).filter(isComplete)
+  const readUntilMs = async (number: number) => (await archive.readLogEnd(number))?.untilMs
   status.update({ engine: engine.name, location: archive.location })
 
-  function fitting(plan: RecoveryPlan, target: BackupEngine): BackupEngine {
+  function requireSameEngine(plan: RecoveryPlan, target: BackupEngine): BackupEngine {
     if (plan.engine === target.name) return target
     throw new InvalidArgumentError(
       `the backup "${name}" cannot be restored into ${target.name}; expected ${plan.engine}`,
     )
   }
 
-  async function verified(
+  async function recordDrill(
     plan: RecoveryPlan,
     reachedMs: number,
     beganMs: number,
@@ -107,35 +107,35 @@ export async function openBackup(
     await archive.markVerified(plan.generation, plan.atMs)
     status.update({ drillMs: durationMs, verifiedMs: plan.atMs })
     observer.measure('backupDrillMs', durationMs, { name })
-    observer.event('backupVerified', { name, reached: moment(reachedMs), durationMs })
+    observer.event('backupVerified', { name, reached: formatTime(reachedMs), durationMs })
     return { reached: new Date(reachedMs), durationMs }
   }
 
   async function compare(signal: AbortSignal, quietMs: number): Promise<Verified> {
-    await archivedMs(open, signal, quietMs) // Fail before reading the database.
+    await waitUntilArchived(open, signal, quietMs) // Fail before reading the database.
     let last: { plan: RecoveryPlan; beganMs: number } | undefined
     const { reachedMs, ...compared } = await engine.compare(async (atMs) => {
-      const latestMs = await archivedMs(open, signal, quietMs)
-      const plan = await recoveryPlan(archive, atMs ?? latestMs, signal)
+      const latestMs = await waitUntilArchived(open, signal, quietMs)
+      const plan = await planRecovery(archive, atMs ?? latestMs, signal)
       last = { plan, beganMs: runtime.clock.monotonicMs() }
       return plan
     }, signal)
     if (last === undefined) throw new UnavailableError(`the engine ${engine.name} restored nothing`)
-    return { ...(await verified(last.plan, reachedMs, last.beganMs)), compared }
+    return { ...(await recordDrill(last.plan, reachedMs, last.beganMs)), compared }
   }
 
   const open: OpenBackup = {
     ...{ node, settings, status, archive, engine, keyId: keys.keyIds[0] ?? '' },
-    async keyIdsOf(generation) {
-      const ofBase = await archive.read(manifestName(generation)).then(
+    async readKeyIds(generation) {
+      const baseKeyId = await archive.read(manifestName(generation)).then(
         ({ keyId }) => keyId,
-        (error) => missingKeyOf(error) ?? unlessUnreadable(error),
+        (error) => missingKeyOf(error) ?? ignoreUnreadable(error),
       )
-      const ofLog = (await archive.logEnd(generation.number))?.keyId
-      return [...new Set([ofBase ?? [], ofLog ?? []].flat())]
+      const logKeyId = (await archive.readLogEnd(generation.number))?.keyId
+      return [...new Set([baseKeyId ?? [], logKeyId ?? []].flat())]
     },
     async compare(signal, isRequired) {
-      const { end, quietMs = 0 } = (await newestOf(open)) ?? {}
+      const { end, quietMs = 0 } = (await readNewest(open)) ?? {}
       const isIdle = runtime.clock.wallMs() - (end?.untilMs ?? 0) > quietMs
       if (isIdle && !isRequired) return undefined
       return compare(signal, quietMs).catch((error: unknown) => {
@@ -146,24 +146,27 @@ export async function openBackup(
     async restore(into, atMs, signal) {
       const isPath = typeof into === 'string'
       const target = isPath ? engine : await into.backupEngine(context)
-      const plan = await recoveryPlan(archive, atMs, signal)
-      const reachedMs = await fitting(plan, target).restore(plan, isPath ? into : undefined)
-      observer.event('backupRestored', { name, reached: moment(reachedMs) })
+      const plan = await planRecovery(archive, atMs, signal)
+      const reachedMs = await requireSameEngine(plan, target).restore(
+        plan,
+        isPath ? into : undefined,
+      )
+      observer.event('backupRestored', { name, reached: formatTime(reachedMs) })
       return new Date(reachedMs)
     },
     async drill(atMs, signal, before) {
       const beganMs = runtime.clock.monotonicMs()
-      const plan = await recoveryPlan(archive, atMs, signal, before)
-      return verified(plan, await fitting(plan, engine).drill(plan), beganMs)
+      const plan = await planRecovery(archive, atMs, signal, before)
+      return recordDrill(plan, await requireSameEngine(plan, engine).drill(plan), beganMs)
     },
     async *windows() {
-      for (const generation of await complete()) {
+      for (const generation of await listComplete()) {
         const { number, sinceMs, verifiedMs } = generation
         const manifest = await archive
           .read<Manifest>(manifestName(generation))
-          .catch(unlessUnreadable)
-        const needsOlderSecret = (await open.keyIdsOf(generation)).some((id) => id !== open.keyId)
-        const until = dateOf(await untilMsOf(number))
+          .catch(ignoreUnreadable)
+        const needsOlderSecret = (await open.readKeyIds(generation)).some((id) => id !== open.keyId)
+        const until = dateOf(await readUntilMs(number))
         yield {
           since: new Date(sinceMs),
           until,
@@ -174,16 +177,16 @@ export async function openBackup(
       }
     },
     async latestMs() {
-      const newest = (await complete()).at(-1)
-      return (newest && (await untilMsOf(newest.number))) ?? 0
+      const newest = (await listComplete()).at(-1)
+      return (newest && (await readUntilMs(newest.number))) ?? 0
     },
-    async survey() {
-      const all = await complete()
+    async refreshStatus() {
+      const all = await listComplete()
       const gaps: { afterMs: number; beforeMs: number }[] = []
       let afterMs = Infinity
-      for (const { number, sinceMs } of all.slice(-surveyedMax)) {
+      for (const { number, sinceMs } of all.slice(-gapCheckMax)) {
         if (afterMs + 1 < sinceMs) gaps.push({ afterMs, beforeMs: sinceMs })
-        afterMs = (await untilMsOf(number)) ?? sinceMs
+        afterMs = (await readUntilMs(number)) ?? sinceMs
       }
       status.update({
         generations: all.length,

@@ -60,7 +60,7 @@ export type BackupSettings = BackupOptions &
 
 const yearMs = 366 * 86_400_000
 
-export function settingsOf(name: string, options: BackupOptions): BackupSettings {
+export function resolveSettings(name: string, options: BackupOptions): BackupSettings {
   requireText('name of the backup', name, 80)
   const of = `of the backup "${name}"`
   requireObject(`options ${of}`, options)
@@ -89,7 +89,7 @@ export function requireSource(subject: string, source: BackupSource): void {
   throw new InvalidArgumentError(`${subject} is ${shown}; expected sqlite(…) or postgres(…)`)
 }
 
-export function momentOf(at: Date | undefined): number | undefined {
+export function parseTargetTime(at: Date | undefined): number | undefined {
   if (at === undefined || (at instanceof Date && !Number.isNaN(at.getTime()))) return at?.getTime()
   throw new InvalidArgumentError(`at is ${shownValue(at)}; expected a valid Date`)
 }

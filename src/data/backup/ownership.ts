@@ -10,14 +10,14 @@ import { sleep } from '../../runtime/sleep.ts'
 import { type Archive, isComplete, type LogEnd, type Manifest, manifestName } from './archive.ts'
 import type { BackupSettings } from './options.ts'
 
-export interface Context {
+export interface ArchiveContext {
   readonly node: HoldfastNode
   readonly settings: BackupSettings
   readonly archive: Archive
   readonly engine: BackupEngine
 }
 
-export interface Newest {
+export interface NewestGeneration {
   readonly number: number
   readonly source: SourceIdentity | undefined
   readonly end: LogEnd | undefined
@@ -26,11 +26,11 @@ export interface Newest {
 }
 
 /** The newest complete generation. @throws {ConfigurationError} its secret is missing. */
-export async function newestOf({
+export async function readNewest({
   archive,
   engine,
   settings,
-}: Context): Promise<Newest | undefined> {
+}: ArchiveContext): Promise<NewestGeneration | undefined> {
   const generation = (await archive.generations()).findLast(isComplete)
   if (generation === undefined) return undefined
   const manifest = await archive.read<Manifest>(manifestName(generation)).then(
@@ -38,7 +38,7 @@ export async function newestOf({
     // Drills report the damage, and it must not prevent the next base backup.
     (error) => (error instanceof CorruptDataError ? undefined : Promise.reject(error)),
   )
-  const end = await archive.logEnd(generation.number)
+  const end = await archive.readLogEnd(generation.number)
   return {
     number: generation.number,
     source: manifest?.source ?? (end && engine.identityAt(end.position)),
@@ -47,17 +47,21 @@ export async function newestOf({
   }
 }
 
-function foreign({ archive, settings }: Context, owner: string | undefined, id: string): Error {
-  const found = owner === id ? 'has its id but not its latest commits' : `is ${id}`
+function wrongOwnerError(
+  { archive, settings }: ArchiveContext,
+  owner: string | undefined,
+  id: string,
+): Error {
+  const difference = owner === id ? 'has its id but not its latest commits' : `is ${id}`
   return new ConfigurationError(
-    `${archive.location} holds the backup "${settings.name}" of the database ${owner}, and this one ${found}. ` +
+    `${archive.location} holds the backup "${settings.name}" of the database ${owner}, and this one ${difference}. ` +
       'If the database was lost, restore it. Give another database its own backup name. ' +
       `If this one is its successor, pass replaces: '${owner}'`,
     { details: { owner, source: id } },
   )
 }
 
-const relationTo = async ({ engine }: Context, newest: Newest | undefined) =>
+const relationTo = async ({ engine }: ArchiveContext, newest: NewestGeneration | undefined) =>
   newest?.end && engine.relationTo?.(newest.number, newest.end.position)
 
 /**
@@ -66,11 +70,11 @@ const relationTo = async ({ engine }: Context, newest: Newest | undefined) =>
  * @throws {ConfigurationError} it belongs to another database.
  */
 export async function requireOwner(
-  context: Context,
+  context: ArchiveContext,
   { id }: SourceIdentity,
 ): Promise<readonly string[]> {
   const owners = await context.archive.owners()
-  const newest = await newestOf(context)
+  const newest = await readNewest(context)
   const owner = owners.at(-1) ?? newest?.source?.id
   if (owner === undefined || owner === context.settings.replaces) return owners
   const original = newest?.source
@@ -82,25 +86,25 @@ export async function requireOwner(
     )
   }
   if (owner === id && (await relationTo(context, newest)) !== 'behind') return owners
-  throw foreign(context, owner, id)
+  throw wrongOwnerError(context, owner, id)
 }
 
 /** Makes this database the owner if that is allowed. If two race, one is rejected. */
-async function takeOwnership(context: Context, source: SourceIdentity): Promise<void> {
+async function takeOwnership(context: ArchiveContext, source: SourceIdentity): Promise<void> {
   const owners = await requireOwner(context, source)
   if (owners.at(-1) === source.id) return
   await context.archive.addOwner(owners.length + 1, source.id)
   const winner = (await context.archive.owners()).at(-1)
-  if (winner !== source.id) throw foreign(context, winner, source.id)
+  if (winner !== source.id) throw wrongOwnerError(context, winner, source.id)
 }
 
 /**
  * Returns whether the generation receives this database's log. An archive of release 0.2 may not record its source, and then
  * matches any database.
  */
-export async function isOf(
-  context: Context,
-  newest: Newest,
+export async function isLogSource(
+  context: ArchiveContext,
+  newest: NewestGeneration,
   { id, branch }: SourceIdentity,
 ): Promise<boolean> {
   const { source = { id, branch } } = newest
@@ -108,7 +112,7 @@ export async function isOf(
   return ((await relationTo(context, newest)) ?? 'feeds') === 'feeds'
 }
 
-export const inUseByAnother = ({ archive }: Context): Error =>
+export const archiveInUseError = ({ archive }: ArchiveContext): Error =>
   new ConfigurationError(
     `${archive.location} is receiving the log of another database, of which this one is a copy or a successor; ` +
       'give a copy its own backup name, or stop the backup of the other',
@@ -119,20 +123,20 @@ export const inUseByAnother = ({ archive }: Context): Error =>
  * @throws {ConfigurationError} from either call, if another database is shipping its log.
  */
 export async function requireSoleSource(
-  context: Context,
+  context: ArchiveContext,
   source: SourceIdentity,
   signal: AbortSignal,
 ): Promise<() => Promise<void>> {
   const { clock, timers } = context.node.runtime
   await requireOwner(context, source)
-  const first = await newestOf(context)
+  const first = await readNewest(context)
   async function requireQuiet(): Promise<void> {
-    const newest = await newestOf(context)
-    if (newest === undefined || (await isOf(context, newest, source))) return
+    const newest = await readNewest(context)
+    if (newest === undefined || (await isLogSource(context, newest, source))) return
     const hasGrown = newest.number !== first?.number || newest.end?.pieces !== first.end?.pieces
-    if (hasGrown) throw inUseByAnother(context)
+    if (hasGrown) throw archiveInUseError(context)
   }
-  if (first?.end !== undefined && !(await isOf(context, first, source))) {
+  if (first?.end !== undefined && !(await isLogSource(context, first, source))) {
     const leftMs = Math.ceil(first.end.untilMs + first.quietMs - clock.wallMs())
     await sleep(timers, Math.max(0, Math.min(leftMs, first.quietMs)), { signal })
     await requireQuiet()

@@ -7,9 +7,9 @@ import type { Recovery } from '../../ports/data/backup-engine.ts'
 import {
   type Archive,
   baseName,
-  type Complete,
+  type CompleteGeneration,
   isComplete,
-  isLost,
+  isManifestLost,
   type LogHead,
   logName,
   type Manifest,
@@ -24,51 +24,51 @@ export interface RecoveryPlan extends Recovery {
 /** Hides the latency of the store, and bounds the memory of a restore. */
 const piecesAhead = 4
 
-export const moment = (ms: number): string => new Date(ms).toISOString()
+export const formatTime = (ms: number): string => new Date(ms).toISOString()
 
 /**
  * @param targetMs defaults to the latest time.
  * @param before excludes the generations from this number on.
  */
-export async function recoveryPlan(
+export async function planRecovery(
   archive: Archive,
-  askedMs: number | undefined,
+  targetMs: number | undefined,
   signal: AbortSignal,
   before: number = Infinity,
 ): Promise<RecoveryPlan> {
   const listed = await archive.generations()
   const all = listed.filter(isComplete)
   const index = all.findLastIndex(
-    ({ number, sinceMs }) => number < before && sinceMs <= (askedMs ?? Infinity),
+    ({ number, sinceMs }) => number < before && sinceMs <= (targetMs ?? Infinity),
   )
   const [generation, next] = [all[index], all[index + 1]]
   /** Find a later generation that would have been chosen if its manifest existed. */
   const lost = listed.find(
-    (one) =>
-      isLost(one) &&
-      one.number > (generation?.number ?? 0) &&
-      one.number < (next?.number ?? Infinity),
+    (entry) =>
+      isManifestLost(entry) &&
+      entry.number > (generation?.number ?? 0) &&
+      entry.number < (next?.number ?? Infinity),
   )
-  const manifestLost = (): CorruptDataError =>
+  const manifestLostError = (): CorruptDataError =>
     new CorruptDataError(
       `the manifest of generation ${lost?.number} is missing in ${archive.location}/index`,
     )
   if (generation === undefined) {
-    if (lost && next === undefined) throw manifestLost()
+    if (lost && next === undefined) throw manifestLostError()
     throw new InvalidArgumentError(
-      next && askedMs !== undefined
-        ? `at is ${moment(askedMs)}; expected ${moment(next.sinceMs)} or later, where the backup begins`
+      next && targetMs !== undefined
+        ? `at is ${formatTime(targetMs)}; expected ${formatTime(next.sinceMs)} or later, where the backup begins`
         : `${archive.location} has no complete backup`,
     )
   }
   const { number, sinceMs, verifiedMs = 0 } = generation
-  const untilMs = (await archive.logEnd(number))?.untilMs ?? Infinity
-  const atMs = askedMs ?? Math.max(untilMs, sinceMs)
-  const isPastEnd = askedMs === undefined ? before === Infinity : askedMs > untilMs
+  const untilMs = (await archive.readLogEnd(number))?.untilMs ?? Infinity
+  const atMs = targetMs ?? Math.max(untilMs, sinceMs)
+  const isPastEnd = targetMs === undefined ? before === Infinity : targetMs > untilMs
   if (isPastEnd && lost)
-    throw gap(Number.isFinite(untilMs) ? untilMs : sinceMs, next, manifestLost())
+    throw gapError(Number.isFinite(untilMs) ? untilMs : sinceMs, next, manifestLostError())
   if (isPastEnd && verifiedMs > untilMs) {
-    throw gap(
+    throw gapError(
       untilMs,
       next,
       new CorruptDataError(`the end of the log of generation ${number} is missing`),
@@ -77,44 +77,48 @@ export async function recoveryPlan(
   if (atMs > untilMs) {
     // Two generations overlap for a moment, and the older one may have shipped last.
     const older = all[index - 1]
-    const olderEnd = older && (await archive.logEnd(older.number))
-    if (olderEnd && atMs <= olderEnd.untilMs) return recoveryPlan(archive, atMs, signal, number)
-    if (next) throw gap(untilMs, next, new CorruptDataError('no log of that time is archived'))
+    const olderEnd = older && (await archive.readLogEnd(older.number))
+    if (olderEnd && atMs <= olderEnd.untilMs) return planRecovery(archive, atMs, signal, number)
+    if (next) throw gapError(untilMs, next, new CorruptDataError('no log of that time is archived'))
     throw new InvalidArgumentError(
-      `at is ${moment(atMs)}; expected ${moment(untilMs)} or earlier, where the backup ends`,
+      `at is ${formatTime(atMs)}; expected ${formatTime(untilMs)} or earlier, where the backup ends`,
     )
   }
   let intactMs = sinceMs - 1
-  const damaged = (error: unknown): never => {
-    throw error instanceof CorruptDataError ? gap(intactMs, next, error) : error
+  const throwAsGap = (error: unknown): never => {
+    throw error instanceof CorruptDataError ? gapError(intactMs, next, error) : error
   }
 
-  async function* pieces(nameOf: typeof logName, count: number): AsyncIterable<Uint8Array> {
+  async function* readPieces(nameOf: typeof logName, count: number): AsyncIterable<Uint8Array> {
     const ahead: Promise<{ head: Partial<LogHead>; bytes: Uint8Array }>[] = []
-    for (let asked = 0; intactMs < atMs; ) {
+    for (let requested = 0; intactMs < atMs; ) {
       signal.throwIfAborted()
-      while (ahead.length < piecesAhead && asked < count) {
-        asked += 1
-        const reading = archive.read<Partial<LogHead>>(nameOf(number, asked))
+      while (ahead.length < piecesAhead && requested < count) {
+        requested += 1
+        const reading = archive.read<Partial<LogHead>>(nameOf(number, requested))
         reading.catch(() => {}) // Damage after the target time is harmless.
         ahead.push(reading)
       }
-      const piece = await ahead.shift()?.catch(damaged)
+      const piece = await ahead.shift()?.catch(throwAsGap)
       if (piece === undefined) return
       yield piece.bytes
       intactMs = Math.max(intactMs, piece.head.untilMs ?? 0)
     }
   }
 
-  const { head } = await archive.read<Manifest>(manifestName(generation)).catch(damaged)
-  const [base, log] = [pieces(baseName, head.pieces), pieces(logName, Infinity)]
+  const { head } = await archive.read<Manifest>(manifestName(generation)).catch(throwAsGap)
+  const [base, log] = [readPieces(baseName, head.pieces), readPieces(logName, Infinity)]
   // The latest moment is unknown if the last piece is damaged. Reading up to it names the gap.
   if (atMs === Infinity) for await (const _ of log);
   return { generation: number, engine: head.engine, facts: head.facts, base, log, atMs, signal }
 }
 
-function gap(afterMs: number, next: Complete | undefined, cause: CorruptDataError): Error {
-  const [after, before] = [moment(afterMs), next && moment(next.sinceMs)]
+function gapError(
+  afterMs: number,
+  next: CompleteGeneration | undefined,
+  cause: CorruptDataError,
+): Error {
+  const [after, before] = [formatTime(afterMs), next && formatTime(next.sinceMs)]
   return new CorruptDataError(
     `the backup has a gap after ${after}${before ? ` and before ${before}` : ''}: ${cause.message}`,
     { details: { ...cause.details, after, before } },

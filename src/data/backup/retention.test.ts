@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { expired } from './retention.ts'
+import { findExpired } from './retention.ts'
 
 const generations = [
   { number: 1, sinceMs: 100, verifiedMs: 110 },
@@ -16,5 +16,5 @@ it.each([
   ['the third has passed no drill', 399, [1]],
   ['the last good one stays for ever', 1e12, [1, 2, 3]],
 ])('PI-6: retention deletes nothing that is needed: %s', (_, horizonMs, numbers) => {
-  expect(expired(generations, horizonMs).map(({ number }) => number)).toEqual(numbers)
+  expect(findExpired(generations, horizonMs).map(({ number }) => number)).toEqual(numbers)
 })

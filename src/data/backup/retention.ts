@@ -8,7 +8,7 @@ import type { Generation } from './archive.ts'
  * backups or drills fail.
  * @param generations oldest first.
  */
-export function expired(
+export function findExpired(
   generations: readonly Generation[],
   horizonMs: number,
 ): readonly Generation[] {

@@ -25,8 +25,8 @@ export interface Progress {
 
 export interface BackupStatus {
   update(progress: Progress): void
-  failed(step: Step, error: unknown): void
-  succeeded(step: Step): void
+  onFailure(step: Step, error: unknown): void
+  onSuccess(step: Step): void
   /** Warns about an upload that hangs. The step does not fail, because the upload may just be large. */
   watch<Result>(call: Promise<Result>): Promise<Result>
   /** The last error of each step that fails now. */
@@ -34,21 +34,21 @@ export interface BackupStatus {
   snapshot(): object
 }
 
-export function backupStatus(node: HoldfastNode, settings: BackupSettings): BackupStatus {
+export function createBackupStatus(node: HoldfastNode, settings: BackupSettings): BackupStatus {
   const { name, everyMs, logEveryMs, retainMs } = settings
   const failures = new Map<Step, unknown>()
   const uploads = trackOutage(node, { task: `log upload of backup "${name}"` })
-  const known: Progress = {}
+  const current: Progress = {}
   return {
     failures,
-    update: (progress) => void Object.assign(known, progress),
-    failed(step, error) {
+    update: (progress) => void Object.assign(current, progress),
+    onFailure(step, error) {
       failures.set(step, error)
       node.observer.count('backupFailures', { name, step })
       // Each failure is reported: the steps back off by themselves, and two failures rarely have one cause.
       node.observer.event('backupFailed', { name, step, ...errorFields(error) })
     },
-    succeeded(step) {
+    onSuccess(step) {
       if (!failures.delete(step)) return
       node.observer.event('backgroundRecovered', {
         task: `step ${step} of backup "${name}"`,
@@ -62,7 +62,7 @@ export function backupStatus(node: HoldfastNode, settings: BackupSettings): Back
       return result
     },
     snapshot: () => ({
-      ...{ name, everyMs, logEveryMs, retainMs, ...known },
+      ...{ name, everyMs, logEveryMs, retainMs, ...current },
       failures: [...failures].map(([step, error]) => ({ step, error: errorMessage(error) })),
     }),
   }

@@ -3,7 +3,13 @@
  */
 import { outcomeOf, UnavailableError } from '../../errors.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { type Context, inUseByAnother, isOf, newestOf, requireOwner } from './ownership.ts'
+import {
+  type ArchiveContext,
+  archiveInUseError,
+  isLogSource,
+  readNewest,
+  requireOwner,
+} from './ownership.ts'
 import type { BackupStatus } from './status.ts'
 
 /**
@@ -11,8 +17,8 @@ import type { BackupStatus } from './status.ts'
  * @returns a moment after all commits that had returned before the call.
  * @throws {ConfigurationError} the archive is receiving another database.
  */
-export async function archivedMs(
-  backup: Context & { readonly status: BackupStatus; latestMs(): Promise<number> },
+export async function waitUntilArchived(
+  backup: ArchiveContext & { readonly status: BackupStatus; latestMs(): Promise<number> },
   signal: AbortSignal,
   quietMs: number = Infinity,
 ): Promise<number> {
@@ -24,11 +30,11 @@ export async function archivedMs(
     if (latestMs > afterMs) [afterMs, rounds, grownMs] = [latestMs, rounds + 1, clock.monotonicMs()]
     // The first round that ends after the call may have begun before it.
     if (rounds === 2) {
-      const [newest, source] = [await newestOf(backup), await engine.identify()]
-      if (newest && (await isOf(backup, newest, source))) return latestMs
+      const [newest, source] = [await readNewest(backup), await engine.identify()]
+      if (newest && (await isLogSource(backup, newest, source))) return latestMs
       await requireOwner(backup, source)
       // One mismatch may be a failover during the call.
-      if (++mismatches === 2) throw inUseByAnother(backup)
+      if (++mismatches === 2) throw archiveInUseError(backup)
       rounds = 0
     }
     const failure = status.failures.get('base')

@@ -19,23 +19,23 @@ import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { storeOnMembers } from '../keyspace/cache-option.ts'
-import { type Counts, cacheContext } from './context.ts'
-import { type Entry, entriesOf } from './entry.ts'
-import { type Invalidations, invalidations } from './invalidations.ts'
-import { loader } from './loader.ts'
-import { coherentStore } from './mesi/coherent-store.ts'
-import { nearTier } from './near-tier.ts'
+import { replicatedStoreOpener } from '../keyspace/cache-option.ts'
+import { type Counts, createCacheContext } from './context.ts'
+import { createEntryCodec, type Entry } from './entry.ts'
+import { createInvalidations, type Invalidations } from './invalidations.ts'
+import { createLoader } from './loader.ts'
+import { createCoherentStore } from './mesi/coherent-store.ts'
+import { createNearTier } from './near-tier.ts'
 import {
   type CacheOptions,
-  type GivenOptions,
   type Load,
+  type OptionsWithLoad,
+  resolveSettings,
   type Saves,
   type Settings,
-  settingsOf,
 } from './options.ts'
-import { sharedTier, unlessInvalid } from './shared-tier.ts'
-import { sourceOf } from './source.ts'
+import { createSharedTier, rethrowInvalid } from './shared-tier.ts'
+import { createSource } from './source.ts'
 import { type WarmOptions, warmUp } from './warm-up.ts'
 
 /**
@@ -122,18 +122,22 @@ export function cache<Value>(
   name: string,
   options: CacheOptions<Value>,
 ): Cache<Value, undefined>
-export function cache(node: HoldfastNode, name: string, given: object): Cache<unknown, undefined> {
-  const options = given as GivenOptions<unknown>
+export function cache(
+  node: HoldfastNode,
+  name: string,
+  rawOptions: object,
+): Cache<unknown, undefined> {
+  const options = rawOptions as OptionsWithLoad<unknown>
   requireNode(node)
   requireText('name of the cache', name, 60)
-  const settings = settingsOf(node, name, options)
-  return node.part('cache', name, options, () => cachePart(node, settings))
+  const settings = resolveSettings(node, name, options)
+  return node.part('cache', name, options, () => createCachePart(node, settings))
 }
 
 /** The age of a value is sampled once in this many shared hits. */
 const ageSampling = 64
 
-function cachePart<Value>(
+function createCachePart<Value>(
   node: HoldfastNode,
   settings: Settings<Value>,
 ): Cache<Value, undefined> & Part {
@@ -142,28 +146,28 @@ function cachePart<Value>(
   const lifecycle = createLifecycle(`the cache "${name}"`, {
     drain: (drainMs): Promise<unknown> => settledWithin(runtime.timers, drainMs, outbox.drain()),
     async close(_reason, drainMs) {
-      near?.forget('all')
-      withdraw()
+      near?.invalidate('all')
+      unpublish()
       await coherent?.close(drainMs)
     },
   })
-  const context = cacheContext(node, name, lifecycle.signal)
+  const context = createCacheContext(node, name, lifecycle.signal)
   const { counters, tick } = context
-  const entries = entriesOf(node, settings)
-  const coherent = settings.coherence === 'mesi' ? coherentStore(node, settings) : undefined
+  const entries = createEntryCodec(node, settings)
+  const coherent = settings.coherence === 'mesi' ? createCoherentStore(node, settings) : undefined
   const eviction = coherent?.eviction ?? settings.near
   const decode = async (text: string): Promise<Value> => (await entries.decode(text)).value
-  const near = eviction && nearTier(context, eviction, decode, coherent?.holds)
+  const near = eviction && createNearTier(context, eviction, decode, coherent?.holds)
   // Let a coherent store time out first, because it knows that the call had no effect.
-  const answerMs = coherent ? 2 * timeoutMs : Math.max(1_000, Math.ceil(timeoutMs / 5))
-  const openStore = coherent?.open ?? storeOnMembers(node, settings, answerMs)
-  const shared = sharedTier(context, answerMs, near?.forget, openStore)
+  const storeTimeoutMs = coherent ? 2 * timeoutMs : Math.max(1_000, Math.ceil(timeoutMs / 5))
+  const openStore = coherent?.open ?? replicatedStoreOpener(node, settings, storeTimeoutMs)
+  const shared = createSharedTier(context, storeTimeoutMs, near?.invalidate, openStore)
   const catchUp = (): Promise<void> => outbox.catchUp()
-  const { load, write, discard } = sourceOf(context, settings, entries.values, drop, catchUp)
-  const loads = load && loader(context, settings, { shared, entries, load })
-  const outbox: Invalidations = invalidations(context, drop, discard)
+  const { load, write, discard } = createSource(context, settings, entries.values, drop, catchUp)
+  const loads = load && createLoader(context, settings, { shared, entries, load })
+  const outbox: Invalidations = createInvalidations(context, drop, discard)
   const stats = (): CacheStats => ({ ...counters.counts, nearEntries: near?.size() ?? 0 })
-  const withdraw = observer.snapshot(`caches/${name}`, stats)
+  const unpublish = observer.snapshot(`caches/${name}`, stats)
   const keySubject = `key of the cache "${name}"`
   const getSubject = `get() of the cache "${name}"`
 
@@ -173,14 +177,14 @@ function cachePart<Value>(
       throw new InvalidArgumentError(`${keySubject} has a NUL character; expected text without one`)
     lifecycle.stopping.throwIfAborted()
   }
-  function forget(keys: readonly string[]): void {
-    near?.forget(keys)
+  function invalidateLocally(keys: readonly string[]): void {
+    near?.invalidate(keys)
     for (const key of keys) loads?.detach(key)
   }
   function drop(keys: readonly string[]): Promise<void> {
-    return shared.ask((store) => store.drop(name, keys)).finally(() => forget(keys))
+    return shared.execute((store) => store.drop(name, keys)).finally(() => invalidateLocally(keys))
   }
-  function dropOrRepeat(key: string): Promise<void> {
+  function dropWithRetry(key: string): Promise<void> {
     return drop([key]).catch((error: unknown) => {
       if (outcomeOf(error) === 'invalid') throw error
       shared.dropLater(key)
@@ -190,12 +194,12 @@ function cachePart<Value>(
   }
 
   const afterFailedChange = (key: string) => async (error: unknown) => {
-    if (outcomeOf(error) === 'unknown') await dropOrRepeat(key).catch(() => {}) // the shared tier reports it
+    if (outcomeOf(error) === 'unknown') await dropWithRetry(key).catch(() => {}) // the shared tier reports it
     throw error
   }
 
   function countHit({ staleMs, retainMs }: Entry<Value>, leftMs: number): void {
-    const counts = counters.changing()
+    const counts = counters.forUpdate()
     if ((counts.sharedHits + counts.staleHits) % ageSampling === 0) {
       observer.measure('cacheAgeMs', retainMs - leftMs, { cache: name })
     }
@@ -208,18 +212,24 @@ function cachePart<Value>(
     signal: AbortSignal | undefined,
   ): Promise<Value | undefined> {
     requireKey(key)
-    const askedAt = tick()
-    const askedMs = runtime.clock.monotonicMs()
+    const requestedAt = tick()
+    const requestedMs = runtime.clock.monotonicMs()
     try {
-      const answer = await untilAborted(shared.read(key), signal)
-      if (answer.value !== undefined) {
-        const decoded = entries.decode(answer.value)
+      const response = await untilAborted(shared.read(key), signal)
+      if (response.value !== undefined) {
+        const decoded = entries.decode(response.value)
         const entry = decoded instanceof Promise ? await decoded : decoded
-        const leftMs = Math.min(answer.leftMs, entry.retainMs)
+        const leftMs = Math.min(response.leftMs, entry.retainMs)
         if (leftMs >= entry.expiredMs) {
           countHit(entry, leftMs)
           if (leftMs <= entry.refreshMs) loads?.refresh(key, entry.refreshMs)
-          near?.keep(key, entry.value, answer.value, askedMs + leftMs - entry.refreshMs, askedAt)
+          near?.set(
+            key,
+            entry.value,
+            response.value,
+            requestedMs + leftMs - entry.refreshMs,
+            requestedAt,
+          )
           return entry.value
         }
       }
@@ -227,11 +237,11 @@ function cachePart<Value>(
       // The loader meets the same failure, and decides whether it can bypass the store.
       if (!loads) throw error
     }
-    counters.changing().misses += 1
+    counters.forUpdate().misses += 1
     if (!loads) return undefined
-    const { text, endsMs, currentAt } = await loads.find(key, askedAt, signal)
+    const { text, endsMs, currentAt } = await loads.find(key, requestedAt, signal)
     const { value, refreshMs } = await entries.decode(text)
-    near?.keep(key, value, text, endsMs - refreshMs, currentAt)
+    near?.set(key, value, text, endsMs - refreshMs, currentAt)
     return value
   }
 
@@ -253,13 +263,13 @@ function cachePart<Value>(
     if (!write) {
       const { text, retainMs } = await entries.encode(value)
       return shared
-        .ask((store) => store.put(name, key, text, retainMs))
-        .finally(() => forget([key]))
+        .execute((store) => store.put(name, key, text, retainMs))
+        .finally(() => invalidateLocally([key]))
     }
-    const ready = () => shared.open().catch(unlessInvalid)
+    const ready = () => shared.open().catch(rethrowInvalid)
     await write(key, value, ready).catch(afterFailedChange(key))
     // Delete instead of overwriting, because two writers can reach the source and the cache in different orders.
-    await dropOrRepeat(key).catch((cause: unknown) => {
+    await dropWithRetry(key).catch((cause: unknown) => {
       throw new OutcomeUnknownError(`the value is saved, but ${errorMessage(cause)}`, {
         cause,
         details: { saved: true },
@@ -275,7 +285,7 @@ function cachePart<Value>(
     async delete(key) {
       requireKey(key)
       await discard?.(key).catch(afterFailedChange(key))
-      await dropOrRepeat(key)
+      await dropWithRetry(key)
     },
     invalidate(tx, key) {
       requireKey(key)
@@ -289,7 +299,7 @@ function cachePart<Value>(
     },
     /** An unreachable engine does not fail the start, but an engine without a cache does. */
     async start() {
-      await shared.open().catch(unlessInvalid)
+      await shared.open().catch(rethrowInvalid)
       if (settings.outbox) await outbox.start()
     },
   }

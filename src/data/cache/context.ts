@@ -7,16 +7,16 @@ import type { Timer } from '../../runtime/clock.ts'
 import { sleep } from '../../runtime/sleep.ts'
 
 /** Orders calls across processes by the wall clock, and within one millisecond of a process by `tick`. */
-export type Moment = readonly [wallMs: number, tick: number]
+export type Timestamp = readonly [wallMs: number, tick: number]
 
 export interface CacheContext {
   readonly node: HoldfastNode
   readonly name: string
-  readonly over: AbortSignal
+  readonly stopped: AbortSignal
   readonly counters: Counters
   /** Advances the logical clock that orders events in this process. */
   tick(): number
-  moment(): Moment
+  timestamp(): Timestamp
   /** Does not keep the process alive. */
   pause(durationMs: number): Promise<void>
 }
@@ -33,10 +33,14 @@ export type Counts = Record<keyof typeof metrics, number>
 
 export interface Counters {
   readonly counts: Readonly<Counts>
-  changing(): Counts
+  forUpdate(): Counts
 }
 
-export function cacheContext(node: HoldfastNode, name: string, over: AbortSignal): CacheContext {
+export function createCacheContext(
+  node: HoldfastNode,
+  name: string,
+  stopped: AbortSignal,
+): CacheContext {
   const { timers, clock } = node.runtime
   const counts = { nearHits: 0, sharedHits: 0, staleHits: 0, misses: 0, loads: 0, evictions: 0 }
   let reported = { ...counts }
@@ -52,16 +56,16 @@ export function cacheContext(node: HoldfastNode, name: string, over: AbortSignal
     }
     reported = { ...counts }
   }
-  function changing(): Counts {
+  function forUpdate(): Counts {
     timer ??= timers.schedule(1_000, report, { background: true })
     return counts
   }
-  over.addEventListener('abort', report, { once: true })
+  stopped.addEventListener('abort', report, { once: true })
   return {
-    ...{ node, name, over },
-    counters: { counts, changing },
+    ...{ node, name, stopped },
+    counters: { counts, forUpdate },
     tick: () => ++ticks,
-    moment: () => [Math.round(clock.wallMs()), ++ticks],
+    timestamp: () => [Math.round(clock.wallMs()), ++ticks],
     pause: (durationMs) => sleep(timers, durationMs, { background: true }),
   }
 }

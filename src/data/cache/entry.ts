@@ -10,7 +10,7 @@ import { parseMaybeAsync } from '../../ports/schema.ts'
 import { type StoredValue, type VersionedValues, versionedValues } from '../../ports/versioned.ts'
 import type { Settings } from './options.ts'
 
-type Stored = readonly [
+type StoredEntry = readonly [
   version: number,
   freshMs: number,
   staleMs: number,
@@ -28,7 +28,7 @@ export class AlreadyStored {
   }
 }
 
-export interface Encoded {
+export interface EncodedEntry {
   readonly text: string
   readonly retainMs: number
 }
@@ -47,20 +47,23 @@ export interface Entry<Value> {
   readonly refreshMs: number
 }
 
-export interface Entries<Value> {
+export interface EntryCodec<Value> {
   readonly values: VersionedValues<Value, unknown>
   /**
    * @param loadMs how long the load took; absent for `set`.
    * @throws if the value fails the schema or is not JSON.
    */
-  encode(value: unknown, loadMs?: number): Promise<Encoded>
+  encode(value: unknown, loadMs?: number): Promise<EncodedEntry>
   /** @throws {SchemaMismatchError | FormatTooNewError} */
   decode(text: string): Entry<Value> | Promise<Entry<Value>>
 }
 
-export function entriesOf<Value>(node: HoldfastNode, settings: Settings<Value>): Entries<Value> {
+export function createEntryCodec<Value>(
+  node: HoldfastNode,
+  settings: Settings<Value>,
+): EntryCodec<Value> {
   const { random } = node.runtime
-  const { name, schema, codec, version: present = 1 } = settings
+  const { name, schema, codec, version: currentVersion = 1 } = settings
   const subject = `a value of the cache "${name}"`
   const values = versionedValues<Value, unknown>(node, subject, settings)
 
@@ -68,7 +71,7 @@ export function entriesOf<Value>(node: HoldfastNode, settings: Settings<Value>):
    * Probabilistic early refresh (Vattani, Chierichetti and Lowenstein, VLDB 2015): the more readers and the slower the load,
    * the likelier one of them loads before the value ends. Never in the first three quarters of its time.
    */
-  function entryOf(stored: Stored, value: Value): Entry<Value> {
+  function toEntry(stored: StoredEntry, value: Value): Entry<Value> {
     const [, storedFreshMs, storedStaleMs, loadMs, json = null] = stored
     const retainMs = storedFreshMs + storedStaleMs
     // A `null` that was set, not loaded, has exactly `freshMs`.
@@ -92,7 +95,7 @@ export function entriesOf<Value>(node: HoldfastNode, settings: Settings<Value>):
         value instanceof AlreadyStored
           ? value.stored
           : isLoaded && (value === undefined || value === null)
-            ? { version: present, value }
+            ? { version: currentVersion, value }
             : await values.store(value)
       const json = stored.value
       const isAbsent = isLoaded && (json === undefined || json === null)
@@ -109,24 +112,25 @@ export function entriesOf<Value>(node: HoldfastNode, settings: Settings<Value>):
       }
     },
     decode(text) {
-      const stored = parsed(subject, text)
+      const stored = parseEntry(subject, text)
       const [version, , , , json, needsCodec] = stored
-      if (json === undefined || json === null) return entryOf(stored, json as Value)
+      if (json === undefined || json === null) return toEntry(stored, json as Value)
       const value =
-        version === present && codec === undefined && !needsCodec
+        version === currentVersion && codec === undefined && !needsCodec
           ? parseMaybeAsync(schema, json, subject)
           : values.read({ version, value: json, ...(needsCodec && { codec: true }) })
-      if (value instanceof Promise) return value.then((later) => entryOf(stored, later))
-      return entryOf(stored, value)
+      if (value instanceof Promise) return value.then((later) => toEntry(stored, later))
+      return toEntry(stored, value)
     },
   }
 }
 
-function parsed(subject: string, text: string): Stored {
+function parseEntry(subject: string, text: string): StoredEntry {
   let cause: unknown
   try {
     const stored = JSON.parse(text)
-    if (Array.isArray(stored) && typeof stored[3] === 'number') return stored as unknown as Stored
+    if (Array.isArray(stored) && typeof stored[3] === 'number')
+      return stored as unknown as StoredEntry
   } catch (error) {
     cause = error
   }

@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest'
-import { boundedMap, type Eviction, lfu, lru } from './eviction.ts'
+import { createBoundedMap, type Eviction, lfu, lru } from './eviction.ts'
 
 const entriesMax = 100
 
 function filled(eviction: Eviction) {
   const counts = { added: 0, evicted: 0 }
-  const map = boundedMap(eviction, () => {
+  const map = createBoundedMap(eviction, () => {
     counts.evicted += 1
   })
   /** @returns the hits of the last round. */

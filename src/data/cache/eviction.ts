@@ -8,7 +8,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireObject, shownValue } from '../../ports/arguments.ts'
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
-import { frequencySketch } from './frequency-sketch.ts'
+import { createFrequencySketch } from './frequency-sketch.ts'
 
 export interface EvictionOptions {
   /** The capacity of the in-process tier, 2 to 10_000_000 entries. Its index is allocated up front. */
@@ -26,19 +26,19 @@ const evictionNames = optionNames<EvictionOptions>(
 
 /** Least-recently-used eviction for the `near` tier of a cache. */
 export function lru(options: EvictionOptions): Eviction {
-  return evictionOf('lru', options)
+  return createEviction('lru', options)
 }
 
 /** Least-frequently-used eviction (W-TinyLFU) for the `near` tier of a cache. A scan does not evict the hot keys. */
 export function lfu(options: EvictionOptions): Eviction {
-  return evictionOf('lfu', options)
+  return createEviction('lfu', options)
 }
 
-function evictionOf(eviction: Eviction['eviction'], options: EvictionOptions): Eviction {
+function createEviction(eviction: Eviction['eviction'], options: EvictionOptions): Eviction {
   requireObject(`options of ${eviction}`, options)
-  const made = { eviction, entriesMax: options.entriesMax }
-  requireEviction(eviction, made)
-  return deferUnknownOptions(`${eviction}()`, options, evictionNames, made)
+  const policy = { eviction, entriesMax: options.entriesMax }
+  requireEviction(eviction, policy)
+  return deferUnknownOptions(`${eviction}()`, options, evictionNames, policy)
 }
 
 /** @throws {InvalidArgumentError} */
@@ -58,34 +58,39 @@ export interface BoundedMap<Item> {
 }
 
 /** @param onEvict is called once for each item that is evicted for lack of space. */
-export function boundedMap<Item extends object>(
+export function createBoundedMap<Item extends object>(
   { eviction, entriesMax }: Eviction,
-  evicted: () => void,
+  onEvict: () => void,
 ): BoundedMap<Item> {
-  return eviction === 'lru' ? recent<Item>(entriesMax, evicted) : frequent(entriesMax, evicted)
+  return eviction === 'lru'
+    ? createLru<Item>(entriesMax, onEvict)
+    : createTinyLfu(entriesMax, onEvict)
 }
 
-function recent<Item extends object>(
+function createLru<Item extends object>(
   max: number,
-  evicted: (key: string, item: Item) => void,
+  onEvict: (key: string, item: Item) => void,
 ): LRUCache<string, Item> {
   return new LRUCache<string, Item>({
     max,
     dispose(item, key, reason) {
-      if (reason === 'evict') evicted(key, item)
+      if (reason === 'evict') onEvict(key, item)
     },
   })
 }
 
 /** New keys enter a small window. One that leaves it stays only if it is more frequent than the key it would push out. */
-function frequent<Item extends object>(entriesMax: number, evicted: () => void): BoundedMap<Item> {
-  const sketch = frequencySketch(entriesMax)
+function createTinyLfu<Item extends object>(
+  entriesMax: number,
+  onEvict: () => void,
+): BoundedMap<Item> {
+  const sketch = createFrequencySketch(entriesMax)
   const windowMax = Math.ceil(entriesMax / 100)
-  const main = recent<Item>(entriesMax - windowMax, evicted)
-  const newest = recent<Item>(windowMax, (key, item) => {
+  const main = createLru<Item>(entriesMax - windowMax, onEvict)
+  const newest = createLru<Item>(windowMax, (key, item) => {
     const [victim] = main.size < main.max ? [] : main.rkeys()
     if (victim === undefined || sketch.estimate(key) > sketch.estimate(victim)) main.set(key, item)
-    else evicted()
+    else onEvict()
   })
   return {
     get size() {

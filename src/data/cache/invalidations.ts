@@ -22,7 +22,7 @@ import { join } from '../../primitives/join/join.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { notifier } from '../../runtime/notifier.ts'
-import type { CacheContext, Moment } from './context.ts'
+import type { CacheContext, Timestamp } from './context.ts'
 
 export interface Invalidations {
   /** An unusable database does not fail the start. `write` throws the error instead. */
@@ -38,10 +38,10 @@ export interface Invalidations {
 const idleMs = 5_000
 const batchMax = 100
 
-export function invalidations(
-  { node, name, over, moment }: CacheContext,
+export function createInvalidations(
+  { node, name, stopped, timestamp }: CacheContext,
   drop: (keys: readonly string[]) => Promise<void>,
-  discard: ((key: string, upTo: Moment) => Promise<void>) | undefined,
+  discard: ((key: string, upTo: Timestamp) => Promise<void>) | undefined,
 ): Invalidations {
   const { timers } = node.runtime
   const path = `cache:${JSON.stringify([node.namespace, name])}`
@@ -49,14 +49,14 @@ export function invalidations(
   const commits = commitWakes(timers, wakes.notify)
   const subject = `invalidate() of the cache "${name}"`
   let opened: { readonly database: DatabaseStore; readonly identity: DatabaseIdentity } | undefined
-  let refusal: unknown
+  let startError: unknown
   let hasWritten = false
   const relaying = trackOutage(node, {
     task: `invalidations of cache "${name}"`,
     fields: { cache: name },
     failedEvent: 'cacheRelayFailed',
     answerWithinMs: 4_000,
-    signal: over,
+    signal: stopped,
   })
 
   async function relayBatch(database: DatabaseStore): Promise<number> {
@@ -75,15 +75,15 @@ export function invalidations(
     return rows.length
   }
   async function relay(database: DatabaseStore): Promise<void> {
-    for (let found = batchMax; found === batchMax; ) {
-      found = await relaying.track(relayBatch(database)).catch(() => 0)
+    for (let count = batchMax; count === batchMax; ) {
+      count = await relaying.track(relayBatch(database)).catch(() => 0)
     }
   }
-  async function relayAlways(database: DatabaseStore): Promise<void> {
-    while (!over.aborted) {
+  async function runRelay(database: DatabaseStore): Promise<void> {
+    while (!stopped.aborted) {
       wakes.clear()
       await relay(database)
-      await wakes.wait({ timeoutMs: idleMs, signal: over, background: true })
+      await wakes.wait({ timeoutMs: idleMs, signal: stopped, background: true })
     }
     commits.stop()
   }
@@ -94,11 +94,11 @@ export function invalidations(
       try {
         const database = await node.port('database')
         await ensureSchema(node, database, outboxSchema)
-        opened = { database, identity: await loadDatabaseIdentity(node, database, over) }
-        void relayAlways(database)
+        opened = { database, identity: await loadDatabaseIdentity(node, database, stopped) }
+        void runRelay(database)
       } catch (error) {
         if (outcomeOf(error) !== 'invalid') throw error
-        refusal = error
+        startError = error
       }
     },
     write: (tx, key) =>
@@ -107,13 +107,13 @@ export function invalidations(
         function* (): TransactionPart<void> {
           if (!opened) {
             throw (
-              refusal ??
+              startError ??
               new ConfigurationError(
                 `${subject} needs its outbox: await node.start() after the cache is defined, without outbox: false`,
               )
             )
           }
-          const [at, count] = moment()
+          const [at, count] = timestamp()
           const row = { target: 'cache', id: String(count), message: key, at }
           const { changed } = yield insertRow(path, row, opened.identity.id)
           if (changed === 0) {

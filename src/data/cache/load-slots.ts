@@ -29,7 +29,7 @@ interface Wait {
   readonly key: string
 }
 
-interface Queued {
+interface QueuedLoad {
   readonly key: string
   admit(): void
 }
@@ -45,7 +45,7 @@ class Slots implements LoadSlots {
   readonly #cycleMs: number
   /** A key has several loads if it was changed during one. */
   readonly #running = new Map<string, Set<Load>>()
-  readonly #queued = new Set<Queued>()
+  readonly #queued = new Set<QueuedLoad>()
   /** For each key, the number of loads that wait for it. */
   readonly #awaited = new Map<string, number>()
   #taken = 0
@@ -64,7 +64,7 @@ class Slots implements LoadSlots {
     signal: AbortSignal,
     work: () => Promise<Result>,
   ): Promise<Result> {
-    if (this.#hasRoom(key)) this.#taken += 1
+    if (this.#hasFreeSlot(key)) this.#taken += 1
     else await this.#queue(key, signal)
     const load: Load = { slots: this, key, signal, waits: new Set(), isEnded: false }
     const loads = this.#running.get(key) ?? new Set()
@@ -96,7 +96,9 @@ class Slots implements LoadSlots {
     caller.slots.#admit()
     if (caller.slots !== this) this.#admit()
     try {
-      return await (Slots.#cycle(edge, caller) ? this.#unlessStuck(edge, caller, wait()) : wait())
+      return await (Slots.#findCycle(edge, caller)
+        ? this.#rejectOnDeadlock(edge, caller, wait())
+        : wait())
     } finally {
       caller.waits.delete(edge)
       if (caller.waits.size === 0 && !caller.isEnded) caller.slots.#blocked -= 1
@@ -107,10 +109,10 @@ class Slots implements LoadSlots {
   }
 
   /** The check is delayed, because a load may prefetch a key without awaiting it, and that cycle resolves by itself. */
-  #unlessStuck<Result>(edge: Wait, caller: Load, waiting: Promise<Result>): Promise<Result> {
+  #rejectOnDeadlock<Result>(edge: Wait, caller: Load, waiting: Promise<Result>): Promise<Result> {
     return new Promise((resolve, reject) => {
       const timer = this.#timers.schedule(this.#cycleMs, () => {
-        const cycle = Slots.#cycle(edge, caller)
+        const cycle = Slots.#findCycle(edge, caller)
         if (cycle === undefined) return
         const steps = [caller, ...cycle].map(
           ({ slots, key }) => `${JSON.stringify(key.slice(0, 60))} of cache "${slots.#name}"`,
@@ -127,7 +129,7 @@ class Slots implements LoadSlots {
   }
 
   /** The waits that lead from `first` back to `caller`, if there are such. */
-  static #cycle(first: Wait, caller: Load): readonly Wait[] | undefined {
+  static #findCycle(first: Wait, caller: Load): readonly Wait[] | undefined {
     const before = new Map<Wait, Wait | undefined>([[first, undefined]])
     for (const wait of before.keys()) {
       for (const load of wait.slots.#running.get(wait.key) ?? []) {
@@ -143,7 +145,7 @@ class Slots implements LoadSlots {
     return undefined
   }
 
-  #hasRoom(key: string): boolean {
+  #hasFreeSlot(key: string): boolean {
     const counted = this.#awaited.has(key) ? this.#taken - this.#blocked : this.#taken
     return counted < this.#concurrency
   }
@@ -151,7 +153,7 @@ class Slots implements LoadSlots {
   #admit(): void {
     for (const queued of this.#queued) {
       if (this.#taken - this.#blocked >= this.#concurrency) return
-      if (this.#hasRoom(queued.key)) queued.admit()
+      if (this.#hasFreeSlot(queued.key)) queued.admit()
       else if (this.#awaited.size === 0) return
     }
   }
@@ -162,7 +164,7 @@ class Slots implements LoadSlots {
         this.#queued.delete(queued)
         reject(new CancelledError('aborted before the load began', { cause: signal.reason }))
       }
-      const queued: Queued = {
+      const queued: QueuedLoad = {
         key,
         admit: () => {
           this.#queued.delete(queued)
@@ -184,6 +186,6 @@ interface SlotOptions {
   readonly timeoutMs: number
 }
 
-export function loadSlots(timers: Timers, options: SlotOptions): LoadSlots {
+export function createLoadSlots(timers: Timers, options: SlotOptions): LoadSlots {
   return new Slots(timers, options)
 }

@@ -12,14 +12,14 @@ import { timeoutExecutor } from '../../resilience/timeout.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { CacheContext } from './context.ts'
-import type { Entries } from './entry.ts'
-import { loadSlots } from './load-slots.ts'
+import type { EntryCodec } from './entry.ts'
+import { createLoadSlots } from './load-slots.ts'
 import { retainMaxMs, type Settings } from './options.ts'
-import { type SharedTier, unlessInvalid } from './shared-tier.ts'
-import { singleFlight } from './single-flight.ts'
+import { rethrowInvalid, type SharedTier } from './shared-tier.ts'
+import { createSingleFlight } from './single-flight.ts'
 import type { SourceLoad } from './source.ts'
 
-export interface Found {
+export interface LoadResult {
   readonly text: string
   /** The expiry time on the monotonic clock. It is 0 if the value was not stored, so that it is not cached locally. */
   readonly endsMs: number
@@ -29,45 +29,45 @@ export interface Found {
 
 export interface Loader {
   /** @returns a value that was current at the `tick` or later. */
-  find(key: string, since: number, signal: AbortSignal | undefined): Promise<Found>
+  find(key: string, since: number, signal: AbortSignal | undefined): Promise<LoadResult>
   /** Reloads in the background, unless another caller is loading or the remaining TTL now exceeds `staleMs`. */
   refresh(key: string, staleMs: number): void
   /** Called when the key changes, so that later readers do not wait for the load in flight. */
   detach(key: string): void
 }
 
-const looks = { baseMs: 5, capMs: 200, jitter: 'equal' } as const
+const pollBackoff = { baseMs: 5, capMs: 200, jitter: 'equal' } as const
 /** After a failed refresh, no process refreshes that key for this long. */
 const failedPauseMs = 1_000
 
-export function loader<Value>(
-  { node, name, over, counters, tick, pause }: CacheContext,
+export function createLoader<Value>(
+  { node, name, stopped, counters, tick, pause }: CacheContext,
   { timeoutMs, concurrency }: Settings<Value>,
-  { shared, entries, load }: { shared: SharedTier; entries: Entries<Value>; load: SourceLoad },
+  { shared, entries, load }: { shared: SharedTier; entries: EntryCodec<Value>; load: SourceLoad },
 ): Loader {
   const { runtime, observer } = node
   const { clock, timers, random } = runtime
   const timed = timeoutExecutor(runtime, { timeoutMs })
-  const slots = loadSlots(timers, { name, concurrency, timeoutMs })
-  const flights = singleFlight<Found>(over)
-  const refreshes = singleFlight<void>(over)
+  const slots = createLoadSlots(timers, { name, concurrency, timeoutMs })
+  const flights = createSingleFlight<LoadResult>(stopped)
+  const refreshes = createSingleFlight<void>(stopped)
   const refreshing = new Set<string>()
 
   /** Errors are ignored, because an unreleased lease expires. */
-  async function release(right: FillRight | undefined): Promise<void> {
-    if (right) await shared.ask((store) => store.release(right)).catch(() => {})
+  async function release(lease: FillRight | undefined): Promise<void> {
+    if (lease) await shared.execute((store) => store.release(lease)).catch(() => {})
   }
 
   async function loadAndFill(
     key: string,
-    right: FillRight | undefined,
+    lease: FillRight | undefined,
     signal: AbortSignal,
-  ): Promise<Found> {
+  ): Promise<LoadResult> {
     const [loadedAt, beganMs] = [tick(), clock.monotonicMs()]
     const value = await timed.execute(
       (attempt) =>
         slots.run(key, attempt.signal, () => {
-          counters.changing().loads += 1
+          counters.forUpdate().loads += 1
           return observer.span('cache load', { attributes: { cache: name } }, async () =>
             throwIfRefusal(await load(key, { signal: attempt.signal })),
           )
@@ -79,12 +79,12 @@ export function loader<Value>(
     const { text, retainMs } = await entries.encode(value, nowMs - beganMs)
     const filledAt = tick()
     try {
-      const isFilled = right && (await shared.ask((store) => store.fill(right, text, retainMs)))
+      const isFilled = lease && (await shared.execute((store) => store.fill(lease, text, retainMs)))
       if (isFilled) return { text, endsMs: nowMs + retainMs, currentAt: filledAt }
     } catch (error) {
       if (outcomeOf(error) === 'invalid')
         observer.event('cacheValueRefused', { cache: name, ...errorFields(error) })
-      void release(right)
+      void release(lease)
     }
     return { text, endsMs: 0, currentAt: loadedAt }
   }
@@ -98,28 +98,28 @@ export function loader<Value>(
     }
   }
 
-  async function fly(key: string, signal: AbortSignal): Promise<Found> {
+  async function readOrLoad(key: string, signal: AbortSignal): Promise<LoadResult> {
     // Allow for one crashed loader and its successor, even on an engine that counts in seconds.
     const waitMs = 2 * timeoutMs + 2_000
     const deadlineMs = clock.monotonicMs() + waitMs
     let unusable: string | undefined
     for (let round = 1; clock.monotonicMs() < deadlineMs; round += 1) {
-      const [currentAt, askedMs] = [tick(), clock.monotonicMs()]
+      const [currentAt, requestedMs] = [tick(), clock.monotonicMs()]
       const claim = { ttlMs: timeoutMs, staleMs: unusable === undefined ? 0 : retainMaxMs }
-      const answer = await shared.read(key, claim).catch(unlessInvalid)
-      const { value: text, leftMs = 0, right } = answer ?? {}
+      const response = await shared.read(key, claim).catch(rethrowInvalid)
+      const { value: text, leftMs = 0, right } = response ?? {}
       if (text !== undefined && text !== unusable && (await isUsable(text, leftMs))) {
         await release(right)
-        return { text, endsMs: askedMs + leftMs, currentAt }
+        return { text, endsMs: requestedMs + leftMs, currentAt }
       }
       unusable = text
-      if (right || !answer) {
+      if (right || !response) {
         return loadAndFill(key, right, signal).catch(async (error: unknown) => {
           await release(right)
           throw error
         })
       }
-      await sleep(timers, backoffMs(looks, random, 'cache-wait', round), { signal })
+      await sleep(timers, backoffMs(pollBackoff, random, 'cache-wait', round), { signal })
     }
     throw new DeadlineExceededError(
       'not-applied',
@@ -129,9 +129,9 @@ export function loader<Value>(
 
   async function refresh(key: string, staleMs: number, signal: AbortSignal): Promise<void> {
     const { right } = await shared.read(key, { ttlMs: timeoutMs, staleMs })
-    if (!right) return pause(looks.capMs)
+    if (!right) return pause(pollBackoff.capMs)
     await loadAndFill(key, right, signal).catch(async (error: unknown) => {
-      if (!over.aborted) {
+      if (!stopped.aborted) {
         observer.event('cacheRefreshFailed', { cache: name, ...errorFields(error) })
         await pause(failedPauseMs)
       }
@@ -142,10 +142,10 @@ export function loader<Value>(
   return {
     find: (key, since, signal) =>
       slots.waitFor(key, async () => {
-        const join = () => flights.join(key, (unwanted) => fly(key, unwanted), signal)
-        const found = await join()
+        const join = () => flights.join(key, (abandoned) => readOrLoad(key, abandoned), signal)
+        const result = await join()
         // The joined load may predate a change that this caller has seen. The next load cannot.
-        return found.currentAt > since ? found : join()
+        return result.currentAt > since ? result : join()
       }),
     refresh(key, staleMs) {
       if (refreshing.has(key)) return

@@ -3,61 +3,61 @@
  * key, so it leaves a tombstone, and the result of a read that started earlier is not cached.
  */
 import type { CacheContext } from './context.ts'
-import { boundedMap, type Eviction } from './eviction.ts'
-import { hashOf } from './frequency-sketch.ts'
+import { createBoundedMap, type Eviction } from './eviction.ts'
+import { hashKey } from './frequency-sketch.ts'
 
 export interface NearTier<Value> {
   size(): number
   get(key: string): Promise<Value> | undefined
   /** @param requestedAt a `tick` from before the value was requested. */
-  keep(key: string, value: Value, text: string, untilMs: number, askedAt: number): void
-  forget(keys: readonly string[] | 'all'): void
+  set(key: string, value: Value, text: string, untilMs: number, requestedAt: number): void
+  invalidate(keys: readonly string[] | 'all'): void
 }
 
-interface Copy<Value> {
+interface NearEntry<Value> {
   /** A resolved promise, so that a hit allocates nothing, or the entry's text if the value cannot be frozen. */
-  readonly answer: Promise<Value> | string
+  readonly result: Promise<Value> | string
   readonly untilMs: number
 }
 
 /** Keys share tombstones by their hash, which bounds the memory. A power of two. */
 const tombstonesMax = 1_024
-const tombstoneOf = (key: string): number => hashOf(key) & (tombstonesMax - 1)
+const tombstoneOf = (key: string): number => hashKey(key) & (tombstonesMax - 1)
 
-export function nearTier<Value>(
+export function createNearTier<Value>(
   { node, counters, tick }: CacheContext,
   eviction: Eviction,
   decode: (text: string) => Promise<Value>,
   isReadable?: (key: string) => boolean,
 ): NearTier<Value> {
   const { clock } = node.runtime
-  const copies = boundedMap<Copy<Value>>(eviction, () => {
-    counters.changing().evictions += 1
+  const entries = createBoundedMap<NearEntry<Value>>(eviction, () => {
+    counters.forUpdate().evictions += 1
   })
   const tombstones = new Float64Array(tombstonesMax)
   return {
-    size: () => copies.size,
+    size: () => entries.size,
     get(key) {
-      const copy = copies.get(key)
-      if (copy === undefined || isReadable?.(key) === false) return undefined
-      if (clock.monotonicMs() >= copy.untilMs) return void copies.delete(key)
-      counters.changing().nearHits += 1
-      return typeof copy.answer === 'string' ? decode(copy.answer) : copy.answer
+      const entry = entries.get(key)
+      if (entry === undefined || isReadable?.(key) === false) return undefined
+      if (clock.monotonicMs() >= entry.untilMs) return void entries.delete(key)
+      counters.forUpdate().nearHits += 1
+      return typeof entry.result === 'string' ? decode(entry.result) : entry.result
     },
-    keep(key, value, text, untilMs, askedAt) {
+    set(key, value, text, untilMs, requestedAt) {
       const isShared = freeze(value)
-      if (askedAt < (tombstones[tombstoneOf(key)] ?? 0)) return
-      copies.set(key, { answer: isShared ? Promise.resolve(value) : text, untilMs })
+      if (requestedAt < (tombstones[tombstoneOf(key)] ?? 0)) return
+      entries.set(key, { result: isShared ? Promise.resolve(value) : text, untilMs })
     },
-    forget(keys) {
+    invalidate(keys) {
       if (keys === 'all') {
         tombstones.fill(tick())
-        if (copies.size > 0) copies.clear()
+        if (entries.size > 0) entries.clear()
         return
       }
       for (const key of keys) {
         tombstones[tombstoneOf(key)] = tick()
-        copies.delete(key)
+        entries.delete(key)
       }
     },
   }

@@ -92,9 +92,9 @@ export interface CacheOptions<Value> extends Versioned<Value>, Partial<CopiesOpt
   readonly outbox?: boolean
 }
 
-export type GivenOptions<Value> = CacheOptions<Value> & { readonly load?: Load<Value> }
+export type OptionsWithLoad<Value> = CacheOptions<Value> & { readonly load?: Load<Value> }
 
-export type Settings<Value> = GivenOptions<Value> &
+export type Settings<Value> = OptionsWithLoad<Value> &
   Required<
     Pick<CacheOptions<Value>, 'staleMs' | 'absentMs' | 'timeoutMs' | 'concurrency' | 'outbox'>
   > & {
@@ -103,7 +103,7 @@ export type Settings<Value> = GivenOptions<Value> &
 
 export const retainMaxMs = 2_592_000_000
 
-const cacheNames = optionNames<GivenOptions<unknown>>(
+const cacheNames = optionNames<OptionsWithLoad<unknown>>(
   {
     schema: true,
     version: true,
@@ -135,10 +135,10 @@ const cacheNames = optionNames<GivenOptions<unknown>>(
 )
 
 /** @throws {InvalidArgumentError} names the option, the value and the expectation. */
-export function settingsOf<Value>(
+export function resolveSettings<Value>(
   node: MisuseContext,
   name: string,
-  options: GivenOptions<Value>,
+  options: OptionsWithLoad<Value>,
 ): Settings<Value> {
   const subject = `the cache "${name}"`
   requireObject(`options of ${subject}`, options)

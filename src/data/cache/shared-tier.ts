@@ -11,46 +11,48 @@ import type { CacheContext } from './context.ts'
 export interface SharedTier {
   open(): Promise<CacheStore>
   /** Calls the store even if the circuit is open. */
-  ask<Answer>(question: (store: CacheStore) => Promise<Answer>): Promise<Answer>
+  execute<Result>(operation: (store: CacheStore) => Promise<Result>): Promise<Result>
   read(key: string, claim?: CacheClaim): Promise<CacheAnswer>
   /** Retries the deletion in the background. Beyond 10_000 pending keys, an entry stays until it expires. */
   dropLater(key: string): void
 }
 
 const pauseMs = 1_000
-const undroppedMax = 10_000
+const pendingDropsMax = 10_000
 
 /** @param onChange receives the notifications of the store's `watch`. */
-export function sharedTier(
-  { node, name, over, pause }: CacheContext,
-  answerMs: number,
-  changed: Parameters<CacheStore['watch']>[1] | undefined,
+export function createSharedTier(
+  { node, name, stopped, pause }: CacheContext,
+  timeoutMs: number,
+  onChange: Parameters<CacheStore['watch']>[1] | undefined,
   openStore: () => Promise<CacheStore> = () => node.port('cache'),
 ): SharedTier {
   const { runtime, observer } = node
-  const answering = timeoutExecutor(runtime, { timeoutMs: answerMs })
-  const undropped = new Set<string>()
+  const timeout = timeoutExecutor(runtime, { timeoutMs })
+  const pendingDrops = new Set<string>()
   let isDropping = false
   let store: CacheStore | undefined
   let outage: { readonly error: UnavailableError; askAgainAtMs: number } | undefined
 
   async function open(): Promise<CacheStore> {
     const opened = await openStore()
-    over.throwIfAborted()
-    if (!store && changed)
-      over.addEventListener('abort', opened.watch(name, changed), { once: true })
+    stopped.throwIfAborted()
+    if (!store && onChange)
+      stopped.addEventListener('abort', opened.watch(name, onChange), { once: true })
     store = opened
     return opened
   }
-  async function ask<Answer>(question: (store: CacheStore) => Promise<Answer>): Promise<Answer> {
+  async function execute<Result>(
+    operation: (store: CacheStore) => Promise<Result>,
+  ): Promise<Result> {
     try {
-      const using = store ?? (await open())
-      const answer = await answering.execute(() => question(using))
+      const target = store ?? (await open())
+      const result = await timeout.execute(() => operation(target))
       if (outage) observer.event('cacheFound', { cache: name })
       outage = undefined
-      return answer
+      return result
     } catch (cause) {
-      if (over.aborted || outcomeOf(cause) === 'invalid') throw cause
+      if (stopped.aborted || outcomeOf(cause) === 'invalid') throw cause
       if (!outage) observer.event('cacheLost', { cache: name, ...errorFields(cause) })
       const error = new UnavailableError(`the store of the cache "${name}" does not answer`, {
         cause,
@@ -61,12 +63,12 @@ export function sharedTier(
   }
   async function dropAll(): Promise<void> {
     isDropping = true
-    while (undropped.size > 0 && !over.aborted) {
-      const keys = [...undropped].slice(0, 100)
-      for (const key of keys) undropped.delete(key)
+    while (pendingDrops.size > 0 && !stopped.aborted) {
+      const keys = [...pendingDrops].slice(0, 100)
+      for (const key of keys) pendingDrops.delete(key)
       // `execute` reports the outage and the recovery.
-      await ask((using) => using.drop(name, keys)).catch(() => {
-        for (const key of keys) undropped.add(key)
+      await execute((target) => target.drop(name, keys)).catch(() => {
+        for (const key of keys) pendingDrops.add(key)
         return pause(pauseMs)
       })
     }
@@ -75,24 +77,24 @@ export function sharedTier(
 
   return {
     open,
-    ask,
+    execute,
     read(key, claim) {
       if (outage) {
         const nowMs = runtime.clock.monotonicMs()
         if (nowMs < outage.askAgainAtMs) return Promise.reject(outage.error)
         outage.askAgainAtMs = nowMs + pauseMs
       }
-      return ask((using) => using.read(name, key, claim))
+      return execute((target) => target.read(name, key, claim))
     },
     dropLater(key) {
-      if (undropped.size < undroppedMax) undropped.add(key)
+      if (pendingDrops.size < pendingDropsMax) pendingDrops.add(key)
       if (!isDropping) void dropAll()
     },
   }
 }
 
 /** A `catch` handler for calls that the cache can do without. */
-export function unlessInvalid(error: unknown): undefined {
+export function rethrowInvalid(error: unknown): undefined {
   if (outcomeOf(error) === 'invalid') throw error
   return undefined
 }

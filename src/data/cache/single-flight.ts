@@ -17,29 +17,29 @@ export interface SingleFlight<Result> {
 
 interface Flight<Result> {
   readonly result: Promise<Result>
-  readonly unwanted: AbortController
+  readonly controller: AbortController
   callers: number
 }
 
 const flightsMax = 10_000
 
-export function singleFlight<Result>(over: AbortSignal): SingleFlight<Result> {
+export function createSingleFlight<Result>(stopped: AbortSignal): SingleFlight<Result> {
   const joinable = new Map<string, Flight<Result>>()
   const running = new Set<AbortController>()
-  over.addEventListener('abort', () => {
-    for (const unwanted of running) unwanted.abort(over.reason)
+  stopped.addEventListener('abort', () => {
+    for (const controller of running) controller.abort(stopped.reason)
   })
 
   function begin(key: string, work: (signal: AbortSignal) => Promise<Result>): Flight<Result> {
     if (running.size >= flightsMax) {
       throw new LimitExceededError(`${flightsMax} keys are already waiting to be loaded`)
     }
-    const unwanted = new AbortController()
-    running.add(unwanted)
-    const result = work(unwanted.signal).finally(() => running.delete(unwanted))
-    const flight = { result, unwanted, callers: 0 }
+    const controller = new AbortController()
+    running.add(controller)
+    const result = work(controller.signal).finally(() => running.delete(controller))
+    const flight = { result, unwanted: controller, callers: 0 }
     const end = () => joinable.get(key) === flight && joinable.delete(key)
-    unwanted.signal.addEventListener('abort', end)
+    controller.signal.addEventListener('abort', end)
     result.then(end, end)
     joinable.set(key, flight)
     return flight
@@ -47,7 +47,7 @@ export function singleFlight<Result>(over: AbortSignal): SingleFlight<Result> {
 
   return {
     async join(key, work, signal) {
-      over.throwIfAborted()
+      stopped.throwIfAborted()
       if (signal?.aborted) throw abortedWaitError(signal)
       const flight = joinable.get(key) ?? begin(key, work)
       flight.callers += 1
@@ -55,7 +55,8 @@ export function singleFlight<Result>(over: AbortSignal): SingleFlight<Result> {
         return await untilAborted(flight.result, signal)
       } finally {
         flight.callers -= 1
-        if (flight.callers === 0 && signal?.aborted) flight.unwanted.abort(abortedWaitError(signal))
+        if (flight.callers === 0 && signal?.aborted)
+          flight.controller.abort(abortedWaitError(signal))
       }
     },
     detach: (key) => void joinable.delete(key),

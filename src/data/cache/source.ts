@@ -8,10 +8,10 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { copyValue } from '../../ports/values/copy-value.ts'
 import type { StoredValue, VersionedValues } from '../../ports/versioned.ts'
 import { timeoutExecutor } from '../../resilience/timeout.ts'
-import type { CacheContext, Moment } from './context.ts'
+import type { CacheContext, Timestamp } from './context.ts'
 import { AlreadyStored } from './entry.ts'
 import type { Load, SaveOptions, Settings } from './options.ts'
-import { type Journal, journal } from './write-behind.ts'
+import { createJournal, type Journal } from './write-behind.ts'
 
 /** Gives what the user's `load` gives, or an `AlreadyStored`. */
 export type SourceLoad = Load<unknown>
@@ -21,10 +21,10 @@ export interface Source<Value> {
   /** Once this resolves, `load` returns this value or a later one. The value is encoded immediately and written after `ready`. */
   write?(key: string, value: Value, ready: () => Promise<unknown>): Promise<void>
   /** Once this resolves, no value that was set up to `upTo` is loaded or saved. */
-  discard?(key: string, upTo?: Moment): Promise<void>
+  discard?(key: string, upTo?: Timestamp): Promise<void>
 }
 
-export function sourceOf<Value>(
+export function createSource<Value>(
   context: CacheContext,
   { load, save, saveEveryMs, timeoutMs, coherence, copies }: Settings<Value>,
   values: VersionedValues<Value, unknown>,
@@ -35,7 +35,7 @@ export function sourceOf<Value>(
   const { node, name } = context
   const timed = timeoutExecutor(node.runtime, { timeoutMs })
   const saveNow = async (key: string, value: Value, more?: Pick<SaveOptions, 'token'>) => {
-    const answer: unknown = await timed.execute(async ({ signal }) => {
+    const result: unknown = await timed.execute(async ({ signal }) => {
       try {
         return await save(key, value, { signal, ...more })
       } catch (cause) {
@@ -45,7 +45,7 @@ export function sourceOf<Value>(
         if (signal.aborted) await drop([key]).catch(() => {})
       }
     })
-    if (isRefusal(answer)) throw answer
+    if (isRefusal(result)) throw result
   }
   const writeThrough =
     (saveCopy: (key: string, value: Value) => Promise<void>) =>
@@ -62,7 +62,7 @@ export function sourceOf<Value>(
   if (saveEveryMs === undefined && !node.hasEngine('records') && !usesDefaultFile)
     return { load, write: writeThrough(saveNow) }
   const unsaved = node.part('cache journal', name, {}, () =>
-    journal(context, {
+    createJournal(context, {
       ...{ saveEveryMs, timeoutMs, beforeSaves },
       async save(key, stored, token) {
         await saveNow(key, await values.read(stored), { token })
@@ -70,7 +70,8 @@ export function sourceOf<Value>(
       },
     }),
   )
-  const find = saveEveryMs === undefined ? leftoverLookup(node, unsaved, timeoutMs) : unsaved.get
+  const find =
+    saveEveryMs === undefined ? createLeftoverLookup(node, unsaved, timeoutMs) : unsaved.get
   const loadLatest: SourceLoad = async (key, options) => {
     const stored = await find(key)
     return stored ? new AlreadyStored(stored) : load(key, options)
@@ -97,20 +98,20 @@ export function sourceOf<Value>(
   }
 }
 
-const answerMs = 1_000
+const lookupTimeoutMs = 1_000
 const pauseMs = 5_000
 
 /**
  * The journal as a write-through cache sees it. Processes with `saveEveryMs` may have left values in it, or still write
  * them. While none is known, the cache does not depend on the node's records.
  */
-function leftoverLookup(
+function createLeftoverLookup(
   { runtime }: HoldfastNode,
   journal: Journal,
   timeoutMs: number,
 ): (key: string) => Promise<StoredValue | undefined> {
   const timed = timeoutExecutor(runtime, {
-    timeoutMs: Math.min(answerMs, Math.ceil(timeoutMs / 5)),
+    timeoutMs: Math.min(lookupTimeoutMs, Math.ceil(timeoutMs / 5)),
   })
   let retryAtMs = 0
   return async (key) => {

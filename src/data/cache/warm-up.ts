@@ -41,10 +41,10 @@ export async function warmUp(
     if (waitMs > 0) await sleep(runtime.timers, waitMs, { signal })
     if (signal?.aborted) throw abortedWaitError(signal)
     nextMs = runtime.clock.monotonicMs() + everyMs
-    const left = keys.slice(from, from + count).reverse()
-    const lanes = Array.from({ length: Math.min(concurrency, left.length) }, async () => {
-      for (let key = left.pop(); key !== undefined; key = left.pop()) await get(key)
+    const remaining = keys.slice(from, from + count).reverse()
+    const workers = Array.from({ length: Math.min(concurrency, remaining.length) }, async () => {
+      for (let key = remaining.pop(); key !== undefined; key = remaining.pop()) await get(key)
     })
-    await untilAborted(Promise.all(lanes), signal).finally(() => left.splice(0))
+    await untilAborted(Promise.all(workers), signal).finally(() => remaining.splice(0))
   }
 }

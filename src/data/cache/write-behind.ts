@@ -21,14 +21,14 @@ import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
-import type { CacheContext, Moment } from './context.ts'
+import type { CacheContext, Timestamp } from './context.ts'
 
 export interface Journal extends Part {
   /** Returns the unsaved value of a key. */
   get(key: string): Promise<StoredValue | undefined>
   set(key: string, value: StoredValue): Promise<void>
   /** Waits for a save in flight, then discards the unsaved value, unless it was set after `upTo`. */
-  discard(key: string, upTo?: Moment): Promise<void>
+  discard(key: string, upTo?: Timestamp): Promise<void>
   /** Runs the save of a newer value in place of the unsaved one, which stays if that save fails. */
   supersede(key: string, save: () => Promise<void>): Promise<void>
   /** Whether the last poll found unsaved values. */
@@ -44,8 +44,8 @@ export interface JournalOptions {
   beforeSaves(): Promise<void>
 }
 
-interface Unsaved extends StoredValue {
-  readonly setAt?: Moment
+interface JournalEntry extends StoredValue {
+  readonly setAt?: Timestamp
   /** An earlier value of the key was being saved when this one was set. */
   readonly followsSave?: boolean
   readonly failures?: number
@@ -67,19 +67,22 @@ const afterConflict = { baseMs: 2, capMs: 200 }
 const afterFailure = { baseMs: 1_000, capMs: 300_000 }
 
 /** True also after a crash during the save, until the record is taken again. */
-function isBeingSaved({ crashes = 0, isParked, followsSave }: Unsaved): boolean {
+function isBeingSaved({ crashes = 0, isParked, followsSave }: JournalEntry): boolean {
   return followsSave === true || (crashes > 0 && isParked !== true)
 }
 
-const unsavedOf = ({ value }: StoredRecord): Unsaved => JSON.parse(value) as Unsaved
+const parseEntry = ({ value }: StoredRecord): JournalEntry => JSON.parse(value) as JournalEntry
 
-export function journal({ node, name, moment }: CacheContext, options: JournalOptions): Journal {
+export function createJournal(
+  { node, name, timestamp }: CacheContext,
+  options: JournalOptions,
+): Journal {
   const { clock, timers, random } = node.runtime
   const { saveEveryMs = 0, timeoutMs, save } = options
   const isWriteBehind = options.saveEveryMs !== undefined
   const space = `cache/${name}`
   const holdMs = 2 * timeoutMs + 1_000
-  const place = { runtime: node.runtime, name, space, holdMs }
+  const location = { runtime: node.runtime, name, space, holdMs }
   const lifecycle = createLifecycle(`the journal of the cache "${name}"`, {
     close: (_reason, drainMs) =>
       saving && (isWriteBehind || hasValues) ? settledWithin(timers, drainMs, saving) : undefined,
@@ -103,13 +106,13 @@ export function journal({ node, name, moment }: CacheContext, options: JournalOp
       `saveEveryMs of the cache "${name}" needs records with due times`,
     )
   }
-  const failed = (error: unknown, key?: string): void =>
+  const reportFailure = (error: unknown, key?: string): void =>
     node.observer.event('cacheSaveFailed', { cache: name, key, ...errorFields(error) })
 
   async function saveOne(records: RecordStore, record: StoredRecord, attempt = 1): Promise<void> {
     const { key, version } = record
-    const { crashes = 0, isParked: _, followsSave: __, ...unsaved } = unsavedOf(record)
-    const mark = (more: Partial<Unsaved>, dueInMs: number) =>
+    const { crashes = 0, isParked: _, followsSave: __, ...unsaved } = parseEntry(record)
+    const mark = (more: Partial<JournalEntry>, dueInMs: number) =>
       polls.watch(
         records.put({
           space,
@@ -129,13 +132,13 @@ export function journal({ node, name, moment }: CacheContext, options: JournalOp
       // The key was set or discarded since it was claimed. A value that is suspected of crashes may have waited past its hold,
       // so another process may have it.
       const newer = crashes === 0 && attempt < attemptsMax && (await records.get(space, key))
-      if (newer && !isBeingSaved(unsavedOf(newer))) await saveOne(records, newer, attempt + 1)
+      if (newer && !isBeingSaved(parseEntry(newer))) await saveOne(records, newer, attempt + 1)
       return
     }
     const next = await save(key, unsaved, version).then(
       () => ({ expiresInMs: 0 }),
       (error: unknown) => {
-        failed(error, key)
+        reportFailure(error, key)
         const failures = (unsaved.failures ?? 0) + 1
         return {
           value: JSON.stringify({ ...unsaved, failures }),
@@ -147,7 +150,7 @@ export function journal({ node, name, moment }: CacheContext, options: JournalOp
     // It was set meanwhile. If this conflicts too, it is due when the hold ends.
     const newer = await records.get(space, key)
     if (newer === undefined) return
-    const value = JSON.stringify({ ...unsavedOf(newer), followsSave: undefined })
+    const value = JSON.stringify({ ...parseEntry(newer), followsSave: undefined })
     await records.put({ space, key, value, expected: newer.version, dueInMs: saveEveryMs })
   }
 
@@ -161,17 +164,17 @@ export function journal({ node, name, moment }: CacheContext, options: JournalOp
     behindSinceMs = isBehind
       ? Math.min(behindSinceMs, clock.monotonicMs())
       : Number.POSITIVE_INFINITY
-    const attempt = (one: StoredRecord) =>
-      saveOne(records, one).catch((error: unknown) => failed(error, one.key))
+    const attempt = (record: StoredRecord) =>
+      saveOne(records, record).catch((error: unknown) => reportFailure(error, record.key))
     const suspects = taken.records.filter(({ value }) =>
       /"crashes":\d+(,"isParked":true)?}$/.test(value.slice(-40)),
     )
-    await Promise.all(taken.records.filter((one) => !suspects.includes(one)).map(attempt))
+    await Promise.all(taken.records.filter((record) => !suspects.includes(record)).map(attempt))
     // One at a time, so that a crash counts only against the value that causes it.
-    for (const one of suspects) if (!signal.aborted) await attempt(one)
+    for (const record of suspects) if (!signal.aborted) await attempt(record)
     return taken.records.length > 0 ? 0 : Math.min(idleMs, taken.nextInMs ?? idleMs)
   }
-  async function saveAlways(): Promise<void> {
+  async function runSaveLoop(): Promise<void> {
     while (!signal.aborted) {
       wakes.clear()
       const waitMs = await open()
@@ -187,48 +190,48 @@ export function journal({ node, name, moment }: CacheContext, options: JournalOp
   }
 
   async function set(key: string, stored: StoredValue): Promise<void> {
-    const setAt = moment()
+    const setAt = timestamp()
     const records = await open()
     for (let attempt = 1; attempt <= attemptsMax; attempt += 1) {
-      const known = await records.get(space, key)
-      if (!known && clock.monotonicMs() - behindSinceMs > behindMaxMs) {
+      const existing = await records.get(space, key)
+      if (!existing && clock.monotonicMs() - behindSinceMs > behindMaxMs) {
         throw new LimitExceededError(
           `the saves of the cache "${name}" have not kept up for ${behindMaxMs} ms`,
         )
       }
-      const isParked = known?.value.endsWith('"isParked":true}')
-      const how = known
-        ? { expected: known.version, ...(isParked && { dueInMs: saveEveryMs, wakes: true }) }
+      const isParked = existing?.value.endsWith('"isParked":true}')
+      const condition = existing
+        ? { expected: existing.version, ...(isParked && { dueInMs: saveEveryMs, wakes: true }) }
         : ({ expected: 'absent', dueInMs: saveEveryMs, wakes: true } as const)
-      const followsSave = (known && isBeingSaved(unsavedOf(known))) || undefined
+      const followsSave = (existing && isBeingSaved(parseEntry(existing))) || undefined
       const value = JSON.stringify({ ...stored, setAt, followsSave })
-      if ((await records.put({ space, key, value, ...how })) !== undefined) return
+      if ((await records.put({ space, key, value, ...condition })) !== undefined) return
       await sleep(timers, backoffMs(afterConflict, random, 'cache-journal', attempt))
     }
-    throw conflicted(name)
+    throw conflictError(name)
   }
 
   return {
     ...lifecycle.running,
     set,
     async discard(key, upTo) {
-      await writeBetweenSaves({ records: await open(), key, ...place }, upTo, () => ({
+      await writeBetweenSaves({ records: await open(), key, ...location }, upTo, () => ({
         expiresInMs: 0,
       }))
     },
     supersede: (key, saveNewer) =>
-      open().then((records) => supersede({ records, key, ...place }, saveNewer)),
+      open().then((records) => supersede({ records, key, ...location }, saveNewer)),
     hasValues: () => hasValues,
     role: isWriteBehind ? 'worker' : 'tool',
     async get(key) {
       const record = await (await open()).get(space, key)
       if (record === undefined) return undefined
-      const { version, value, codec } = unsavedOf(record)
+      const { version, value, codec } = parseEntry(record)
       return { version, value, ...(codec && { codec }) }
     },
     async start() {
       const records = isWriteBehind ? await open() : undefined
-      saving ??= saveAlways().finally(records?.watch(space, wakes.notify))
+      saving ??= runSaveLoop().finally(records?.watch(space, wakes.notify))
     },
   }
 }
@@ -242,7 +245,7 @@ interface JournalKey {
   readonly holdMs: number
 }
 
-const conflicted = (name: string): StoreBusyError =>
+const conflictError = (name: string): StoreBusyError =>
   new StoreBusyError(
     `a change of the cache "${name}" conflicted with other writers of the key ${attemptsMax} times; retry it`,
   )
@@ -253,30 +256,35 @@ const conflicted = (name: string): StoreBusyError =>
  */
 async function writeBetweenSaves(
   { runtime: { clock, timers, random }, records, name, space, key, holdMs }: JournalKey,
-  upTo: Moment | undefined,
-  change: (unsaved: Unsaved) => Pick<RecordWrite, 'value' | 'dueInMs' | 'expiresInMs'>,
+  upTo: Timestamp | undefined,
+  change: (unsaved: JournalEntry) => Pick<RecordWrite, 'value' | 'dueInMs' | 'expiresInMs'>,
 ): Promise<StoredRecord | undefined> {
   const endMs = clock.monotonicMs() + holdMs
   for (let attempt = 1, conflicts = 0; conflicts < attemptsMax; attempt += 1) {
-    const known = await records.get(space, key)
-    if (known === undefined) return undefined
-    const unsaved = unsavedOf(known)
+    const existing = await records.get(space, key)
+    if (existing === undefined) return undefined
+    const unsaved = parseEntry(existing)
     const [atMs, count] = unsaved.setAt ?? [0, 0]
     if (upTo !== undefined && (atMs - upTo[0] || count - upTo[1]) > 0) return undefined
     if (!isBeingSaved(unsaved) || clock.monotonicMs() >= endMs) {
-      const version = await records.put({ space, key, expected: known.version, ...change(unsaved) })
-      if (version !== undefined) return { ...known, version }
+      const version = await records.put({
+        space,
+        key,
+        expected: existing.version,
+        ...change(unsaved),
+      })
+      if (version !== undefined) return { ...existing, version }
       conflicts += 1
     }
     await sleep(timers, backoffMs(afterConflict, random, 'cache-journal', attempt))
   }
-  throw conflicted(name)
+  throw conflictError(name)
 }
 
 /** If the key is set meanwhile, the last write here conflicts, and that value is saved when the hold ends. */
-async function supersede(place: JournalKey, save: () => Promise<void>): Promise<void> {
-  const { records, space, key, holdMs } = place
-  const held = await writeBetweenSaves(place, undefined, (unsaved) => ({
+async function supersede(location: JournalKey, save: () => Promise<void>): Promise<void> {
+  const { records, space, key, holdMs } = location
+  const held = await writeBetweenSaves(location, undefined, (unsaved) => ({
     value: JSON.stringify({ ...unsaved, followsSave: true }),
     dueInMs: holdMs,
   }))

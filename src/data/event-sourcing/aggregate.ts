@@ -24,8 +24,8 @@ import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { writeQueue } from '../sessions/write-queue.ts'
-import { type EventStore, eventStore } from './event-store.ts'
-import { fold, replayer, type StateDefinition } from './replay.ts'
+import { createEventStore, type EventStore } from './event-store.ts'
+import { createReplayer, fold, type StateDefinition } from './replay.ts'
 
 export interface AggregateOptions<State, Event>
   extends StateDefinition<State, Event>,
@@ -116,11 +116,11 @@ export function aggregate<State, Event>(
       `initial of ${subject} is ${shownValue(initial)}; expected plain data, without classes or functions`,
     )
   }
-  return node.part('aggregate', name, options, () => aggregatePart(node, name, options))
+  return node.part('aggregate', name, options, () => createAggregatePart(node, name, options))
 }
 
 /** For projections. @throws {InvalidArgumentError} */
-export function storeOf<State, Event>(
+export function getEventStore<State, Event>(
   subject: string,
   from: Aggregate<State, Event>,
 ): EventStore<Event> {
@@ -128,7 +128,7 @@ export function storeOf<State, Event>(
   throw new InvalidArgumentError(`${subject} is ${shownValue(from)}; expected an aggregate`)
 }
 
-function aggregatePart<State, Event>(
+function createAggregatePart<State, Event>(
   node: HoldfastNode,
   name: string,
   options: AggregateOptions<State, Event>,
@@ -137,9 +137,9 @@ function aggregatePart<State, Event>(
   const subject = `the aggregate "${name}"`
   const lifecycle = createLifecycle(subject)
   const runSubject = `run() of ${subject}`
-  const store = eventStore(node, name, options)
-  const replay = replayer(node, name, store, options)
-  const inTurn = writeQueue(runtime, `a key of ${subject}`)
+  const store = createEventStore(node, name, options)
+  const replay = createReplayer(node, name, store, options)
+  const serialize = writeQueue(runtime, `a key of ${subject}`)
 
   async function attempt(
     key: string,
@@ -148,14 +148,15 @@ function aggregatePart<State, Event>(
     signal: AbortSignal | undefined,
   ): Promise<Decided<State> | 'conflict'> {
     lifecycle.signal.throwIfAborted()
-    const seen = await replay(key, id)
-    if (seen.repeated) return { status: 'committed', state: seen.state, position: seen.repeated }
-    const decided = decision(decide, seen.state)
+    const current = await replay(key, id)
+    if (current.repeated)
+      return { status: 'committed', state: current.state, position: current.repeated }
+    const decided = callDecide(decide, current.state)
     if (isRefusal(decided)) return { status: 'rolled-back', reason: decided.message }
-    const revision = seen.revision + 1
+    const revision = current.revision + 1
     const command = { key, revision, id, events: await store.encode(key, revision, decided) }
     // Apply the decoded events before appending them, because an event that cannot be applied would block its key forever.
-    const state = fold(options.apply, seen.state, await store.decode(command))
+    const state = fold(options.apply, current.state, await store.decode(command))
     if (signal?.aborted)
       throw new CancelledError('aborted before the append', { cause: signal.reason })
     const position = await store.append(command)
@@ -172,11 +173,11 @@ function aggregatePart<State, Event>(
       checkOptionNames(node, runSubject, runOptions, runNames)
       const { id = runtime.random.id('command'), signal } = runOptions
       requireKey('id', id)
-      const end = await observer.span(`aggregate ${name}`, { attributes: { key, id } }, () =>
-        inTurn(key, () => attempt(key, id, decide, signal)),
+      const result = await observer.span(`aggregate ${name}`, { attributes: { key, id } }, () =>
+        serialize(key, () => attempt(key, id, decide, signal)),
       )
-      observer.count('aggregateCommands', { aggregate: name, status: end.status })
-      return end
+      observer.count('aggregateCommands', { aggregate: name, status: result.status })
+      return result
     },
     async get(key) {
       requireKey(`key of ${subject}`, key)
@@ -192,7 +193,7 @@ function aggregatePart<State, Event>(
   return part
 }
 
-function decision<State, Event>(
+function callDecide<State, Event>(
   decide: Decide<State, Event>,
   state: State,
 ): readonly Event[] | Refusal {

@@ -34,7 +34,7 @@ export interface ModelDefinition {
   readonly tables: ReadModelTables
 }
 
-export interface Copy extends Cursor {
+export interface Checkpoint extends Cursor {
   readonly role: 'live' | 'next'
   readonly generation: number
   /** Set on the live copy when a rebuild has nearly caught up and needs it to pause. */
@@ -61,12 +61,15 @@ export const projectionSchema: SqlSchema = {
   baseline: projectionTables,
   migrations: [],
 }
-export const selectCopies = 'SELECT * FROM holdfast_projection WHERE projection = ?'
+export const selectCheckpoints = 'SELECT * FROM holdfast_projection WHERE projection = ?'
 
 export const sql = (text: string, ...values: PartValue[]): PartStatement => ({ text, values })
 
-export function copyOf(rows: PartAnswer['rows'], role: Copy['role']): Copy | undefined {
-  const row = rows.find((one) => one.role === role)
+export function findCheckpoint(
+  rows: PartAnswer['rows'],
+  role: Checkpoint['role'],
+): Checkpoint | undefined {
+  const row = rows.find((candidate) => candidate.role === role)
   if (row === undefined) return undefined
   const [generation, version] = [Number(row.generation), Number(row.version)]
   const isPaused = Number(row.paused) === 1
@@ -75,14 +78,14 @@ export function copyOf(rows: PartAnswer['rows'], role: Copy['role']): Copy | und
 
 export function tableNames(
   { tables }: ModelDefinition,
-  { role, generation }: Pick<Copy, 'role' | 'generation'>,
+  { role, generation }: Pick<Checkpoint, 'role' | 'generation'>,
 ): Readonly<Record<string, string>> {
   const suffix = role === 'live' ? '' : `_rebuild${generation}`
   return Object.fromEntries(Object.keys(tables).map((name) => [name, name + suffix]))
 }
 
 /** Truncates the name to fit the 63 characters that Postgres allows. */
-export function suffixed(name: string, generation: number): string {
+export function withRebuildSuffix(name: string, generation: number): string {
   const suffix = `_rebuild${generation}`
   return name.slice(0, 63 - suffix.length) + suffix
 }
@@ -91,16 +94,16 @@ const indexCreation =
   /\b(CREATE\s+(?:UNIQUE\s+)?INDEX\s+(?:IF\s+NOT\s+EXISTS\s+)?["`]?)((?<=["`])[^"`]+|[\w$]+)(?=["`]?\s+ON\b)/gi
 
 /** An index with a fixed name exists already, on the live table. */
-function withOwnIndexes(text: string, generation: number): string {
+function renameIndexes(text: string, generation: number): string {
   return text.replace(indexCreation, (whole, start: string, name: string) =>
-    name.includes(`_rebuild${generation}`) ? whole : start + suffixed(name, generation),
+    name.includes(`_rebuild${generation}`) ? whole : start + withRebuildSuffix(name, generation),
   )
 }
 
 /** Does nothing if the copy exists. */
 function* create(
   model: ModelDefinition,
-  role: Copy['role'],
+  role: Checkpoint['role'],
   generation: number,
 ): TransactionPart<void> {
   const names = tableNames(model, { role, generation })
@@ -120,19 +123,23 @@ function* create(
         { cause },
       )
     }
-    for (const text of texts) yield sql(role === 'live' ? text : withOwnIndexes(text, generation))
+    for (const text of texts) yield sql(role === 'live' ? text : renameIndexes(text, generation))
   }
 }
 
 /** Later tables may refer to earlier ones, so they go first. */
-function* drop(model: ModelDefinition, role: Copy['role'], names: string[]): TransactionPart<void> {
+function* drop(
+  model: ModelDefinition,
+  role: Checkpoint['role'],
+  names: string[],
+): TransactionPart<void> {
   for (const name of names.toReversed()) yield sql(`DROP TABLE IF EXISTS "${name}"`)
   yield sql('DELETE FROM holdfast_projection WHERE projection = ? AND role = ?', model.path, role)
 }
 
 export function* createLive(model: ModelDefinition): TransactionPart<void> {
-  const { rows } = yield sql(selectCopies, model.path)
-  if (copyOf(rows, 'live') !== undefined) return
+  const { rows } = yield sql(selectCheckpoints, model.path)
+  if (findCheckpoint(rows, 'live') !== undefined) return
   // Of two concurrent CREATE TABLE IF NOT EXISTS for one table, Postgres fails the second.
   if (model.dialect === 'postgres')
     yield sql(`SELECT 1 FROM pg_advisory_xact_lock(hashtext('projections'))`)
@@ -140,35 +147,35 @@ export function* createLive(model: ModelDefinition): TransactionPart<void> {
 }
 
 /** A crash mark is a row under a name of its own, so that no statement about the copies touches it. */
-export const crashMarkOf = ({ path, version }: ModelDefinition): string =>
+export const crashMarkName = ({ path, version }: ModelDefinition): string =>
   `crashes of version ${version} of ${path}`
 
 export function* writeCrashMark(
   model: ModelDefinition,
   mark: CrashMark | undefined,
 ): TransactionPart<void> {
-  yield sql('DELETE FROM holdfast_projection WHERE projection = ?', crashMarkOf(model))
+  yield sql('DELETE FROM holdfast_projection WHERE projection = ?', crashMarkName(model))
   if (mark === undefined) return
   yield sql(
     `INSERT INTO holdfast_projection (projection, role, generation, version, tables, id)
       VALUES (?, 'crashes', ?, 0, '', ?) ON CONFLICT DO NOTHING`,
-    ...[crashMarkOf(model), mark.crashes, mark.suspect],
+    ...[crashMarkName(model), mark.crashes, mark.suspect],
   )
 }
 
 /** Stops the live copy until this transaction ends. @returns both rows. */
 export function* lockLive({ path }: ModelDefinition): TransactionPart<PartAnswer['rows']> {
   yield sql(`UPDATE holdfast_projection SET id = id WHERE projection = ? AND role = 'live'`, path)
-  return (yield sql(selectCopies, path)).rows
+  return (yield sql(selectCheckpoints, path)).rows
 }
 
 /** Begins a rebuild, or joins one of the same version. @returns its generation. */
 export function* createNext(model: ModelDefinition, discarded?: number): TransactionPart<number> {
   const rows = yield* lockLive(model)
-  const next = copyOf(rows, 'next')
+  const next = findCheckpoint(rows, 'next')
   if (next?.version === model.version && next.generation !== discarded) return next.generation
-  const left = rows.find(({ role }) => role === 'next')
-  if (left !== undefined) yield* drop(model, 'next', String(left.tables).split(','))
+  const leftover = rows.find(({ role }) => role === 'next')
+  if (leftover !== undefined) yield* drop(model, 'next', String(leftover.tables).split(','))
   const generation = Math.max(...rows.map((row) => Number(row.generation))) + 1
   yield* create(model, 'next', generation)
   return generation
@@ -177,13 +184,21 @@ export function* createNext(model: ModelDefinition, discarded?: number): Transac
 /** @returns `false` if the checkpoint has changed since the caller read it. */
 export function* advance(
   { path }: ModelDefinition,
-  copy: Copy,
+  checkpoint: Checkpoint,
   to: Cursor,
 ): TransactionPart<boolean> {
   const { changed } = yield sql(
     `UPDATE holdfast_projection SET position = ?, id = ?, paused = 0
       WHERE projection = ? AND role = ? AND generation = ? AND paused = ? AND position = ?`,
-    ...[to.position, to.id, path, copy.role, copy.generation, Number(copy.isPaused), copy.position],
+    ...[
+      to.position,
+      to.id,
+      path,
+      checkpoint.role,
+      checkpoint.generation,
+      Number(checkpoint.isPaused),
+      checkpoint.position,
+    ],
   )
   return changed === 1
 }
@@ -197,7 +212,7 @@ export function* pauseLive({ path }: ModelDefinition): TransactionPart<void> {
 }
 
 /** The live row is changed in place: others may be waiting for its lock. */
-export function* swap(model: ModelDefinition, next: Copy): TransactionPart<void> {
+export function* swap(model: ModelDefinition, next: Checkpoint): TransactionPart<void> {
   // New readers queue behind a DROP that waits for an old one, so it must not wait long.
   if (model.dialect === 'postgres') yield sql(`SET LOCAL lock_timeout = '500ms'`)
   const names = Object.keys(model.tables)

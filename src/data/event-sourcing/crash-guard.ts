@@ -26,10 +26,10 @@ export interface GuardedWork {
 }
 
 const crashesMax = 5
-const pauses = { baseMs: 10_000, capMs: 600_000 }
+const backoff = { baseMs: 10_000, capMs: 600_000 }
 
 /** Returns a function that runs the work of one lease holder. After `crashesMax` crashes, it reports them and pauses first. */
-export function crashGuard(
+export function createCrashGuard(
   { runtime, observer }: HoldfastNode,
   task: string,
   marks: CrashMarks,
@@ -42,7 +42,7 @@ export function crashGuard(
     const { crashes: marked = 0, suspect = '' } = (await marks.read()) ?? {}
     const crashes = marked === ownCrashes ? marked - 1 : marked
     if (crashes >= crashesMax) {
-      const pauseMs = exponentialMs(pauses, crashes - crashesMax + 1)
+      const pauseMs = exponentialMs(backoff, crashes - crashesMax + 1)
       observer.event('crashLoopPaused', { task, crashes, pauseMs, ...(suspect && { suspect }) })
       await sleep(runtime.timers, pauseMs, { signal, background: true })
     }

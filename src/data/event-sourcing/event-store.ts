@@ -44,7 +44,7 @@ export interface EventStore<Event> {
   readonly path: string
   open(): Promise<unknown>
   /** Runs a statement that appends no events, so its failures never have an unknown outcome. */
-  ask(text: string, ...values: PartValue[]): Promise<PartAnswer['rows']>
+  query(text: string, ...values: PartValue[]): Promise<PartAnswer['rows']>
   encode(key: string, revision: number, events: readonly Event[]): Promise<string>
   decode(command: Omit<Command, 'id'>): Promise<readonly Event[]>
   /** @returns its `seq`, or `undefined` if the revision or the id is taken. */
@@ -67,7 +67,7 @@ export function supportedDialect(subject: string, dialect: SqlDialect): keyof ty
   throw new CapabilityMissingError(`${subject} is MariaDB; expected Postgres or SQLite`)
 }
 
-export function eventStore<Event>(
+export function createEventStore<Event>(
   node: HoldfastNode,
   name: string,
   options: VersionedOptions<Event>,
@@ -77,39 +77,39 @@ export function eventStore<Event>(
   const path = `${node.namespace}/${name}`
   const topic = `events/${path}`
   // Events are permanent, so one that JSON would damage is refused.
-  const strictly = { observer: node.observer, strict: true }
-  const values = versionedValues(strictly, `an event of ${subject}`, options)
-  const placeOf = (key: string, revision: number) => ['event', name, key, String(revision)]
+  const strictContext = { observer: node.observer, strict: true }
+  const values = versionedValues(strictContext, `an event of ${subject}`, options)
+  const cipherContext = (key: string, revision: number) => ['event', name, key, String(revision)]
   const appended = subscribers()
   let isNotifying = false
 
-  function notApplied(cause: unknown): never {
+  function throwNotApplied(cause: unknown): never {
     if (outcomeOf(cause) !== 'unknown') throw cause
     throw new UnavailableError(`${subject} could not be read: ${errorText(cause)}`, { cause })
   }
   const open = openOnce(async () => {
-    const database = await node.port('database').catch(notApplied)
+    const database = await node.port('database').catch(throwNotApplied)
     const sql = statements[supportedDialect(`the database of ${subject}`, database.dialect)]
     await node.nameClaims?.claim('aggregate', name)
-    await ensureSchema(node, database, eventSchema).catch(notApplied)
+    await ensureSchema(node, database, eventSchema).catch(throwNotApplied)
     return { database, sql }
   })
-  async function ask(text: string, ...values: PartValue[]): Promise<PartAnswer['rows']> {
+  async function query(text: string, ...values: PartValue[]): Promise<PartAnswer['rows']> {
     const { database } = await open()
-    return (await database.run({ text, values }).catch(notApplied)).rows
+    return (await database.run({ text, values }).catch(throwNotApplied)).rows
   }
 
   return {
     path,
     open,
-    ask,
+    query,
     async encode(key, revision, events) {
       const text = JSON.stringify(await Promise.all(events.map(values.store)))
       requireLength(`the list of events for ${subject}, as JSON`, text, eventsLengthMax)
-      return node.encryption.encrypt(text, placeOf(key, revision))
+      return node.encryption.encrypt(text, cipherContext(key, revision))
     },
     decode({ key, revision, events }) {
-      const text = node.encryption.decrypt(events, placeOf(key, revision))
+      const text = node.encryption.decrypt(events, cipherContext(key, revision))
       try {
         return Promise.all((JSON.parse(text) as StoredValue[]).map(values.read))
       } catch (cause) {
@@ -139,8 +139,8 @@ export function eventStore<Event>(
     },
     async read(after) {
       const { database, sql } = await open()
-      if (database.dialect === 'postgres') await ask(assignPositions, path, path)
-      const commands = (await ask(sql.readFrom, path, after.position)).map(commandOf)
+      if (database.dialect === 'postgres') await query(assignPositions, path, path)
+      const commands = (await query(sql.readFrom, path, after.position)).map(parseCommand)
       const isLast = commands.length < pageMax
       if (after.position === 0 || commands.shift()?.id === after.id) return { commands, isLast }
       throw new CorruptDataError(
@@ -149,11 +149,11 @@ export function eventStore<Event>(
       )
     },
     async includes({ position, id }) {
-      const [row] = await ask((await open()).sql.readFrom, path, position)
+      const [row] = await query((await open()).sql.readFrom, path, position)
       return row?.id === id && Number(row.position) === position
     },
     async positionOf(seq) {
-      const [row] = await ask((await open()).sql.positionOf, BigInt(seq))
+      const [row] = await query((await open()).sql.positionOf, BigInt(seq))
       if (row?.aggregate === path) return row.position === null ? undefined : Number(row.position)
       throw new InvalidArgumentError(`position is "${seq}"; expected one that ${subject} returned`)
     },
@@ -166,7 +166,7 @@ export function eventStore<Event>(
   }
 }
 
-function commandOf(row: PartAnswer['rows'][number]): PositionedCommand {
+function parseCommand(row: PartAnswer['rows'][number]): PositionedCommand {
   return {
     position: Number(row.position),
     key: String(row.key),

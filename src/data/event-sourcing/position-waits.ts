@@ -13,27 +13,27 @@ import { notifier, type Subscribers, subscribers } from '../../runtime/notifier.
 import type { Projector } from './projector.ts'
 
 const waitersMax = 10_000
-const looks = { baseMs: 5, capMs: 500 }
+const pollBackoff = { baseMs: 5, capMs: 500 }
 
-export function positionWaits(
-  { node, name, store, model, over }: Projector,
+export function createPositionWaiter(
+  { node, name, store, model, stopped }: Projector,
   progress: Subscribers<number>,
 ): (seq: string, timeoutMs: number, signal: AbortSignal | undefined) => Promise<void> {
   const { timers } = node.runtime
   const subject = `the projection "${name}"`
   const stops = subscribers<unknown>()
-  over.addEventListener('abort', () => stops.notify(over.reason))
-  let looking: Promise<number> | undefined
+  stopped.addEventListener('abort', () => stops.notify(stopped.reason))
+  let polling: Promise<number> | undefined
 
-  async function look(): Promise<number> {
+  async function poll(): Promise<number> {
     try {
-      return (await model.copies()).live.position
+      return (await model.checkpoints()).live.position
     } finally {
-      looking = undefined
+      polling = undefined
     }
   }
 
-  async function reach(seq: string, ended: AbortSignal): Promise<void> {
+  async function waitFor(seq: string, ended: AbortSignal): Promise<void> {
     const wakes = notifier(timers)
     let position: number | undefined
     let reached = 0
@@ -47,14 +47,14 @@ export function positionWaits(
         position ??= await store.positionOf(seq)
         if (position !== undefined) {
           if (reached >= position) return
-          looking ??= look()
-          if ((await looking) >= position) return
+          polling ??= poll()
+          if ((await polling) >= position) return
         }
       } catch (error) {
         // Any other failure ends in the caller's timeout, and the projector reports the outage.
         if (outcomeOf(error) === 'invalid') throw error
       }
-      await wakes.wait({ timeoutMs: exponentialMs(looks, round), signal: ended })
+      await wakes.wait({ timeoutMs: exponentialMs(pollBackoff, round), signal: ended })
     }
   }
 
@@ -78,7 +78,7 @@ export function positionWaits(
         leave()
         signal?.removeEventListener('abort', cancel)
       })
-      reach(seq, ended.signal).then(resolve, reject)
+      waitFor(seq, ended.signal).then(resolve, reject)
     }).finally(() => ended.abort(null))
   }
 }

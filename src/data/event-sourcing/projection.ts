@@ -25,13 +25,13 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { type Aggregate, storeOf } from './aggregate.ts'
+import { type Aggregate, getEventStore } from './aggregate.ts'
 import type { ReadModelTables } from './checkpoint-table.ts'
-import { crashGuard } from './crash-guard.ts'
+import { createCrashGuard } from './crash-guard.ts'
 import { supportedDialect } from './event-store.ts'
-import { positionWaits } from './position-waits.ts'
-import { follow, type Projector, rebuild } from './projector.ts'
-import { type ReadModelOptions, readModel } from './read-model.ts'
+import { createPositionWaiter } from './position-waits.ts'
+import { type Projector, rebuild, runProjector } from './projector.ts'
+import { createReadModel, type ReadModelOptions } from './read-model.ts'
 
 export interface ProjectionOptions<Tx, State, Event, Table extends string = never> {
   /** The aggregate whose events are applied. */
@@ -125,7 +125,7 @@ export function projection<Tx, State, Event, Table extends string = never>(
   requireObject(`options of ${subject}`, options)
   checkOptionNames(node, subject, options, projectionNames)
   const { from, into, apply, tables = {}, version = 1, ttlMs = 10_000, renamedFrom } = options
-  const store = storeOf(`from of ${subject}`, from)
+  const store = getEventStore(`from of ${subject}`, from)
   if (typeof into?.session !== 'function') {
     throw new InvalidArgumentError(
       `into of ${subject} is ${shownValue(into)}; expected postgres(pool) or sqlite(connection)`,
@@ -147,10 +147,10 @@ export function projection<Tx, State, Event, Table extends string = never>(
   const path = `${node.namespace}/${name}`
   const formerPath = renamedFrom && `${node.namespace}/${renamedFrom}`
   const definition = { path, formerPath, store, into, dialect, apply, tables, version, ttlMs }
-  return node.part('projection', name, options, () => projectionPart(node, name, definition))
+  return node.part('projection', name, options, () => createProjectionPart(node, name, definition))
 }
 
-function projectionPart<Tx, Event>(
+function createProjectionPart<Tx, Event>(
   node: HoldfastNode,
   name: string,
   definition: Omit<ReadModelOptions<Tx, Event>, 'aborted'>,
@@ -159,21 +159,21 @@ function projectionPart<Tx, Event>(
   const { store, version, ttlMs } = definition
   const lifecycle = createLifecycle(`the projection "${name}"`, {
     drain(drainMs) {
-      withdraw?.()
+      unpublish?.()
       return following && settledWithin(runtime.timers, drainMs, following)
     },
     close: (reason) => leases?.close(reason as ClosedError),
   })
-  const over = lifecycle.stopping
+  const stopped = lifecycle.stopping
   const task = `projection "${name}"`
   const health = trackOutage(node, {
     task,
     fields: { projection: name },
     failedEvent: 'projectionFailed',
-    signal: over,
+    signal: stopped,
   })
-  const model = readModel(node, { ...definition, aborted: lifecycle.signal })
-  const guard = crashGuard(node, task, model.crashMarks, over)
+  const model = createReadModel(node, { ...definition, aborted: lifecycle.signal })
+  const guard = createCrashGuard(node, task, model.crashMarks, stopped)
   const progress = subscribers<number>()
   const projector = {
     node,
@@ -182,14 +182,14 @@ function projectionPart<Tx, Event>(
     ttlMs,
     store,
     model,
-    over,
+    over: stopped,
     health,
     moved: progress.notify,
   }
-  const reached = positionWaits(projector, progress)
+  const waitForPosition = createPositionWaiter(projector, progress)
   let leases: LeaseHolder | undefined
   let following: Promise<void> | undefined
-  let withdraw: (() => void) | undefined
+  let unpublish: (() => void) | undefined
 
   return {
     async wait(position, options = {}) {
@@ -202,8 +202,8 @@ function projectionPart<Tx, Event>(
       checkOptionNames(node, `wait() of ${task}`, options, waitNames)
       const { timeoutMs = 30_000, signal } = options
       requireInteger('timeoutMs', timeoutMs, 1, 86_400_000)
-      over.throwIfAborted()
-      await reached(position, timeoutMs, signal)
+      stopped.throwIfAborted()
+      await waitForPosition(position, timeoutMs, signal)
     },
     async rebuild(options = {}) {
       requireOptions('options', options)
@@ -213,32 +213,35 @@ function projectionPart<Tx, Event>(
           `the projection "${name}" has no tables; expected that option for a rebuild`,
         )
       }
-      over.throwIfAborted()
-      await rebuild(projector, options.signal ? AbortSignal.any([over, options.signal]) : over)
+      stopped.throwIfAborted()
+      await rebuild(
+        projector,
+        options.signal ? AbortSignal.any([stopped, options.signal]) : stopped,
+      )
     },
     role: 'worker',
     ...lifecycle.running,
-    signal: over,
+    signal: stopped,
     async start() {
       await store.open()
-      await model.copies()
+      await model.checkpoints()
       leases ??= leaseHolder(runtime, await node.port('leases'), { ttlMs, observer })
-      if (over.aborted) return
-      withdraw ??= observer.snapshot(`projections/${name}`, () => viewOf(projector))
+      if (stopped.aborted) return
+      unpublish ??= observer.snapshot(`projections/${name}`, () => readStatus(projector))
       following ??= runWithLease(runtime, {
         leases,
         name: `projection/${name}/${version}`,
-        signal: over,
+        signal: stopped,
         label: 'projection',
-        work: (isHeld, progressed) =>
-          guard((guarded) => follow(projector, isHeld, progressed, guarded)),
+        work: (isHeld, onProgress) =>
+          guard((guarded) => runProjector(projector, isHeld, onProgress, guarded)),
         onError: (error, retryMs) => health.failed(error, { retryMs }),
       })
     },
   }
 }
 
-async function viewOf({ model }: Projector): Promise<object> {
-  const { live, next } = await model.copies()
+async function readStatus({ model }: Projector): Promise<object> {
+  const { live, next } = await model.checkpoints()
   return { version: live.version, checkpoint: live.position, rebuiltUpTo: next?.position }
 }

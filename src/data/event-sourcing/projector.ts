@@ -8,7 +8,7 @@ import { exponentialMs } from '../../runtime/backoff.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import type { Copy } from './checkpoint-table.ts'
+import type { Checkpoint } from './checkpoint-table.ts'
 import type { GuardedWork } from './crash-guard.ts'
 import type { EventStore, PositionedCommand } from './event-store.ts'
 import type { ReadModel } from './read-model.ts'
@@ -20,34 +20,34 @@ export interface Projector {
   readonly ttlMs: number
   readonly store: Pick<EventStore<unknown>, 'read' | 'listen' | 'positionOf'>
   readonly model: ReadModel
-  readonly over: AbortSignal
+  readonly stopped: AbortSignal
   readonly health: Outage
   /** Called when the live copy has reached this position. */
-  moved(position: number): void
+  onAdvanced(position: number): void
 }
 
 /** Change notifications can be lost, and some databases have none. */
-const looks = { baseMs: 50, capMs: 1_000 }
+const pollBackoff = { baseMs: 50, capMs: 1_000 }
 const retries = { baseMs: 100, capMs: 5_000 }
 /** A rebuild gives up after so many failures in a row. */
 const failuresMax = 8
 
-export async function follow(
+export async function runProjector(
   projector: Projector,
   isHeld: () => boolean,
-  progressed: () => void,
+  onProgress: () => void,
   guarded: GuardedWork,
 ): Promise<void> {
-  const { node, name, version, store, over, health } = projector
+  const { node, name, version, store, stopped, health } = projector
   const { timers } = node.runtime
   const wakes = notifier(timers)
   const unlisten = await store.listen(wakes.notify)
-  let live: Copy | undefined
+  let live: Checkpoint | undefined
   let hasWarned = false
   try {
-    for (let emptyLooks = 0; isHeld(); ) {
+    for (let emptyPolls = 0; isHeld(); ) {
       wakes.clear()
-      live ??= await afterPause(projector)
+      live ??= await waitWhilePaused(projector)
       if (live.version !== version) {
         await guarded.survived()
         health.recovered()
@@ -55,7 +55,7 @@ export async function follow(
         if (!hasWarned) node.observer.event('projectionVersionDiffered', fields)
         hasWarned = true
         live = undefined
-        await sleep(timers, looks.capMs, { signal: over, background: true })
+        await sleep(timers, pollBackoff.capMs, { signal: stopped, background: true })
         continue
       }
       const { commands, isLast } = await health.watch(store.read(live))
@@ -63,12 +63,12 @@ export async function follow(
       else if (commands.length > 0) live = await applyUpToFailure(projector, live, commands)
       await guarded.survived()
       health.recovered()
-      progressed()
-      emptyLooks = commands.length > 0 ? 1 : emptyLooks + 1
+      onProgress()
+      emptyPolls = commands.length > 0 ? 1 : emptyPolls + 1
       if (isLast && live !== undefined) {
         await wakes.wait({
-          timeoutMs: exponentialMs(looks, emptyLooks),
-          signal: over,
+          timeoutMs: exponentialMs(pollBackoff, emptyPolls),
+          signal: stopped,
           background: true,
         })
       } else await sleep(timers, 0) // SQLite answers at once, and would hold up the event loop
@@ -79,24 +79,30 @@ export async function follow(
 }
 
 /** Waits for the swap that a rebuild has announced, but no longer than `ttlMs`: its process may have died. */
-async function afterPause({ node, model, ttlMs, over, health }: Projector): Promise<Copy> {
+async function waitWhilePaused({
+  node,
+  model,
+  ttlMs,
+  stopped,
+  health,
+}: Projector): Promise<Checkpoint> {
   const { clock, timers } = node.runtime
   const endMs = clock.monotonicMs() + ttlMs
   for (;;) {
-    const { live } = await health.watch(model.copies())
+    const { live } = await health.watch(model.checkpoints())
     if (!live.isPaused || clock.monotonicMs() >= endMs) return live
-    await sleep(timers, looks.baseMs, { signal: over, background: true })
+    await sleep(timers, pollBackoff.baseMs, { signal: stopped, background: true })
   }
 }
 
 /** Used after crashes, so that all commands before the one that kills the process are applied, and that one is identified. */
 async function applyOneByOne(
   projector: Projector,
-  from: Copy,
+  from: Checkpoint,
   commands: readonly PositionedCommand[],
   guarded: GuardedWork,
-): Promise<Copy | undefined> {
-  let live: Copy | undefined = from
+): Promise<Checkpoint | undefined> {
+  let live: Checkpoint | undefined = from
   for (const command of commands) {
     await guarded.name(`command ${command.id} of ${command.key}`)
     live = await applyUpToFailure(projector, live, [command])
@@ -108,9 +114,9 @@ async function applyOneByOne(
 /** Halves a batch that fails, so that all commands before a poison event are applied and the event is named. */
 async function applyUpToFailure(
   projector: Projector,
-  live: Copy,
+  live: Checkpoint,
   commands: readonly PositionedCommand[],
-): Promise<Copy | undefined> {
+): Promise<Checkpoint | undefined> {
   const { observer, runtime } = projector.node
   const labels = { projection: projector.name }
   const [first] = commands as readonly [PositionedCommand]
@@ -119,11 +125,11 @@ async function applyUpToFailure(
     const moved = await projector.model.apply(live, commands)
     if (moved === undefined) return undefined
     observer.count('projectionCommands', labels, commands.length)
-    projector.moved(moved.position)
+    projector.onAdvanced(moved.position)
     return moved
   } catch (error) {
     const isBusy = isHoldfastError(error) && error.code === 'busy'
-    if (isBusy || projector.over.aborted || outcomeOf(error) === 'unknown') throw error
+    if (isBusy || projector.stopped.aborted || outcomeOf(error) === 'unknown') throw error
     if (commands.length === 1) {
       const { key, id } = first
       observer.event('projectionBlocked', { ...labels, key, id, ...errorFields(error) })
@@ -138,12 +144,12 @@ async function applyUpToFailure(
 export async function rebuild(projector: Projector, signal: AbortSignal): Promise<void> {
   const { node, name, model } = projector
   let generation: number | undefined
-  let doubt: unknown
+  let unknownOutcome: unknown
 
   async function step(): Promise<'swapped' | 'replaced' | 'behind'> {
     generation ??= await model.beginRebuild()
-    const { live, next } = await model.copies()
-    doubt = undefined
+    const { live, next } = await model.checkpoints()
+    unknownOutcome = undefined
     if (live.generation >= generation && live.version === projector.version) return 'swapped'
     if (next?.generation !== generation) return 'replaced'
     const page = await projector.store.read(next).catch((error: unknown) => {
@@ -163,18 +169,20 @@ export async function rebuild(projector: Projector, signal: AbortSignal): Promis
   try {
     for (let failures = 0; ; ) {
       await sleep(node.runtime.timers, failures && exponentialMs(retries, failures), { signal })
-      const end = await step().catch((error: unknown) => {
-        if (outcomeOf(error) === 'unknown') doubt = error
+      const result = await step().catch((error: unknown) => {
+        if (outcomeOf(error) === 'unknown') unknownOutcome = error
         failures += 1
         if (outcomeOf(error) === 'invalid' || failures === failuresMax) throw error
       })
-      if (end === 'swapped') break
-      if (end === 'replaced') throw new CancelledError(`another rebuild of "${name}" took over`)
-      if (end === 'behind') failures = 0
+      if (result === 'swapped') break
+      if (result === 'replaced') throw new CancelledError(`another rebuild of "${name}" took over`)
+      if (result === 'behind') failures = 0
     }
   } catch (error) {
-    if (doubt === undefined) throw error
-    throw new OutcomeUnknownError(`the tables of "${name}" may have been swapped`, { cause: doubt })
+    if (unknownOutcome === undefined) throw error
+    throw new OutcomeUnknownError(`the tables of "${name}" may have been swapped`, {
+      cause: unknownOutcome,
+    })
   }
   node.observer.event('projectionRebuilt', { projection: name, version: projector.version })
 }

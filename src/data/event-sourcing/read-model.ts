@@ -20,24 +20,29 @@ import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import {
   advance,
-  type Copy,
-  copyOf,
-  crashMarkOf,
+  type Checkpoint,
+  crashMarkName,
   createLive,
   createNext,
+  findCheckpoint,
   lockLive,
   type ModelDefinition,
   pauseLive,
   projectionSchema,
-  selectCopies,
+  selectCheckpoints,
   swap,
   tableNames,
   writeCrashMark,
 } from './checkpoint-table.ts'
 import type { CrashMarks } from './crash-guard.ts'
 import type { EventStore, PositionedCommand } from './event-store.ts'
-import { inherit, restoreIndexNames } from './table-objects.ts'
-import { checkpointPath, otherOwners, requireOwnTables, type TableOwner } from './table-owners.ts'
+import { inheritObjects, restoreIndexNames } from './table-objects.ts'
+import {
+  findOtherOwners,
+  requireOwnTables,
+  resolveCheckpointPath,
+  type TableOwner,
+} from './table-owners.ts'
 import { guardOtherTables } from './write-guard.ts'
 
 export interface ReadModelOptions<Tx, Event> extends ModelDefinition {
@@ -53,7 +58,7 @@ export interface ReadModelOptions<Tx, Event> extends ModelDefinition {
 
 export interface ReadModel {
   readonly crashMarks: CrashMarks
-  copies(): Promise<{ readonly live: Copy; readonly next: Copy | undefined }>
+  checkpoints(): Promise<{ readonly live: Checkpoint; readonly next: Checkpoint | undefined }>
   /** @param discarded a generation that must not be continued. @returns the generation that is built. */
   beginRebuild(discarded?: number): Promise<number>
   /**
@@ -61,10 +66,10 @@ export interface ReadModel {
    * @returns the new checkpoint, or `undefined` if another process has moved it.
    */
   apply(
-    copy: Copy,
+    checkpoint: Checkpoint,
     commands: readonly PositionedCommand[],
     swapUpTo?: number,
-  ): Promise<Copy | undefined>
+  ): Promise<Checkpoint | undefined>
 }
 
 /**
@@ -75,21 +80,24 @@ type Steps<Result> = Generator<unknown, Result, unknown>
 
 const transactionMaxMs = 60_000
 
-export function readModel<Tx, Event>(
+export function createReadModel<Tx, Event>(
   node: HoldfastNode,
-  defined: ReadModelOptions<Tx, Event>,
+  definition: ReadModelOptions<Tx, Event>,
 ): ReadModel {
-  const { store, into, aborted } = defined
-  let model = defined
+  const { store, into, aborted } = definition
+  let model = definition
   const { timers } = node.runtime
-  const joined = joinedIn(into.schema)
+  const joined = createJoiner(into.schema)
   const open = openOnce(async () => {
     const run = async ({ text }: { readonly text: string }) => ({ rows: await query(text) })
     const { dialect, migrate, schema } = into
     await ensureSchema(node, { dialect, migrate, schema, run }, projectionSchema)
-    const path = await transact((tx) => joined(tx, checkpointPath(defined.path, model.formerPath)))
-    if (path !== undefined) model = { ...defined, path }
-    else await requireNoRename(node, model, await transact((tx) => joined(tx, otherOwners(model))))
+    const path = await transact((tx) =>
+      joined(tx, resolveCheckpointPath(definition.path, model.formerPath)),
+    )
+    if (path !== undefined) model = { ...definition, path }
+    else
+      await requireNoRename(node, model, await transact((tx) => joined(tx, findOtherOwners(model))))
     await transact((tx) => joined(tx, createLive(model)))
   })
 
@@ -109,7 +117,7 @@ export function readModel<Tx, Event>(
       const options = { isolation: 'read committed', signal: ended.signal } as const
       return await into.transaction((tx) => runSteps(bounded(tx)), options)
     } catch (cause) {
-      return failed(cause)
+      return throwTranslated(cause)
     } finally {
       timer.cancel()
       aborted.removeEventListener('abort', end)
@@ -119,23 +127,23 @@ export function readModel<Tx, Event>(
   async function query(text: string, ...values: string[]) {
     if (into.dialect === 'postgres') return transact((tx) => joined(tx, statement(text, ...values)))
     // On SQLite a transaction would take the write lock.
-    return runAlone(into, text, ...values).catch(failed)
+    return runAlone(into, text, ...values).catch(throwTranslated)
   }
 
   return {
     crashMarks: {
       async read() {
         await open()
-        const [row] = await query(selectCopies, crashMarkOf(model))
+        const [row] = await query(selectCheckpoints, crashMarkName(model))
         return row && { crashes: Number(row.generation), suspect: String(row.id) }
       },
       write: (mark) => transact((tx) => joined(tx, writeCrashMark(model, mark))),
     },
-    async copies() {
+    async checkpoints() {
       await open()
-      const rows = await query(selectCopies, model.path)
-      const live = copyOf(rows, 'live')
-      if (live !== undefined) return { live, next: copyOf(rows, 'next') }
+      const rows = await query(selectCheckpoints, model.path)
+      const live = findCheckpoint(rows, 'live')
+      if (live !== undefined) return { live, next: findCheckpoint(rows, 'next') }
       throw new CorruptDataError(
         `table holdfast_projection has lost the checkpoint of "${model.path}"`,
       )
@@ -144,25 +152,27 @@ export function readModel<Tx, Event>(
       await open()
       return transact((tx) => joined(tx, beginRebuild(model, discarded)))
     },
-    async apply(copy, commands, swapUpTo) {
+    async apply(checkpoint, commands, swapUpTo) {
       const batch = await Promise.all(
         commands.map(async (command) => ({
           key: command.key,
           events: await store.decode(command),
         })),
       )
-      const { position, id } = commands.at(-1) ?? copy
-      const moved = { ...copy, position, id, isPaused: false }
-      const names = tableNames(model, copy)
+      const { position, id } = commands.at(-1) ?? checkpoint
+      const moved = { ...checkpoint, position, id, isPaused: false }
+      const names = tableNames(model, checkpoint)
       let dropped: readonly string[] = []
-      const reached = await transact(function* (tx): Steps<Copy | undefined> {
+      const reached = await transact(function* (tx): Steps<Checkpoint | undefined> {
         const live =
-          swapUpTo === undefined ? undefined : copyOf(yield* joined(tx, lockLive(model)), 'live')
-        if (!(yield* joined(tx, advance(model, copy, moved)))) return undefined
+          swapUpTo === undefined
+            ? undefined
+            : findCheckpoint(yield* joined(tx, lockLive(model)), 'live')
+        if (!(yield* joined(tx, advance(model, checkpoint, moved)))) return undefined
         const guard = guardOtherTables(model, Object.values(names))
-        const check = copy.role === 'next' ? yield* joined(tx, guard) : undefined
+        const check = checkpoint.role === 'next' ? yield* joined(tx, guard) : undefined
         for (const { key, events } of batch) {
-          for (const event of events) yield applied(() => model.apply(tx, event, key, names))
+          for (const event of events) yield callApply(() => model.apply(tx, event, key, names))
         }
         if (check !== undefined) yield* joined(tx, check)
         if (live === undefined) return moved
@@ -174,7 +184,7 @@ export function readModel<Tx, Event>(
         return { ...moved, role: 'live' }
       })
       if (dropped.length > 0) {
-        const fields = { projection: nameOf(node, defined.path), objects: dropped.join(', ') }
+        const fields = { projection: nameOf(node, definition.path), objects: dropped.join(', ') }
         node.observer.event('projectionObjectsDropped', fields)
       }
       return reached
@@ -204,29 +214,29 @@ async function requireNoRename<Tx, Event>(
 }
 
 function* beginRebuild(model: ModelDefinition, discarded?: number): TransactionPart<number> {
-  const live = copyOf(yield* lockLive(model), 'live')
+  const live = findCheckpoint(yield* lockLive(model), 'live')
   yield* requireOwnTables(model)
   const generation = yield* createNext(model, discarded)
-  if (live !== undefined) yield* inherit(model, live, generation)
+  if (live !== undefined) yield* inheritObjects(model, live, generation)
   return generation
 }
 
 /** Checks and inherits again, since a rebuild can take days. @returns the objects that were dropped. */
 function* endRebuild(
   model: ModelDefinition,
-  live: Copy,
-  next: Copy,
+  live: Checkpoint,
+  next: Checkpoint,
 ): TransactionPart<readonly string[]> {
   yield* requireOwnTables(model)
-  const dropped = yield* inherit(model, live, next.generation)
+  const dropped = yield* inheritObjects(model, live, next.generation)
   yield* swap(model, next)
   yield* restoreIndexNames(model)
   return dropped
 }
 
 /** Whatever `apply` throws, the transaction rolls back: the outcome of a call inside it says nothing about the commit. */
-function applied(apply: () => unknown): unknown {
-  function rolledBack(cause: unknown): never {
+function callApply(apply: () => unknown): unknown {
+  function throwRolledBack(cause: unknown): never {
     if (!isHoldfastError(cause) || cause.outcome !== 'unknown') throw cause
     throw new UnavailableError(`the read model was not changed: ${errorText(cause)}`, { cause })
   }
@@ -234,15 +244,15 @@ function applied(apply: () => unknown): unknown {
     const result = runIsolated(apply)
     const isPending = typeof (result as PromiseLike<unknown> | undefined)?.then === 'function'
     return isPending
-      ? Promise.resolve(result).then(throwIfRefusal, rolledBack)
+      ? Promise.resolve(result).then(throwIfRefusal, throwRolledBack)
       : throwIfRefusal(result)
   } catch (cause) {
-    return rolledBack(cause)
+    return throwRolledBack(cause)
   }
 }
 
 /** Errors of the client and of `apply` come before the commit. */
-function failed(cause: unknown): never {
+function throwTranslated(cause: unknown): never {
   if (isHoldfastError(cause)) throw cause
   // Postgres: a mistake in a statement, or a view that depends on a table.
   const isMistake = /^(42|2B)...$/.test(describeError(cause).code ?? '')
@@ -257,13 +267,13 @@ function* statement(
   return (yield { text, values }).rows
 }
 
-const joinedIn = (schema: string | undefined) =>
+const createJoiner = (schema: string | undefined) =>
   function* joined<Result>(tx: unknown, part: TransactionPart<Result>): Steps<Result> {
     return (yield join(tx as Transaction, () => part, schema)) as Result
   }
 
-function runSteps<Result>(steps: Steps<Result>, heard?: unknown): Result | Promise<Result> {
-  for (let step = steps.next(heard); ; step = steps.next(step.value)) {
+function runSteps<Result>(steps: Steps<Result>, input?: unknown): Result | Promise<Result> {
+  for (let step = steps.next(input); ; step = steps.next(step.value)) {
     if (step.done) return step.value
     if (typeof (step.value as PromiseLike<unknown> | undefined)?.then !== 'function') continue
     return Promise.resolve(step.value).then((value) => runSteps(steps, value))

@@ -22,7 +22,7 @@ export interface StateDefinition<State, Event> {
   readonly snapshotVersion?: number
 }
 
-export interface Replayed<State> {
+export interface ReplayResult<State> {
   readonly state: State
   readonly revision: number
   /** The `seq` of the command that has the id already. */
@@ -35,23 +35,24 @@ const stateLengthMax = 1_048_576
 /** No snapshot has this version. */
 const noVersion = 0
 
-export function replayer<State, Event>(
+export function createReplayer<State, Event>(
   { encryption, observer }: HoldfastNode,
   name: string,
   store: EventStore<Event>,
   { initial, apply, snapshotVersion = noVersion }: StateDefinition<State, Event>,
-): (key: string, id?: string) => Promise<Replayed<State>> {
-  const placeOf = (key: string, revision: number) =>
+): (key: string, id?: string) => Promise<ReplayResult<State>> {
+  const cipherContext = (key: string, revision: number) =>
     ['snapshot', name, key, snapshotVersion, revision].map(String)
-  const failed = (key: string, error: unknown): void =>
+  const reportFailure = (key: string, error: unknown): void =>
     observer.event('aggregateSnapshotFailed', { aggregate: name, key, ...errorFields(error) })
 
   async function save(key: string, revision: number, state: State): Promise<void> {
-    const text = JSON.stringify(state, losslessly)
+    const text = JSON.stringify(state, losslessReplacer)
     requireLength('the state, as JSON', text, stateLengthMax)
-    const stored = encryption.encrypt(text, placeOf(key, revision))
-    await store.ask(saveSnapshot, store.path, key, snapshotVersion, revision, stored)
-    if (snapshotVersion > 1) await store.ask(deleteOlderSnapshots, store.path, key, snapshotVersion)
+    const stored = encryption.encrypt(text, cipherContext(key, revision))
+    await store.query(saveSnapshot, store.path, key, snapshotVersion, revision, stored)
+    if (snapshotVersion > 1)
+      await store.query(deleteOlderSnapshots, store.path, key, snapshotVersion)
   }
 
   return async (key, id = '') => {
@@ -62,15 +63,15 @@ export function replayer<State, Event>(
     for (let version = snapshotVersion; ; version = noVersion) {
       const wanted = [...stream, version]
       const values = [...wanted, ...stream, ...wanted, revision, ...stream, id]
-      const rows = await store.ask(readStream, ...values)
+      const rows = await store.query(readStream, ...values)
       const snapshot = rows.find(({ kind }) => kind === 'snapshot')
       if (snapshot !== undefined) {
         try {
-          const place = placeOf(key, Number(snapshot.number))
+          const place = cipherContext(key, Number(snapshot.number))
           state = JSON.parse(encryption.decrypt(String(snapshot.body), place))
           revision = Number(snapshot.number)
         } catch (error) {
-          failed(key, error)
+          reportFailure(key, error)
           continue
         }
       }
@@ -82,7 +83,7 @@ export function replayer<State, Event>(
       replayed += commands.length
       if (commands.length === pageMax) continue
       if (snapshotVersion !== noVersion && replayed >= snapshotEvery) {
-        await save(key, revision, state).catch((error: unknown) => failed(key, error))
+        await save(key, revision, state).catch((error: unknown) => reportFailure(key, error))
       }
       const repeat = rows.find(({ kind }) => kind === 'repeat')
       return { state, revision, repeated: repeat && String(repeat.number) }
@@ -105,7 +106,11 @@ export function fold<State, Event>(
 }
 
 /** A Map, a Date or NaN would come back from JSON as something else, and later decisions would be wrong. */
-function losslessly(this: Record<string, unknown>, field: string, converted: unknown): unknown {
+function losslessReplacer(
+  this: Record<string, unknown>,
+  field: string,
+  converted: unknown,
+): unknown {
   const value = this[field]
   const isKept =
     typeof value === 'object'

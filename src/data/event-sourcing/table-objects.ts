@@ -3,7 +3,13 @@
  */
 import { ConfigurationError } from '../../errors.ts'
 import type { SqlDialect, TransactionPart } from '../../ports/transaction.ts'
-import { type Copy, type ModelDefinition, sql, suffixed, tableNames } from './checkpoint-table.ts'
+import {
+  type Checkpoint,
+  type ModelDefinition,
+  sql,
+  tableNames,
+  withRebuildSuffix,
+} from './checkpoint-table.ts'
 
 interface Index {
   readonly name: string
@@ -12,12 +18,12 @@ interface Index {
   readonly definition: string
 }
 
-const quoted = (name: unknown): string => `"${String(name).replaceAll('"', '""')}"`
+const quoteName = (name: unknown): string => `"${String(name).replaceAll('"', '""')}"`
 const afterTable = /^.*?\sON\s+(?:ONLY\s+)?(?:"(?:[^"]|"")*"|[^\s("])+\s*/is
 const rebuildSuffix = /_rebuild\d+/g
-const unsuffixed = (name: unknown): string => String(name).replace(rebuildSuffix, '')
+const stripSuffix = (name: unknown): string => String(name).replace(rebuildSuffix, '')
 
-function* indexesOf(dialect: SqlDialect, table: string): TransactionPart<readonly Index[]> {
+function* listIndexes(dialect: SqlDialect, table: string): TransactionPart<readonly Index[]> {
   const { rows } = yield sql(
     dialect === 'postgres'
       ? `SELECT c.relname::text AS name, pg_get_indexdef(c.oid) AS sql FROM pg_index i
@@ -32,7 +38,7 @@ function* indexesOf(dialect: SqlDialect, table: string): TransactionPart<readonl
   }))
 }
 
-function* namesOf(text: string, table: string): TransactionPart<readonly string[]> {
+function* queryNames(text: string, table: string): TransactionPart<readonly string[]> {
   return (yield sql(text, table)).rows.map(({ name }) => String(name))
 }
 
@@ -54,18 +60,18 @@ const catalogue = {
  * because they decide what `apply` stores.
  * @returns what the swap will drop.
  */
-export function* inherit(
+export function* inheritObjects(
   model: ModelDefinition,
-  live: Copy,
+  live: Checkpoint,
   generation: number,
 ): TransactionPart<readonly string[]> {
   const { columns, triggers } = catalogue[model.dialect === 'postgres' ? 'postgres' : 'sqlite']
   const dropped: string[] = []
   for (const [table, built] of Object.entries(tableNames(model, { role: 'next', generation }))) {
-    const kept = yield* namesOf(columns, built)
-    const removed = (yield* namesOf(columns, table)).filter((name) => !kept.includes(name))
-    const present = yield* indexesOf(model.dialect, built)
-    for (const index of yield* indexesOf(model.dialect, table)) {
+    const kept = yield* queryNames(columns, built)
+    const removed = (yield* queryNames(columns, table)).filter((name) => !kept.includes(name))
+    const present = yield* listIndexes(model.dialect, built)
+    for (const index of yield* listIndexes(model.dialect, table)) {
       const name = index.name.replace(rebuildSuffix, '')
       const isPresent = (other: Index): boolean =>
         other.name.replace(rebuildSuffix, '') === name ||
@@ -77,29 +83,29 @@ export function* inherit(
         dropped.push(`index ${name}`)
         continue
       }
-      const create = `CREATE ${index.isUnique ? 'UNIQUE ' : ''}INDEX ${quoted(suffixed(name, generation))}`
+      const create = `CREATE ${index.isUnique ? 'UNIQUE ' : ''}INDEX ${quoteName(withRebuildSuffix(name, generation))}`
       yield sql(`${create} ON "${built}" ${index.definition}`)
     }
-    const keptTriggers = (yield* namesOf(triggers, built)).map(unsuffixed)
-    for (const name of (yield* namesOf(triggers, table)).map(unsuffixed)) {
+    const keptTriggers = (yield* queryNames(triggers, built)).map(stripSuffix)
+    for (const name of (yield* queryNames(triggers, table)).map(stripSuffix)) {
       if (!keptTriggers.includes(name)) dropped.push(`trigger ${name}`)
     }
     if (model.dialect !== 'postgres') continue
-    yield* inheritRights(model, table, built)
+    yield* inheritGrants(model, table, built)
     yield* inheritFullIdentity(table, built)
-    dropped.push(...(yield* lostOnPostgres(table, built)))
+    dropped.push(...(yield* findLostObjects(table, built)))
   }
   return dropped
 }
 
-function* inheritRights(
+function* inheritGrants(
   { path }: ModelDefinition,
   table: string,
   built: string,
 ): TransactionPart<void> {
   const secured =
     'SELECT relname::text AS name FROM pg_class WHERE oid = to_regclass(?) AND relrowsecurity'
-  if ((yield* namesOf(secured, table)).length > (yield* namesOf(secured, built)).length) {
+  if ((yield* queryNames(secured, table)).length > (yield* queryNames(secured, built)).length) {
     throw new ConfigurationError(
       `the projection "${path}" cannot be rebuilt: ${table} has row-level security, and its statements in tables do not enable it. Add that statement and the policies, or disable it first`,
     )
@@ -123,7 +129,7 @@ function* inheritRights(
 /** Without it, a publication of all tables rejects updates and deletes in a table that has no primary key. */
 function* inheritFullIdentity(table: string, built: string): TransactionPart<void> {
   const full = `SELECT relname::text AS name FROM pg_class WHERE oid = to_regclass(?) AND relreplident = 'f'`
-  if ((yield* namesOf(full, table)).length > (yield* namesOf(full, built)).length)
+  if ((yield* queryNames(full, table)).length > (yield* queryNames(full, built)).length)
     yield sql(`ALTER TABLE "${built}" REPLICA IDENTITY FULL`)
 }
 
@@ -133,25 +139,25 @@ const constraintsAndPublications = `SELECT 'constraint ' || conname::text AS nam
     FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid WHERE prrelid = to_regclass(?) ORDER BY 1`
 
 /** These are not inherited: a constraint decides what `apply` can store, and a subscriber cannot follow the swap. */
-function* lostOnPostgres(table: string, built: string): TransactionPart<readonly string[]> {
+function* findLostObjects(table: string, built: string): TransactionPart<readonly string[]> {
   const live = (yield sql(constraintsAndPublications, table, table)).rows
   const next = (yield sql(constraintsAndPublications, built, built)).rows
-  const kept = new Set(next.flatMap(({ name, definition }) => [name, definition].map(unsuffixed)))
+  const kept = new Set(next.flatMap(({ name, definition }) => [name, definition].map(stripSuffix)))
   return live
     .filter(
-      ({ name, definition }) => !kept.has(unsuffixed(name)) && !kept.has(unsuffixed(definition)),
+      ({ name, definition }) => !kept.has(stripSuffix(name)) && !kept.has(stripSuffix(definition)),
     )
-    .map(({ name }) => unsuffixed(name))
+    .map(({ name }) => stripSuffix(name))
 }
 
 /** After the swap. SQLite cannot rename an index, so there the suffix stays. */
 export function* restoreIndexNames(model: ModelDefinition): TransactionPart<void> {
   if (model.dialect !== 'postgres') return
   for (const table of Object.keys(model.tables)) {
-    for (const { name } of yield* indexesOf(model.dialect, table)) {
-      const plain = quoted(name.replace(rebuildSuffix, ''))
+    for (const { name } of yield* listIndexes(model.dialect, table)) {
+      const plain = quoteName(name.replace(rebuildSuffix, ''))
       const { rows } = yield sql('SELECT 1 WHERE to_regclass(?) IS NULL', plain)
-      if (rows.length > 0) yield sql(`ALTER INDEX ${quoted(name)} RENAME TO ${plain}`)
+      if (rows.length > 0) yield sql(`ALTER INDEX ${quoteName(name)} RENAME TO ${plain}`)
     }
   }
 }

@@ -4,7 +4,7 @@
  */
 import { ConfigurationError } from '../../errors.ts'
 import type { PartAnswer, TransactionPart } from '../../ports/transaction.ts'
-import { copyOf, type ModelDefinition, selectCopies, sql } from './checkpoint-table.ts'
+import { findCheckpoint, type ModelDefinition, selectCheckpoints, sql } from './checkpoint-table.ts'
 import type { Cursor } from './event-store.ts'
 
 export interface TableOwner extends Cursor {
@@ -16,7 +16,7 @@ export interface TableOwner extends Cursor {
 /** A row under a name of its own, so that no statement about the copies touches it. */
 const aliasOf = (path: string): string => `former name of ${path}`
 
-export function* otherOwners(model: ModelDefinition): TransactionPart<readonly TableOwner[]> {
+export function* findOtherOwners(model: ModelDefinition): TransactionPart<readonly TableOwner[]> {
   const { rows } = yield sql(
     `SELECT * FROM holdfast_projection WHERE role = 'live' AND projection <> ? ORDER BY projection`,
     model.path,
@@ -34,13 +34,13 @@ export function* otherOwners(model: ModelDefinition): TransactionPart<readonly T
  * A renamed projection goes on with the checkpoint of its former name, so processes with either name can run together.
  * @returns the name of its checkpoint, or `undefined` if it has none yet.
  */
-export function* checkpointPath(
+export function* resolveCheckpointPath(
   path: string,
   formerPath: string | undefined,
 ): TransactionPart<string | undefined> {
-  const own = yield* storedPath(path)
-  if (own !== undefined || formerPath === undefined) return own
-  const former = yield* storedPath(formerPath)
+  const current = yield* findStoredPath(path)
+  if (current !== undefined || formerPath === undefined) return current
+  const former = yield* findStoredPath(formerPath)
   if (former === undefined) return undefined
   yield sql(
     `INSERT INTO holdfast_projection (projection, role, generation, version, tables, id)
@@ -50,9 +50,9 @@ export function* checkpointPath(
   return former
 }
 
-function* storedPath(path: string): TransactionPart<string | undefined> {
-  if (copyOf((yield sql(selectCopies, path)).rows, 'live') !== undefined) return path
-  const [alias] = (yield sql(selectCopies, aliasOf(path))).rows
+function* findStoredPath(path: string): TransactionPart<string | undefined> {
+  if (findCheckpoint((yield sql(selectCheckpoints, path)).rows, 'live') !== undefined) return path
+  const [alias] = (yield sql(selectCheckpoints, aliasOf(path))).rows
   return alias && String(alias.id)
 }
 
@@ -60,14 +60,14 @@ function* storedPath(path: string): TransactionPart<string | undefined> {
 export function* requireOwnTables(model: ModelDefinition): TransactionPart<void> {
   const refuse = (reason: string) =>
     new ConfigurationError(`the projection "${model.path}" cannot be rebuilt: ${reason}`)
-  const [other] = yield* otherOwners(model)
+  const [other] = yield* findOtherOwners(model)
   if (other !== undefined) {
     throw refuse(
       `"${other.path}" also writes ${other.shared.join(', ')}, and its rows would be lost. Give each projection its own tables. ` +
         `If "${other.path}" no longer exists, delete its rows from holdfast_projection`,
     )
   }
-  const live = (yield sql(selectCopies, model.path)).rows.find(({ role }) => role === 'live')
+  const live = (yield sql(selectCheckpoints, model.path)).rows.find(({ role }) => role === 'live')
   const owned = tablesOf(live)
   // A projection that began without `tables` writes tables that the user created.
   const added = Object.keys(model.tables).filter((name) => owned[0] && !owned.includes(name))
@@ -84,12 +84,12 @@ export function* requireOwnTables(model: ModelDefinition): TransactionPart<void>
   }
   // Postgres refuses to drop a table that another refers to. SQLite deletes its rows first, with their cascades.
   if (model.dialect === 'postgres') return
-  const own = [...owned, ...Object.keys(model.tables)]
+  const ownTables = [...owned, ...Object.keys(model.tables)]
   const { rows } = yield sql(`SELECT lower(t.name) AS child, lower(k."table") AS parent
     FROM sqlite_master t, pragma_foreign_key_list(t.name) k
     WHERE t.type = 'table' AND k.on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT')`)
   for (const { child, parent } of rows) {
-    const isOutside = !own.includes(String(child).replace(/_rebuild\d+$/, ''))
+    const isOutside = !ownTables.includes(String(child).replace(/_rebuild\d+$/, ''))
     if (!isOutside || !Object.hasOwn(model.tables, String(parent))) continue
     throw refuse(`dropping ${parent} would change rows of ${child} through its foreign key`)
   }

@@ -5,7 +5,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import type { TransactionPart } from '../../ports/transaction.ts'
 import { type ModelDefinition, sql } from './checkpoint-table.ts'
 
-function refusal({ tables }: ModelDefinition, table: string): string {
+function violationMessage({ tables }: ModelDefinition, table: string): string {
   return Object.hasOwn(tables, table)
     ? 'apply wrote a live table during a rebuild; expected the names of its fourth argument'
     : `apply wrote ${table} during a rebuild, which would apply every event to it twice; expected that table in tables`
@@ -33,7 +33,7 @@ export function* guardOtherTables(
     return (function* (): TransactionPart<void> {
       for (const { name, id, writes } of (yield written).rows) {
         if (before.get(id) === writes || !isOther(String(name))) continue
-        throw new InvalidArgumentError(refusal(model, String(name)))
+        throw new InvalidArgumentError(violationMessage(model, String(name)))
       }
     })()
   }
@@ -46,7 +46,7 @@ export function* guardOtherTables(
     .flatMap((name) => ['INSERT', 'UPDATE', 'DELETE'].map((verb) => ({ name, verb })))
   for (const [index, { name, verb }] of guards.entries()) {
     yield sql(`CREATE TEMP TRIGGER holdfast_guard${index} AFTER ${verb} ON main."${name.replaceAll('"', '""')}"
-      BEGIN SELECT RAISE(ABORT, '${refusal(model, name).replaceAll("'", "''")}'); END`)
+      BEGIN SELECT RAISE(ABORT, '${violationMessage(model, name).replaceAll("'", "''")}'); END`)
   }
   return (function* (): TransactionPart<void> {
     for (const index of guards.keys()) yield sql(`DROP TRIGGER holdfast_guard${index}`)

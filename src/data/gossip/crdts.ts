@@ -50,7 +50,7 @@ export interface ReplicatedCrdt<State> extends Crdt<State> {
   replicate(settings: ReplicaSettings, beforeWrite: BeforeWrite): { state: State; replica: Replica }
 }
 
-function crdtOf<Kind extends Replica, State>(
+function defineCrdt<Kind extends Replica, State>(
   crdt: string,
   Type: new (settings: ReplicaSettings) => Kind,
   wrap: (replica: Kind, writable: () => Kind) => State,
@@ -72,38 +72,38 @@ function crdtOf<Kind extends Replica, State>(
   return Object.defineProperty({ crdt, create, replicate }, 'replicate', { enumerable: false })
 }
 
-function textOf(subject: string, value: unknown, lengthMax: number): string {
+function encodeValue(subject: string, value: unknown, lengthMax: number): string {
   const text = canonicalJson(subject, value, lengthMax)
   const loss = findJsonLoss(value, text, true)
   if (loss !== undefined && text !== 'null') {
-    const found = loss.path === '' ? `is ${loss.what}` : `has ${loss.what} at ${loss.path}`
+    const problem = loss.path === '' ? `is ${loss.what}` : `has ${loss.what} at ${loss.path}`
     throw new InvalidArgumentError(
-      `${subject} ${found}, which JSON turns into ${loss.becomes}; expected a JSON value, such as an array or a string`,
+      `${subject} ${problem}, which JSON turns into ${loss.becomes}; expected a JSON value, such as an array or a string`,
     )
   }
   if (text !== 'null' || value === null) return text
   throw new InvalidArgumentError(`${subject} is ${shownValue(value)}; expected a JSON value`)
 }
 
-const itemOf = (item: unknown): string => textOf('item of the set', item, keyLengthMax)
+const encodeItem = (item: unknown): string => encodeValue('item of the set', item, keyLengthMax)
 
-function keyOf(key: string): string {
+function validateKey(key: string): string {
   requireText('key of the map', key, keyLengthMax)
   return key
 }
 
-const sets = crdtOf(
+const sets = defineCrdt(
   'orSet',
   OrSetReplica,
   (replica, writable): OrSet<unknown> => ({
-    add: (item) => writable().add(itemOf(item)),
-    delete: (item) => writable().delete(itemOf(item)),
-    has: (item) => replica.has(itemOf(item)),
+    add: (item) => writable().add(encodeItem(item)),
+    delete: (item) => writable().delete(encodeItem(item)),
+    has: (item) => replica.has(encodeItem(item)),
     values: () => replica.values().map((text) => JSON.parse(text)),
   }),
 )
 
-const counters = crdtOf(
+const counters = defineCrdt(
   'pnCounter',
   PnCounterReplica,
   (replica, writable): PnCounter => ({
@@ -115,19 +115,19 @@ const counters = crdtOf(
   }),
 )
 
-const maps = crdtOf(
+const maps = defineCrdt(
   'lwwMap',
   LwwMapReplica,
   (replica, writable): LwwMap<unknown> => ({
     set(key, value) {
-      const text = textOf('value of the map', value, valueLengthMax)
-      writable().set(keyOf(key), text)
+      const text = encodeValue('value of the map', value, valueLengthMax)
+      writable().set(validateKey(key), text)
     },
     get(key) {
-      const text = replica.get(keyOf(key))
+      const text = replica.get(validateKey(key))
       return text === undefined ? undefined : JSON.parse(text)
     },
-    delete: (key) => writable().delete(keyOf(key)),
+    delete: (key) => writable().delete(validateKey(key)),
     keys: () => replica.keys(),
   }),
 )

@@ -21,7 +21,7 @@ export interface HostedGossip extends Pick<StateSource<unknown>, 'subscribe' | '
 /** How long the start waits to agree with a peer. */
 const catchUpMs = 2_000
 /** The time between two calls while the start or the stop waits. */
-const hurryMs = 100
+const syncEveryMs = 100
 
 export async function hostGossip(
   node: HoldfastNode,
@@ -62,7 +62,7 @@ export async function hostGossip(
     },
   })
   replica.listeners.push(() => changes.notify())
-  const withdraw = observer.snapshot(`gossip/${name}`, () => ({
+  const unpublish = observer.snapshot(`gossip/${name}`, () => ({
     crdt: replica.crdt,
     ...host.machine.view(),
   }))
@@ -72,28 +72,32 @@ export async function hostGossip(
    * processes are both empty, and two stopping ones would hand over to each other.
    * @returns `false` on a timeout.
    */
-  async function agree(phase: Phase, withinMs: number, signal?: AbortSignal): Promise<boolean> {
+  async function syncWithPeer(
+    phase: Phase,
+    withinMs: number,
+    signal?: AbortSignal,
+  ): Promise<boolean> {
     const endMs = clock.monotonicMs() + withinMs
     const wake = notifier(timers)
-    const alike = new Set<string>()
+    const samePhase = new Set<string>()
     let isDone = false
     const unsubscribe = agreements.add((event) => {
       if (event.phase !== phase) isDone = true
-      else if (alike.has(event.peer)) return
-      alike.add(event.peer)
+      else if (samePhase.has(event.peer)) return
+      samePhase.add(event.peer)
       wake.notify()
     })
     host.machine.phase = phase
     do {
-      isDone = !host.run((machine) => machine.call(alike))
-      if (!isDone) await wake.wait({ timeoutMs: Math.min(hurryMs, withinMs), signal })
+      isDone = !host.run((machine) => machine.call(samePhase))
+      if (!isDone) await wake.wait({ timeoutMs: Math.min(syncEveryMs, withinMs), signal })
     } while (!isDone && !signal?.aborted && clock.monotonicMs() < endMs)
     unsubscribe()
     return isDone
   }
 
   const starting = new AbortController()
-  const caughtUp = agree('starting', catchUpMs, starting.signal).then(() => {
+  const caughtUp = syncWithPeer('starting', catchUpMs, starting.signal).then(() => {
     host.machine.phase = undefined
     first.markApplied(first.version())
   })
@@ -102,8 +106,8 @@ export async function hostGossip(
     starting.abort()
     await caughtUp
     first.close(new ClosedError(`the gossip "${name}" was stopped`))
-    withdraw()
-    if (!(await agree('stopping', drainMs))) observer.event('gossipNotHandedOver', { name })
+    unpublish()
+    if (!(await syncWithPeer('stopping', drainMs))) observer.event('gossipNotHandedOver', { name })
     await host.close()
   }
 

@@ -103,8 +103,8 @@ export function gossip<State>(
       drainMs = drainMsOf(stopOptions)
       const isFirst = !part.signal.aborted
       await part.stop()
-      const hasNeverMet = part.source === undefined && replica.tree.count > 0
-      if (isFirst && hasNeverMet) node.observer.event('gossipNotHandedOver', { name })
+      const isUnshared = part.source === undefined && replica.tree.count > 0
+      if (isFirst && isUnshared) node.observer.event('gossipNotHandedOver', { name })
     }
     return {
       get state() {

@@ -26,7 +26,7 @@ import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import type { HashTableMember } from './member.ts'
 
-const memberCode = lazyModule(() => import('./member.ts'))
+const loadMember = lazyModule(() => import('./member.ts'))
 
 export interface DhtOptions<Value, Input = unknown> extends VersionedOptions<Value, Input> {
   /** The replication factor: the number of processes that keep each value, 1 to 16. */
@@ -94,10 +94,10 @@ export function dht<Value>(
   requireInteger(`copies of ${subject}`, copies, 1, 16)
   requireInteger(`retainMs of ${subject}`, retainMs, 1, 31_622_400_000)
   requireVersioned(subject, options)
-  return node.part('dht', name, options, () => dhtPart(node, name, { ...options, retainMs }))
+  return node.part('dht', name, options, () => createDhtPart(node, name, { ...options, retainMs }))
 }
 
-function dhtPart<Value>(
+function createDhtPart<Value>(
   node: HoldfastNode,
   name: string,
   options: DhtOptions<Value> & { readonly retainMs: number },
@@ -106,7 +106,7 @@ function dhtPart<Value>(
   const subject = `the hash table "${name}"`
   const values = versionedValues(node, `a value of ${subject}`, options)
   const labels = { table: name }
-  const opened = openOnce(async () => (await memberCode()).openMember(node, name, copies))
+  const opened = openOnce(async () => (await loadMember()).openMember(node, name, copies))
   const lifecycle = createLifecycle(subject, {
     drain: async (drainMs) => (await opened.settled())?.leave(drainMs),
   })
@@ -136,9 +136,9 @@ function dhtPart<Value>(
       if (waiting?.signal?.aborted) throw abortedWaitError(waiting.signal)
       return untilAborted(read(key), waiting?.signal)
     },
-    async set(key, given) {
+    async set(key, input) {
       requireText('key', key, 200)
-      const value = JSON.stringify(await values.store(given))
+      const value = JSON.stringify(await values.store(input))
       requireLength(`a value of ${subject} as JSON`, value, 262_144)
       const member = await open()
       const stamp = Math.floor(node.runtime.clock.wallMs())

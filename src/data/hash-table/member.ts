@@ -16,11 +16,11 @@ import { kademlia } from '../../protocols/kademlia/kademlia.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 
-type Answer<Type> = Extract<KademliaEvent, { readonly type: Type }>
+type ResultEvent<Type> = Extract<KademliaEvent, { readonly type: Type }>
 
 export interface HashTableMember {
-  get(key: string): Promise<Answer<'got'>>
-  set(write: Write): Promise<Answer<'stored'>>
+  get(key: string): Promise<ResultEvent<'got'>>
+  set(write: Write): Promise<ResultEvent<'stored'>>
   /** Returns a majority of the replicas that the registered processes can hold. */
   majority(): number
   leave(drainMs: number): Promise<void>
@@ -28,7 +28,7 @@ export interface HashTableMember {
 
 interface Call {
   resolve(event: KademliaEvent): void
-  cutOff(): void
+  abort(): void
 }
 
 const callsMax = 10_000
@@ -79,7 +79,7 @@ export async function openMember(
       }
     },
   })
-  const withdraw = observer.snapshot(`hashTables/${name}`, () => ({
+  const unpublish = observer.snapshot(`hashTables/${name}`, () => ({
     table: name,
     copies,
     ...host.machine.counts(),
@@ -88,7 +88,7 @@ export async function openMember(
   function call<Type extends 'got' | 'stored'>(
     type: Type,
     begin: (machine: Kademlia, nowMs: number, id: number) => void,
-  ): Promise<Answer<Type>> {
+  ): Promise<ResultEvent<Type>> {
     return new Promise((resolve, reject) => {
       if (isLeaving) throw new ClosedError(`${subject} was stopped`)
       if (calls.size >= callsMax)
@@ -96,8 +96,8 @@ export async function openMember(
       const id = ++lastId
       const Failure = type === 'got' ? ClosedError : OutcomeUnknownError
       calls.set(id, {
-        resolve: (event) => resolve(event as Answer<Type>),
-        cutOff: () => reject(new Failure(`${subject} was stopped during the call`)),
+        resolve: (event) => resolve(event as ResultEvent<Type>),
+        abort: () => reject(new Failure(`${subject} was stopped during the call`)),
       })
       host.run((machine, nowMs) => begin(machine, nowMs, id))
     })
@@ -113,8 +113,8 @@ export async function openMember(
       await left.wait({ timeoutMs: drainMs })
       const { repairs } = host.machine.counts()
       if (repairs > 0) observer.event('hashTableHandoverCut', { table: name, values: repairs })
-      for (const { cutOff } of calls.values()) cutOff()
-      withdraw()
+      for (const { abort } of calls.values()) abort()
+      unpublish()
       await host.close()
     },
   }

@@ -17,7 +17,7 @@ interface Slot extends CacheAnswer {
 }
 
 /** The store has one space, that of its cache. */
-export async function cacheCopies(
+export async function openReplicatedCache(
   node: HoldfastNode,
   name: string,
   options: CopiesOptions & { readonly timeoutMs: number },
@@ -32,8 +32,8 @@ export async function cacheCopies(
     const retainMs = Math.max(slot.leftMs, slot.rightMs)
     const value = `${retainMs - slot.leftMs},${retainMs - slot.rightMs} ${slot.value ?? ''}`
     const tag = node.runtime.random.id('cache-right')
-    const answer = await call({ key, consistency: 'serial', value, retainMs, tag, ...condition })
-    return answer.status === 'ok' ? tag : undefined
+    const response = await call({ key, consistency: 'serial', value, retainMs, tag, ...condition })
+    return response.status === 'ok' ? tag : undefined
   }
 
   async function read(key: string, consistency: Request['consistency']) {
@@ -46,22 +46,24 @@ export async function cacheCopies(
     )
     const value = text.slice(end + 1)
     // A member whose clock is behind can find time left for a value that was never there.
-    const found: CacheAnswer = leftMs > 0 && value !== '' ? { value, leftMs } : { leftMs: 0 }
-    return { found, rightMs, tag }
+    const entry: CacheAnswer = leftMs > 0 && value !== '' ? { value, leftMs } : { leftMs: 0 }
+    return { found: entry, rightMs, tag }
   }
 
   /** Also lists keys that were only filled, which costs a near tier one extra read. */
   async function changes(after: string | undefined): Promise<Changes> {
     const since: readonly Vector[] = after === undefined ? position() : JSON.parse(after)
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       since.map((changedSince, shard) =>
         call({ key: '', consistency: 'eventual', changedSince }, { shard }),
       ),
     )
-    const isComplete = after !== undefined && answers.every(({ status }) => status === 'ok')
+    const isComplete = after !== undefined && responses.every(({ status }) => status === 'ok')
     return {
-      position: JSON.stringify(answers.map((one, shard) => join(one.position, since[shard] ?? []))),
-      keys: isComplete ? answers.flatMap(({ values }) => values) : 'all',
+      position: JSON.stringify(
+        responses.map((response, shard) => join(response.position, since[shard] ?? [])),
+      ),
+      keys: isComplete ? responses.flatMap(({ values }) => values) : 'all',
     }
   }
 

@@ -7,10 +7,10 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import { type CopiesOptions, placementOf } from './placement.ts'
 
-const storeCode = lazyModule(() => import('./cache-copies.ts'))
+const loadStore = lazyModule(() => import('./cache-copies.ts'))
 
 /** Returns a function that opens the store, or `undefined` if the cache has neither option. */
-export function storeOnMembers(
+export function replicatedStoreOpener(
   node: HoldfastNode,
   settings: Partial<CopiesOptions> & { readonly name: string; readonly coherence?: string },
   timeoutMs: number,
@@ -19,5 +19,6 @@ export function storeOnMembers(
   if (members === undefined && copies === undefined) return undefined
   const placement = placementOf(`the cache "${name}"`, settings)
   requireOneOf(`with copies, coherence of the cache "${name}"`, coherence, ['invalidate'])
-  return async () => (await storeCode()).cacheCopies(node, name, { ...placement, timeoutMs })
+  return async () =>
+    (await loadStore()).openReplicatedCache(node, name, { ...placement, timeoutMs })
 }

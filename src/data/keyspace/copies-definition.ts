@@ -4,7 +4,7 @@
 import type { KeyspaceSettings } from '../../protocols/keyspace/contract.ts'
 import type { CopiesOptions } from './placement.ts'
 
-export interface CopiesDefinition
+export interface StoreDefinition
   extends CopiesOptions,
     Pick<KeyspaceSettings, 'timeoutMs' | 'quorum' | 'keepsSiblings' | 'sizeMax' | 'evicts'> {
   readonly kind: string

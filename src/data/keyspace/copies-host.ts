@@ -11,7 +11,7 @@ import type { Vector } from '../../protocols/keyspace/vector.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
-import type { CopiesDefinition } from './copies-definition.ts'
+import type { StoreDefinition } from './copies-definition.ts'
 import { type CopyFile, openCopyFile } from './copy-file.ts'
 import { type CopyHealth, copyHealth } from './copy-health.ts'
 import { type Multiplexer, multiplexer, type ShardEvent, type ShardMessage } from './multiplexer.ts'
@@ -33,7 +33,7 @@ const handOverMs = 500
 /** @param failed the file can never be written again. */
 export async function openCopies(
   node: HoldfastNode,
-  definition: CopiesDefinition,
+  definition: StoreDefinition,
   failed: (error: unknown) => void,
 ): Promise<CopiesHost> {
   const { kind, name, folder, members } = definition
@@ -50,7 +50,7 @@ export async function openCopies(
 
 function machinesOf(
   { runtime: { clock, identity, random } }: HoldfastNode,
-  definition: CopiesDefinition,
+  definition: StoreDefinition,
   stored: ReadonlyMap<number, Stored> | undefined,
 ): readonly KeyspaceMachine[] {
   const shards = shardsOf(definition)
@@ -81,7 +81,7 @@ interface Pieces {
 
 async function hostOf(
   node: HoldfastNode,
-  definition: CopiesDefinition,
+  definition: StoreDefinition,
   { machines, file, failed }: Pieces,
 ): Promise<CopiesHost> {
   const { kind, name } = definition

@@ -17,7 +17,7 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import type { CopiesDefinition } from './copies-definition.ts'
+import type { StoreDefinition } from './copies-definition.ts'
 import type { CopiesHost } from './copies-host.ts'
 import { shardsOf } from './placement.ts'
 
@@ -40,7 +40,7 @@ export interface Copies extends Part {
 const hostCode = lazyModule(() => import('./copies-host.ts'))
 const callsMax = 10_000
 
-export function copiesPart(node: HoldfastNode, definition: CopiesDefinition): Copies {
+export function copiesPart(node: HoldfastNode, definition: StoreDefinition): Copies {
   const subject = `the ${definition.kind} "${definition.name}"`
   const inFlight = new Set<Promise<Answer>>()
   const lifecycle = createLifecycle(subject, {
@@ -113,7 +113,7 @@ export function copiesPart(node: HoldfastNode, definition: CopiesDefinition): Co
 }
 
 /** As a part of its own, for a feature that has one already. */
-export function copiesOf(node: HoldfastNode, definition: CopiesDefinition): Copies {
+export function copiesOf(node: HoldfastNode, definition: StoreDefinition): Copies {
   const { kind, name } = definition
   return node.part(`copies of ${kind}`, name, definition, () => copiesPart(node, definition))
 }

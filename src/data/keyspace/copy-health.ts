@@ -8,7 +8,7 @@ import type { Peer } from '../../primitives/peers/types.ts'
 import type { KeyspaceMachine } from '../../protocols/keyspace/contract.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import type { CopiesDefinition } from './copies-definition.ts'
+import type { StoreDefinition } from './copies-definition.ts'
 
 export interface CopyHealth {
   /** Resolves when the copies are filled and stored, or when nothing more can come from the members that run. */
@@ -34,7 +34,7 @@ const remindMs = 600_000
 
 export function copyHealth(
   node: HoldfastNode,
-  { kind, name }: CopiesDefinition,
+  { kind, name }: StoreDefinition,
   { machines, registered, isStoring }: WatchedCopies,
 ): CopyHealth {
   const { clock, timers } = node.runtime

@@ -15,7 +15,7 @@ import type { Settings } from '../options.ts'
 import type { MesiHost } from './host.ts'
 
 /** Times are on the directory's clock. */
-export interface Line {
+export interface CacheLine {
   readonly copy?: { readonly text: string; readonly untilMs: number } | undefined
   readonly right?: { readonly token: string; readonly untilMs: number }
 }
@@ -29,21 +29,21 @@ export interface CoherentStore {
   close(drainMs: number): Promise<void>
 }
 
-const hostCode = lazyModule(() => import('./host.ts'))
+const loadHost = lazyModule(() => import('./host.ts'))
 const valueMaxBytes = 524_288
 
-export function coherentStore<Value>(
+export function createCoherentStore<Value>(
   node: HoldfastNode,
   { name, timeoutMs, ttlMs = 6_000, near }: Settings<Value>,
 ): CoherentStore {
   const eviction = lru({ entriesMax: near?.entriesMax ?? 10_000 })
-  let host: MesiHost<Line> | undefined
+  let host: MesiHost<CacheLine> | undefined
   let isClosed = false
   async function begin(): Promise<CacheStore> {
     if (isClosed) throw new ClosedError(`the cache "${name}" was stopped`)
-    const { mesiHost } = await hostCode()
-    host = await mesiHost(node, { name, timeoutMs, ttlMs, linesMax: eviction.entriesMax })
-    return storeOver(node, host)
+    const { openMesiHost } = await loadHost()
+    host = await openMesiHost(node, { name, timeoutMs, ttlMs, linesMax: eviction.entriesMax })
+    return createStore(node, host)
   }
   const open = openOnce(begin)
   return {
@@ -58,16 +58,16 @@ export function coherentStore<Value>(
   }
 }
 
-function storeOver({ runtime }: HoldfastNode, host: MesiHost<Line>): CacheStore {
+function createStore({ runtime }: HoldfastNode, host: MesiHost<CacheLine>): CacheStore {
   const leftMsOf = (part: { readonly untilMs: number } | undefined): number =>
     part === undefined ? 0 : Math.max(0, part.untilMs - host.clockMs())
 
-  function answerOf(line: Line | undefined, right?: FillRight): CacheAnswer {
+  function toResponse(line: CacheLine | undefined, lease?: FillRight): CacheAnswer {
     const leftMs = leftMsOf(line?.copy)
-    return { value: leftMs > 0 ? line?.copy?.text : undefined, leftMs, right }
+    return { value: leftMs > 0 ? line?.copy?.text : undefined, leftMs, right: lease }
   }
   /** Validates the size now, and returns a function that builds the line once the directory's clock is known. */
-  function lineOf(text: string, retainMs: number): () => Line {
+  function prepareLine(text: string, retainMs: number): () => CacheLine {
     if (3 * text.length > valueMaxBytes) {
       requireInteger(
         'the size in bytes of a value',
@@ -78,9 +78,9 @@ function storeOver({ runtime }: HoldfastNode, host: MesiHost<Line>): CacheStore 
     }
     return () => ({ copy: { text, untilMs: host.clockMs() + retainMs } })
   }
-  async function use(
+  async function updateIfLeased(
     { key, token }: FillRight,
-    change: (line: Line) => Line | undefined,
+    change: (line: CacheLine) => CacheLine | undefined,
   ): Promise<boolean> {
     let wasValid = false
     await host.request(key, (line) => {
@@ -95,21 +95,25 @@ function storeOver({ runtime }: HoldfastNode, host: MesiHost<Line>): CacheStore 
     capabilities: { valueMaxBytes, stepMs: 1, watchEveryMs: 0, revives: 'never' },
     async read(space, key, claim) {
       const seen = await host.request(key)
-      if (claim === undefined) return answerOf(seen)
-      const isFree = (line: Line | undefined): boolean =>
+      if (claim === undefined) return toResponse(seen)
+      const isFree = (line: CacheLine | undefined): boolean =>
         leftMsOf(line?.right) === 0 && leftMsOf(line?.copy) <= claim.staleMs
-      if (!isFree(seen)) return answerOf(seen)
+      if (!isFree(seen)) return toResponse(seen)
       const token = runtime.random.id('cache-fill')
       const claimed = await host.request(key, (line) =>
         isFree(line)
           ? { copy: line?.copy, right: { token, untilMs: host.clockMs() + claim.ttlMs } }
           : line,
       )
-      return answerOf(claimed, claimed?.right?.token === token ? { space, key, token } : undefined)
+      return toResponse(
+        claimed,
+        claimed?.right?.token === token ? { space, key, token } : undefined,
+      )
     },
-    fill: async (right, text, retainMs) => use(right, lineOf(text, retainMs)),
-    release: async (right) => void (await use(right, ({ copy }) => copy && { copy })),
-    put: async (_, key, text, retainMs) => void (await host.request(key, lineOf(text, retainMs))),
+    fill: async (lease, text, retainMs) => updateIfLeased(lease, prepareLine(text, retainMs)),
+    release: async (lease) => void (await updateIfLeased(lease, ({ copy }) => copy && { copy })),
+    put: async (_, key, text, retainMs) =>
+      void (await host.request(key, prepareLine(text, retainMs))),
     drop: async (_, keys) =>
       void (await Promise.all(keys.map((key) => host.request(key, () => undefined)))),
     watch: (_, changed) => host.changes.add(changed),

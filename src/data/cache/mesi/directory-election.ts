@@ -15,17 +15,17 @@ import { MesiDirectory } from '../../../protocols/mesi/directory.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { handover, type Inheritance } from './handover.ts'
+import { createHandover, type DirectorySnapshot } from './handover.ts'
 import type { MesiProcess, ProcessMessage } from './process.ts'
-import { transferableLease } from './transferable-lease.ts'
+import { createTransferableLease } from './transferable-lease.ts'
 
-export interface Candidacy<Value> {
+export interface ElectionOptions<Value> {
   readonly name: string
   readonly ttlMs: number
   readonly linesMax: number
   readonly store: LeaseStore
   readonly host: MachineHost<MesiProcess<Value>, ProcessMessage<Value>>
-  readonly over: AbortSignal
+  readonly stopped: AbortSignal
   /** When the connections close, once `stopped` has aborted. */
   readonly leftByMs: () => number
 }
@@ -38,19 +38,19 @@ export function otherAddresses(peers: Peers<never>): readonly string[] {
 }
 
 /** Runs until `stopped` aborts. Never rejects. */
-export async function standForDirectory<Value>(
+export async function runDirectoryElection<Value>(
   { runtime, observer }: HoldfastNode,
-  { name, ttlMs, linesMax, store, host, over, leftByMs }: Candidacy<Value>,
+  { name, ttlMs, linesMax, store, host, stopped, leftByMs }: ElectionOptions<Value>,
 ): Promise<void> {
   const { timers, clock, random } = runtime
-  const lease = transferableLease<Inheritance<Value>>(store)
+  const lease = createTransferableLease<DirectorySnapshot<Value>>(store)
   const leases = leaseHolder(runtime, lease.store, { ttlMs, observer })
   const { peers } = host
   const others = (): readonly string[] => otherAddresses(peers)
   // A lease that belongs to a session cannot pass to another process.
   host.machine.handover =
     store.capabilities.ttlScope === 'lease'
-      ? handover(runtime, { peers, others, ttlMs, over, inherit: lease.inherit })
+      ? createHandover(runtime, { peers, others, ttlMs, stopped, inherit: lease.inherit })
       : undefined
   const elections = trackOutage(
     { runtime, observer },
@@ -58,30 +58,30 @@ export async function standForDirectory<Value>(
       task: `directory election of cache "${name}"`,
       fields: { cache: name },
       failedEvent: 'cacheDirectoryNotElected',
-      signal: over,
+      signal: stopped,
     },
   )
   const leaseMs = ttlMs / 3
 
-  async function direct(right: HeldLease): Promise<void> {
+  async function runDirectory(held: HeldLease): Promise<void> {
     // Such an engine frees a lease as soon as its holder's connection ends, while read leases may still run.
-    if (store.capabilities.ttlScope === 'session') await sleep(timers, leaseMs, { signal: over })
+    if (store.capabilities.ttlScope === 'session') await sleep(timers, leaseMs, { signal: stopped })
     const retryMs = Math.min(200, leaseMs / 4)
     const { state, offsetMs = 0 } = lease.takeState() ?? {}
     const epoch = random.id('mesi-epoch').slice(0, 16)
     const directory = new MesiDirectory<Value>({ epoch, leaseMs, retryMs, linesMax }, state)
-    const role = { directory, offsetMs, remainingMs: () => right.remainingMs() }
+    const role = { directory, offsetMs, remainingMs: () => held.remainingMs() }
     elections.recovered()
     observer.event('cacheDirectoryBegan', { cache: name, lines: directory.state.lines.size })
     host.run((machine, nowMs) => {
       machine.role = role
       directory.announce()
-      if (!over.aborted) machine.cache.setCandidates(nowMs, [peers.self.address, ...others()])
+      if (!stopped.aborted) machine.cache.setCandidates(nowMs, [peers.self.address, ...others()])
     })
     const lost = notifier(timers)
-    right.signal.addEventListener('abort', lost.notify)
-    if (right.isHeld()) await lost.wait({ signal: over, background: true })
-    if (right.isHeld() && (await handOver({ state: directory.state, offsetMs }))) return
+    held.signal.addEventListener('abort', lost.notify)
+    if (held.isHeld()) await lost.wait({ signal: stopped, background: true })
+    if (held.isHeld() && (await handOver({ state: directory.state, offsetMs }))) return
     host.machine.role = role
     while (clock.monotonicMs() + offsetMs < directory.leasedUntilMs()) {
       host.run(() => directory.close())
@@ -92,23 +92,23 @@ export async function standForDirectory<Value>(
   }
 
   /** It takes at most half of the time that is left. The rest is for revoking the read leases if it fails. */
-  async function handOver(own: Inheritance<Value>): Promise<boolean | undefined> {
+  async function handOver(inheritance: DirectorySnapshot<Value>): Promise<boolean | undefined> {
     const isDone = await host.machine.handover?.send({
       untilMs: (clock.monotonicMs() + leftByMs()) / 2,
       freeze() {
         host.machine.role = undefined
-        return own
+        return inheritance
       },
-      giveLease: lease.giveAway,
+      giveLease: lease.transfer,
     })
     if (!isDone && others().length > 0) observer.event('cacheDirectoryDropped', { cache: name })
     return isDone
   }
 
   await runWithLease(runtime, {
-    ...{ leases, signal: over, name: `cache-directory/${name}`, label: 'mesi-election' },
+    ...{ leases, signal: stopped, name: `cache-directory/${name}`, label: 'mesi-election' },
     retryMsMax: ttlMs,
-    work: (_isHeld, _progressed, right) => direct(right),
+    work: (_isHeld, _progressed, held) => runDirectory(held),
     onError: (error) => elections.failed(error),
   })
   await leases.close(new ClosedError(`the cache "${name}" was stopped`))

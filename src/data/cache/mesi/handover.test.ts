@@ -4,7 +4,7 @@ import { sleep } from '../../../runtime/sleep.ts'
 import { withNode } from '../../../testing/with-node.ts'
 import { inVirtualTime } from '../../../testing/world.ts'
 import { cache } from '../../index.ts'
-import { transferableLease } from './transferable-lease.ts'
+import { createTransferableLease } from './transferable-lease.ts'
 
 const options = { freshMs: 20_000, coherence: 'mesi', timeoutMs: 60_000 } as const
 
@@ -69,7 +69,7 @@ it(
     const store = await node.port('leases')
     const ask = async ({ acquire }, attemptId) =>
       (await acquire({ name: 'directory', ttlMs: 5_000, attemptId })).lease
-    const successor = transferableLease<string>(store)
+    const successor = createTransferableLease<string>(store)
     const interrupted = await ask(store, 'first')
     await store.release(interrupted)
     await expect(store.renew(interrupted, 5_000)).rejects.toThrow(LeaseLostError)
@@ -77,8 +77,8 @@ it(
     const own = await ask(successor.store, 'second')
     expect([own.attemptId, successor.takeState()]).toEqual(['second', undefined])
 
-    const next = transferableLease<string>(store)
-    next.inherit(successor.giveAway(), 'current')
+    const next = createTransferableLease<string>(store)
+    next.inherit(successor.transfer(), 'current')
     await successor.store.release(own)
     const inherited = await ask(next.store, 'third')
     expect([inherited.token, next.takeState()]).toEqual([own.token, 'current'])

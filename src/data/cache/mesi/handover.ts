@@ -35,7 +35,7 @@ export type HandoverMessage<Value> =
     }
   | { readonly kind: 'handover-ack'; readonly id: string; readonly part: number }
 
-export interface Inheritance<Value> {
+export interface DirectorySnapshot<Value> {
   readonly state: State<Value>
   /** Added to the local clock, it continues that of the directory. It lags by the time in transit, so leases end later. */
   readonly offsetMs: number
@@ -44,7 +44,7 @@ export interface Inheritance<Value> {
 export interface Departure<Value> {
   readonly untilMs: number
   /** Stops the directory. The state must not change afterwards. */
-  freeze(): Inheritance<Value>
+  freeze(): DirectorySnapshot<Value>
   giveLease(): Lease | undefined
 }
 
@@ -58,8 +58,8 @@ export interface HandoverOptions<Value> {
   readonly peers: Pick<Peers<HandoverMessage<Value>>, 'self' | 'send'>
   readonly others: () => readonly string[]
   readonly ttlMs: number
-  readonly over: AbortSignal
-  readonly inherit: (lease: Lease, inheritance: Inheritance<Value>) => void
+  readonly stopped: AbortSignal
+  readonly inherit: (lease: Lease, inheritance: DirectorySnapshot<Value>) => void
 }
 
 /** In characters. */
@@ -68,12 +68,12 @@ const repeatMs = 500
 /** The timeout for each part after the successor has accepted the offer. */
 const partMs = 3_000
 
-export function handover<Value>(
+export function createHandover<Value>(
   { clock, leaseClock = clock, timers, random }: Runtime,
-  { peers, others, ttlMs, over, inherit }: HandoverOptions<Value>,
+  { peers, others, ttlMs, stopped, inherit }: HandoverOptions<Value>,
 ): Handover<Value> {
   const acknowledged = notifier(timers)
-  const own = random.id('mesi-handover')
+  const handoverId = random.id('mesi-handover')
   let [confirmed, successor] = [-1, '']
   let incoming: { readonly id: string; part: number; lines: SentLine<Value>[] } | undefined
   let expiry: Timer | undefined
@@ -91,7 +91,7 @@ export function handover<Value>(
     inherit(
       { ...rest, validUntilMs, ...(token !== undefined && { token: BigInt(token) }) },
       {
-        state: stateOf(incoming.lines.splice(0), last, ttlMs / 3),
+        state: restoreState(incoming.lines.splice(0), last, ttlMs / 3),
         offsetMs: last.clockMs - clock.monotonicMs(),
       },
     )
@@ -105,7 +105,7 @@ export function handover<Value>(
     const untilMs = Math.min(deadlineMs, clock.monotonicMs() + (part === 0 ? repeatMs : partMs))
     while (confirmed < part && clock.monotonicMs() < untilMs) {
       for (const to of part === 0 ? others() : [successor])
-        peers.send(to, { kind: 'handover', id: own, part, ...content })
+        peers.send(to, { kind: 'handover', id: handoverId, part, ...content })
       const leftMs = Math.max(0, Math.ceil(untilMs - clock.monotonicMs()))
       await acknowledged.wait({ timeoutMs: Math.min(repeatMs, leftMs) })
     }
@@ -116,11 +116,11 @@ export function handover<Value>(
     receive(from, message) {
       const { id, part } = message
       if (message.kind === 'handover') {
-        if (over.aborted) return
+        if (stopped.aborted) return
         accept(message)
         if (incoming?.id === id && incoming.part === part)
           peers.send(from, { kind: 'handover-ack', id, part })
-      } else if (id === own && part === confirmed + 1) {
+      } else if (id === handoverId && part === confirmed + 1) {
         ;[confirmed, successor] = [part, from]
         acknowledged.notify()
       }
@@ -128,7 +128,8 @@ export function handover<Value>(
     async send({ untilMs, freeze, giveLease }) {
       if (others().length === 0 || !(await deliver({ lines: [] }, untilMs))) return false
       const { state, offsetMs } = freeze()
-      for (const lines of partsOf(state)) if (!(await deliver({ lines }, untilMs))) return false
+      for (const lines of splitIntoParts(state))
+        if (!(await deliver({ lines }, untilMs))) return false
       const lease = clock.monotonicMs() < untilMs ? giveLease() : undefined
       if (lease === undefined) return false
       const { name, attemptId, token } = lease
@@ -147,7 +148,7 @@ export function handover<Value>(
   }
 }
 
-function* partsOf<Value>({ lines }: State<Value>): Generator<SentLine<Value>[]> {
+function* splitIntoParts<Value>({ lines }: State<Value>): Generator<SentLine<Value>[]> {
   let [part, size] = [[] as SentLine<Value>[], 0]
   for (const [key, line] of lines) {
     part.push({ ...line, key, holders: [...line.holders] })
@@ -160,7 +161,7 @@ function* partsOf<Value>({ lines }: State<Value>): Generator<SentLine<Value>[]> 
 }
 
 /** Leases and recalls start anew, because the caches could not reach a directory during the handover. */
-function stateOf<Value>(
+function restoreState<Value>(
   lines: readonly SentLine<Value>[],
   { clockMs, sequence, sessions }: LastPart,
   leaseMs: number,

@@ -16,7 +16,7 @@ import { type Change, MesiCache } from '../../../protocols/mesi/cache.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import { type Subscribers, subscribers } from '../../../runtime/notifier.ts'
 import { settledWithin, sleep } from '../../../runtime/sleep.ts'
-import { otherAddresses, standForDirectory } from './directory-election.ts'
+import { otherAddresses, runDirectoryElection } from './directory-election.ts'
 import { MesiProcess, type ProcessEvent, type ProcessMessage } from './process.ts'
 
 export interface MesiSettings {
@@ -38,9 +38,9 @@ export interface MesiHost<Value> {
   close(drainMs: number): Promise<void>
 }
 
-interface Pending<Value> {
+interface PendingRequest<Value> {
   resolve(value: Value | undefined): void
-  giveUp(error: Error): void
+  fail(error: Error): void
   timer?: Timer
 }
 
@@ -53,15 +53,15 @@ const handOverMs = 500
 /** In characters. */
 const writeBackSize = 1_048_576
 
-export async function mesiHost<Value>(
+export async function openMesiHost<Value>(
   node: HoldfastNode,
   settings: MesiSettings,
 ): Promise<MesiHost<Value>> {
   const { name, ttlMs, linesMax } = settings
   const { clock, random, timers } = node.runtime
-  const store = await leaseStoreOf(node, settings)
+  const store = await openLeaseStore(node, settings)
   const changes: MesiHost<Value>['changes'] = subscribers()
-  const over = new AbortController()
+  const stopping = new AbortController()
   const counts = { transfers: 0, linesLost: 0 }
   const cache = new MesiCache<Value>({
     incarnation: random.id('mesi-cache'),
@@ -69,21 +69,21 @@ export async function mesiHost<Value>(
     linesMax,
     retryMs: Math.min(200, ttlMs / 12),
   })
-  const requests = requestsOf(node, settings, cache)
+  const requests = createRequestTable(node, settings, cache)
 
-  function event(happened: ProcessEvent<Value>): void {
-    if (happened.kind === 'answered') requests.answer(happened.id, happened.value)
-    else if (happened.kind === 'changed') changes.notify([happened.key])
-    else if (happened.kind === 'cleared') changes.notify('all')
-    else if (happened.kind === 'transferred') {
+  function event(output: ProcessEvent<Value>): void {
+    if (output.kind === 'answered') requests.answer(output.id, output.value)
+    else if (output.kind === 'changed') changes.notify([output.key])
+    else if (output.kind === 'cleared') changes.notify('all')
+    else if (output.kind === 'transferred') {
       counts.transfers += 1
       node.observer.count('cacheLinesTransferred', { cache: name })
-    } else if (happened.linesLost > 0) {
-      counts.linesLost += happened.linesLost
+    } else if (output.linesLost > 0) {
+      counts.linesLost += output.linesLost
       node.observer.event('cacheLinesLost', {
         cache: name,
-        owner: happened.cache,
-        lines: happened.linesLost,
+        owner: output.cache,
+        lines: output.linesLost,
       })
     }
   }
@@ -95,7 +95,7 @@ export async function mesiHost<Value>(
       listsNamesakes: true,
       create: () => new MesiProcess(cache),
       changed(_, peers, nowMs) {
-        if (!over.signal.aborted)
+        if (!stopping.signal.aborted)
           cache.setCandidates(
             nowMs,
             peers.map(({ address }) => address),
@@ -104,16 +104,16 @@ export async function mesiHost<Value>(
     },
   )
   let leftByMs = 0
-  const standing = standForDirectory(node, {
+  const election = runDirectoryElection(node, {
     name,
     ttlMs,
     store,
     host,
     linesMax: 10 * linesMax,
-    over: over.signal,
+    stopped: stopping.signal,
     leftByMs: () => leftByMs,
   })
-  const withdraw = node.observer.snapshot(`coherence/${name}`, () => {
+  const unpublish = node.observer.snapshot(`coherence/${name}`, () => {
     const { role, messages } = host.machine
     return { isDirectory: role !== undefined, lines: cache.state.lines.size, messages, ...counts }
   })
@@ -129,14 +129,14 @@ export async function mesiHost<Value>(
       ),
     async close(drainMs) {
       const untilMs = clock.monotonicMs() + drainMs
-      withdraw()
+      unpublish()
       await requests.close(drainMs)
       const isLast = host.machine.role && otherAddresses(host.peers).length === 0
       if (!isLast) await writeBack(node, name, host, untilMs)
       host.run((_, nowMs) => cache.leave(nowMs))
       leftByMs = Math.max(untilMs, clock.monotonicMs() + handOverMs)
-      over.abort()
-      await settledWithin(timers, leftByMs - clock.monotonicMs(), standing)
+      stopping.abort()
+      await settledWithin(timers, leftByMs - clock.monotonicMs(), election)
       await host.close()
     },
   }
@@ -177,7 +177,7 @@ async function writeBack<Value>(
   if (lines > 0) observer.event('cacheWriteBackCut', { cache: name, lines })
 }
 
-async function leaseStoreOf(
+async function openLeaseStore(
   node: HoldfastNode,
   { name, ttlMs }: MesiSettings,
 ): Promise<LeaseStore> {
@@ -190,16 +190,16 @@ async function leaseStoreOf(
   )
 }
 
-function requestsOf<Value>(
+function createRequestTable<Value>(
   { runtime }: HoldfastNode,
   { name, timeoutMs }: MesiSettings,
   cache: MesiCache<Value>,
 ) {
-  const pending = new Map<string, Pending<Value>>()
+  const pending = new Map<string, PendingRequest<Value>>()
   let count = 0
   let closed: Error | undefined
 
-  function remove(id: string): Pending<Value> | undefined {
+  function remove(id: string): PendingRequest<Value> | undefined {
     const request = pending.get(id)
     request?.timer?.cancel()
     pending.delete(id)
@@ -214,17 +214,17 @@ function requestsOf<Value>(
             `${pendingMax} calls are already waiting for the cache "${name}"`,
           )
         const id = `${++count}`
-        function giveUp(error: Error): void {
+        function fail(error: Error): void {
           remove(id)
           cache.cancel(id, key)
           reject(error)
         }
-        const request: Pending<Value> = { resolve, giveUp }
+        const request: PendingRequest<Value> = { resolve, fail }
         pending.set(id, request)
         begin(id)
         if (!pending.has(id)) return
         request.timer = runtime.timers.schedule(timeoutMs, () =>
-          giveUp(
+          fail(
             new UnavailableError(
               `the directory of the cache "${name}" did not grant a key within ${timeoutMs} ms`,
             ),
@@ -237,7 +237,7 @@ function requestsOf<Value>(
       while (pending.size > 0 && runtime.clock.monotonicMs() < untilMs)
         await sleep(runtime.timers, 10)
       closed = new ClosedError(`the cache "${name}" was stopped`)
-      for (const request of pending.values()) request.giveUp(closed)
+      for (const request of pending.values()) request.fail(closed)
     },
   }
 }

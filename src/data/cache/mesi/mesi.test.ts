@@ -3,7 +3,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { inVirtualTime, type World } from '../../../testing/world.ts'
 import { cache, lru } from '../../index.ts'
-import type { GivenOptions } from '../options.ts'
+import type { OptionsWithLoad } from '../options.ts'
 
 const coherent = { freshMs: 60_000, coherence: 'mesi' } as const
 type Section = Record<'messages' | 'transfers' | 'lines' | 'linesLost', number>
@@ -13,7 +13,7 @@ async function join(
   world: World,
   runtime: Runtime,
   process: string,
-  more: Partial<GivenOptions<number>> = {},
+  more: Partial<OptionsWithLoad<number>> = {},
 ) {
   const node = world.node(runtime, { process })
   const prices = cache<number>(node, 'prices', { ...coherent, ...more })

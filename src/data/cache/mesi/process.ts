@@ -57,10 +57,13 @@ export class MesiProcess<Value> implements Machine<ProcessMessage<Value>, Proces
   }
 
   take(): Outputs<MesiMessage<Value>, ProcessEvent<Value>> {
-    const [own, other] = [this.cache.take(), this.role?.directory.take()]
-    const outputs = other
-      ? { send: [...own.send, ...other.send], events: [...own.events, ...other.events] }
-      : own
+    const [fromCache, fromDirectory] = [this.cache.take(), this.role?.directory.take()]
+    const outputs = fromDirectory
+      ? {
+          send: [...fromCache.send, ...fromDirectory.send],
+          events: [...fromCache.events, ...fromDirectory.events],
+        }
+      : fromCache
     for (const { message } of outputs.send) if ('key' in message) this.messages += 1
     return outputs
   }

@@ -13,18 +13,18 @@ export interface TransferableLease<State> {
   /** @returns what came with the lease that is held now, if it was inherited. */
   takeState(): State | undefined
   /** @returns the lease that is held now. It is not released by this process any more. */
-  giveAway(): Lease | undefined
+  transfer(): Lease | undefined
   /** Until this is called, an inherited lease is left to expire, because the read leases given under it may still run. */
   allowRelease(): void
 }
 
-export function transferableLease<State>(store: LeaseStore): TransferableLease<State> {
+export function createTransferableLease<State>(store: LeaseStore): TransferableLease<State> {
   let offered: { readonly lease: Lease; readonly state: State } | undefined
   let held: { readonly lease: Lease; state?: State | undefined; mayRelease: boolean } | undefined
-  let place: PlaceInLine | undefined
+  let waiter: PlaceInLine | undefined
 
   const acquire: LeaseStore['acquire'] = async (request) => {
-    place = request.line
+    waiter = request.line
     const inherited = offered
     if (inherited !== undefined) {
       await store.withdraw(request.name, request.attemptId)
@@ -37,9 +37,9 @@ export function transferableLease<State>(store: LeaseStore): TransferableLease<S
         return { lease }
       }
     }
-    const answer = await store.acquire(request)
-    if (answer.lease) held = { lease: answer.lease, mayRelease: true }
-    return answer
+    const response = await store.acquire(request)
+    if (response.lease) held = { lease: response.lease, mayRelease: true }
+    return response
   }
 
   return {
@@ -55,14 +55,14 @@ export function transferableLease<State>(store: LeaseStore): TransferableLease<S
       // A repeated handover has an outdated state.
       if (lease.attemptId === held?.lease.attemptId) return
       offered = { lease, state }
-      place?.wake()
+      waiter?.wake()
     },
     takeState() {
       const state = held?.state
       if (held) held.state = undefined
       return state
     },
-    giveAway() {
+    transfer() {
       if (held) held.mayRelease = false
       return held?.lease
     },

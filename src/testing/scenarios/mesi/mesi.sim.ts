@@ -6,7 +6,7 @@
  *   progress      After healing, each process can write.
  */
 
-import { unlessInvalid } from '../../../data/cache/shared-tier.ts'
+import { rethrowInvalid } from '../../../data/cache/shared-tier.ts'
 import { cache, lru } from '../../../data/index.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { linearizable } from '../../../verification/checker.ts'
@@ -68,12 +68,12 @@ export function mesiScenario(world: World): void {
       }
       async function work(key: string, restMs: number): Promise<void> {
         while (world.nowMs() < endMs) {
-          await (random.fraction('act') < 0.15 ? set(key) : get(key)).catch(unlessInvalid)
+          await (random.fraction('act') < 0.15 ? set(key) : get(key)).catch(rethrowInvalid)
           await sleep(timers, random.fraction('rest') * restMs)
         }
       }
       await Promise.all([work('x', 100), work('x', 300), work('y', 200), work('z', 1_500)])
-      while (!(await set('x').catch(unlessInvalid))) await sleep(timers, 100)
+      while (!(await set('x').catch(rethrowInvalid))) await sleep(timers, 100)
       world.reached('progress')
     })
   }
@@ -105,7 +105,7 @@ export function mesiDeploys(world: World): void {
           await (random.fraction('act') < 0.25
             ? history.record({ key, writes }, () => prices.set(key, writes).then(() => writes))
             : history.record({ key }, async () => (await prices.get(key)) ?? miss)
-          ).catch(unlessInvalid)
+          ).catch(rethrowInvalid)
           await sleep(timers, random.fraction('rest') * 60)
         }
         await node.stop({ drainMs: 1_000 })
