@@ -256,7 +256,7 @@ function createBackupPart(node: HoldfastNode, settings: BackupSettings): Backup 
       requireOptions('options of wait', options)
       checkSignalOption(node, `wait() of ${subject}`, options)
       return call(options, async (open, signal) => {
-        const { waitUntilArchived } = await import('./waiting.ts')
+        const { waitUntilArchived } = await import('./wait-until-archived.ts')
         return new Date(await waitUntilArchived(open, signal))
       })
     },

@@ -20,7 +20,7 @@ import type { BackupSettings } from './options.ts'
 import { readNewest } from './ownership.ts'
 import { formatTime, planRecovery, type RecoveryPlan } from './recovery-plan.ts'
 import type { BackupStatus, Progress } from './status.ts'
-import { waitUntilArchived } from './waiting.ts'
+import { waitUntilArchived } from './wait-until-archived.ts'
 
 export interface Verified {
   readonly reached: Date

@@ -7,7 +7,7 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import { type CopiesOptions, placementOf } from './placement.ts'
 
-const loadStore = lazyModule(() => import('./cache-copies.ts'))
+const loadStore = lazyModule(() => import('./replicated-cache.ts'))
 
 /** Returns a function that opens the store, or `undefined` if the cache has neither option. */
 export function replicatedStoreOpener(

@@ -11,11 +11,11 @@ import type { Vector } from '../../protocols/keyspace/vector.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
-import type { StoreDefinition } from './copies-definition.ts'
 import { type CopyFile, openCopyFile } from './copy-file.ts'
 import { type CopyHealth, copyHealth } from './copy-health.ts'
 import { type Multiplexer, multiplexer, type ShardEvent, type ShardMessage } from './multiplexer.ts'
 import { layoutOf, shardsOf } from './placement.ts'
+import type { StoreDefinition } from './store-definition.ts'
 
 export interface CopiesHost extends Pick<CopyHealth, 'filled'> {
   shardOf(key: string): number

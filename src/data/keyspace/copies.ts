@@ -17,9 +17,9 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import type { StoreDefinition } from './copies-definition.ts'
 import type { CopiesHost } from './copies-host.ts'
 import { shardsOf } from './placement.ts'
+import type { StoreDefinition } from './store-definition.ts'
 
 export interface CallOptions {
   readonly signal?: AbortSignal | undefined

@@ -8,7 +8,7 @@ import type { Peer } from '../../primitives/peers/types.ts'
 import type { KeyspaceMachine } from '../../protocols/keyspace/contract.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import type { StoreDefinition } from './copies-definition.ts'
+import type { StoreDefinition } from './store-definition.ts'
 
 export interface CopyHealth {
   /** Resolves when the copies are filled and stored, or when nothing more can come from the members that run. */
