@@ -51,7 +51,7 @@ export interface EtcdClient {
    * @throws {UnavailableError} etcd is unreachable, or the revision was compacted: read, then watch from there.
    */
   watch(keys: KeyRange, from: WatchStart, signal: AbortSignal): AsyncGenerator<EtcdChanges, void>
-  /** Ends what is under way with `OutcomeUnknownError`, and all watches. */
+  /** Stops all watches, and fails requests in flight with `OutcomeUnknownError`. */
   close(): void
 }
 
@@ -118,7 +118,7 @@ export function reportingClient(
     },
     async grant(ttlMs) {
       const body = { TTL: String(Math.ceil(ttlMs / 1_000)) }
-      // A second lease does no harm: nobody keeps it alive.
+      // A duplicate lease is harmless, because it is never renewed.
       return readReply(grantOf, await ask({ method: 'lease/grant', body, repeatable: true }))
     },
     async keepAlive(lease, timeoutMs = answerWithinMs) {

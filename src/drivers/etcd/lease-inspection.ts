@@ -1,4 +1,4 @@
-/** For operators of leases in etcd: pages of names that are held, and eviction of all holders of one. */
+/** Lists held leases and evicts their holders, for operators. */
 import { requireLength } from '../../ports/arguments.ts'
 import type { LeaseInspection } from '../../ports/lease-store.ts'
 import { countHolders } from '../shared/agreement/lease-order.ts'
@@ -8,7 +8,7 @@ import type { EtcdClient } from './client.ts'
 import { shareIn } from './lease-keys.ts'
 import { type KeyRange, keysBelow } from './protocol/transaction.ts'
 
-/** Keys in one page, those in line included. */
+/** The number of keys in a page, including those of waiters. */
 const pageSize = 500
 /** etcd takes 128 operations at once (`--max-txn-ops`). */
 const operationsMax = 100

@@ -1,4 +1,4 @@
-/** Keys of leases in etcd: one for each attempt, below the name that it wants. */
+/** The keys of leases in etcd. Each attempt has one key under the name of the lease. */
 import type { Lease, LeaseRequest } from '../../ports/lease-store.ts'
 import { type Share, shareOf } from '../shared/agreement/lease-order.ts'
 import {
@@ -15,13 +15,13 @@ export const holderIn = ({ value }: KeyValue): string => value.slice(value.index
 export interface LeaseKeys {
   lineOf(name: string): KeyRange
   keyOf(name: string, attemptId: string): string
-  /** @param base on which its token stands. */
+  /** @param base The offset that was added to the revision to form the token. */
   isHeld(lease: Lease, base: bigint): Condition
-  /** Reads the line in its order. */
+  /** Reads the holders and waiters in order of creation. */
   allOf(name: string): Operation
   /**
-   * Makes the entry of an attempt, once. Without a place in line nothing is to be left behind, so then it is made only
-   * where it will hold the name.
+   * Creates the attempt's key unless it exists. An exclusive request that does not wait must leave nothing behind, so its key
+   * is created only if `alone` holds.
    */
   entryOf(request: LeaseRequest, session: { readonly lease: bigint }, alone: Condition): Operation
 }

@@ -1,6 +1,6 @@
 /**
- * LeaseStore in etcd: each attempt is a key that lives as long as the session of its process, and those that were
- * created first hold the name. The token is the revision that created the key, on the base of the namespace.
+ * A `LeaseStore` on etcd. Each attempt is a key attached to the session of its process, and the oldest keys hold the lease.
+ * The fencing token is the key's creation revision plus the base of the namespace.
  */
 import { isHoldfastError, LeaseLostError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import type {
@@ -48,7 +48,7 @@ const capabilities: LeaseCapabilities = {
 const askAgainInMs = 30_000
 
 export interface EtcdLeases extends LeaseStore {
-  /** Gives back all that this process holds. */
+  /** Releases all leases of this process. */
   close(): Promise<void>
 }
 
@@ -65,7 +65,7 @@ export function etcdLeases(
   const base = numberBase(client, namespace, runtime.clock)
   const sessions = etcdSessions(runtime, client)
   const waits = leaseWaits(runtime, client)
-  /** Of this process, held or in line: the session on which their keys live. */
+  /** The session of each local holder or waiter, by attempt id. */
   const attempts = new Map<string, EtcdSession>()
   const { lineOf, keyOf, allOf, entryOf, isHeld } = leaseKeys(prefix)
 
@@ -100,7 +100,7 @@ export function etcdLeases(
       return { askAgainInMs: 1_000 }
     }
     if (mine.lease !== session.lease) {
-      // It was made by a session that is over: its token must not come back.
+      // The key belongs to an expired session, whose token must not be reused.
       await client.transact({ compare: [], success: [{ delete: { key } }] })
       return acquire(request)
     }
@@ -153,7 +153,7 @@ export function etcdLeases(
     }
   }
 
-  /** Not in one step: the session of the next lease is new. */
+  /** Hands a lease over in two steps, when the next attempt needs a new session. */
   async function passOn(lease: Lease, next: LeaseRequest): Promise<Released> {
     const { held } = await store.release(lease)
     try {
@@ -210,7 +210,7 @@ export function etcdLeases(
         return { held: succeeded }
       }
       const session = await sessionFor(next)
-      // Conditions are looked at before anything is done, so the lease itself is still there.
+      // etcd evaluates all conditions before any operation, so they still see the released key.
       const onlyMine: Condition = {
         ...isThere,
         keys: lineOf(name),

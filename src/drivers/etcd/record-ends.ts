@@ -1,6 +1,6 @@
 /**
- * Ends of records in etcd: the record says when it ends, and a lease deletes it some time later. A lease is shared by all
- * records that end soon enough after each other, so that there are few.
+ * Record expiry in etcd. The value contains the expiry time, and an etcd lease deletes the key some time later. Records with
+ * similar lifetimes share a lease, which keeps leases few.
  */
 import type { Clock } from '../../runtime/clock.ts'
 import type { EtcdClient } from './client.ts'
@@ -16,9 +16,9 @@ export interface Ended {
 export interface RecordEnds {
   /** A lease that lives for at least so long. */
   leaseFor(inMs: number): Promise<bigint>
-  /** etcd says that one of them has ended. */
+  /** Clears the cached leases, after etcd has reported one as expired. */
   forget(): void
-  /** @returns `undefined` if there is none or its time is over. */
+  /** @returns `undefined` if the record is missing or has expired. */
   present(stored: KeyValue | undefined): Ended | undefined
 }
 

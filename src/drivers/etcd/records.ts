@@ -1,5 +1,5 @@
 /**
- * RecordStore in etcd, without due times: the version is the revision that wrote the record, on the base of the namespace.
+ * A `RecordStore` on etcd, without due times. A version is the revision of the last write plus the base of the namespace.
  */
 import { isHoldfastError, StoreBusyError, UnavailableError } from '../../errors.ts'
 import type {
@@ -45,9 +45,9 @@ const capabilities: RecordCapabilities = {
     'compacted. Records expire by the clocks of the client machines: keep them synchronized.',
 }
 
-/** Callers of other processes were first so often. */
+/** The limit of attempts when other processes write concurrently. */
 const triesMax = 100
-/** Numbers of this process that it may add to without asking first. */
+/** The number of cached counters, which this process can add to without reading first. */
 const lastSumsMax = 1_000
 const conflict = { baseMs: 2, capMs: 100, jitter: 'full' } as const
 
@@ -101,7 +101,7 @@ export function etcdRecords(
     if (value === undefined) {
       seen = (await client.get(keys)).answers[0]?.found[0]
     } else {
-      // Most records have no end, thus no lease: then one round trip is enough.
+      // Most records have no expiry and so no lease, in which case one round trip is enough.
       const isLasting: Condition = { ...isAt(0n), of: 'lease' }
       const success = await changeOf(write)
       const answer = await transact({
@@ -129,7 +129,7 @@ export function etcdRecords(
     const record = below(space) + key
     const remembered = `${keysOf(namespace, 'additions/')}${space}\0${key}\0${id ?? ''}`
     const look = [record, remembered].map((one) => ({ get: { key: one } }))
-    // Who was the last to add knows the number: then one round trip is enough.
+    // If this process made the last addition, the cached value saves a round trip.
     const last = lastSums.get(record)
     const asked = last === undefined && (await client.transact({ compare: [], success: look }))
     let found = asked ? foundIn(asked) : [last]
@@ -196,7 +196,7 @@ export function etcdRecords(
     async add(space, key, addition) {
       requireRecordName(space, key)
       requireAddition(addition)
-      // So that the first addition with an id is one round trip, too. Without it that one asks again.
+      // Prefetches the lease, so that the first addition with an id needs no extra round trip.
       ends.leaseFor(retainMsDefault).catch(() => {}) // the write that needs it asks again
       return inTurn(`${space}\0${key}`, () => add(space, key, addition))
     },

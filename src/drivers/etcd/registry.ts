@@ -139,7 +139,7 @@ async function* watchEntries(
   }
 }
 
-/** Ends when the changes cannot be followed any further. What comes while the reader is busy becomes one change. */
+/** Yields changes until the watch fails. Changes that arrive while the reader is busy are merged. */
 async function* changesSince(
   { tasks, timers }: Runtime,
   { client, keys, prefix, entryOf, signal }: WatchedEntries,

@@ -1,6 +1,5 @@
 /**
- * Sessions of a process in etcd: one etcd lease for each time to live, kept alive while somebody uses it. All keys of a
- * session live and die together.
+ * The sessions of a process: one etcd lease for each TTL, renewed while it is in use. All keys of a session expire together.
  */
 
 import { leaseDriftMargin } from '../../ports/lease-store.ts'
@@ -12,18 +11,18 @@ export interface EtcdSession {
   readonly lease: bigint
   /** Aborts when the session is over, or its local deadline has passed. */
   readonly lost: AbortSignal
-  /** Local monotonic time, counted from before the last sign of life left. */
+  /** A local monotonic time, counted from before the last keep-alive was sent. */
   validUntilMs(): number
-  /** Gives a sign of life, unless the last one is fresh. */
+  /** Sends a keep-alive, unless the last one is recent. */
   renew(): Promise<void>
-  /** etcd says that the lease has ended. */
+  /** Ends the session locally, after etcd has reported its lease as expired. */
   abandon(reason: Error): void
-  /** One user less. */
+  /** Releases one reference. */
   leave(): void
 }
 
 export interface EtcdSessions {
-  /** For one more user, who must `leave`. */
+  /** Takes a reference to the shared session. The caller must call `leave`. */
   enter(ttlMs: number): Promise<EtcdSession>
   /** Ends all sessions, and deletes their keys. */
   close(): Promise<void>
@@ -97,8 +96,8 @@ async function open(
     spread: () => 0.9 + 0.1 * runtime.random.fraction('etcd-keep-alive'),
     keepAlive,
     close: () => client.revoke(lease),
-    // etcd can keep the keys for longer than we believe in them, as after a change of leader.
-    // If this fails, the lease expires by itself.
+    // etcd may keep the keys past the local deadline, such as after a change of leader. If revoking fails, the lease still
+    // expires.
     lost: () => runtime.tasks.spawn('etcd-revoke', () => client.revoke(lease).catch(() => {})),
     onEnd: forget,
   })

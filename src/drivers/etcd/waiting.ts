@@ -1,5 +1,5 @@
 /**
- * Waiting in line for a lease: a watch of the one entry that must leave first, so that a release wakes one process.
+ * Waits for a lease by watching the keys that must be deleted first, so that a release wakes only one process.
  */
 import type { PlaceInLine } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -9,26 +9,25 @@ import type { KeyRange } from './protocol/transaction.ts'
 
 export interface Awaited {
   readonly keys: KeyRange
-  /** Those of them whose end counts. */
+  /** The keys in the range whose deletion counts. */
   readonly entries: ReadonlySet<string>
   readonly departures: number
-  /** At which they were all there. */
+  /** A revision at which all of these keys existed. */
   readonly revision: bigint
-  /** Our own place in line goes with it. */
+  /** Aborts when the waiter's session, and with it its key, is lost. */
   readonly session: AbortSignal
 }
 
 export interface LeaseWaits {
-  /** Wakes once. Asked again for the same, the watch goes on and the later `line` is woken. */
+  /** Wakes the waiter once. A second call for the same target keeps the watch and replaces the callback. */
   wait(attemptId: string, line: PlaceInLine, awaited: Awaited): void
-  /** No wake comes afterwards. */
+  /** Cancels the wait. */
   end(attemptId: string): void
   close(): void
 }
 
 interface Wait {
   line: PlaceInLine
-  /** Names what is waited for. */
   readonly what: string
   readonly stopped: AbortController
 }

@@ -1,7 +1,7 @@
 /**
- * CacheStore in memcached, by its meta commands. A right to fill is the compare-and-set id of the value, or of an empty
- * item in its place; a second item, which only one can add, keeps the other loaders away. The log of changed keys is a
- * counter and an item for each of its numbers.
+ * A `CacheStore` on memcached's meta commands. A fill lease holds the compare-and-set id of the value, or of an empty
+ * placeholder. A second item, which only one process can add, excludes other loaders. The change log is a counter with one
+ * item for each number.
  */
 
 import { Buffer } from 'node:buffer'
@@ -48,7 +48,7 @@ export function memcachedCache(
   }
   const logOf = (space: string): string => itemOf({ space, key: '' })
 
-  /** A counter that was lost begins anew far from where it was, which its readers see as a gap. */
+  /** A lost counter restarts at a random value, which readers detect as a gap. */
   function count(space: string, by: number): string {
     const first = Math.floor(runtime.random.fraction('cache-log') * 2 ** 52)
     return `ma ${logOf(space)} N0 J${first} D${by} v`
@@ -94,7 +94,7 @@ export function memcachedCache(
     readMany: async (keys) => (await ask(keys.map((key) => `mg ${itemOf(key)} v t`))).map(answerOf),
     async claim(key, { ttlMs, staleMs }) {
       const item = itemOf(key)
-      const seconds = secondsOf(ttlMs) + 1 // the first one has begun
+      const seconds = secondsOf(ttlMs) + 1 // the server's current second is partly over
       const [added, found] = await ask([
         `ms ${item}:right 0 T${seconds} ME c\r\n`,
         `mg ${item} v t c N${3 * seconds}`,
@@ -150,7 +150,7 @@ function withReadsByServer(
 
 const secondsOf = (durationMs: number): number => Math.ceil(durationMs / 1_000)
 
-/** The connection carries ASCII. The first character tells an empty value from the item that stands for none. */
+/** Values are Base64 because the connection carries ASCII. The colon distinguishes an empty value from a placeholder. */
 function stored(item: string, value: string, retainMs: number, condition = ''): string {
   const text = `:${Buffer.from(value).toString('base64')}`
   return `ms ${item} ${text.length} T${secondsOf(retainMs)}${condition}\r\n${text}`

@@ -25,18 +25,19 @@ import { tlsStream } from './tls-stream.ts'
 
 export interface Reply extends ParsedReply {
   /**
-   * Which connection it came on. A restarted server counts its compare-and-set ids from 1 again, so an old id can be that
-   * of another item: an id holds for one connection.
+   * Identifies the connection. A compare-and-set id is valid for one connection only, because a restarted server counts from 1
+   * again.
    */
   readonly session: number
 }
 
 export interface MemcachedConnection {
   /**
-   * Sends commands of ASCII together, and gives a reply for each.
-   * @param session sends nothing, and gives no reply, if that connection has ended.
-   * @throws {UnavailableError} nothing was sent. @throws {OutcomeUnknownError} no answer came.
-   * @throws {LimitExceededError} the item is too large, or the memory is full.
+   * Pipelines ASCII commands and returns a reply for each.
+   * @param session If that connection has ended, nothing is sent and no replies are returned.
+   * @throws {UnavailableError} Nothing was sent.
+   * @throws {OutcomeUnknownError} No reply arrived.
+   * @throws {LimitExceededError} The item is too large, or the memory is full.
    */
   ask(commands: readonly string[], session?: number): Promise<readonly Reply[]>
   close(): void

@@ -1,6 +1,6 @@
 /**
- * LeaseStore in memcached, to save work and never to protect data: a name is an item that only one can add, and that only
- * its holder can change or delete, by compare-and-set.
+ * A best-effort `LeaseStore` on memcached, which can avoid duplicate work but cannot protect data. A lease is an item that
+ * only one process can add. Its holder changes or deletes it by compare-and-set.
  */
 import { createHash } from 'node:crypto'
 import { LeaseLostError, UnavailableError } from '../../errors.ts'
@@ -47,11 +47,10 @@ export interface MemcachedLeasesOptions {
 
 interface Item extends Stored {
   readonly attemptId: string
-  /** By the monotonic clock of the process that has it. */
+  /** A time on the holder's monotonic clock. */
   readonly validUntilMs: number
   readonly holder: string
 }
-/** What the server adds. */
 interface Stored {
   /** Changes with every write. */
   readonly cas: string
@@ -65,7 +64,7 @@ export function memcachedLeases(
 ): LeaseStore {
   const { clock, random } = runtime
   const polls = leasePolls(random)
-  /** Only what saves a question: leases of unknown origin work as well. */
+  /** This cache only saves a read. Leases that are not in it work too. */
   const items = new WeakMap<Lease, Item>()
 
   // A key has at most 250 bytes and no blanks.
@@ -73,11 +72,11 @@ export function memcachedLeases(
     `holdfast:lock:${createHash('sha256').update(scopeOf(namespace, name)).digest('base64url')}`
   const look = (name: string): string => `mg ${keyOf(name)} v c t`
 
-  /** @param condition `ME`: only if there is none. `C17`: only if it is still that one. */
+  /** @param condition `ME` stores only if the item is missing, and `C17` only if its compare-and-set id is 17. */
   function store(name: string, item: Omit<Item, keyof Stored>, condition: string): string {
     const text = [item.attemptId, item.validUntilMs, encodeURIComponent(item.holder)].join(' ')
     const livesMs = (item.validUntilMs - clock.monotonicMs()) / (1 - leaseDriftMargin)
-    // The server counts whole seconds from one that has begun: the last one may be missing.
+    // The server counts whole seconds, so an item can expire up to a second early.
     const seconds = Math.ceil(livesMs / 1_000) + 1
     return `ms ${keyOf(name)} ${text.length} T${seconds} ${condition}\r\n${text}`
   }
@@ -105,7 +104,7 @@ export function memcachedLeases(
     return answerOf(request, itemOf(replies[1]))
   }
 
-  /** Changes the item of a lease, if it is still there: with the id that we know, then with the one that it has. */
+  /** Changes the item while the lease owns it. It tries the cached compare-and-set id first, and then rereads it. */
   async function change(
     lease: Lease,
     command: (item: Item) => string,

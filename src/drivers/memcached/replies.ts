@@ -16,7 +16,7 @@ export const lineBytesMax = 4_096
 export const itemBytesMax = 4_194_304
 const codes = /^(VA|HD|EN|NF|NS|EX|MN|STORED|(SERVER_|CLIENT_)?ERROR)$/
 
-/** @returns takes the next bytes. After `broken` it ignores them. */
+/** @returns A function that takes the next bytes. It ignores input after an error. */
 export function replyParser(
   replied: (reply: ParsedReply) => void,
   broken: (why: string) => void,

@@ -9,7 +9,7 @@ import { type ParsedReply, replyParser, shownReply } from './replies.ts'
 export type Stream = Pick<ByteStream, 'receive' | 'write' | 'destroy'>
 
 export interface Session {
-  /** @param isGreeting every error is a reply, and none ends the connection. */
+  /** @param isGreeting During the handshake, errors are returned as replies and do not close the connection. */
   ask(commands: readonly string[], isGreeting?: boolean): Promise<readonly ParsedReply[]>
   end(why: string): void
 }

@@ -41,7 +41,7 @@ export function answerError(failure: Failure, isWrite: boolean): HoldfastError {
   const words = wordsOf(failure)
   const message = `OpenSearch answered ${failure.status ?? 'with an error'}${words && `: ${words}`}`
   const options = { cause, details: { status, ...(typeof type === 'string' && { type }) } }
-  // The type decides first: a block has the status of a missing right, or that of throttling.
+  // The type is checked first, because a blocked index has the same status as a missing permission or throttling.
   if (type === 'cluster_block_exception' && status < 500) {
     return /disk usage|flood/i.test(words)
       ? new LimitExceededError(`${message}; free disk space on its nodes`, options)
@@ -61,7 +61,7 @@ export function answerError(failure: Failure, isWrite: boolean): HoldfastError {
   return new UnavailableError(message, options)
 }
 
-/** The request may have left, and no answer came. */
+/** The request may have been sent, but no response arrived. */
 export function lostError(cause: unknown, isWrite: boolean): HoldfastError {
   const message = `OpenSearch did not answer: ${errorMessage(cause)}`
   return isWrite

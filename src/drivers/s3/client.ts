@@ -39,11 +39,11 @@ export interface S3Objects {
 }
 
 export interface PutAnswer {
-  /** The new one. Absent: the object is another one than was expected. */
+  /** The new ETag. It is absent if the precondition failed. */
   readonly etag?: string
-  /** Of a refusal: there is an object under the key. */
+  /** After a failed precondition, whether the object exists. */
   readonly exists?: boolean
-  /** Of a refusal: the client sent the write twice, and the first may have been applied. */
+  /** After a failed precondition, whether an earlier attempt of this write may have been applied. */
   readonly wasRepeated?: boolean
 }
 

@@ -15,7 +15,7 @@ export interface S3Request {
   /** As a policy names it, without `s3:`. */
   readonly action: 'GetObject' | 'PutObject' | 'DeleteObject' | 'ListBucket'
   readonly bucket: string
-  /** Of a listing: the prefix. */
+  /** For a listing, this is the prefix. */
   readonly key: string
 }
 

@@ -33,9 +33,9 @@ export interface FencedObjectOptions {
   readonly timeoutMs?: number
 }
 
-/** Both throw `lease-lost` if a newer holder has been here. */
+/** Both methods throw `lease-lost` if a newer holder has accessed the object. */
 export interface FencedObject {
-  /** Leaves the token first, so that no older holder changes what was read. `undefined`: never set. */
+  /** Stores the token first, so that no older holder can change what was read. Returns `undefined` if the text was never set. */
   get(): Promise<string | undefined>
   /** At most 1,000,000 characters. */
   set(text: string): Promise<void>
@@ -63,7 +63,7 @@ export function fencedObject(client: S3Client, options: FencedObjectOptions): Fe
   requireInteger('timeoutMs', timeoutMs, 100, 3_600_000)
   const objects = s3Objects(client, bucket, { timeoutMs })
 
-  /** @param doubt hears of a write that may have been applied though it was refused. */
+  /** @param onUnknownOutcome Called for a rejected write of which an earlier attempt may have been applied. */
   async function pass(newText?: string, doubt?: () => void): Promise<string | undefined> {
     let isKnownToExist = false
     for (let tries = 0; tries < triesMax; tries += 1) {
@@ -116,7 +116,7 @@ function contentOf(key: string, body: string): Content {
     stored = JSON.parse(body)
     if (stored?.format === format) return { token: BigInt(String(stored.token)), text: stored.text }
   } catch {
-    // Refused below, like all that is not ours.
+    // The error for an unrecognized object is thrown below.
   }
   if (Number(stored?.format) > format) {
     throw new FormatTooNewError(`"${key}" has format ${stored?.format}; expected ${format}`)

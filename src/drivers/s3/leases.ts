@@ -1,8 +1,8 @@
 /**
- * LeaseStore in S3: a name is an object, and each change of it is a conditional write.
+ * A `LeaseStore` on S3. Each lease is an object that changes by conditional writes.
  *
- * S3 has no clock that could end a lease. So who waits for a name watches its object: each sign of life gives it another
- * ETag, and one that has stayed the same for a whole time to live, by the clock of the one who watches, has lost its owner.
+ * S3 has no clock that could expire a lease, so waiters poll the object. Each renewal changes its ETag, and the lease has
+ * expired once a waiter has seen the same ETag for a whole TTL by its own clock.
  */
 import { createHash } from 'node:crypto'
 import { errorMessage } from '../../errors/describe-error.ts'
@@ -49,18 +49,18 @@ export interface S3LeasesOptions {
   readonly runtime: Pick<Runtime, 'clock' | 'random'>
 }
 
-/** What an object says; the format of its JSON. */
+/** The stored JSON format of a lease. */
 interface Entry {
   readonly token: string
   /** The attempt that has it, or had it last. */
   readonly attemptId: string
   readonly isHeld: boolean
   readonly holder: string
-  /** From the last sign of life on. */
+  /** Counted from the last renewal. */
   readonly ttlMs: number
-  /** By the monotonic clock of the process that has it. */
+  /** A time on the holder's monotonic clock. */
   readonly validUntilMs: number
-  /** Makes each write another object. */
+  /** A random value that gives each write a different ETag. */
   readonly mark: string
 }
 interface Found {
@@ -80,14 +80,14 @@ function entryOf(key: string, text: string): Entry {
   }
 }
 
-/** Names under watch: beyond it the oldest is watched anew. */
+/** The limit of observed names. Beyond it, the observation of the oldest name starts over. */
 const watchedMax = 10_000
 
 export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOptions): LeaseStore {
   const { clock, random } = runtime
   const polls = leasePolls(random)
   const watched = new Map<string, { readonly etag: string; readonly sinceMs: number }>()
-  /** Only what saves a question: leases of unknown origin work as well. */
+  /** This cache only saves a read. Leases that are not in it work too. */
   const known = new WeakMap<Lease, Found>()
 
   /** An object's name has at most 1,024 bytes. */
@@ -105,7 +105,7 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
     })
     return found && { entry: entryOf(key, found.text), etag: found.etag }
   }
-  /** Writes if nobody did since; an answer that a client's own repeat has spoiled is found by its mark. */
+  /** Writes if the object is unchanged. An SDK retry can conflict with its own first attempt, which `mark` reveals. */
   async function write(
     name: string,
     before: Found | undefined,
@@ -132,7 +132,7 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
     return lease
   }
 
-  /** @returns how long until the owner has surely lost it; 0: it has. */
+  /** @returns The time until the lease has certainly expired, or 0. */
   function endsInMs(name: string, { etag, entry }: Found): number {
     const nowMs = clock.monotonicMs()
     let watch = watched.get(name)
@@ -172,7 +172,7 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
     found?.entry.isHeld === true &&
     found.entry.attemptId === attemptId &&
     (token === undefined || found.entry.token === String(token))
-  /** Changes the object of a lease, if it still has the name: as we know it, then as it is. */
+  /** Updates the object while the lease owns it. It tries the cached ETag first, and then rereads it. */
   async function change(lease: Lease, to: Partial<Entry>): Promise<Found | undefined> {
     const last = known.get(lease)
     const written = last && (await write(lease.name, last, { ...last.entry, ...to }))
@@ -181,7 +181,7 @@ export function s3Leases(objects: S3Objects, { namespace, runtime }: S3LeasesOpt
     return isOf(lease, found) ? write(lease.name, found, { ...found.entry, ...to }) : undefined
   }
 
-  /** Its holder's time is over, though nobody came after it. */
+  /** Whether the lease has expired, even if no other process has taken it. */
   async function hasEnded(lease: Lease): Promise<boolean> {
     const hasTime = (found: Found): boolean => clock.monotonicMs() < found.entry.validUntilMs
     const last = known.get(lease)

@@ -1,6 +1,6 @@
 /**
- * Attempts of this process in ZooKeeper: which node each has, and in which session. A node whose creation was not answered
- * is found again by its name.
+ * Tracks the znode and the session of each local lease attempt. If the response to a create is lost, the znode is found again
+ * by its name.
  */
 import type { LeaseRequest, PlaceInLine } from '../../ports/lease-store.ts'
 import { shareOf } from '../shared/agreement/lease-order.ts'
@@ -12,18 +12,18 @@ export interface Attempt {
   readonly session: SharedSession
   /** Its node, once its name is known. */
   node?: { readonly name: string; readonly created: bigint }
-  /** A creation without an answer: the node may be there. */
+  /** The create got no response, so the znode may exist. */
   isDoubtful: boolean
-  /** Of the lease that it has got, which a repeated question does not move. */
+  /** The deadline of the granted lease. A repeated request does not extend it. */
   untilMs?: number
   waits?: { line: PlaceInLine; readonly what: string } | undefined
 }
 
 export interface LeaseAttempts {
   get(attemptId: string): Attempt | undefined
-  /** The one of before, unless its session is over. */
+  /** Returns the existing attempt, or a new one if its session has expired. */
   enter(request: LeaseRequest): Attempt
-  /** The line, with the node of this attempt in it. In one round trip, unless an answer was lost. */
+  /** Creates the attempt's znode if needed, and returns the queue. This takes one round trip unless a response was lost. */
   line(attempt: Attempt, request: LeaseRequest): Promise<readonly Entry[]>
   forget(attemptId: string): void
 }
@@ -36,7 +36,7 @@ export function leaseAttempts(
 ): LeaseAttempts {
   const attempts = new Map<string, Attempt>()
 
-  /** Those that were there lately. */
+  /** Parent znodes that existed recently. */
   const folders = new Set<string>()
 
   function rememberFolder(folder: string): void {
@@ -77,7 +77,7 @@ export function leaseAttempts(
     attempt.isDoubtful = true
     const creation = { create: prefix, value: holder, kind: 'ephemeral-sequential' } as const
     if (!folders.has(folder)) {
-      // All travel together. Where it is there already, or has no place yet, the next line sees to it.
+      // This create is pipelined. If it fails, the parent exists or `createBelow` creates it.
       client.change({ create: folder, value: '', kind: 'container' }).catch(() => {})
       rememberFolder(folder)
     }

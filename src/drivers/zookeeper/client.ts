@@ -38,18 +38,27 @@ export interface ZookeeperClient {
   readonly sessionId: bigint
   /** The local monotonic time until which no server can expire the session. */
   validUntilMs(): number
-  /** One change. @throws {NodeRefusedError} */
+  /**
+   * Applies one change.
+   * @throws {NodeRefusedError}
+   */
   change(change: Change): Promise<Changed>
-  /** All or none. The `owner` of a new node is left out. @throws {NodeRefusedError} of the first that was refused. */
+  /**
+   * Applies all changes atomically. The `owner` of a new node is left out.
+   * @throws {NodeRefusedError} For the first change that was rejected.
+   */
   changeAll(changes: readonly Change[]): Promise<readonly Changed[]>
   get(path: string, watch?: () => void): Promise<Node | undefined>
-  /** The watch also tells when a node appears. */
+  /** The watch also fires when the node is created. */
   exists(path: string, watch?: () => void): Promise<Stat | undefined>
   /** Their names, in no order. `undefined`: there is no such node. */
   children(path: string, watch?: () => void): Promise<readonly string[] | undefined>
   /** Makes later reads see every write that completed before this call. */
   sync(path: string): Promise<void>
-  /** `told` is called whenever a connection is lost. @returns stops. */
+  /**
+   * Calls the listener whenever a connection is lost.
+   * @returns A function that unsubscribes.
+   */
   onInterruption(told: () => void): () => void
   close(): Promise<void>
 }
@@ -135,7 +144,7 @@ export function sessionClient(runtime: Runtime, settings: SessionSettings): Zook
   }
 }
 
-/** Where the server has left a watch: on a node that is not there only for `exists`. */
+/** The kind of watch that the server has set. Only `exists` sets one on a missing node. */
 function watchKindOf(type: number, error: number): WatchKind | undefined {
   if (error !== 0) return type === requestTypes.exists && error === -101 ? 'exist' : undefined
   return type === requestTypes.children ? 'child' : 'data'

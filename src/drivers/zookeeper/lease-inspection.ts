@@ -1,4 +1,4 @@
-/** For operators of leases in ZooKeeper: pages of names that are held, and eviction of all holders of one. */
+/** Lists held leases and evicts their holders, for operators. */
 import { requireLength } from '../../ports/arguments.ts'
 import type { LeaseInspection } from '../../ports/lease-store.ts'
 import { countHolders } from '../shared/agreement/lease-order.ts'
@@ -7,7 +7,7 @@ import { lineOf, remove } from './line.ts'
 import { decoded } from './names.ts'
 import type { ZookeeperSessions } from './sessions.ts'
 
-/** Names of which is asked whether they are held. Those that were given back go after a minute. */
+/** The number of names checked for each page. The znode of a released name remains for about a minute. */
 const pageSize = 200
 
 export function leaseInspection(

@@ -1,6 +1,6 @@
 /**
- * LeaseStore in ZooKeeper: each attempt is an ephemeral sequential node of the session of its process, and the first ones
- * hold the name. The token is the transaction that created the node, on the base of the namespace.
+ * A `LeaseStore` on ZooKeeper. Each attempt is an ephemeral sequential znode, and the first znodes hold the lease. The fencing
+ * token is the znode's creation zxid plus the base of the namespace.
  */
 
 import { LeaseLostError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
@@ -157,7 +157,7 @@ export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string):
       const isSame =
         attempts.get(lease.attemptId)?.session.client === attempts.enter(next).session.client
       const releasing = release(lease)
-      // What one session asks for is done in that order: so both travel together.
+      // A session's requests run in order, so within one session both can be pipelined.
       if (!isSame) await releasing
       const [released, answer] = await Promise.allSettled([releasing, acquire(next)])
       if (released.status === 'rejected') throw released.reason

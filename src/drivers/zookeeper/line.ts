@@ -1,5 +1,5 @@
 /**
- * The line of a name in ZooKeeper: its children in the order in which they were created.
+ * The holders and waiters of a lease: the children of its znode, in order of creation.
  */
 
 import type { Share } from '../shared/agreement/lease-order.ts'
@@ -7,7 +7,7 @@ import type { ZookeeperClient } from './client.ts'
 import { unless } from './protocol/refusals.ts'
 
 export interface Entry {
-  /** Of the node. */
+  /** The name of the znode. */
   readonly name: string
   readonly share: Share
   readonly attemptId: string
@@ -20,7 +20,7 @@ export function lineOf(names: readonly string[]): readonly Entry[] {
       /^(\d+)\.([\w-]+)\.(-?\d+)$/.exec(name) ?? []
     return share === '' ? [] : [{ name, share: Number(share), attemptId, number: Number(number) }]
   })
-  // The number has 32 bits and goes on below 0 after 2^31 entries: so it is the distance that counts.
+  // The 32-bit sequence number wraps after 2^31 entries, so the sort compares the difference.
   return entries.toSorted((one, other) => (one.number - other.number) | 0)
 }
 

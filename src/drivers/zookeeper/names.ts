@@ -17,7 +17,7 @@ import type { ZookeeperClient } from './client.ts'
 import { unless } from './protocol/refusals.ts'
 import type { Change, Changed, NodeKind } from './protocol/requests.ts'
 
-/** `.` and `..` are no names there. */
+/** Dots are escaped, because `.` and `..` are not valid znode names. */
 export const encoded = (name: string): string => encodeURIComponent(name).replaceAll('.', '%2E')
 export const decoded = (name: string): string => decodeURIComponent(name)
 
@@ -28,7 +28,7 @@ export const rootOf = (namespace: string): string => `${top}/${encoded(namespace
 
 type Creation = Extract<Change, { readonly create: string }>
 
-/** Creates a node, and those above it where they are missing; `parent` says of which kind the nearest one is. */
+/** Creates a znode and its missing ancestors. `parent` is the kind of the direct parent. */
 export async function createBelow(
   client: ZookeeperClient,
   creation: Creation,
@@ -37,7 +37,7 @@ export async function createBelow(
   for (let tries = 1; ; tries += 1) {
     const made = await client.change(creation).catch(unless('no-node', undefined))
     if (made !== undefined) return made
-    // A container can go again before it has a child.
+    // The server may delete an empty container before its child is created.
     if (tries > 3) throw new OutcomeUnknownError(`ZooKeeper does not keep ${creation.create}`)
     await ensure(client, creation.create.slice(0, creation.create.lastIndexOf('/')), parent)
   }

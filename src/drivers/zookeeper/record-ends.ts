@@ -1,9 +1,9 @@
 /**
- * Ends of records in ZooKeeper, which deletes nothing by itself: a record says when it ends, and its path stands in a list
- * of that hour. A process that has written such a record sweeps the lists that are an hour old.
+ * Record expiry on ZooKeeper. The value contains the expiry time, and the record's path is indexed under that hour. Any
+ * process that has written an expiring record sweeps the index lists that are an hour old.
  *
- * Not sooner, because a node that was deleted and made again counts its versions from 0: a write under way could take the
- * new one for the old one.
+ * The delay matters because a recreated znode counts its versions from 0, so a write in flight could mistake it for the old
+ * one.
  */
 import type { Clock, Timer } from '../../runtime/clock.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -29,7 +29,7 @@ export function recordText({ value }: Node): RecordText {
 
 export interface RecordEnds {
   isOver(record: Pick<RecordText, 'endsMs'>): boolean
-  /** To be done together with the write. */
+  /** Returns the index entry, which must be created atomically with the write. */
   listed(client: ZookeeperClient, endsMs: number, path: string): Promise<Change>
   /** @returns how many records were deleted. */
   sweep(client: ZookeeperClient): Promise<number>
@@ -44,7 +44,7 @@ export function recordEnds(root: string, clock: Clock): RecordEnds {
   const lists = `${root}/ends`
   const hours = new Set<number>()
 
-  /** A record that was written again has another entry, which decides. A deleted one does not say when it ended. */
+  /** A rewritten record has a newer index entry. A tombstone (`endsMs` of 1) does not store when it was deleted. */
   function hasEndedLongAgo(node: Node, entry: Node): boolean {
     const { endsMs } = recordText(node)
     if (endsMs === 1) return node.stat.modified <= entry.stat.created
@@ -109,7 +109,7 @@ export function recordEnds(root: string, clock: Clock): RecordEnds {
   return ends
 }
 
-/** @returns notes a write with an end. From the first one on, this process sweeps every ten minutes until it closes. */
+/** @returns A function to call after each write with an expiry. From the first call on, this process sweeps every ten minutes. */
 export function sweeper(
   ends: RecordEnds,
   sessions: ZookeeperSessions,
@@ -137,5 +137,4 @@ export function sweeper(
   }
 }
 
-/** Another process was first. */
 const unlessChanged = unless(['no-node', 'other-version', 'not-empty'], undefined)

@@ -1,6 +1,5 @@
 /**
- * Nodes of records in ZooKeeper: read, written together with their ends, and remembered, so that who wrote a record last
- * writes it again without reading.
+ * Reads and writes the znodes of records. It caches their versions, so that the last writer can write again without a read.
  */
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { ZookeeperClient } from './client.ts'
@@ -22,14 +21,14 @@ export interface RecordNodes {
   remember(path: string, node: KnownNode): void
   forget(path: string): void
   read(client: ZookeeperClient, path: string): Promise<Node | undefined>
-  /** Writes, and lists the end if there is one. */
+  /** Writes the znode, and indexes its expiry if it has one. */
   write(client: ZookeeperClient, change: Change, endsMs: number): Promise<Stat>
   /** The same for a new node; makes the folder of its space if it is the first one. */
   create(client: ZookeeperClient, path: string, text: string, endsMs: number): Promise<Stat>
 }
 
 const knownMax = 1_000
-/** Less than the hour for which a node that has ended stays: so a new one is never taken for it. */
+/** Shorter than the hour for which an expired znode remains, so that a recreated znode never matches the cache. */
 const knownMsMax = 1_800_000
 
 export function recordNodes(

@@ -1,11 +1,11 @@
-/** Wake-ups of those who watch a space of records: a node that is written for nothing else. */
+/** Notifies the watchers of a record space through a dedicated znode. */
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { ZookeeperSessions } from './sessions.ts'
 
 const retryMs = 500
 
-/** @returns stops; no wake comes afterwards. */
+/** @returns A function that stops the watch. `wake` is not called after that. */
 export function recordWatch(
   sessions: ZookeeperSessions,
   { tasks, timers }: Pick<Runtime, 'tasks' | 'timers'>,
@@ -20,7 +20,7 @@ export function recordWatch(
   const changed = (): void => {
     if (!signal.aborted) tasks.spawn('zookeeper-record-watch', arm)
   }
-  /** A watch tells once, so it is armed again; what was written in between shows in the number. */
+  /** Watches fire once and must be set again. The zxid reveals any write in between. */
   async function arm(): Promise<void> {
     while (!signal.aborted) {
       try {

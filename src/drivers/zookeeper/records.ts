@@ -1,6 +1,6 @@
 /**
- * RecordStore in ZooKeeper, without due times: the version is the transaction that wrote the node, on the base of the
- * namespace. A deleted record stays for an hour as one that has ended.
+ * A `RecordStore` on ZooKeeper, without due times. A version is the zxid of the last write plus the base of the namespace. A
+ * deleted record remains for an hour as a tombstone.
  */
 
 import { StoreBusyError } from '../../errors.ts'
@@ -44,7 +44,7 @@ const capabilities: RecordCapabilities = {
     '64 MiB. Records expire by the clocks of the client machines: keep them synchronized.',
 }
 
-/** Callers of other processes were first so often. */
+/** The limit of attempts when other processes write concurrently. */
 const triesMax = 100
 const conflict = { baseMs: 2, capMs: 100, jitter: 'full' } as const
 
@@ -64,7 +64,7 @@ export function zookeeperRecords(
   const pathOf = (space: string, key: string): string => `${folderOf(space)}/${encoded(key)}`
   const wakeOf = (space: string): string => `${root}/wakes/${encoded(space)}`
 
-  /** So that additions are one round trip, also the first one with an id. */
+  /** Creates the parent znodes early, so that even the first addition with an id takes one round trip. */
   async function prepared(): Promise<void> {
     const client = sessions.lasting()
     await additions()
@@ -119,7 +119,7 @@ export function zookeeperRecords(
     const remembered = `${root}/additions/${encoded(`${space}\0${key}\0${id ?? ''}`)}`
     let answered: Node | undefined
     for (let tries = 1; tries <= triesMax; tries += 1) {
-      // Who was the last to add knows the number: then one round trip is enough.
+      // If this process made the last addition, the cached value saves a round trip.
       const last = tries === 1 ? nodes.known(path) : undefined
       const isLast = last?.sum !== undefined
       const node = isLast ? undefined : await read(client, path)
@@ -183,7 +183,7 @@ export function zookeeperRecords(
         const client = sessions.lasting()
         const wake = client.change({ set: path, value: '', version: -1 })
         const first = (): Promise<unknown> => createBelow(client, { create: path, value: '' })
-        wake.catch(first).catch(() => {}) // a hint can be lost
+        wake.catch(first).catch(() => {}) // notifications are best-effort
       }
       return version
     },

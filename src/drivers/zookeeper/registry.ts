@@ -25,7 +25,7 @@ const capabilities: RegistryCapabilities = {
 }
 
 const entriesMax = 10_000
-/** Changes are told; this is for a connection that has died in silence. */
+/** Watches report changes. Polling only detects a connection that died silently. */
 const lookEveryMs = 20_000
 
 export interface ZookeeperRegistryOptions {
@@ -164,7 +164,7 @@ function registryCopy(sessions: ZookeeperSessions, root: string, prefix: string)
     async look() {
       try {
         const from = await useClient()
-        await from.sync(root) // says whether it is in reach
+        await from.sync(root) // fails if ZooKeeper is unreachable
         if (areNamesStale) await readNames(from)
         await Promise.all([...stale].map((name) => readEntry(from, name)))
         return [...entries.values()].slice(0, entriesMax)

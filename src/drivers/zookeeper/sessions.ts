@@ -1,6 +1,6 @@
 /**
- * Sessions of a process in ZooKeeper: one for each time to live of its leases, and one for everything that lasts. They are
- * opened when needed, and again after they were lost.
+ * The ZooKeeper sessions of a process: one for each lease TTL, and a main session for everything else. Each opens on first use
+ * and reopens after it is lost.
  */
 
 import { ClosedError } from '../../errors.ts'
@@ -13,13 +13,16 @@ import { requireEnsemble } from './protocol/addresses.ts'
 import { sureShare } from './protocol/session.ts'
 
 export interface ZookeeperSessions {
-  /** Lives for this long without a sign of life, by everybody's clock. */
+  /** Opens a session that is safe for `ttlMs` after each heartbeat. */
   open(ttlMs: number): ZookeeperClient
-  /** For reading, and for nodes that last. */
+  /** The session for reads and persistent znodes. */
   lasting(): ZookeeperClient
-  /** The same for all who ask for this time to live. It ends some time after the last of them has left. */
+  /** Takes a reference to the shared session for this TTL. It closes some time after its last user leaves. */
   enter(ttlMs: number): SharedSession
-  /** On which tokens, versions and incarnations stand. @param through asks this one, the first time. */
+  /**
+   * The offset of tokens, versions and incarnations.
+   * @param client The session for the first read.
+   */
   base(through?: ZookeeperClient): Promise<bigint>
   readonly outages: Outages
   /** Aborts at `close`. */
@@ -32,7 +35,7 @@ export interface SharedSession {
   leave(): void
 }
 
-/** Servers keep no longer ones with their own settings. */
+/** The longest session that servers allow by default. */
 const lastingSessionMs = 40_000
 
 export interface ZookeeperPlace {

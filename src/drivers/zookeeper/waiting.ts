@@ -1,9 +1,12 @@
-/** Waiting in line for a lease in ZooKeeper: a watch of the one node that must go first. */
+/** Waits for a lease by watching the znode that must be deleted first. */
 import type { PlaceInLine } from '../../ports/lease-store.ts'
 import type { Attempt } from './attempts.ts'
 import { type Entry, lineOf } from './line.ts'
 
-/** @param before whose end is awaited; absent: that of any. @returns `false` if the line has changed meanwhile. */
+/**
+ * @param predecessor The znode to watch. Without it, any change of the queue wakes the waiter.
+ * @returns `false` if the queue has already changed.
+ */
 export async function isWaiting(
   attempt: Attempt,
   line: PlaceInLine,

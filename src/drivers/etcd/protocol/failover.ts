@@ -1,6 +1,6 @@
 /**
- * Failover between the servers of one etcd: all calls and streams go to one of them, and move on together when it does
- * not answer. A server that hangs keeps its streams open, so while there are any it is asked whether it lives.
+ * Failover between etcd servers. All calls and streams use one server, and move together when it stops responding. A frozen
+ * server keeps its streams open, so the client probes it while there are streams.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import {
@@ -18,7 +18,7 @@ import type { Question, Reply } from './transport.ts'
 
 export interface Call extends Pick<Question, 'method' | 'body'> {
   readonly timeoutMs?: number
-  /** Asking twice does no harm. */
+  /** Whether the call is safe to retry. */
   readonly repeatable?: boolean
 }
 
@@ -26,13 +26,16 @@ export interface Failover {
   readonly gateway: Gateway
   readonly serversCount: number
   isClosed(): boolean
-  /** The server that is asked now; `moves` counts how often that has changed. */
+  /** The server in use. `moves` increases with each failover. */
   present(): { readonly server: URL; readonly moves: number }
-  /** Asks another one from now on, unless somebody has moved since. */
+  /** Switches to the next server, unless another caller has already done so. */
   moveFrom(moves: number): void
-  /** `dead` is called when the present server is left. @returns the stream has ended. */
+  /**
+   * Registers a stream.
+   * @returns A function to call when the stream ends.
+   */
   streaming(dead: () => void): () => void
-  /** Of the user, if there is one. */
+  /** The authentication token, if a user is configured. */
   token(): Promise<string | undefined>
   /** The next request logs in again, unless that has happened since this token was issued. */
   forgetToken(token: string | undefined): void
@@ -42,11 +45,11 @@ export interface Failover {
 
 /** Longer than a change of leader takes with etcd's own settings. */
 export const answerWithinMs = 4_000
-/** How long a server may say nothing while there are streams. */
+/** While streams are open, the client probes a server that has not replied for this long. */
 const silentMsMax = 2_500
 const loginsMax = 2
 
-/** @param first of the servers, so that many clients spread over them. */
+/** @param first The index of the first server to use, which spreads clients over the servers. */
 export function failover(
   timers: Timers,
   first: number,
@@ -60,7 +63,7 @@ export function failover(
   let login: Promise<string | undefined> | undefined
   let issued: string | undefined
   let isLoggedIn = false
-  /** The method of a call that lacked a right or a login. Calls that need neither go on working, and are no recovery. */
+  /** The method that was last denied. Calls that need no permission still succeed, and must not end the reported outage. */
   let denied: Call['method'] | undefined
   let probe: Timer | undefined
   const streams = new Set<() => void>()
@@ -89,7 +92,7 @@ export function failover(
       },
       (error: unknown) => {
         login = undefined
-        if (/is not enabled/.test(errorMessage(error))) return undefined // then nobody asks who we are
+        if (/is not enabled/.test(errorMessage(error))) return undefined // authentication is disabled
         if (!(error instanceof OutcomeUnknownError)) throw error
         // The request that needs the token has not been sent.
         throw new UnavailableError(`cannot log in: ${error.message}`, { cause: error })
@@ -138,7 +141,7 @@ export function failover(
       const from = moves
       if (answers === before) {
         const question = { server: serverAt(from), method: 'maintenance/status', body: {} } as const
-        const known = await token().catch(() => undefined) // `ask` has reported it
+        const known = await token().catch(() => undefined) // `send` has reported it
         const answer = await gateway.ask({ ...question, token: known, timeoutMs: answerWithinMs })
         if ('error' in answer && answer.elsewhere) {
           outage.failed(answer.error)

@@ -1,6 +1,6 @@
 /**
- * Requests to one etcd server at a time: a call that is answered, or a stream of messages. It uses the JSON gateway, and gRPC
- * where that is not usable. It knows whether a request that failed had left.
+ * Sends calls and opens streams to an etcd server, through its JSON gateway or else gRPC. It tracks whether a failed request
+ * was sent.
  */
 
 import { errorMessage } from '../../../errors/describe-error.ts'
@@ -18,7 +18,7 @@ import type { Attempt, Question, Reply, Transport } from './transport.ts'
 export interface Gateway {
   /** @returns the message, or why there is none. Never throws. */
   ask(question: Question): Promise<Reply>
-  /** The messages of a stream, until `signal` aborts. `timeoutMs` is for the first of them. A refusal is the last. */
+  /** Yields messages until `signal` aborts or an error arrives. `timeoutMs` applies to the first message. */
   stream(question: Question, signal: AbortSignal): AsyncGenerator<Reply, void>
   close(): void
 }

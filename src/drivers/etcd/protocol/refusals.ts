@@ -15,9 +15,9 @@ import {
 
 export interface Refusal {
   readonly error: HoldfastError
-  /** Another server may answer. */
+  /** Whether another server may succeed. */
   readonly elsewhere?: boolean
-  /** The token may be too old: log in again, then ask again. */
+  /** The token may have expired, so the client should log in and retry. */
   readonly login?: boolean
   /** The JSON gateway did not take the request, but gRPC may. */
   readonly needsGrpc?: boolean

@@ -58,20 +58,20 @@ export interface KeyValue {
 }
 
 export interface TransactionAnswer {
-  /** Did all conditions hold? */
+  /** Whether all conditions held. */
   readonly succeeded: boolean
-  /** Of the store after it. */
+  /** The revision of the store after the transaction. */
   readonly revision: bigint
-  /** Of each operation that was done, in order. */
+  /** The result of each executed operation, in order. */
   readonly answers: readonly OperationAnswer[]
 }
 
 export interface OperationAnswer {
-  /** Of a `get`. */
+  /** The keys that a `get` returned. */
   readonly found: readonly KeyValue[]
-  /** Of a `delete`. */
+  /** The number of keys that a `delete` removed. */
   readonly deleted: number
-  /** Of a transaction in this one. */
+  /** The result of a nested transaction. */
   readonly inner?: TransactionAnswer
 }
 

@@ -1,5 +1,5 @@
 /**
- * What the two ways to an etcd server share: its JSON gateway and gRPC. Both exchange messages in the gateway's JSON form.
+ * The interface of the two transports, the JSON gateway and gRPC. Both exchange messages in the gateway's JSON form.
  */
 import type { Tls } from '../../shared/credentials.ts'
 import type { Refusal } from './refusals.ts'
@@ -34,7 +34,7 @@ export interface Attempt {
   problem: (() => string | undefined) | undefined
 }
 
-/** A refusal of the server is a reply. Both methods throw if there is no readable reply. */
+/** An error from the server is a reply. Both methods throw if there is no readable reply. */
 export interface Transport {
   call(question: Question, attempt: Attempt): Promise<Reply>
   stream(question: Question, attempt: Attempt): AsyncGenerator<Reply, void>

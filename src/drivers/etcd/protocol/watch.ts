@@ -19,11 +19,14 @@ import type { Reply } from './transport.ts'
 export interface WatchStart {
   /** The first revision whose changes are of interest: one more than that of the last answer. */
   readonly revision: bigint
-  /** Only these. Default: both. */
+  /**
+   * Limits the watch to one kind of change.
+   * @defaultValue both kinds
+   */
   readonly only?: 'deletions' | 'writes'
 }
 
-/** What has become of the keys that changed, each once. */
+/** The final state of each key that changed. */
 export interface EtcdChanges {
   readonly revision: bigint
   readonly put: readonly KeyValue[]

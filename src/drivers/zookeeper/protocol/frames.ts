@@ -6,7 +6,7 @@ import { LimitExceededError, UnavailableError } from '../../../errors.ts'
 /** Servers do not limit their responses. This holds the names of some million children. */
 export const messageBytesMax = 67_108_864
 
-/** @returns takes the next bytes. After `broken` it ignores them. */
+/** @returns A function that takes the next bytes. It ignores input after an error. */
 export function frameSplitter(
   message: (bytes: Buffer) => void,
   broken: (error: Error) => void,

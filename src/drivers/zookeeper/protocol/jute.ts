@@ -41,7 +41,7 @@ export class JuteWriter {
     return this
   }
 
-  /** With its length before it, as it travels. */
+  /** Returns the message with its length prefix. */
   frame(): Buffer {
     const length = this.parts.reduce((sum, part) => sum + part.length, 0)
     const head = Buffer.allocUnsafe(4)

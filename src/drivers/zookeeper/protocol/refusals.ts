@@ -1,5 +1,5 @@
 /**
- * Errors of ZooKeeper, sorted by "did it happen?".
+ * ZooKeeper's errors, classified by whether the operation may have taken effect.
  */
 import {
   ConfigurationError,
@@ -21,7 +21,7 @@ const reasons = {
 
 export type Reason = (typeof reasons)[keyof typeof reasons]
 
-/** The state of a node does not allow it: what a caller may expect. */
+/** The state of a znode does not allow the operation. Callers often expect this error. */
 export class NodeRefusedError extends UnavailableError {
   readonly reason: Reason
 
@@ -31,10 +31,10 @@ export class NodeRefusedError extends UnavailableError {
   }
 }
 
-/** No server was heard in time, or one has said so. The ephemeral nodes of the session are gone, or will be. */
+/** The session has expired, by the local clock or on the server. Its ephemeral znodes are or will be deleted. */
 export class SessionOverError extends UnavailableError {}
 
-/** For `catch`: makes an expected refusal an answer, and throws everything else. */
+/** Returns a `catch` handler that turns the expected errors into `fallback`. */
 export function unless<Answer>(
   expected: Reason | readonly Reason[],
   answer: Answer,
@@ -46,7 +46,7 @@ export function unless<Answer>(
   }
 }
 
-/** The same for a session that is over. */
+/** Returns a `catch` handler that turns an expired session into `fallback`. */
 export function unlessOver<Answer>(answer: Answer): (error: unknown) => Answer {
   return (error) => {
     if (error instanceof SessionOverError) return answer

@@ -50,7 +50,6 @@ export type Read = { readonly kind: 'exists' | 'get' | 'children'; readonly path
 export const pathOf = (change: Change): string =>
   'create' in change ? change.create : 'set' in change ? change.set : change.delete
 
-/** An access list. */
 export type Access = readonly {
   readonly permissions: number
   readonly scheme: string
@@ -120,7 +119,7 @@ export function statOf(from: JuteReader): Stat {
   return { created, modified, version, owner, childrenCount }
 }
 
-/** Of a change: the name that the node got, and what is known of it. A deletion leaves neither. */
+/** The result of a change: the path of the node and its `stat`. A deletion has no `stat`. */
 export interface Changed {
   readonly path: string
   readonly stat: Stat | undefined
@@ -141,15 +140,15 @@ export function writeAll(to: JuteWriter, changes: readonly Change[], access: Acc
 }
 
 const failedType = -1
-/** Of changes that were fine, while another one was not. */
+/** The code of a change that was aborted because another one failed. */
 const fellWithOther = -2
 
-/** What servers answer for a creation among others: only its name. */
+/** Within a multi, servers return only the path for a create. */
 const plainCreateType = 1
 
 /**
- * @param zxid of the answer, thus of the transaction.
- * @throws the refusal of the change for which all were refused.
+ * @param zxid The zxid of the response, which is that of the transaction.
+ * @throws The error of the change that aborted it.
  */
 export function allChangedOf(
   from: JuteReader,

@@ -1,9 +1,9 @@
 /**
- * ZooKeeper session: it outlives its connections, goes on at another server when one is lost or silent, and gives itself
- * up by the local clock before the servers may.
+ * A ZooKeeper session. It reconnects to another server when one fails or stops responding, and expires by the local clock
+ * before the servers can expire it.
  *
- * Why three quarters: a follower passes signs of life on to the leader every half tick, and may die before. Sessions last
- * two ticks at least, so what the leader knows is older by a quarter of the session at most.
+ * The local deadline is three quarters of the timeout. A follower forwards heartbeats to the leader every half tick, and may
+ * crash first. A session lasts at least two ticks, so the leader's view lags by at most a quarter of it.
  */
 
 import { errorMessage } from '../../../errors/describe-error.ts'
@@ -38,23 +38,23 @@ import {
 import { requestTypes } from './requests.ts'
 import { type Watches, watchTable } from './watches.ts'
 
-/** Of its time, the part in which nobody else can think that the session is over. */
+/** The fraction of the session timeout during which no server can expire the session. */
 export const sureShare = 0.75
 
 export interface ZookeeperQuestion<Answer> {
   readonly type: number
   /** For errors. */
   readonly path?: string | undefined
-  /** Asking twice does no harm. */
+  /** Whether the request is safe to retry. */
   readonly repeatable?: boolean
   write(to: JuteWriter): void
   read(from: JuteReader, zxid: bigint): Answer
-  /** Of a read that leaves a watch; `error` is 0 or why there is no answer. */
+  /** Called with the response's error code, or 0, so that a read can register its watch. */
   answered?(error: number): void
 }
 
 interface Pending extends ZookeeperQuestion<unknown> {
-  /** Without a connection until then it is refused. */
+  /** The request fails if there is no connection by this time. */
   readonly untilMs: number
   xid: number
   sentMs: number
@@ -83,7 +83,7 @@ const [pingXid, loginXid, watchesXid, eventXid] = [-2, -4, -8, -1]
 
 export class ZookeeperSession {
   readonly watches: Watches = watchTable()
-  /** Called when a connection is lost: what watches would have told may come late. */
+  /** Called when a connection is lost, after which watch events may be late. */
   readonly interrupted: Set<() => void> = new Set()
   private readonly runtime: Runtime
   private readonly settings: SessionSettings
@@ -101,10 +101,10 @@ export class ZookeeperSession {
   private lastXid = 0
   private waiting: Pending[] = []
   private inFlight: Pending[] = []
-  /** When the last message left that a server has answered. */
+  /** The send time of the last message that got a response. */
   private heardMs = 0
   private lastSentMs = 0
-  /** When the ping left that has no answer yet. */
+  /** The send time of the outstanding ping. */
   private pingMs: number | undefined
   private timer: Timer | undefined
 
@@ -129,7 +129,7 @@ export class ZookeeperSession {
     return this.id
   }
 
-  /** Local monotonic time, counted from before the last sign of life left. */
+  /** A local monotonic time, counted from before the last confirmed message was sent. */
   validUntilMs(): number {
     return this.heardMs + this.timeoutMs * sureShare * (1 - leaseDriftMargin)
   }
@@ -200,7 +200,10 @@ export class ZookeeperSession {
     }
   }
 
-  /** One connection, from its beginning to its end. @throws if no session came of it. */
+  /**
+   * Runs one connection until it closes.
+   * @throws If the handshake did not complete.
+   */
   private async serve(server: Server): Promise<void> {
     const { timers } = this.runtime
     const { credentials, sessionMs, isBackground } = this.settings
@@ -304,7 +307,7 @@ export class ZookeeperSession {
         this.answer(xid, error, from, zxid)
       }
     } catch {
-      this.connection?.end() // it speaks something else
+      this.connection?.end() // the message is malformed
     }
   }
 
@@ -381,7 +384,7 @@ export class ZookeeperSession {
   }
 }
 
-/** Nothing of it was sent. */
+/** The error for a request that was never sent. */
 function overError(reason: unknown): Error {
   if (isHoldfastError(reason)) return reason
   return new ClosedError('the ZooKeeper session has ended', { cause: reason })

@@ -6,7 +6,7 @@ import type { JuteReader } from './jute.ts'
 import { JuteWriter } from './jute.ts'
 import { requestTypes } from './requests.ts'
 
-/** `data`: of a node that is there; `exist`: of one that is not; `child`: of the children. */
+/** `data` watches an existing znode, `exist` a missing one, and `child` the children. */
 export type WatchKind = 'data' | 'exist' | 'child'
 
 export interface Watches {
